@@ -133,6 +133,13 @@ rbac:
   # applications.
   applicationRoles: true
 
+# Locks, counters and queues: docs/coordination.md.
+coordination:
+  # Creates their roles, and lets the operator clean up queues and release the locks of ended pods.
+  enabled: true
+  # Adds their rights to the roles edit and admin.
+  aggregateToEdit: false
+
 networkPolicy:
   # Restricts incoming traffic to metrics and probes.
   enabled: true
@@ -221,6 +228,10 @@ policies:
   # members: administrators impersonate one for a single command (kubectl --as ME --as-group
   # quorate:recovery …).
   recoveryGroups: ["quorate:recovery"]
+  operator:
+    # The operator may write only Quorate's own Secrets, Roles, RoleBindings and Leases. Without
+    # this, its account can get a token of every service account in the namespaces that it serves.
+    enabled: true
   replicaIdentity:
     # Only the pod itself may write its ConfigReplicas, which contain its votes.
     enabled: true

@@ -4,9 +4,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, OwnerReference};
 use kube::{CustomResource, KubeSchema, api::ObjectMeta};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 
-use crate::{head::hex, names};
+use crate::names;
 
 /// A pod's report on a config: the revision it runs, and its vote on a new one.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -102,20 +101,11 @@ pub enum ReplicaState {
 }
 
 impl ConfigReplica {
-    /// Returns the name of a pod's ConfigReplica. It is readable, and unique for each pod that ever
-    /// had this name.
+    /// Returns the name of a pod's ConfigReplica. An admission policy computes the same name, so
+    /// that no pod can take that of another.
     #[must_use]
-    pub fn name_for(config: &str, pod: &str, pod_uid: &str) -> String {
-        let id = &hex(&Sha256::digest(pod_uid))[..8];
-        // A name has at most 253 characters. The end of the pod's name distinguishes it from its
-        // siblings.
-        let room = 253 - config.len().min(63) - id.len() - 2;
-        let start = pod.len().saturating_sub(room);
-        let tail = pod
-            .get(start..)
-            .unwrap_or_default()
-            .trim_start_matches(['-', '.']);
-        format!("{config}.{tail}.{id}")
+    pub fn name_for(config: &str, pod_uid: &str) -> String {
+        format!("{config}.{pod_uid}")
     }
 
     /// Returns a pod's ConfigReplica, which the pod owns.
@@ -129,26 +119,12 @@ impl ConfigReplica {
             ..OwnerReference::default()
         };
         let metadata = ObjectMeta {
-            name: Some(Self::name_for(&spec.config, &spec.pod, &spec.pod_uid)),
+            name: Some(Self::name_for(&spec.config, &spec.pod_uid)),
             namespace: Some(namespace.to_owned()),
             labels: Some([(names::LABEL_CONFIG.to_owned(), spec.config.clone())].into()),
             owner_references: Some(vec![owner]),
             ..ObjectMeta::default()
         };
         Self { metadata, spec }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_are_valid_and_tell_pods_apart() {
-        let name = ConfigReplica::name_for("web", "web-7d9f-x2x4z", "u1");
-        assert!(name.starts_with("web.web-7d9f-x2x4z."), "{name}");
-        assert_ne!(name, ConfigReplica::name_for("web", "web-7d9f-x2x4z", "u2"));
-        let long = ConfigReplica::name_for(&"c".repeat(63), &"p-".repeat(126), "u1");
-        assert!(long.len() <= 253 && !long.contains(".-"), "{long}");
     }
 }

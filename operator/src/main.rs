@@ -39,6 +39,7 @@ fn main() -> anyhow::Result<()> {
         let settings = Settings {
             namespaces,
             refresh_volumes: options.refresh_volumes,
+            disable_coordination: options.disable_coordination,
             election,
         };
         quorate_operator::run(client, settings, listener, shutdown).await

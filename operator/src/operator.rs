@@ -26,6 +26,8 @@ pub struct Operator {
     pub gates: GateClient,
     /// Whether pods without a sidecar are annotated after each publication.
     pub refresh_volumes: bool,
+    /// Whether queues are cleaned up, and the locks of ended processes released.
+    pub serves_coordination: bool,
     /// The clients for the members of ClusterQuorums.
     pub clusters: Clusters,
     /// What ClusterQuorums decided.

@@ -24,6 +24,10 @@ pub struct Options {
     #[arg(long, env = "QUORATE_REFRESH_VOLUMES")]
     pub refresh_volumes: bool,
 
+    /// Neither clean up queues nor release the locks of ended processes.
+    #[arg(long, env = "QUORATE_DISABLE_COORDINATION")]
+    pub disable_coordination: bool,
+
     /// Elect one of several replicas as the leader. Only the leader writes; the others stand by.
     #[arg(long, env = "QUORATE_LEADER_ELECT")]
     pub leader_elect: bool,

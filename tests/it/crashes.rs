@@ -173,7 +173,7 @@ impl<'a> CrashTest<'a> {
             listener,
             std::future::pending(),
         ));
-        ConfigReplica::name_for("web", pod, &uid)
+        ConfigReplica::name_for("web", &uid)
     }
 
     async fn operator(&self, plan: &Arc<Plan>) -> impl Future<Output = anyhow::Result<()>> + use<> {

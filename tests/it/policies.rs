@@ -2,6 +2,10 @@
 //! chart. Each denied request has a negative control: it succeeds with the right identity, or in a
 //! namespace without the policies.
 
+mod cluster_quorums;
+mod operator;
+mod votes;
+
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -51,12 +55,14 @@ async fn shared() -> Arc<Fixture> {
             // Permissions apply to the whole cluster, and policies only to the tests' namespaces.
             // So a request that fails there and succeeds elsewhere was denied by a policy.
             helm::give_operator_rights(&cluster, &["--set", "volumeRefresh.enabled=true"]).unwrap();
-            let namespaces: Vec<String> = (0..30).map(|n| format!("test-{n}")).collect();
+            let namespaces: Vec<String> = (0..60).map(|n| format!("test-{n}")).collect();
             let namespaces = format!("operator.namespaces={{{}}}", namespaces.join(","));
             let policies = [
+                "clusterquorums",
                 "fencing",
                 "heads",
                 "locks",
+                "operator",
                 "references",
                 "replica-identity",
                 "volume-refresh",
@@ -91,7 +97,7 @@ async fn in_force(env: &TestEnv<'_>) {
     };
     let config = json!({"apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig", "metadata": {"name": "probe"},
         "spec": {"layers": [{"name": "a", "secretRef": {"name": "x"}}], "files": [{"path": "a.yaml"}]}});
-    let probes: [(&str, &[&str], Value); 6] = [
+    let probes: [(&str, &[&str], Value); _] = [
         (
             "quorate-writers",
             &[],
@@ -99,6 +105,16 @@ async fn in_force(env: &TestEnv<'_>) {
         ),
         ("quorate-fencing", &[], secret("Opaque", "x")),
         ("quorate-heads", &[], secret("quorate.io/head", "1")),
+        (
+            "quorate-operator",
+            &["--as", OPERATOR],
+            secret("Opaque", "1"),
+        ),
+        (
+            "quorate-clusterquorums",
+            &["--as=probe"],
+            cluster_quorums::of_one("probe"),
+        ),
         ("quorate-references", &["--as=probe"], config),
         ("quorate-replica-identity", &[], replica("web", "p", "u")),
         (
@@ -111,7 +127,7 @@ async fn in_force(env: &TestEnv<'_>) {
     grant(
         env,
         "probe",
-        "{apiGroups: [quorate.io], resources: ['*'], verbs: ['*']}",
+        "{apiGroups: [quorate.io], resources: ['*'], verbs: [create]}",
         &["--user=probe"],
     );
     let operator = "--serviceaccount=quorate-system:quorate-operator";
@@ -129,7 +145,7 @@ async fn in_force(env: &TestEnv<'_>) {
                 &[who, &["--dry-run=server"]].concat(),
                 &object,
             ) {
-                Err(message) if message.contains(policy) => Ok(()),
+                Err(message) if message.contains(&format!("'{policy}'")) => Ok(()),
                 other => Err(format!("{other:?}")),
             }
         })
@@ -228,11 +244,17 @@ fn lease(name: &str, holder: &str, annotations: &Value) -> Value {
         "spec": {"holderIdentity": holder, "leaseDurationSeconds": 15}})
 }
 
+/// The rights of a pod that reads the config `web`, and reports on it.
+const REPORTER: &str = "{apiGroups: [quorate.io], resources: [configreplicas], verbs: [get, create, update]}, \
+    {apiGroups: [''], resources: [secrets], resourceNames: [web.quorate], verbs: [list, watch]}";
+
+/// Returns a report as the sidecar builds it.
 fn replica(config: &str, pod: &str, uid: &str) -> Value {
-    json!({"apiVersion": "quorate.io/v1alpha1", "kind": "ConfigReplica",
-        "metadata": {"name": format!("{config}.{pod}.{uid}"),
-            "ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": pod, "uid": uid}]},
-        "spec": {"config": config, "pod": pod, "podUID": uid, "state": "Applied", "since": "2026-01-01T00:00:00.000000Z"}})
+    let spec = json!({"config": config, "pod": pod, "podUID": uid, "state": "Applied", "since": "2026-01-01T00:00:00.000000Z"});
+    json!(quorate_crds::ConfigReplica::of_pod(
+        "",
+        serde_json::from_value(spec).unwrap()
+    ))
 }
 
 /// Creates a pod, and its service account if necessary. Returns the pod's uid.
@@ -491,26 +513,29 @@ async fn a_pod_reads_its_own_head_and_no_other_secret() {
 async fn a_pod_votes_for_itself_and_for_no_other() {
     let cluster = &shared().await.cluster;
     let env = TestEnv::new(cluster);
-    let replicas =
-        "{apiGroups: [quorate.io], resources: [configreplicas], verbs: [get, create, update]}";
     let attempts = |namespace: &str| {
         let a = pod_of(&env, namespace, ("web", "a"), &json!({}));
         let b = pod_of(&env, namespace, ("web", "b"), &json!({}));
         grant_in(
             &env,
             namespace,
-            ("web", replicas),
+            ("web", REPORTER),
             &[&format!("--serviceaccount={namespace}:web")],
         );
         let pod = token(&env, namespace, "web", Some(("a", &a)));
         let nobody = token(&env, namespace, "web", None);
         let post = |who: &Path, object: &Value| {
-            as_somebody(&env, who, &["-n", namespace, "create"], object)
+            as_somebody(
+                &env,
+                who,
+                &["-n", namespace, "create", "--dry-run=server"],
+                object,
+            )
         };
         // A pod can write its own vote.
         post(&pod, &replica("web", "a", &a)).unwrap();
         let mut orphan = replica("web", "a", &a);
-        orphan["metadata"] = json!({"name": "orphan"});
+        orphan["metadata"]["ownerReferences"] = json!([]);
         [
             ("for another pod", post(&pod, &replica("web", "b", &b))),
             (
@@ -523,7 +548,7 @@ async fn a_pod_votes_for_itself_and_for_no_other() {
             ),
             (
                 "with a token of no pod",
-                post(&nobody, &replica("web2", "a", &a)),
+                post(&nobody, &replica("web", "a", &a)),
             ),
             ("that outlives the pod", post(&pod, &orphan)),
             (
@@ -572,7 +597,7 @@ async fn a_pod_votes_for_itself_and_for_no_other() {
     grant(
         &env,
         "guest",
-        replicas,
+        REPORTER,
         &[&format!("--serviceaccount={UNSERVED}:guest")],
     );
     let guest = token(&env, UNSERVED, "guest", Some(("guest", &c)));
@@ -864,6 +889,21 @@ async fn configs_cannot_reference_unreadable_secrets() {
             (
                 "the access to a config without Secrets in its spec",
                 change("plain", &json!({"access": accounts})),
+            ),
+            (
+                "its content, for other clusters",
+                change(
+                    "plain",
+                    &json!({"agreement": {"clusterQuorumRef": {"name": "mine"}}}),
+                ),
+            ),
+            (
+                "credentials for a gate",
+                change(
+                    "plain",
+                    &json!({"selector": {}, "rollout": {"strategy": "Canary", "steps": [{"pods": 1}],
+                    "gates": [{"name": "a", "http": {"url": "https://mine"}, "secretRef": {"name": "theirs"}}]}}),
+                ),
             ),
             (
                 "old content",

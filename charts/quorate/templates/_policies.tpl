@@ -1,9 +1,9 @@
 {{/* Shared by the policies. Each CEL expression is one YAML string. */}}
 
-{{/* Binds the policy of this name in the namespaces that the operator serves:
-     include "quorate.policyBinding" (list . "heads"). */}}
+{{/* Binds the policy of this name in the namespaces that the operator serves, and in further ones:
+     include "quorate.policyBinding" (list . "heads" "a-namespace"). */}}
 {{- define "quorate.policyBinding" -}}
-{{- $root := index . 0 }}{{- $name := index . 1 -}}
+{{- $root := index . 0 }}{{- $name := index . 1 }}{{- $further := slice . 2 -}}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -18,7 +18,7 @@ spec:
   matchResources:
     namespaceSelector:
       matchExpressions:
-      - {key: kubernetes.io/metadata.name, operator: In, values: {{ toJson . }}}
+      - {key: kubernetes.io/metadata.name, operator: In, values: {{ concat . $further | uniq | toJson }}}
   {{- end }}
 {{- end }}
 
@@ -35,4 +35,9 @@ request.userInfo.?groups.orValue([]).exists(group, group in {{ toJson .Values.po
 {{/* How to repair manually, for messages in CEL strings. */}}
 {{- define "quorate.recoveryHint" -}}
 {{- with .Values.policies.recoveryGroups }} (for a manual repair, impersonate the group {{ first . }}: docs/security.md){{ end }}
+{{- end }}
+
+{{/* Whether the user may decide on the configs of ClusterQuorums. The verb is Quorate's own. */}}
+{{- define "quorate.mayDecide" -}}
+authorizer.group('quorate.io').resource('acceptors').namespace(request.namespace).check('decide').allowed()
 {{- end }}

@@ -15,8 +15,8 @@
   verbs: [get, list, watch]
 # Layers may refer to any Secret. Heads, candidates and the log are Secrets too: the operator
 # creates and updates them (patch: the annotations of a head), and deletes old log entries and
-# unused candidates. RBAC cannot restrict a prefix of names, but operator.namespaces limits the
-# namespaces.
+# unused candidates. RBAC cannot restrict a prefix of names, so policies.operator restricts the
+# writes, and operator.namespaces the namespaces.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, watch, create, update, patch, delete]
@@ -25,6 +25,7 @@
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch]
+{{- if .Values.coordination.enabled }}
 # Locks are Leases. Releases the claims of processes that have ended.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
@@ -41,6 +42,7 @@
 - apiGroups: [quorate.io]
   resources: [distributedqueues/status, queueitems/status]
   verbs: [update]
+{{- end }}
 # (spec.agreement) This cluster's part in decisions of several clusters, which is never deleted. The
 # verb `decide` is Quorate's own. The policies require it for writing the acceptor of a config.
 - apiGroups: [quorate.io]

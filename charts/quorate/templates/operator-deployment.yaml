@@ -60,6 +60,9 @@ spec:
         {{- if .Values.volumeRefresh.enabled }}
         - --refresh-volumes
         {{- end }}
+        {{- if not .Values.coordination.enabled }}
+        - --disable-coordination
+        {{- end }}
         {{- with .Values.extraArgs }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -65,11 +65,13 @@ metadata:
     {{- include "quorate.labels" . | nindent 4 }}
 rules:
 {{ include "quorate.operatorRules" . }}
+{{- if .Values.coordination.enabled }}
 # Checks that a node is Ready before its report that a lock's holder has ended is trusted. With
 # operator.namespaces, this right is missing, and such locks expire instead.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

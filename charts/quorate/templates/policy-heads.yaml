@@ -26,7 +26,7 @@ spec:
   - name: not-by-a-member
     expression: >-
       !(request.operation == 'CREATE' && object.?type.orValue('') == 'quorate.io/agreed' &&
-      authorizer.group('quorate.io').resource('acceptors').namespace(request.namespace).check('decide').allowed())
+      {{ include "quorate.mayDecide" . }})
   - name: not-by-a-controller
     expression: '!({{ include "quorate.isController" . }})'
   - name: not-a-recovery
@@ -80,7 +80,7 @@ spec:
     expression: '!(request.userInfo.username in {{ toJson . }})'
   {{- end }}
   validations:
-  - expression: authorizer.group('quorate.io').resource('acceptors').namespace(request.namespace).check('decide').allowed()
+  - expression: {{ include "quorate.mayDecide" . }}
     messageExpression: >-
       'Acceptor ' + object.metadata.?name.orValue('') + ' decides what the pods of a DistributedConfig read. Only the operators of the ' +
       'members of its ClusterQuorum may write it: they have the verb decide on acceptors (ClusterRole {{ include "quorate.fullname" . }}-members)'

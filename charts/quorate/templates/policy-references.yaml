@@ -30,6 +30,9 @@ spec:
     expression: object.spec.layers.filter(layer, has(layer.secretRef)).map(layer, layer.secretRef.name)
   - name: fileSecrets
     expression: object.spec.files.filter(file, has(file.secretKeyRef)).map(file, file.secretKeyRef.name)
+  # The operator sends these credentials to an address that the writer chooses.
+  - name: gateSecrets
+    expression: object.spec.?rollout.?gates.orValue([]).filter(gate, has(gate.secretRef)).map(gate, gate.secretRef.name)
   # The values of another config are in its head. A config in another namespace consents by
   # sharedWith.
   - name: referencedHeads
@@ -42,11 +45,12 @@ spec:
     expression: >-
       has(object.spec.access) && (oldObject == null || object.spec.?access != oldObject.spec.?access) ||
       has(object.spec.sharedWith) && (oldObject == null || object.spec.?sharedWith != oldObject.spec.?sharedWith) ||
+      has(object.spec.agreement) && (oldObject == null || object.spec.?agreement != oldObject.spec.?agreement) ||
       has(object.spec.pin) && (oldObject == null || object.spec.?pin != oldObject.spec.?pin)
   - name: ownHead
     expression: "variables.exposesHead ? [object.metadata.?name.orValue('') + '.quorate'] : []"
   - name: references
-    expression: variables.ownHead + variables.layerSecrets + variables.fileSecrets + variables.referencedHeads
+    expression: variables.ownHead + variables.layerSecrets + variables.fileSecrets + variables.gateSecrets + variables.referencedHeads
   - name: secretNames
     expression: variables.references.transformList(index, name, variables.references.indexOf(name) == index, name)
   - name: accessToSecrets

@@ -49,6 +49,23 @@ spec:
       object.metadata.ownerReferences.all(owner, owner.apiVersion == 'v1' && owner.kind == 'Pod' && owner.uid == object.spec.podUID)
     message: a ConfigReplica must have one owner, the pod that it names
     reason: Invalid
+  - expression: object.metadata.?finalizers.orValue([]).size() == 0
+    message: a ConfigReplica must have no finalizers, so that it is deleted with its pod
+    reason: Invalid
+  # With a free choice, a pod could take the name of another's report, or write any number of them.
+  - expression: >-
+      object.metadata.?name.orValue('') == object.spec.config + '.' + object.spec.podUID &&
+      object.metadata.?labels[?'quorate.io/config'].orValue('') == object.spec.config
+    message: a ConfigReplica must be named CONFIG.POD-UID, and have the label quorate.io/config=CONFIG
+    reason: Invalid
+  # The right to write ConfigReplicas covers all configs of the namespace.
+  - expression: >-
+      authorizer.group('').resource('secrets').namespace(request.namespace).name(object.spec.config + '.quorate').check('watch').allowed()
+    message: a pod may only report on a config that it may read
+    messageExpression: >-
+      variables.caller + ' may not watch Secret ' + object.spec.config + '.quorate, so it may not report on that config: ' +
+      'add its service account to spec.access'
+    reason: Forbidden
 ---
 {{ include "quorate.policyBinding" (list . "replica-identity") }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- if .Values.rbac.applicationRoles }}
+{{- if and .Values.coordination.enabled .Values.rbac.applicationRoles }}
 # Bind these to the service accounts of applications, by a RoleBinding in their namespace.
 # docs/coordination.md explains how far users in one namespace are isolated from each other.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -8,7 +8,7 @@ metadata:
   {{- include "quorate.annotations" (list .) }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
-    {{- if .Values.rbac.aggregate }}
+    {{- if .Values.coordination.aggregateToEdit }}
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     {{- end }}
 rules:
@@ -24,7 +24,7 @@ metadata:
   {{- include "quorate.annotations" (list .) }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
-    {{- if .Values.rbac.aggregate }}
+    {{- if .Values.coordination.aggregateToEdit }}
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     {{- end }}
 rules:
@@ -44,7 +44,7 @@ metadata:
   {{- include "quorate.annotations" (list .) }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
-    {{- if .Values.rbac.aggregate }}
+    {{- if .Values.coordination.aggregateToEdit }}
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     {{- end }}
 rules:
@@ -72,7 +72,7 @@ metadata:
   {{- include "quorate.annotations" (list .) }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
-    {{- if .Values.rbac.aggregate }}
+    {{- if .Values.coordination.aggregateToEdit }}
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     {{- end }}
 rules:
@@ -82,30 +82,20 @@ rules:
   resources: [acceptors]
   verbs: [get, list, watch, create, update]
 ---
-# For the other members of a ClusterQuorum. Bind it to the user of their kubeconfig, in each
-# namespace with shared configs or registers, and in kube-system. Everybody who has it in one member
-# can determine what all of them decide, so no other role includes it.
+# For the people who create counters and queues.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: {{ include "quorate.fullname" . }}-members
+  name: {{ include "quorate.fullname" . }}-coordination-admin
   {{- include "quorate.annotations" (list .) }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
+    {{- if .Values.coordination.aggregateToEdit }}
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+    {{- end }}
 rules:
-# This cluster's part in decisions. The verb `decide` is Quorate's own: it allows writing the
-# acceptor of a config.
+# Their specs limit how much of etcd they fill.
 - apiGroups: [quorate.io]
-  resources: [acceptors]
-  verbs: [get, list, watch, create, update, decide]
-# The content that the members decide on. It is stored here before the decision, and read by members
-# that were away.
-- apiGroups: [""]
-  resources: [secrets]
-  verbs: [get, create]
-# Identifies this cluster.
-- apiGroups: [""]
-  resources: [namespaces]
-  resourceNames: [kube-system]
-  verbs: [get]
+  resources: [distributedcounters, distributedqueues]
+  verbs: [get, list, watch, create, update, patch, delete, deletecollection]
 {{- end }}

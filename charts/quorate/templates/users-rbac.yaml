@@ -10,9 +10,9 @@ metadata:
     {{- include "quorate.labels" . | nindent 4 }}
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
-# Neither configs nor reports contain values from Secrets.
+# Neither configs nor reports contain values from Secrets. The messages of queues may.
 - apiGroups: [quorate.io]
-  resources: [distributedconfigs, configreplicas, distributedcounters, distributedqueues, queueitems, acceptors, clusterquorums]
+  resources: [distributedconfigs, configreplicas, distributedcounters, distributedqueues, acceptors, clusterquorums]
   verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -26,7 +26,7 @@ metadata:
 rules:
 # This includes rollout commands, which are annotations. Only the operator writes the status.
 - apiGroups: [quorate.io]
-  resources: [distributedconfigs, distributedcounters, distributedqueues, clusterquorums]
+  resources: [distributedconfigs]
   verbs: [create, update, patch, delete, deletecollection]
 # Only pods write ConfigReplicas. Users may delete one, and its pod writes it again.
 - apiGroups: [quorate.io]

@@ -46,6 +46,8 @@ pub struct Settings {
     pub namespaces: Vec<String>,
     /// Whether pods without a sidecar are annotated after each publication.
     pub refresh_volumes: bool,
+    /// Whether queues and locks are left alone.
+    pub disable_coordination: bool,
     /// The leader election, if there are several replicas.
     pub election: Option<leader::Election>,
 }
@@ -73,6 +75,7 @@ pub async fn run(
     let Settings {
         namespaces,
         refresh_volumes,
+        disable_coordination,
         election,
     } = settings.into();
     let leader = Arc::new(leader::Leader::default());
@@ -88,6 +91,7 @@ pub async fn run(
         health: Health::new(watches::watch_names(&namespaces)),
         namespaces,
         refresh_volumes,
+        serves_coordination: !disable_coordination,
         clusters: Clusters::default(),
         agreements: Agreements::default(),
     });
@@ -97,7 +101,7 @@ pub async fn run(
         () = http.run() => Ok(()),
         () = watches::run(Arc::clone(&operator)) => Ok(()),
         // This does not depend on leadership, since the lock to reclaim may be that of the leader.
-        () = Box::pin(lock_reclaim::run(&client, &operator)) => Ok(()),
+        () = Box::pin(lock_reclaim::run(&client, &operator)), if operator.serves_coordination => Ok(()),
         finished = Box::pin(run_as_leader(client.clone(), &operator, &leader, election.as_ref())) => finished,
         () = shutdown => {
             tracing::info!("shutting down");
@@ -136,7 +140,11 @@ async fn run_as_leader(
 /// Reconciles configs, maintains queues, and probes ClusterQuorums.
 async fn run_controllers(operator: &Arc<Operator>) -> anyhow::Result<()> {
     let session = Session::new("quorate-operator")?;
-    let queues = gc::run(operator.client.clone(), &operator.namespaces, &session);
+    let queues = async {
+        if operator.serves_coordination {
+            gc::run(operator.client.clone(), &operator.namespaces, &session).await;
+        }
+    };
     tokio::join!(
         run_due_configs(Arc::clone(operator)),
         queues,

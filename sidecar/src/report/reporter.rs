@@ -78,7 +78,7 @@ impl Reporter {
         } = context;
         let options = &shared.options;
         Self {
-            name: ConfigReplica::name_for(&config, &options.pod_name, &options.pod_uid),
+            name: ConfigReplica::name_for(&config, &options.pod_uid),
             replicas: Api::namespaced(client, &options.namespace),
             config,
             reports,

@@ -20,10 +20,7 @@ async fn a_report_is_written_once_per_change() {
     let pod = Pod::web(&server, &[]);
     pod.wait_for_report("Applied 4").await;
     let replica = server.replica().unwrap();
-    assert_eq!(
-        replica.name_any(),
-        ConfigReplica::name_for("web", "web-1", "p")
-    );
+    assert_eq!(replica.name_any(), ConfigReplica::name_for("web", "p"));
     assert_eq!(
         replica.metadata.owner_references.as_ref().unwrap()[0].uid,
         "p"
@@ -82,7 +79,7 @@ async fn a_lost_response_is_resolved_by_reading() {
     });
     let pod = Pod::web(&server, &[]);
     pod.wait_for_report("Applied 4").await;
-    let name = ConfigReplica::name_for("web", "web-1", "p");
+    let name = ConfigReplica::name_for("web", "p");
     pod.wait_until("a second POST and a read", || {
         server.calls(&format!("get {name}")) >= 2
     })

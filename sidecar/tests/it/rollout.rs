@@ -438,7 +438,7 @@ async fn a_canary_pod_keeps_the_promoted_candidate() {
     })
     .await;
     // After a restart, the pod keeps the candidate while it cannot know whether it is chosen.
-    let name = ConfigReplica::name_for("web", "web-1", "p");
+    let name = ConfigReplica::name_for("web", "p");
     let read = format!("get {name}");
     let fails = read.clone();
     server.inject_faults(move |call| (call == fails).then_some(Fault::Status(500)));

@@ -53,17 +53,22 @@ impl Member {
         helm::give_operator_rights(&cluster, &[])?;
         helm::apply(
             &cluster,
-            &["policy-heads", "policy-references", "users-coordination"],
+            &[
+                "policy-clusterquorums",
+                "policy-heads",
+                "policy-operator",
+                "policy-references",
+                "users-clusterquorums",
+                "users-coordination",
+            ],
             &[],
         )?;
         cluster.kubectl(&["create", "serviceaccount", "members"])?;
-        for namespace in ["default", "kube-system"] {
-            let args = [
-                "create",
-                "rolebinding",
-                "members",
-                "--clusterrole=quorate-members",
-            ];
+        for (namespace, role) in [
+            ("default", "quorate-members"),
+            ("kube-system", "quorate-cluster-identity"),
+        ] {
+            let args = ["create", "rolebinding", "members", "--clusterrole", role];
             let more = ["--serviceaccount=default:members", "--namespace", namespace];
             cluster.kubectl(&[&args[..], &more].concat())?;
         }

@@ -120,7 +120,12 @@ fn roles_have_no_wildcards_or_privilege_escalation() {
 
 #[test]
 fn every_rbac_rule_has_a_comment_with_its_reason() {
-    for file in ["_rules.tpl", "users-rbac.yaml", "users-coordination.yaml"] {
+    for file in [
+        "_rules.tpl",
+        "users-rbac.yaml",
+        "users-coordination.yaml",
+        "users-clusterquorums.yaml",
+    ] {
         let text = fs::read_to_string(chart().join("templates").join(file)).unwrap();
         let lines: Vec<&str> = text.lines().collect();
         for (number, line) in lines

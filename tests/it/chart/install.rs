@@ -213,7 +213,9 @@ async fn the_chart_grants_the_operator_least_privilege() {
             "--dry-run=server",
         ])
     };
-    role("get", "secrets").unwrap();
+    // RBAC would allow this one.
+    let rejected = role("get", "secrets").unwrap_err().to_string();
+    assert!(rejected.contains("named CONFIG.quorate"), "{rejected}");
     let rejected = role("get", "persistentvolumes").unwrap_err().to_string();
     assert!(
         rejected.contains("attempting to grant RBAC permissions not currently held"),
@@ -369,6 +371,11 @@ async fn view_edit_and_admin_roles_cover_the_resources() {
         (&viewer, "get secrets", false),
         (&editor, "patch distributedconfigs", true),
         (&editor, "delete configreplicas", true),
+        (&viewer, "get queueitems", false),
+        (&admin, "create clusterquorums", false),
+        (&admin, "update acceptors", false),
+        (&admin, "create distributedqueues", false),
+        (&admin, "create queueitems", false),
         (&editor, "create configreplicas", false),
         (&editor, "update configreplicas", false),
         (
@@ -542,8 +549,10 @@ async fn upgrades_keep_settings_and_uninstalls_keep_data() {
 
     // A new installation for one namespace adopts the remaining CRDs and the config.
     let only = format!("operator.namespaces={{{}}}", env.namespace);
-    install(&helm, &["install"], &["--set", &only]).unwrap();
-    let _running = operator(&cluster, &["--namespace", &env.namespace]).await;
+    let values = ["--set", &only, "--set", "coordination.enabled=false"];
+    install(&helm, &["install"], &values).unwrap();
+    let arguments = ["--namespace", &env.namespace, "--disable-coordination"];
+    let running = operator(&cluster, &arguments).await;
     env.apply(&env.config(
         "hello",
         &HELLO.replace("greeting: hello", "greeting: again"),
@@ -560,6 +569,11 @@ async fn upgrades_keep_settings_and_uninstalls_keep_data() {
     .unwrap();
     let operator = As::account(&cluster, ACCOUNT);
     assert!(operator.may(&format!("list secrets -n {}", env.namespace)));
+    for resource in ["leases", "queueitems"] {
+        assert!(!operator.may(&format!("list {resource} -n {}", env.namespace)));
+        let output = running.process.output();
+        assert!(!output.contains(resource), "{output}");
+    }
     assert!(
         !operator.may("list secrets -n default") && !operator.may("list distributedconfigs -A")
     );

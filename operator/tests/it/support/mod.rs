@@ -133,6 +133,7 @@ impl Server {
             metrics: Metrics::default(),
             health: Health::new(watches::watch_names(&namespaces)),
             namespaces,
+            serves_coordination: true,
             gates: quorate_operator::gates::GateClient::default(),
             refresh_volumes: false,
             clusters: quorate_operator::clusters::Clusters::default(),
