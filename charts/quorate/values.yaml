@@ -143,7 +143,8 @@ coordination:
 networkPolicy:
   # Restricts incoming traffic to metrics and probes.
   enabled: true
-  # Clients that may read metrics, as NetworkPolicyPeers. All by default.
+  # Clients that may read metrics, as NetworkPolicyPeers. None by default. For example:
+  # [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
   metricsFrom: []
   egress:
     # Also restricts outgoing traffic. Off by default, since ports and addresses of API servers
@@ -161,7 +162,7 @@ networkPolicy:
 metrics:
   # ServiceMonitor, PodMonitor and PrometheusRule need the Prometheus operator.
   serviceMonitor:
-    # Scrapes the operator.
+    # Scrapes the operator. Name Prometheus in networkPolicy.metricsFrom.
     enabled: false
     labels: {}
     interval: 30s

@@ -10,6 +10,10 @@ use tokio::signal::unix::{SignalKind, signal};
 const _: Option<&str> = option_env!("QUORATE_LINK");
 
 fn main() -> anyhow::Result<()> {
+    // Otherwise a process of the same user, such as a debug container, could read the operator's
+    // token and cached Secrets through /proc.
+    #[cfg(target_os = "linux")]
+    rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
     let options = Options::parse();
     start_log(options.log_format);
     // One thread serves all I/O, since switching threads costs more than the work between two

@@ -9,6 +9,10 @@ use tokio::signal::unix::{SignalKind, signal};
 const _: Option<&str> = option_env!("QUORATE_LINK");
 
 fn main() -> anyhow::Result<()> {
+    // Otherwise, in a pod that shares its process namespace, a process of the same user could read
+    // the sidecar's token through /proc.
+    #[cfg(target_os = "linux")]
+    rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
     let options = Options::of_process();
     start_log(options.log_format);
     // The sidecar runs in every pod: one thread and another for the disk are enough.

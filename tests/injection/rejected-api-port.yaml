@@ -12,4 +12,4 @@ spec:
   - {name: web, image: nginx}
 ---
 rejected:
-- 'quorate.io/api must be 127.0.0.1 and a port from 1024 to 65535 other than quorate.io/port, such as 127.0.0.1:8082'
+- 'quorate.io/api must be unix, or 127.0.0.1 and a port from 1024 to 65535 other than quorate.io/port, such as 127.0.0.1:8082'

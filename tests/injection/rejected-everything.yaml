@@ -46,6 +46,6 @@ rejected:
 - 'quorate.io/port must be 1024 to 65535'
 - 'quorate.io/user must be a UID other than 0'
 - 'quorate.io/hook-timeout must be 1s to 45s'
-- 'quorate.io/api must be 127.0.0.1 and a port from 1024 to 65535 other than quorate.io/port, such as 127.0.0.1:8082'
+- 'quorate.io/api must be unix, or 127.0.0.1 and a port from 1024 to 65535 other than quorate.io/port, such as 127.0.0.1:8082'
 - 'quorate.io/notify-signal must be a signal and a program such as HUP:nginx'
 - 'quorate.io/check-exec needs quorate.io/tools-volume: the image of the sidecar has no programs, so name a volume of the pod with yours, such as an image volume'

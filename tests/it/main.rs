@@ -21,4 +21,5 @@ mod quorum;
 mod quorum_chaos;
 mod rollouts;
 mod scenarios;
+mod undumpable;
 mod upgrades;

@@ -85,10 +85,13 @@
     !variables.annotations[?'hook-timeout'].orValue('10s').matches('^([1-9]|[123][0-9]|4[0-5])s$') ?
     'quorate.io/hook-timeout must be 1s to 45s' : '',
 
-    !('api' in variables.annotations) ? '' : !variables.annotations['api'].matches('^127[.]0[.]0[.]1:[1-9][0-9]{3,4}$')
+    !('api' in variables.annotations) ? '' : variables.annotations['api'] == 'unix' ?
+    (variables.settings['path'].size() > 90 ? 'quorate.io/api as a socket needs a quorate.io/path of at most 90 characters' : '') :
+    object.spec.?hostNetwork.orValue(false) ? 'quorate.io/api must be unix in a pod with hostNetwork: every process of the node could call a port' :
+    !variables.annotations['api'].matches('^127[.]0[.]0[.]1:[1-9][0-9]{3,4}$')
     || int(variables.annotations['api'].substring(10)) > 65535 || int(variables.annotations['api'].substring(10)) < 1024
     || variables.annotations['api'].substring(10) == variables.settings['port'] ?
-    'quorate.io/api must be 127.0.0.1 and a port from 1024 to 65535 other than quorate.io/port, such as 127.0.0.1:8082' : '',
+    'quorate.io/api must be unix, or 127.0.0.1 and a port from 1024 to 65535 other than quorate.io/port, such as 127.0.0.1:8082' : '',
 
     variables.annotations[?'check-http'].orValue('').matches('^http://(localhost|127[.][0-9.]+|\\[::1\\])(:|/|$)')
     && variables.earlierSidecars.size() == 0 ? 'quorate.io/check-http calls this pod itself, whose containers start only after'

@@ -76,7 +76,8 @@ spec:
         ['LISTEN', string(params.data['listen']) + ':' + variables.settings['port']], ['LOG_FORMAT', string(params.data['log-format'])]]
         + ['check-exec', 'check-http', 'notify-exec', 'notify-http', 'notify-signal', 'hook-timeout', 'api']
         .filter(name, name in variables.annotations)
-        .map(name, [name.upperAscii().replace('-', '_'), variables.annotations[name]]))
+        .map(name, [name.upperAscii().replace('-', '_'), name == 'api' && variables.annotations[name] == 'unix' ?
+        'unix:' + variables.settings['path'] + '/.api.sock' : variables.annotations[name]]))
         .map(pair, Object.spec.initContainers.env{name: 'QUORATE_' + pair[0], value: pair[1]}),
         ports: [Object.spec.initContainers.ports{name: 'quorate', containerPort: int(variables.settings['port'])}],
         resources: Object.spec.initContainers.resources{

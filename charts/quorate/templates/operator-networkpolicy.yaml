@@ -14,13 +14,13 @@ spec:
     matchLabels:
       {{- include "quorate.operatorSelector" $ | nindent 6 }}
   policyTypes: [Ingress{{ if .egress.enabled }}, Egress{{ end }}]
+  {{- with .metricsFrom }}
   ingress:
   # Metrics. Probes come from the pod's own node, which is always allowed.
   - ports: [{port: metrics, protocol: TCP}]
-    {{- with .metricsFrom }}
     from:
       {{- toYaml . | nindent 6 }}
-    {{- end }}
+  {{- end }}
   {{- if .egress.enabled }}
   egress:
   - ports:

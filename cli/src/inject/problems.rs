@@ -192,6 +192,20 @@ fn hook_timeout(request: &Request<'_>) -> Option<InjectionProblem> {
 
 fn api(request: &Request<'_>) -> Option<InjectionProblem> {
     let address = request.annotation("api")?;
+    if address == "unix" {
+        // The path of a socket has at most 107 bytes.
+        return problem_if(
+            request.setting("path").chars().count() > 90,
+            "api",
+            "as a socket needs a quorate.io/path of at most 90 characters",
+        );
+    }
+    if request.spec["hostNetwork"] == true {
+        return Some(InjectionProblem::of(
+            "api",
+            "must be unix in a pod with hostNetwork: every process of the node could call a port",
+        ));
+    }
     let port = address
         .strip_prefix("127.0.0.1:")
         .filter(|port| matches(port, "^[1-9][0-9]{3,4}$"));
@@ -202,7 +216,7 @@ fn api(request: &Request<'_>) -> Option<InjectionProblem> {
     problem_if(
         !port.is_some_and(|port| is_in_range(port) && port != request.setting("port")),
         "api",
-        "must be 127.0.0.1 and a port from 1024 to 65535 other than quorate.io/port, such as 127.0.0.1:8082",
+        "must be unix, or 127.0.0.1 and a port from 1024 to 65535 other than quorate.io/port, such as 127.0.0.1:8082",
     )
 }
 

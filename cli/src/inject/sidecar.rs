@@ -155,6 +155,11 @@ fn env(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
         .into_iter()
         .filter_map(|name| Some((name, request.annotation(name)?)));
     let options = options.map(|(name, value)| {
+        let value = match (name, value) {
+            // No config's name begins with a dot.
+            ("api", "unix") => format!("unix:{}/.api.sock", request.setting("path")),
+            _ => value.to_owned(),
+        };
         let name = name.to_ascii_uppercase().replace('-', "_");
         json!({"name": format!("QUORATE_{name}"), "value": value})
     });

@@ -194,6 +194,16 @@ fn namespaced_installs_need_no_cluster_permissions() {
 }
 
 #[test]
+fn metrics_are_closed_unless_clients_are_named() {
+    let template = ["--show-only", "templates/operator-networkpolicy.yaml"];
+    let closed = &rendered(&template)[0]["spec"];
+    assert_eq!(closed["policyTypes"][0], "Ingress");
+    assert!(closed["ingress"].is_null(), "{closed}");
+    let open = &rendered(&[EVERYTHING, &template].concat())[0]["spec"];
+    assert!(open["ingress"][0]["from"][0].is_object(), "{open}");
+}
+
+#[test]
 fn common_annotations_are_on_every_object() {
     let objects = rendered(EVERYTHING);
     assert!(objects.len() > 40);
