@@ -84,6 +84,12 @@ operator:
     # Lease duration: how long standbys wait before they replace an unreachable leader. A leader
     # that shuts down is replaced at once.
     leaseDuration: 15s
+  # Where gates and the members of ClusterQuorums may be: host names, "*.DOMAIN", IP addresses,
+  # CIDRs, or "*". Loopback, link-local and cloud metadata addresses are only allowed by an address
+  # or CIDR within their range.
+  allowedDestinations: ["*"]
+  # Shows the value of a Prometheus gate that fails in the config's status and events.
+  revealGateValues: false
   trustedCA:
     # ConfigMap in the release's namespace with CA certificates (PEM) for the https addresses of
     # gates, in addition to the public CAs and the cluster's own. The operator reads it when it
@@ -148,8 +154,7 @@ networkPolicy:
   metricsFrom: []
   egress:
     # Also restricts outgoing traffic. Off by default, since ports and addresses of API servers
-    # differ. Turn it on if users who may write DistributedConfigs must not choose which addresses
-    # the operator calls (gates).
+    # differ. See also operator.allowedDestinations.
     enabled: false
     # Ports of the API server's endpoints.
     apiServerPorts: [443, 6443]

@@ -257,6 +257,7 @@ pub struct Step {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("[has(self.podsReady), has(self.http), has(self.prometheus)].filter(x, x).size() == 1").message("a gate has exactly one of podsReady, http, prometheus"))]
+#[x_kube(validation = Rule::new("!has(self.secretRef) && !has(self.caRef) || has(self.http) && self.http.url.startsWith('https://') || has(self.prometheus) && self.prometheus.url.startsWith('https://')").message("secretRef and caRef require an https:// url"))]
 pub struct Gate {
     /// The gate's name in messages; unique in the config.
     #[schemars(
@@ -276,6 +277,15 @@ pub struct Gate {
     /// A Prometheus query whose values must all be within bounds. An empty result is a failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prometheus: Option<PrometheusGate>,
+
+    /// A Secret with credentials for the URL: the key `token` is sent as a bearer token, or else
+    /// `username` and `password` by basic authentication.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_ref: Option<CredentialsRef>,
+
+    /// A ConfigMap with the only certificate authorities (PEM) to trust for the URL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_ref: Option<CaRef>,
 
     /// How often http or prometheus is checked while a step bakes; 10s by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -310,6 +320,37 @@ impl Gate {
             _ => Some("exactly one of podsReady, http, prometheus is needed".into()),
         }
     }
+}
+
+/// A Secret in the config's namespace.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CredentialsRef {
+    /// The Secret's name.
+    #[schemars(
+        length(min = 1, max = 253),
+        regex(pattern = r"^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$")
+    )]
+    pub name: String,
+}
+
+/// A key of a ConfigMap in the config's namespace.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CaRef {
+    /// The ConfigMap's name.
+    #[schemars(
+        length(min = 1, max = 253),
+        regex(pattern = r"^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$")
+    )]
+    pub name: String,
+
+    /// The key with the certificates.
+    #[serde(default = "ca_key")]
+    #[schemars(length(min = 1, max = 253))]
+    pub key: String,
+}
+
+fn ca_key() -> String {
+    "ca.crt".to_owned()
 }
 
 /// Requires the canary pods to be ready.

@@ -18,6 +18,7 @@ pub mod apply;
 pub mod clusters;
 pub mod controller;
 pub mod decide;
+pub mod egress;
 pub mod gates;
 mod key;
 pub mod lock_reclaim;

@@ -44,6 +44,8 @@ fn main() -> anyhow::Result<()> {
             namespaces,
             refresh_volumes: options.refresh_volumes,
             disable_coordination: options.disable_coordination,
+            allowed_destinations: options.allowed_destinations.clone(),
+            reveal_gate_values: options.reveal_gate_values,
             election,
         };
         quorate_operator::run(client, settings, listener, shutdown).await

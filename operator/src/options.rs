@@ -6,13 +6,14 @@ use quorate_coordination::Process;
 use quorate_crds::Span;
 use quorate_telemetry::LogFormat;
 
-use crate::controller::leader::Election;
+use crate::{controller::leader::Election, egress::Allowlist};
 
 /// Publishes the content of DistributedConfigs in Secrets, which pods read. Connects to the cluster
 /// of KUBECONFIG, or to its own.
 #[derive(clap::Parser, Clone, Debug)]
 // The chart's extraArgs override the arguments before them.
 #[command(name = "quorate-operator", version, args_override_self = true)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Options {
     /// Namespace to serve. Repeat it, or separate several by commas. Default: all.
     #[arg(long, env = "QUORATE_NAMESPACES", value_delimiter = ',')]
@@ -27,6 +28,16 @@ pub struct Options {
     /// Neither clean up queues nor release the locks of ended processes.
     #[arg(long, env = "QUORATE_DISABLE_COORDINATION")]
     pub disable_coordination: bool,
+
+    /// Where gates and the members of ClusterQuorums may be: host names, *.DOMAIN, IP addresses,
+    /// CIDRs or *, separated by commas. Loopback, link-local and cloud metadata addresses are only
+    /// allowed by an address or CIDR within their range.
+    #[arg(long, env = "QUORATE_ALLOWED_DESTINATIONS", default_value = "*")]
+    pub allowed_destinations: Allowlist,
+
+    /// Show the value of a Prometheus gate that fails in the config's status and events.
+    #[arg(long, env = "QUORATE_REVEAL_GATE_VALUES")]
+    pub reveal_gate_values: bool,
 
     /// Elect one of several replicas as the leader. Only the leader writes; the others stand by.
     #[arg(long, env = "QUORATE_LEADER_ELECT")]

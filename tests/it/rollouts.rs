@@ -434,6 +434,10 @@ async fn impossible_rollouts_are_rejected_or_reported() {
     let cluster = &shared().await.cluster;
     let env = TestEnv::new(cluster);
     let rejected = [
+        (
+            "strategy: Canary, steps: [{pods: 1}], gates: [{name: a, http: {url: 'http://x'}, secretRef: {name: s}}]",
+            "require an https:// url",
+        ),
         ("strategy: Canary", "steps require strategy Canary"),
         (
             "strategy: Quorum, steps: [{pods: 1}]",

@@ -63,6 +63,10 @@ spec:
         {{- if not .Values.coordination.enabled }}
         - --disable-coordination
         {{- end }}
+        - {{ join "," .Values.operator.allowedDestinations | printf "--allowed-destinations=%s" | quote }}
+        {{- if .Values.operator.revealGateValues }}
+        - --reveal-gate-values
+        {{- end }}
         {{- with .Values.extraArgs }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

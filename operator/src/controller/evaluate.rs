@@ -149,7 +149,10 @@ fn check_gates(
             step_state.clone(),
         );
         tokio::spawn(async move {
-            let result = operator.gates.check(&gate).await;
+            let result = operator
+                .gates
+                .check(&operator.client, &key.namespace, &gate)
+                .await;
             operator
                 .store
                 .gate_checked(&key, &step_state, (&gate.name, result));

@@ -21,6 +21,7 @@ use crate::{
     Key, Operator,
     agreement::Agreements,
     clusters::{self, Clusters},
+    egress::Allowlist,
     gates::GateClient,
     lock_reclaim,
     observe::watches,
@@ -48,6 +49,10 @@ pub struct Settings {
     pub refresh_volumes: bool,
     /// Whether queues and locks are left alone.
     pub disable_coordination: bool,
+    /// Where gates and the members of ClusterQuorums may be.
+    pub allowed_destinations: Allowlist,
+    /// Whether a status shows the value of a Prometheus gate that fails.
+    pub reveal_gate_values: bool,
     /// The leader election, if there are several replicas.
     pub election: Option<leader::Election>,
 }
@@ -76,6 +81,8 @@ pub async fn run(
         namespaces,
         refresh_volumes,
         disable_coordination,
+        allowed_destinations,
+        reveal_gate_values,
         election,
     } = settings.into();
     let leader = Arc::new(leader::Leader::default());
@@ -86,7 +93,7 @@ pub async fn run(
             client.clone()
         },
         store: Store::default(),
-        gates: GateClient::default(),
+        gates: GateClient::new(allowed_destinations, reveal_gate_values),
         metrics: Metrics::default(),
         health: Health::new(watches::watch_names(&namespaces)),
         namespaces,

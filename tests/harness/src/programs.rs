@@ -71,7 +71,11 @@ async fn start(name: &str, kubeconfig: &Path, arguments: &[&str], log: &Path) ->
     let _ = std::fs::remove_file(log);
     let mut args: Vec<String> = arguments.iter().map(|arg| (*arg).to_owned()).collect();
     args.push("--listen=127.0.0.1:0".into());
-    let environment = [("KUBECONFIG", kubeconfig.display().to_string())];
+    let environment = [
+        ("KUBECONFIG", kubeconfig.display().to_string()),
+        // The gates and clusters of tests are on this machine.
+        ("QUORATE_ALLOWED_DESTINATIONS", "127.0.0.1".to_owned()),
+    ];
     let mut process = Process::start(&path_of(name)?, &args, &environment, log)?;
     let address = wait_for(&format!("{name} to listen"), || {
         // In this order, so that the output of an ended program is complete.

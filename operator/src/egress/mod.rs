@@ -1,0 +1,12 @@
+//! Connections to addresses that users choose: gates, and the members of ClusterQuorums.
+//!
+//! The operator may reach more than its users do. So it connects only where its administrator
+//! allows, and does not repeat what a server there responds.
+//!
+//! Calls those addresses, but not its own API server.
+
+mod allowlist;
+mod connector;
+
+pub use allowlist::Allowlist;
+pub use connector::{Connector, describe_failure};
