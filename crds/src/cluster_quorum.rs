@@ -41,7 +41,7 @@ pub struct ClusterQuorumSpec {
 #[serde(rename_all = "camelCase")]
 pub struct ClusterQuorumRef {
     /// The name of the ClusterQuorum.
-    #[schemars(length(min = 1, max = 253))]
+    #[schemars(length(min = 1, max = 253), regex(pattern = crate::names::NAME_PATTERN))]
     pub name: String,
 }
 
@@ -74,7 +74,7 @@ pub struct ClusterMember {
 #[serde(rename_all = "camelCase")]
 pub struct KubeconfigRef {
     /// The name of the Secret.
-    #[schemars(length(min = 1, max = 253))]
+    #[schemars(length(min = 1, max = 253), regex(pattern = crate::names::NAME_PATTERN))]
     pub name: String,
 
     /// The key in the Secret.

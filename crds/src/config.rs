@@ -157,7 +157,7 @@ pub struct Layer {
 #[serde(rename_all = "camelCase")]
 pub struct ObjectRef {
     /// The object's name.
-    #[schemars(length(min = 1, max = 253))]
+    #[schemars(length(min = 1, max = 253), regex(pattern = crate::names::NAME_PATTERN))]
     pub name: String,
 
     /// The key whose document is read. Its extension determines the format: .json, .toml,
@@ -177,13 +177,13 @@ pub struct ObjectRef {
 #[serde(rename_all = "camelCase")]
 pub struct ConfigRef {
     /// The other config's name.
-    #[schemars(length(min = 1, max = 63))]
+    #[schemars(length(min = 1, max = 63), regex(pattern = crate::names::NAME_PATTERN))]
     pub name: String,
 
     /// The other config's namespace, by default this one. A config of another namespace must list
     /// this namespace in its spec.sharedWith.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 63))]
+    #[schemars(length(min = 1, max = 63), regex(pattern = crate::names::NAME_PATTERN))]
     pub namespace: Option<String>,
 
     /// Whether the other config may be missing; the layer is then empty.
@@ -246,7 +246,7 @@ pub struct File {
 #[serde(rename_all = "camelCase")]
 pub struct KeyRef {
     /// The object's name.
-    #[schemars(length(min = 1, max = 253))]
+    #[schemars(length(min = 1, max = 253), regex(pattern = crate::names::NAME_PATTERN))]
     pub name: String,
 
     /// The key in its data or binaryData.

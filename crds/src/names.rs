@@ -86,6 +86,10 @@ pub const LOCK_GRANTED: &str = "quorate.io/granted";
 /// Annotation on objects of the coordination API: the uid of the pod that wrote this version.
 pub const WRITER: &str = "quorate.io/writer";
 
+/// The form of a name in a reference. Names become part of the operator's URLs, so they must not
+/// contain `/` or `?`.
+pub const NAME_PATTERN: &str = "^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$";
+
 /// Data key of the manifest.
 pub const MANIFEST_KEY: &str = "quorate.manifest.json";
 /// Data key of the provenance.

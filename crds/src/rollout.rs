@@ -328,7 +328,7 @@ pub struct CredentialsRef {
     /// The Secret's name.
     #[schemars(
         length(min = 1, max = 253),
-        regex(pattern = r"^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$")
+        regex(pattern = crate::names::NAME_PATTERN)
     )]
     pub name: String,
 }
@@ -339,7 +339,7 @@ pub struct CaRef {
     /// The ConfigMap's name.
     #[schemars(
         length(min = 1, max = 253),
-        regex(pattern = r"^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$")
+        regex(pattern = crate::names::NAME_PATTERN)
     )]
     pub name: String,
 

@@ -435,6 +435,10 @@ async fn impossible_rollouts_are_rejected_or_reported() {
     let env = TestEnv::new(cluster);
     let rejected = [
         (
+            "strategy: Canary, steps: [{pods: 1}], gates: [{name: a, http: {url: 'https://x'}, caRef: {name: ../secrets/s}}]",
+            "should match",
+        ),
+        (
             "strategy: Canary, steps: [{pods: 1}], gates: [{name: a, http: {url: 'http://x'}, secretRef: {name: s}}]",
             "require an https:// url",
         ),

@@ -1,4 +1,3 @@
-
 use super::prometheus::check_bounds;
 use super::*;
 use quorate_crds::PrometheusGate;
