@@ -37,7 +37,7 @@ MEASURED := -p quorate-operator -p quorate-sidecar -p quorate-bench -p quorate-h
 
 .PHONY: help tools restored demo demo-stop test test-pure test-cluster test-node readers images bench \
   bench-resolve soak repeat chart-check manifest crds cluster lint docs book deny \
-  build-test
+  advisories build-test
 
 help: ## lists the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -129,3 +129,6 @@ book: ## builds the documentation as a book in target/book
 
 deny: ## checks the licences and sources of all dependencies
 	@deny=$$(tests/deny.sh) && $$deny --locked --log-level error check bans licenses sources
+
+advisories: ## checks all dependencies for known vulnerabilities; needs the network
+	@deny=$$(tests/deny.sh) && $$deny --locked check advisories

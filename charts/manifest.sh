@@ -16,5 +16,5 @@ metadata:
     pod-security.kubernetes.io/enforce: restricted
 M
 release='commonAnnotations.meta\.helm\.sh/release'
-"$helm" template quorate "$root/charts/quorate" --namespace quorate-system --no-hooks --set crds.keep=false \
+"$helm" template quorate "${CHART:-$root/charts/quorate}" --namespace quorate-system --no-hooks --set crds.keep=false \
   --set "$release-name=quorate,$release-namespace=quorate-system" "$@" | grep -vE '^ *helm\.sh/chart: .*$'

@@ -15,7 +15,7 @@ for name in "${!CARGO_MANIFEST@}" "${!CARGO_PKG@}" RUSTC_BOOTSTRAP; do unset "$n
 export QUORATE_LINK=static RUSTC_WRAPPER=$PWD/tests/cluster/static-rustc.sh
 
 # Selects the whole workspace, so that the features of libraries equal those of its other builds.
-built=$(cargo build --quiet --workspace --bin quorate-operator --bin quorate-sidecar --profile "${PROFILE:-dev}" \
+built=$(cargo build --locked --quiet --workspace --bin quorate-operator --bin quorate-sidecar --profile "${PROFILE:-dev}" \
   --message-format=json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p')
 for program in $programs; do
   cp "$(grep "/$program\$" <<<"$built")" "$out/$program.new"

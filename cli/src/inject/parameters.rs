@@ -32,7 +32,11 @@ pub struct MissingParameter(pub &'static str);
 
 impl Default for Parameters {
     fn default() -> Self {
-        let image = concat!("quorate/quorate-sidecar:", env!("CARGO_PKG_VERSION"));
+        // The release workflow names the image that it has pushed, by its digest.
+        let image = option_env!("QUORATE_RELEASED_SIDECAR").unwrap_or(concat!(
+            "quorate/quorate-sidecar:",
+            env!("CARGO_PKG_VERSION")
+        ));
         let all = [
             ("image", image),
             ("image-pull-policy", "IfNotPresent"),

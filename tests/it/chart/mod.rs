@@ -2,6 +2,7 @@
 
 mod content;
 mod install;
+mod release;
 mod requirements;
 mod toggles;
 mod values;

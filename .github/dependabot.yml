@@ -1,0 +1,5 @@
+# Pinned versions get no fixes by themselves.
+version: 2
+updates:
+- {package-ecosystem: github-actions, directory: /, schedule: {interval: monthly}}
+- {package-ecosystem: cargo, directory: /, schedule: {interval: monthly}}
