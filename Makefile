@@ -91,9 +91,9 @@ repeat: build-test ## repeats the end-to-end tests on a busy machine; TIMES=10, 
 images: tools restored ## builds the images of operator and sidecar as OCI archives in target/images; PROFILE=dev is faster
 	@PROFILE=$(or $(PROFILE),release) $(CARGO) run --quiet -p quorate-harness --bin images
 
-bench: tools restored $(if $(PART),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: propagation, memory, rollout, pods (as root), counter, queue, handover, quorum or agreement; BESIDE=FOLDER also measures the programs of another build
+bench: tools restored $(if $(PART),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: propagation, memory, rollout, pods (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); BESIDE=FOLDER also measures the programs of another build
 	@$(TOGETHER) '$(KUBE) && $(NODE)' '$(CARGO) build --release $(MEASURED)'
-	@BESIDE=$(BESIDE) target/release/bench $(PART)
+	@ulimit -Sn hard; BESIDE=$(BESIDE) target/release/bench $(PART)
 
 bench-resolve: ## measures resolving 10, 1,000 and 100,000 keys
 	$(CARGO) bench -p quorate-resolve

@@ -191,7 +191,7 @@ async fn load<T, F: Future<Output = Result<T>>>(
 }
 
 /// Reads the value and writes it back plus one. Retries conflicts at once.
-async fn naive(client: &Client, name: &str) -> Result<()> {
+pub async fn naive(client: &Client, name: &str) -> Result<()> {
     let api: Api<DistributedCounter> = Api::default_namespaced(client.clone());
     loop {
         let mut object = api.get(name).await?;

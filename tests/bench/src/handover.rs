@@ -30,6 +30,7 @@ use tokio::{
 };
 
 use crate::{
+    naive_lock::NaiveLock,
     objects::named,
     results::{percentile, rounded},
 };
@@ -311,7 +312,7 @@ fn leave(turn: &Mutex<Turn>, who: usize, now: Instant) {
 /// A client that acquires the lock.
 enum LockClient {
     Quorate(Lock<KubeRegister<LockState>>),
-    Naive(Box<Naive>),
+    Naive(Box<NaiveLock>),
 }
 
 enum Token {
@@ -332,7 +333,7 @@ async fn lock_client(
             LockClient::Quorate(Lock::on_lease(&namespace, name, session, TTL)?)
         }
         Implementation::Naive => {
-            LockClient::Naive(Box::new(Naive::new(client, name, number).await?))
+            LockClient::Naive(Box::new(NaiveLock::new(client, name, number, 1).await?))
         }
     })
 }
@@ -358,69 +359,9 @@ impl LockClient {
     async fn release(&self, token: Token) -> Result<()> {
         match (self, token) {
             (_, Token::Quorate(held)) => Ok(held.release().await?),
-            (Self::Naive(naive), Token::Naive(lease)) => {
-                Ok(naive.put(&lease, "").await.map(drop)?)
-            }
+            (Self::Naive(naive), Token::Naive(lease)) => naive.release(*lease).await,
             _ => Ok(()),
         }
-    }
-}
-
-/// A mutex on a Lease, as people often write it: all clients watch the Lease, and try to acquire it
-/// when it is free.
-struct Naive {
-    leases: Api<Lease>,
-    name: String,
-    identity: String,
-    seen: watch::Receiver<Lease>,
-}
-
-impl Naive {
-    async fn new(client: Client, name: &str, number: usize) -> Result<Self> {
-        let leases = leases(&client);
-        let seen = follow(&leases, leases.get(name).await?).await?;
-        Ok(Self {
-            leases,
-            name: name.to_owned(),
-            identity: format!("client-{number}"),
-            seen,
-        })
-    }
-
-    async fn acquire(&mut self) -> Result<Lease> {
-        let mut rejected_version = None;
-        loop {
-            let free = |lease: &Lease| {
-                let holder = lease
-                    .spec
-                    .as_ref()
-                    .and_then(|spec| spec.holder_identity.as_deref());
-                holder.is_none_or(str::is_empty)
-                    && lease.metadata.resource_version != rejected_version
-            };
-            let lease = self.seen.wait_for(free).await?.clone();
-            match self.put(&lease, &self.identity).await {
-                Ok(held) => return Ok(held),
-                Err(kube::Error::Api(status)) if status.code == 409 => {
-                    rejected_version = lease.metadata.resource_version;
-                }
-                Err(error) => return Err(error.into()),
-            }
-        }
-    }
-
-    async fn put(&self, lease: &Lease, holder: &str) -> kube::Result<Lease> {
-        let spec = LeaseSpec {
-            holder_identity: Some(holder.to_owned()),
-            ..LeaseSpec::default()
-        };
-        let next = Lease {
-            metadata: lease.metadata.clone(),
-            spec: Some(spec),
-        };
-        self.leases
-            .replace(&self.name, &PostParams::default(), &next)
-            .await
     }
 }
 

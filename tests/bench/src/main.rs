@@ -5,8 +5,10 @@
 
 mod agreement;
 mod counter;
+mod crowd;
 mod handover;
 mod memory;
+mod naive_lock;
 mod objects;
 mod pods;
 mod propagation;
@@ -33,7 +35,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 /// All parts, in this order.
-const PARTS: [&str; 9] = [
+const PARTS: [&str; 10] = [
     "propagation",
     "memory",
     "rollout",
@@ -41,6 +43,7 @@ const PARTS: [&str; 9] = [
     "counter",
     "queue",
     "handover",
+    "crowd",
     "quorum",
     "agreement",
 ];
@@ -62,6 +65,8 @@ async fn main() -> Result<()> {
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => measure(&PARTS).await,
         [part] if PARTS.contains(&part) => measure(&[part]).await,
+        // It takes 25 minutes, so it only runs when it is named.
+        ["steady"] => crowd::steady::measure().await,
         // Processes that the parts start.
         ["relay", kubeconfig] => propagation::relay(&client(Path::new(kubeconfig)).await?).await,
         ["mirror", kubeconfig, file] => {
@@ -71,7 +76,7 @@ async fn main() -> Result<()> {
             rollout::sidecars::run(Path::new(directory), pods).await
         }
         ["watches", ref pods @ ..] => rollout::floor::run(pods).await,
-        _ => bail!("usage: bench [{}]", PARTS.join(" | ")),
+        _ => bail!("usage: bench [{} | steady]", PARTS.join(" | ")),
     }
 }
 
@@ -110,6 +115,7 @@ async fn measure_part(part: &str) -> Result<Vec<Value>> {
             "quorum" => quorum::measure().await,
             "agreement" => Box::pin(agreement::measure()).await,
             "handover" => handover::measure().await,
+            "crowd" => crowd::measure().await,
             "memory" => memory::measure(&BenchEnv::start(&[]).await?).await,
             "pods" => Box::pin(pods::measure()).await,
             _ => {

@@ -319,6 +319,12 @@ impl Cluster {
         self.etcd[member].signal(if cut { Signal::STOP } else { Signal::CONT });
     }
 
+    /// Returns `host:port` of etcd's first member.
+    #[must_use]
+    pub fn etcd_address(&self) -> &str {
+        self.etcd_urls[0].trim_start_matches("http://")
+    }
+
     /// Returns the index of etcd's leader.
     ///
     /// # Errors
