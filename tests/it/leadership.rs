@@ -197,6 +197,11 @@ async fn a_standby_replaces_the_leader_however_it_ends() {
     assert_eq!(published(&env, "three").await, third);
     until_led_by(&env, &last, "op-e").await;
 
+    // Deleting the head does not reset its fence.
+    env.kubectl(&["delete", "secret", "web.quorate", "--wait=false"])
+        .unwrap();
+    assert_eq!(published(&env, "three").await, third);
+
     // The API server rejects writes of a deposed leader, even if nobody has written in between.
     let policy = Helm::new(None)
         .unwrap()

@@ -676,6 +676,10 @@ async fn an_operator_with_an_older_term_cannot_write_heads() {
     assert!(message.contains("is 2 and must not fall to 1"), "{message}");
     // Manual repairs require the recovery group.
     annotate(&[&["--as=admin"], &RECOVERY[..]].concat()).unwrap();
+    let remove = ["annotate", "dcfg", "fenced", "quorate.io/fencing-token-"];
+    assert_denied("fencing", env.kubectl(&remove));
+    env.kubectl(&[&remove[..], &["--as=admin"], &RECOVERY].concat())
+        .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -718,6 +722,12 @@ async fn only_the_operator_writes_and_deletes_heads() {
                 "web.quorate",
                 "quorate.io/revision=9",
                 "--overwrite",
+            ]),
+            ed(&[
+                "annotate",
+                "secret",
+                "web.quorate",
+                "quorate.io/fencing-token=999999999999999999",
             ]),
             ed(&["label", "secret", "web.quorate", "quorate.io/config-"]),
             ed(&["delete", "secret", "web.quorate-r1"]),
