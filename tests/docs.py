@@ -141,7 +141,7 @@ def links(names):
         if page != name and name.endswith(".md") and page != "SUMMARY.md" and page not in listed:
             problems.append(f"{name}: docs/SUMMARY.md does not list it")
     if "docs/architecture.md" in names:
-        problems += renamed_functions() + upward_imports()
+        problems += renamed_functions() + missing_tests() + upward_imports()
     return problems
 
 
@@ -153,6 +153,14 @@ def renamed_functions():
     return [f"docs/architecture.md: the code has no {path}" for path in paths
             if any(part not in defined and not part.startswith("quorate_")
                    for part in path.split("::"))]
+
+
+def missing_tests():
+    """Returns the tests that docs/threat-model.md names, and the code lacks."""
+    code = "\n".join(text_of(name) for name in tracked() if name.endswith(".rs"))
+    named = re.findall(r"`([a-z]+(?:_[a-z]+){2,})`", text_of("docs/threat-model.md"))
+    return [f"docs/threat-model.md: there is no test {test}" for test in named
+            if f"fn {test}(" not in code]
 
 
 def upward_imports():
