@@ -69,6 +69,7 @@ spec:
                           description: The name of the Secret.
                           maxLength: 253
                           minLength: 1
+                          pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                           type: string
                       required:
                       - name

@@ -96,6 +96,7 @@ spec:
                         description: The name of the ClusterQuorum.
                         maxLength: 253
                         minLength: 1
+                        pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                         type: string
                     required:
                     - name
@@ -120,6 +121,7 @@ spec:
                           description: The object's name.
                           maxLength: 253
                           minLength: 1
+                          pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                           type: string
                         optional:
                           description: Whether the object or key may be missing; the file is then left out.
@@ -194,6 +196,7 @@ spec:
                           description: The object's name.
                           maxLength: 253
                           minLength: 1
+                          pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                           type: string
                         optional:
                           description: Whether the object or key may be missing; the file is then left out.
@@ -276,6 +279,7 @@ spec:
                           description: The object's name.
                           maxLength: 253
                           minLength: 1
+                          pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                           type: string
                         optional:
                           description: Whether the object or key may be missing; the layer is then empty.
@@ -290,6 +294,7 @@ spec:
                           description: The other config's name.
                           maxLength: 63
                           minLength: 1
+                          pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                           type: string
                         namespace:
                           description: |-
@@ -297,6 +302,7 @@ spec:
                             this namespace in its spec.sharedWith.
                           maxLength: 63
                           minLength: 1
+                          pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                           type: string
                         optional:
                           description: Whether the other config may be missing; the layer is then empty.
@@ -340,6 +346,7 @@ spec:
                           description: The object's name.
                           maxLength: 253
                           minLength: 1
+                          pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                           type: string
                         optional:
                           description: Whether the object or key may be missing; the layer is then empty.
@@ -387,6 +394,24 @@ spec:
                     items:
                       description: A condition for every step of a Canary.
                       properties:
+                        caRef:
+                          description: A ConfigMap with the only certificate authorities (PEM) to trust for the URL.
+                          properties:
+                            key:
+                              default: ca.crt
+                              description: The key with the certificates.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            name:
+                              description: The ConfigMap's name.
+                              maxLength: 253
+                              minLength: 1
+                              pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                              type: string
+                          required:
+                          - name
+                          type: object
                         failureLimit:
                           description: How many checks in a row may fail before the candidate is rolled back; 0 by default.
                           format: int32
@@ -448,12 +473,28 @@ spec:
                           x-kubernetes-validations:
                           - message: min or max is needed
                             rule: has(self.max) || has(self.min)
+                        secretRef:
+                          description: |-
+                            A Secret with credentials for the URL: the key `token` is sent as a bearer token, or else
+                            `username` and `password` by basic authentication.
+                          properties:
+                            name:
+                              description: The Secret's name.
+                              maxLength: 253
+                              minLength: 1
+                              pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                              type: string
+                          required:
+                          - name
+                          type: object
                       required:
                       - name
                       type: object
                       x-kubernetes-validations:
                       - message: a gate has exactly one of podsReady, http, prometheus
                         rule: '[has(self.podsReady), has(self.http), has(self.prometheus)].filter(x, x).size() == 1'
+                      - message: secretRef and caRef require an https:// url
+                        rule: '!has(self.secretRef) && !has(self.caRef) || has(self.http) && self.http.url.startsWith(''https://'') || has(self.prometheus) && self.prometheus.url.startsWith(''https://'')'
                     maxItems: 8
                     minItems: 1
                     type: array
