@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::{
     Held, KubeNamespace, KubeRegister, Lock, LockError, LockState, Mode, Register, Session,
-    lock::object_name,
+    lock::{call_limit, object_name},
 };
 
 /// A candidate. Clones are the same candidate.
@@ -34,7 +34,7 @@ impl Election<KubeRegister<LockState>> {
         object_name(name)?;
         // Watches every change of the Lease: candidates are few, and client-go does not name a
         // successor when it resigns.
-        let register = KubeRegister::new(namespace, name, ttl / 5).with_writer(&session);
+        let register = KubeRegister::new(namespace, name, call_limit(ttl)).with_writer(&session);
         Ok(Self(Lock::new(
             register,
             session,

@@ -23,7 +23,10 @@ use quorate_client::{Cause, timed};
 use quorate_crds::names;
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::{KubeNamespace, Register, RegisterError, Session, Version, Versioned};
+use crate::{
+    KubeNamespace, Register, RegisterError, Session, Version, Versioned,
+    lossless::{ForeignFields, Lossless},
+};
 
 /// After this many seconds the API server ends a watch.
 pub(crate) const WATCH_SECONDS: u32 = 290;
@@ -64,17 +67,22 @@ pub trait KubeState: Clone + Send + Sync + 'static {
 }
 
 /// The version of an object: its metadata as of that version, or `None` if the object does not
-/// exist.
+/// exist. It also carries the fields that the next write must keep.
 #[derive(Clone, Debug, Default)]
-pub struct ObjectVersion(Option<Arc<ObjectMeta>>);
+pub struct ObjectVersion(Option<Arc<ObjectMeta>>, ForeignFields);
 
 impl ObjectVersion {
     pub(crate) fn of(metadata: &ObjectMeta) -> Self {
         // Managed fields are large, and only the API server needs them.
-        Self(Some(Arc::new(ObjectMeta {
+        let metadata = ObjectMeta {
             managed_fields: None,
             ..metadata.clone()
-        })))
+        };
+        Self(Some(Arc::new(metadata)), None)
+    }
+
+    fn of_object<K: Resource>(read: &Lossless<K>) -> Self {
+        Self(Self::of(read.object.meta()).0, read.foreign.clone())
     }
 
     /// Returns the object's metadata; `None` if the object does not exist.
@@ -108,7 +116,7 @@ impl Version for ObjectVersion {
 
 /// A register in one Kubernetes object.
 pub struct KubeRegister<S: KubeState> {
-    api: Api<S::Object>,
+    api: Api<Lossless<S::Object>>,
     namespace: String,
     name: String,
     labels: Option<String>,
@@ -195,12 +203,12 @@ impl<S: KubeState> KubeRegister<S> {
             .boxed()
     }
 
-    fn versioned(object: &S::Object) -> Result<Versioned<S, ObjectVersion>, RegisterError> {
-        let state = S::from_object(object)
+    fn versioned(read: &Lossless<S::Object>) -> Result<Versioned<S, ObjectVersion>, RegisterError> {
+        let state = S::from_object(&read.object)
             .map_err(|invalid| RegisterError::Refused(invalid.to_string()))?;
         Ok(Versioned {
             state,
-            version: ObjectVersion::of(object.meta()),
+            version: ObjectVersion::of_object(read),
         })
     }
 }
@@ -220,7 +228,7 @@ impl<S: KubeState> Register for KubeRegister<S> {
             None => match S::when_missing() {
                 Some(state) => Ok(Versioned {
                     state,
-                    version: ObjectVersion(None),
+                    version: ObjectVersion::default(),
                 }),
                 None => Err(RegisterError::Refused(
                     "it does not exist: create it first".to_owned(),
@@ -246,7 +254,10 @@ impl<S: KubeState> Register for KubeRegister<S> {
                 .get_or_insert_default()
                 .insert(names::WRITER.to_owned(), writer.clone());
         }
-        let object = next.to_object(metadata);
+        let object = Lossless {
+            object: next.to_object(metadata),
+            foreign: base.1.clone(),
+        };
         let written = if base.0.is_none() {
             timed_call(self.limit, "create", self.api.create(&params, &object)).await?
         } else if S::IN_STATUS {
@@ -264,7 +275,7 @@ impl<S: KubeState> Register for KubeRegister<S> {
             )
             .await?
         };
-        let version = ObjectVersion::of(written.meta());
+        let version = ObjectVersion::of_object(&written);
         if version == *base {
             // The API server ignores an update that changes nothing, and watches do not report it.
             return Err(RegisterError::Refused(
@@ -294,6 +305,10 @@ impl<S: KubeState> Register for KubeRegister<S> {
             ),
             None => self.watch(from),
         }
+    }
+
+    fn is_selective(&self) -> bool {
+        self.labels.is_some()
     }
 
     fn name(&self) -> String {

@@ -12,6 +12,7 @@ mod hlc;
 mod kube_register;
 mod lamport;
 pub mod lock;
+mod lossless;
 mod namespace;
 pub mod queue;
 pub mod quorum;

@@ -52,6 +52,12 @@ pub trait Register: Send + Sync + 'static {
         self.watch(from)
     }
 
+    /// Returns whether [`Register::watch`] reports only the versions that concern this client. It
+    /// reports `None` for the first version that does not.
+    fn is_selective(&self) -> bool {
+        false
+    }
+
     /// Returns the register's kind, namespace and name, for error messages.
     fn name(&self) -> String;
 }

@@ -81,7 +81,7 @@ pub const LOCK: &str = "quorate.io/lock";
 /// Annotation on a Lease: the state of one member of a `RedLock`. The member's token is in
 /// [`FENCING_TOKEN`].
 pub const REDLOCK: &str = "quorate.io/redlock";
-/// Label on a Lease: the client that the lock was last granted to. Only that client watches for it.
+/// Label on a Lease: the client that is notified of this version, usually of its grant, or `many`.
 pub const LOCK_GRANTED: &str = "quorate.io/granted";
 /// Annotation on objects of the coordination API: the uid of the pod that wrote this version.
 pub const WRITER: &str = "quorate.io/writer";

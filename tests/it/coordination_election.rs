@@ -40,6 +40,8 @@ impl Kind {
 struct LeaderReport {
     who: String,
     at: u64,
+    /// client-go has no terms.
+    term: Option<u64>,
 }
 
 /// A period in which a candidate reported that it was the leader.
@@ -131,7 +133,7 @@ impl Race {
 fn leaderships(reports: &[LeaderReport]) -> Vec<Leadership> {
     let (mut all, mut latest): (Vec<Leadership>, HashMap<&str, usize>) =
         (Vec::new(), HashMap::new());
-    for LeaderReport { who, at } in reports {
+    for LeaderReport { who, at, .. } in reports {
         match latest.get(who.as_str()).map(|index| &mut all[*index]) {
             Some(present) if at - present.until < SILENCE => present.until = *at,
             _ => {
@@ -155,6 +157,38 @@ fn overlap(leaderships: &[Leadership]) -> Option<[Leadership; 2]> {
             .find(|other| other.from <= one.until && one.from <= other.until)?;
         Some([one.clone(), other.clone()])
     })
+}
+
+/// Returns a report whose term is lower than the one before, or the same although another candidate
+/// has led since.
+fn stale_term(reports: &[LeaderReport]) -> Option<&LeaderReport> {
+    let mut highest = None;
+    let stale = reports.windows(2).find(|pair| {
+        let (before, report) = (&pair[0], &pair[1]);
+        highest = highest.max(before.term);
+        let continues = before.who == report.who && before.term == report.term;
+        kind(&report.who) == Kind::Ours && !continues && report.term <= highest
+    });
+    stale.map(|pair| &pair[1])
+}
+
+#[test]
+fn a_term_that_does_not_rise_is_detected() {
+    let is_stale = |later: [(&str, Option<u64>); 2]| {
+        let reports = [("ours-0", Some(5)), later[0], later[1]];
+        let reports = reports.map(|(who, term)| LeaderReport {
+            who: who.to_owned(),
+            at: 0,
+            term,
+        });
+        stale_term(&reports).is_some()
+    };
+    assert!(!is_stale([("ours-0", Some(5)), ("ours-1", Some(6))]));
+    assert!(!is_stale([("go-2", None), ("ours-0", Some(6))]));
+    assert!(is_stale([("ours-0", Some(5)), ("ours-1", Some(5))]));
+    assert!(is_stale([("ours-0", Some(6)), ("ours-0", Some(5))]));
+    assert!(is_stale([("go-2", None), ("ours-0", Some(5))]));
+    assert!(is_stale([("go-2", None), ("ours-1", None)]));
 }
 
 /// Counts how often leadership passed from Quorate to client-go, and back.
@@ -242,13 +276,15 @@ async fn quorate_and_client_go_never_lead_simultaneously() {
             race.candidates[leader] = race.enter(kind.other(), &[]);
         }
     }
-    let all = leaderships(&race.reports());
+    let reports = race.reports();
+    let all = leaderships(&reports);
     let (to_go, to_ours) = passed(&all);
     println!(
         "{} leaderships; from us to client-go {to_go} times, and back {to_ours} times",
         all.len()
     );
     assert!(overlap(&all).is_none(), "{:?}", overlap(&all));
+    assert!(stale_term(&reports).is_none(), "{:?}", stale_term(&reports));
     assert!(is_enough(&all), "{all:?}");
 
     // Negative control: a candidate that ignores the Lease is detected.

@@ -95,10 +95,8 @@ async fn a_lock_stays_exclusive_despite_all_faults() {
     let events = events(&clients);
     caught_up(&lease_versions, &leases, "contended").await;
     let versions = lock_versions(&lease_versions.versions());
-    let (grants, accepted) = (
-        history::grants(&events),
-        tokens(&secret_versions.versions()),
-    );
+    let secret_versions = secret_versions.versions();
+    let (grants, accepted) = (history::grants(&events), tokens(&secret_versions));
     let rejected = events
         .iter()
         .filter(|event| {
@@ -137,6 +135,11 @@ async fn a_lock_stays_exclusive_despite_all_faults() {
     history::versions(&versions).unwrap();
     history::shown(&grants, &versions).unwrap();
     history::fenced(&accepted).unwrap();
+    history::token_order(&grants, &versions).unwrap();
+    history::no_stale_writes(&writers(&secret_versions), &versions).unwrap();
+    let ended = grants.iter().filter(|grant| grant.until < deleting);
+    let ended: Vec<Grant> = ended.cloned().collect();
+    history::no_valid_holder_rejected(&ended, &events).unwrap();
     // Negative control: a write with an earlier holder's token is rejected.
     let mut late = secrets.get("protected").await.unwrap();
     late.metadata
@@ -253,6 +256,15 @@ fn tokens(versions: &[Version<Secret>]) -> Vec<u64> {
         .iter()
         .filter_map(|(_, secret)| annotation(secret.as_ref()?))
         .collect()
+}
+
+/// Returns the claim that wrote each version of a Secret.
+fn writers(versions: &[Version<Secret>]) -> Vec<&str> {
+    let writers = versions.iter().filter_map(|(_, secret)| {
+        let annotations = secret.as_ref()?.metadata.annotations.as_ref()?;
+        annotations.get("by")?.split(' ').next()
+    });
+    writers.collect()
 }
 
 /// Waits until the recorder has the current version.

@@ -275,6 +275,7 @@ fn lock_is_right(clients: &ClientProcesses, versions: &[Version<Lease>]) -> usiz
         .collect();
     locking::exclusion(&grants).unwrap();
     locking::tokens(&grants).unwrap();
+    locking::succession(&grants).unwrap();
     locking::versions(&versions).unwrap();
     grants.len()
 }

@@ -728,10 +728,21 @@ async fn lock_commands_show_holders_waiters_and_elections() {
     // A semaphore in use with another number of permits.
     let holder = cli.spawn_locked("pool --permits 1/3", "echo pid $$ >> $LOG; exec sleep 3600");
     begun(&cli).await;
-    let other = cli.run("lock run pool --permits 1/2 -- true").await;
+    let other = cli
+        .run("lock run pool --permits 1/2 --wait 0s -- true")
+        .await;
     assert_eq!(other.code, 125, "{other:?}");
     has(&other.err, &["is in use with 3 permits, not 2"]);
     has(&cli.run("lock list").await.out, &["1 of 3"]);
+    let newer = cli.spawn_locked("pool --permits 2/5 --wait 5m", "echo slots $QUORATE_SLOTS");
+    cli.until_waiting("pool", 1).await;
+    signal(&holder, Signal::TERM);
+    let newer = output_of(newer).await;
+    assert_eq!(
+        (newer.code, newer.out.trim()),
+        (0, "slots 0,1"),
+        "{newer:?}"
+    );
     drop(holder);
 
     // A Lease with an invalid state.

@@ -115,7 +115,7 @@ impl TestEnv for EventLog {
         self.0.lock().unwrap().push(event);
     }
 
-    async fn write(&self, _: &str, _: u64) -> Option<bool> {
+    async fn write(&self, _: &history::Grant, _: &[u32]) -> Option<bool> {
         None
     }
 }
@@ -283,6 +283,7 @@ async fn any_three_of_five_clusters_stay_consistent() {
     assert!(is_enough(rounds));
     history::exclusion(&grants).unwrap();
     history::tokens(&grants).unwrap();
+    history::succession(&grants).unwrap();
 
     // With two more members lost, two of five still have the register, and one has no data.
     let two = BTreeSet::from([1, 2]);

@@ -4,6 +4,8 @@
 #[cfg(test)]
 mod lock;
 #[cfg(test)]
+mod lock_waiters;
+#[cfg(test)]
 mod quorum;
 #[cfg(test)]
 mod reconfigure;

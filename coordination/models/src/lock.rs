@@ -10,7 +10,7 @@ use crate::search::{search, soak_depth};
 use jiff::Timestamp;
 use quorate_coordination::{
     LockState, Mode, Step,
-    lock::{Claim, Heartbeat},
+    lock::{Claim, Heartbeat, Repair},
 };
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
@@ -77,8 +77,8 @@ enum Action {
     Release(usize),
     /// The client releases the lock, and makes its next claim in the same write.
     PassOn(usize),
-    /// The client sees the known holder expire, and takes the lock.
-    Steal(usize),
+    /// The client answers its probe, takes a vacant lock, or sees the known holder expire.
+    Repair(usize),
     /// A write arrives, and its sender gets a reply or not.
     Land(usize, bool),
     /// A write never arrives.
@@ -195,7 +195,7 @@ impl Model for Locks {
                         actions.push(Action::Acquire(number));
                     }
                     if known.position(&id).is_some() {
-                        actions.push(Action::Steal(number));
+                        actions.push(Action::Repair(number));
                     }
                 }
             }
@@ -264,16 +264,26 @@ impl Model for Locks {
                     })
                     .then_some(())?;
             }
-            Action::Steal(client) => {
+            Action::Repair(client) => {
                 let (_, known) = system.clients[client].known.clone()?;
-                let (heartbeat, _) = known.heartbeats().next()?;
-                if let Heartbeat::Claim(id, renewals) = &heartbeat
-                    && self.0 != Variant::Thief
-                {
-                    system.expire(id, *renewals);
-                }
+                let id = claim(client, system.clients[client].claim).id;
+                let repair = if known.is_passed_over(&id) {
+                    Repair::Answer
+                } else if known.is_vacant() {
+                    Repair::PassOver(known.front()?)
+                } else {
+                    let (heartbeat, _) = known.heartbeats().next()?;
+                    if let Heartbeat::Claim(id, renewals) = &heartbeat
+                        && self.0 != Variant::Thief
+                    {
+                        system.expire(id, *renewals);
+                    }
+                    Repair::Expire(vec![heartbeat])
+                };
                 system
-                    .send(client, |state| (plain(state.steal(&heartbeat, now)), None))
+                    .send(client, |state| {
+                        (plain(state.repair(&repair, &id, now)), Some(0))
+                    })
                     .then_some(())?;
             }
             Action::Land(number, acknowledged) => {

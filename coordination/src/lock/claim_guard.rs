@@ -5,10 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::{Instant, sleep};
 
-use super::{
-    Inner,
-    state::{Claim, LockState},
-};
+use super::{Claim, Inner, LockState};
 use crate::Register;
 
 /// The wait after a failed withdrawal. It doubles.

@@ -3,31 +3,28 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
-use jiff::Timestamp;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, sleep_until},
 };
 
 use super::{
-    Inner, LockError,
+    Claim, Inner, LockError, Mode, Repair,
     claim_guard::ClaimGuard,
-    expiry::holder_ttl,
+    expiry::{holder_ttl, poll_interval},
     held::Held,
-    state::{Claimed, LockState, Mode},
+    state::{Claimed, LockState},
     watcher::Latest,
 };
-use crate::{OperationError, Register, RetryPolicy, Step, Version, Versioned};
+use crate::{Completed, OperationError, Register, RetryPolicy, Step, Version, Versioned};
 
 /// How long the withdrawal of a claim may delay the error after the time to wait has passed.
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The wait after a failed read, or if an expired holder could not be removed.
+/// The wait after a failed read or repair.
 const RETRY: Duration = Duration::from_millis(500);
-/// How often waiters read a Lease held by a foreign client, which does not notify them of its
-/// release.
-const FOREIGN_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The delay between waiters that see a holder expire: the first in the queue acts first.
-const STAGGER: Duration = Duration::from_millis(30);
+/// A grant with less than this percentage of its TTL left is renewed before it is used. A waiter
+/// whose reads are on time has more.
+const USABLE_PERCENT: u32 = 45;
 
 /// How long a client waits for the lock.
 #[derive(Clone, Copy)]
@@ -83,15 +80,17 @@ pub struct Claiming<'a, R: Register<State = LockState>> {
 enum Progress<R: Register<State = LockState>> {
     /// The lock is held.
     Held(Held<R>),
-    /// The claim is in the register.
+    /// The claim is in the register, or waits for room in it.
     Waiting(PendingClaim<R>),
     /// The claim is gone, and the next one needs a new id.
     Lost,
 }
 
-/// A claim in the register, which may have been granted.
+/// A claim that waits, or has just been granted.
 struct PendingClaim<R: Register<State = LockState>> {
     guard: ClaimGuard<R>,
+    /// Whether the claim was written. Otherwise the queue was full.
+    queued: bool,
     /// The last known state of the lock.
     at: Versioned<LockState, R::Version>,
     /// The claim was certainly not granted before this time.
@@ -186,22 +185,16 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
                 if let Some(held) = replaces {
                     held.disarm();
                 }
-                return Ok(Progress::Waiting(PendingClaim {
-                    guard,
-                    read_at: Instant::now() + self.poll_interval(&done.at.state),
-                    at: done.at,
-                    since: done.sent,
-                    updates: None,
-                }));
+                return Ok(self.pending(guard, done));
             }
-            Claimed::Busy(by) => {
-                // A client that only calls `try_acquire` detects expired holders here.
-                if self.unblock(&done.at.state, 0).await.is_some() {
-                    guard.disarm();
-                    return Ok(Progress::Lost);
-                }
-                self.busy(by)
+            Claimed::Full if self.deadline.waits() => return Ok(self.pending(guard, done)),
+            Claimed::Busy(_) | Claimed::Full | Claimed::OtherPermits(_)
+                if self.unblock(&done.at.state, &guard.claim).await =>
+            {
+                guard.disarm();
+                return Ok(Progress::Lost);
             }
+            Claimed::Busy(by) => self.busy(by),
             Claimed::Full => LockError::Full { lock },
             Claimed::OtherPermits(others) => {
                 let asked = match self.mode {
@@ -223,77 +216,114 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
         Err(refusal)
     }
 
+    fn pending(&self, guard: ClaimGuard<R>, done: Completed<R, Claimed>) -> Progress<R> {
+        Progress::Waiting(PendingClaim {
+            guard,
+            queued: done.outcome != Claimed::Full,
+            read_at: Instant::now() + poll_interval(self.inner.ttl),
+            at: done.at,
+            since: done.sent,
+            updates: None,
+        })
+    }
+
     /// Follows a claim to its next state.
     async fn follow(&self, claim: PendingClaim<R>) -> Result<Progress<R>, LockError> {
-        let (state, id) = (&claim.at.state, claim.guard.id());
-        if state.holds(id) {
-            return self.take(claim).await;
+        let state = &claim.at.state;
+        let waits = if claim.queued {
+            state.position(claim.guard.id()).is_some()
+        } else {
+            state.is_full(&claim.guard.claim)
+        };
+        if waits {
+            return Ok(Progress::Waiting(self.wait(claim).await?));
         }
-        if let Some(position) = state.position(id) {
-            return Ok(Progress::Waiting(self.wait(claim, position).await?));
-        }
-        claim.guard.disarm();
-        Ok(Progress::Lost)
+        self.take(claim).await
     }
 
-    /// Takes the granted lock, unless its grant was noticed so late that it can no longer be
-    /// renewed.
+    /// Takes the lock if the claim holds it. A grant that was noticed late, or has no token yet, is
+    /// renewed first.
     async fn take(&self, claim: PendingClaim<R>) -> Result<Progress<R>, LockError> {
         let PendingClaim {
-            guard, at, since, ..
+            guard,
+            mut at,
+            mut since,
+            ..
         } = claim;
         let inner = self.inner;
-        let (mut sent, mut renewals) = (since, 0);
-        if inner.session.clock.now().saturating_sub(since) > holder_ttl(inner.ttl) / 2 {
-            renewals = 1;
+        let token = |at: &Versioned<LockState, R::Version>| match self.mode {
+            Mode::Shared => at.state.shared_token,
+            Mode::Exclusive | Mode::Permits { .. } => Some(at.version.token()),
+        };
+        let needed_until = inner.session.clock.now() + inner.ttl * USABLE_PERCENT / 100;
+        if let Some(holder) = at.state.holder(guard.id())
+            && (since + holder_ttl(holder.ttl()) < needed_until || token(&at).is_none())
+        {
             let renewed = inner.run(inner.ttl, RetryPolicy::urgent(), |state, now| {
-                state.renew(guard.id(), renewals, now)
+                state.renew(guard.id(), 1, now)
             });
             let renewed = renewed.await?;
-            if !renewed.outcome {
-                guard.disarm();
-                return Ok(Progress::Lost);
-            }
-            sent = renewed.sent;
+            (at, since) = (renewed.at, renewed.sent);
         }
-        let token = at.version.token();
-        Ok(Progress::Held(Held::new(guard, token, sent, renewals)))
+        let Some(holder) = at.state.holder(guard.id()) else {
+            guard.disarm();
+            return Ok(Progress::Lost);
+        };
+        Ok(token(&at).map_or(Progress::Lost, |token| {
+            Progress::Held(Held::new(guard, holder, token, since))
+        }))
     }
 
-    /// Waits until the state of the lock changes.
-    async fn wait(
-        &self,
-        mut claim: PendingClaim<R>,
-        position: usize,
-    ) -> Result<PendingClaim<R>, LockError> {
-        let inner = self.inner;
+    /// Waits until the state of the lock changes or a repair is due, or writes a due repair.
+    async fn wait(&self, mut claim: PendingClaim<R>) -> Result<PendingClaim<R>, LockError> {
+        let (inner, known) = (self.inner, claim.at.version.token());
         let updates = claim.updates.get_or_insert_with(|| {
-            let (mut updates, known) = (inner.subscribe(), claim.at.version.token());
+            let mut updates = inner.subscribe();
             // The watch may have reported the grant before the reply to the claim arrived.
             if inner.latest().is_some_and(|at| at.version.token() > known) {
                 updates.mark_changed();
             }
             updates
         });
-        if let Some(after) = self.unblock(&claim.at.state, position).await {
-            claim.at = after;
-            return Ok(claim);
-        }
+        let until_repair = match self.next_repair(&claim.at.state, &claim.guard.claim) {
+            Some((Duration::ZERO, repair)) => {
+                if let Some(done) = self.repair(&repair, &claim.guard.claim).await {
+                    if done.outcome {
+                        claim.since = done.sent;
+                    }
+                    claim.at = done.at;
+                    return Ok(claim);
+                }
+                RETRY
+            }
+            Some((left, _)) => left,
+            None => inner.ttl,
+        };
         let notified = tokio::select! {
             biased;
             notified = updates.changed() => notified.is_ok(),
             () = self.deadline.over() => return Err(self.give_up(claim).await),
-            () = sleep(self.until_expiry(&claim.at.state, position)) => false,
             () = sleep_until(claim.read_at) => false,
+            () = sleep(until_repair) => return Ok(claim),
         };
-        let is_newer = |latest: &Versioned<LockState, R::Version>| {
-            latest.version.token() > claim.at.version.token() && latest.state.has(claim.guard.id())
-        };
-        if notified && let Some(latest) = inner.latest().filter(is_newer) {
-            // A watch may be late, so it does not move the time from which the grant counts.
-            claim.at = latest;
-            return Ok(claim);
+        if notified && let Some(latest) = inner.latest() {
+            let token = latest.version.token();
+            if token > known && latest.state.has(claim.guard.id()) == claim.queued {
+                // A watch may be late, so it does not move the time from which the grant counts.
+                claim.at = latest;
+                return Ok(claim);
+            }
+            // The lock concerns others again. All waiters learn that at once, and need not read.
+            if token == known && inner.register.is_selective() {
+                return Ok(claim);
+            }
         }
+        self.read(claim).await
+    }
+
+    /// Reads the lock, until that succeeds or the time has passed.
+    async fn read(&self, mut claim: PendingClaim<R>) -> Result<PendingClaim<R>, LockError> {
+        let inner = self.inner;
         loop {
             let sent = inner.session.clock.now();
             match inner
@@ -304,7 +334,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
                     if at.state.position(claim.guard.id()).is_some() {
                         claim.since = sent;
                     }
-                    claim.read_at = Instant::now() + self.poll_interval(&at.state);
+                    claim.read_at = Instant::now() + poll_interval(inner.ttl);
                     claim.at = at;
                     return Ok(claim);
                 }
@@ -321,8 +351,19 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
     /// Withdraws a claim whose time has passed.
     async fn give_up(&self, claim: PendingClaim<R>) -> LockError {
         let inner = self.inner;
-        let latest = inner.latest();
-        let by = latest.map_or_else(String::new, |at| at.state.held_by());
+        if !claim.queued {
+            claim.guard.disarm();
+            let lock = inner.name.clone();
+            return LockError::Full { lock };
+        }
+        let state = inner.latest().unwrap_or(claim.at).state;
+        let by = match (state.other_permits(self.mode), self.mode) {
+            (Some(others), Mode::Permits { of, .. }) => {
+                let by = state.held_by();
+                format!("{by}, and is in use with {others} permits, not {of}")
+            }
+            _ => state.held_by(),
+        };
         // This usually withdraws the claim before the error is returned. Otherwise the guard does.
         let limit = WITHDRAWAL_TIMEOUT.min(inner.ttl);
         if inner.release(claim.guard.id(), limit).await.is_ok() {
@@ -339,52 +380,42 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
         }
     }
 
-    /// Removes an expired holder, or grants a free lock to the next waiter. Returns the state after
-    /// that.
-    async fn unblock(
-        &self,
-        state: &LockState,
-        position: usize,
-    ) -> Option<Versioned<LockState, R::Version>> {
-        let inner = self.inner;
-        let now = inner.session.clock.now().saturating_sub(stagger(position));
-        let expired = inner.observer.lock().expired(state, now);
-        let is_free = || matches!(state.grant_next(Timestamp::UNIX_EPOCH), Step::Write(..));
-        if expired.is_none() && !is_free() {
-            return None;
+    /// Repairs the lock for a client that does not wait, since it may be the only live one. Returns
+    /// whether another attempt is worthwhile.
+    async fn unblock(&self, state: &LockState, claim: &Claim) -> bool {
+        match self.next_repair(state, claim) {
+            Some((Duration::ZERO, repair)) => self.repair(&repair, claim).await.is_some(),
+            // Nobody holds it, and it takes only a moment to learn whether a waiter is alive.
+            Some((left, _)) if state.is_vacant() => {
+                sleep(left).await;
+                true
+            }
+            _ => false,
         }
-        let done = inner.run(
-            inner.ttl,
-            RetryPolicy::urgent(),
-            |state, now| match &expired {
-                Some(heartbeat) => state.steal(heartbeat, now),
-                None => state.grant_next(now),
-            },
-        );
-        // If another client was first, the state has changed as well.
-        done.await.ok().map(|done| done.at)
     }
 
-    /// Returns the time until a silent holder expires, or a short wait if it has expired and could
-    /// not be removed.
-    fn until_expiry(&self, state: &LockState, position: usize) -> Duration {
-        let inner = self.inner;
-        let next = inner.observer.lock().next_expiry(state);
-        let now = inner.session.clock.now();
-        let left = next.map_or(inner.ttl, |next| {
-            (next + stagger(position)).saturating_sub(now)
+    /// Returns the next repair, and the time until it is due.
+    fn next_repair(&self, state: &LockState, claim: &Claim) -> Option<(Duration, Repair)> {
+        let now = self.inner.session.clock.now();
+        let observer = &self.inner.cache.observer;
+        let (due, repair) = observer.lock().next_repair(state, claim, now)?;
+        Some((due.saturating_sub(now), repair))
+    }
+
+    /// Writes a repair, unless another client was first. The outcome is whether it was written. If
+    /// so, the claim was not granted before that write.
+    async fn repair(&self, repair: &Repair, claim: &Claim) -> Option<Completed<R, bool>> {
+        let retry = match repair {
+            Repair::Answer | Repair::Ask(_) => RetryPolicy::default(),
+            Repair::Expire(_) | Repair::Announce | Repair::PassOver(_) => RetryPolicy::urgent(),
+        };
+        let done = self.inner.run(self.inner.ttl, retry, |state, now| {
+            if state.holds(&claim.id) {
+                return Step::Answer(false);
+            }
+            state.repair(repair, &claim.id, now)
         });
-        if left.is_zero() { RETRY } else { left }
-    }
-
-    /// Returns the time until the next read.
-    fn poll_interval(&self, state: &LockState) -> Duration {
-        let third = self.inner.ttl / 3;
-        if state.foreign.is_some() {
-            third.min(FOREIGN_POLL_INTERVAL)
-        } else {
-            third
-        }
+        done.await.ok()
     }
 }
 
@@ -402,8 +433,4 @@ impl<R: Register<State = LockState>> Held<R> {
         let claiming = Claiming::new(&inner, mode, Deadline::after(limit));
         claiming.replacing(guard).held().await
     }
-}
-
-fn stagger(position: usize) -> Duration {
-    STAGGER * u32::try_from(position).unwrap_or(u32::MAX)
 }

@@ -8,9 +8,18 @@
 //! Everything else in this crate relies on these two functions. Source: Gray and Cheriton,
 //! "Leases", 1989.
 
-use std::{collections::HashMap, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
-use super::state::{Heartbeat, LockState};
+use super::{
+    claim::{Claim, Heartbeat},
+    repair::{Front, Repair},
+    state::{LockState, MAX_WAITERS},
+};
+
+/// The longest time that a waiter leaves to those before it, to remove what has expired.
+const EXPIRY_STAGGER: Duration = Duration::from_millis(150);
+/// The longest time that a waiter leaves to those before it, to take a vacant lock.
+const VACANCY_STAGGER: Duration = Duration::from_millis(250);
 
 /// How far the rate of a clock may be off, in percent. Real clocks are off by less than a tenth of
 /// this.
@@ -26,59 +35,130 @@ pub fn holder_ttl(ttl: Duration) -> Duration {
 /// Returns how long an observer waits for a new heartbeat before it declares a holder dead.
 #[must_use]
 pub fn observer_ttl(ttl: Duration) -> Duration {
-    ttl + margin(ttl)
+    ttl.saturating_add(margin(ttl))
 }
 
 fn margin(ttl: Duration) -> Duration {
-    ttl * DRIFT_PERCENT / 100
+    ttl.saturating_mul(DRIFT_PERCENT) / 100
 }
 
-/// The heartbeats that one observer has seen, and since when.
-#[derive(Debug, Default)]
+/// Returns the time between two reads of a waiter.
+#[must_use]
+pub fn poll_interval(ttl: Duration) -> Duration {
+    ttl / 4
+}
+
+/// Returns the TTL of a grant to a waiter, until its first renewal. The other waiters learn of the
+/// grant only by their next read, so it is shorter by that time.
+pub(super) fn provisional_ttl(ttl: Duration) -> Duration {
+    ttl.saturating_sub(poll_interval(ttl))
+}
+
+/// Returns a delay below `longest` that rises with the rank: steeply at first, since the first
+/// waiters are usually alive.
+pub(super) fn stagger(longest: Duration, rank: usize) -> Duration {
+    share(longest, rank, rank + 3)
+}
+
+fn share(time: Duration, part: usize, of: usize) -> Duration {
+    let small = |number| u32::try_from(number).unwrap_or(u32::MAX);
+    time * small(part) / small(of)
+}
+
+/// What one observer has seen of a lock, and since when.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Observer {
-    since: HashMap<Heartbeat, Duration>,
+    since: BTreeMap<Heartbeat, Duration>,
+    front: Option<(Front, Duration)>,
 }
 
 impl Observer {
     /// Records the current state, which was known at `now` at the latest.
     pub fn observe(&mut self, state: &LockState, now: Duration) {
-        let since = state.heartbeats().map(|(heartbeat, _)| {
+        let since = state.expiring().map(|(heartbeat, _)| {
             let first = self.since.get(&heartbeat).copied().unwrap_or(now);
             (heartbeat, first)
         });
         self.since = since.collect();
+        let front = state.front();
+        if self.front.as_ref().map(|(known, _)| known) != front.as_ref() {
+            self.front = front.map(|front| (front, now));
+        }
     }
 
-    /// Returns a holder of this state that has expired.
+    /// Returns the holders and waiters of this state that have expired.
     #[must_use]
-    pub fn expired(&self, state: &LockState, now: Duration) -> Option<Heartbeat> {
-        let (heartbeat, _) = state
-            .heartbeats()
-            .find(|(heartbeat, ttl)| self.due(heartbeat, *ttl).is_some_and(|due| due <= now))?;
-        Some(heartbeat)
+    pub fn expired(&self, state: &LockState, now: Duration) -> Vec<Heartbeat> {
+        let expired = self.expiries(state).filter(|(_, due)| *due <= now);
+        expired.map(|(heartbeat, _)| heartbeat).collect()
     }
 
-    /// Returns when the first holder of this state expires unless a heartbeat changes.
+    /// Returns the next repair by the client with this claim, and when it is due unless the state
+    /// changes. It must not be written earlier.
     #[must_use]
-    pub fn next_expiry(&self, state: &LockState) -> Option<Duration> {
-        state
-            .heartbeats()
-            .filter_map(|(heartbeat, ttl)| self.due(&heartbeat, ttl))
-            .min()
+    pub fn next_repair(
+        &self,
+        state: &LockState,
+        claim: &Claim,
+        now: Duration,
+    ) -> Option<(Duration, Repair)> {
+        if state.probes.contains_key(&claim.id) {
+            return Some((self.answer_due(state, claim)?, Repair::Answer));
+        }
+        let rank = state.ahead_of(&claim.id).count();
+        let delay = stagger(EXPIRY_STAGGER, rank);
+        let expiry = self.next_expiry(state);
+        let expiry = expiry.map(|due| {
+            (
+                due.saturating_add(delay),
+                Repair::Expire(self.expired(state, now)),
+            )
+        });
+        let front = self.front.clone();
+        let front = front.filter(|(known, _)| state.front().as_ref() == Some(known));
+        let stall = front.and_then(|(front, since)| {
+            if state.needs_announcement() {
+                Some((since + delay, Repair::Announce))
+            } else if state.is_vacant() {
+                let due = since + stagger(VACANCY_STAGGER, rank);
+                Some((due, Repair::PassOver(front)))
+            } else {
+                let due = since + claim.ttl() / 2 + delay;
+                state.fits(claim.mode).then_some((due, Repair::Ask(front)))
+            }
+        });
+        expiry.into_iter().chain(stall).min_by_key(|(due, _)| *due)
     }
 
-    fn due(&self, heartbeat: &Heartbeat, ttl: Duration) -> Option<Duration> {
-        Some(*self.since.get(heartbeat)? + observer_ttl(ttl))
+    /// Spreads the answers over a poll interval: hundreds at once would conflict with each other.
+    fn answer_due(&self, state: &LockState, claim: &Claim) -> Option<Duration> {
+        let round = state.probes.get(&claim.id)?.round();
+        let since = self
+            .since
+            .get(&Heartbeat::Probed(claim.id.clone(), round))?;
+        let position = state.position(&claim.id)?;
+        Some(*since + share(poll_interval(claim.ttl()), position, MAX_WAITERS))
+    }
+
+    fn next_expiry(&self, state: &LockState) -> Option<Duration> {
+        self.expiries(state).map(|(_, due)| due).min()
+    }
+
+    fn expiries(&self, state: &LockState) -> impl Iterator<Item = (Heartbeat, Duration)> {
+        state.expiring().filter_map(|(heartbeat, ttl)| {
+            let due = self
+                .since
+                .get(&heartbeat)?
+                .saturating_add(observer_ttl(ttl));
+            Some((heartbeat, due))
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        Step,
-        lock::state::{Claim, Mode},
-    };
+    use crate::{Mode, Step};
     use jiff::Timestamp;
 
     fn seconds(seconds: u64) -> Duration {
@@ -118,14 +198,14 @@ mod tests {
             observer.next_expiry(&waited),
             Some(seconds(110) + Duration::from_millis(500))
         );
-        assert_eq!(observer.expired(&waited, seconds(110)), None);
+        assert_eq!(observer.expired(&waited, seconds(110)), []);
         assert_eq!(
             observer.expired(&waited, seconds(111)),
-            Some(Heartbeat::Claim("a".into(), 0))
+            [Heartbeat::Claim("a".into(), 0)]
         );
         let renewed = written(waited.renew("a", 1, Timestamp::UNIX_EPOCH));
         observer.observe(&renewed, seconds(111));
-        assert_eq!(observer.expired(&renewed, seconds(121)), None);
+        assert_eq!(observer.expired(&renewed, seconds(121)), []);
     }
 
     #[test]

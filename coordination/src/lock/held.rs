@@ -8,7 +8,7 @@ use std::{
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    Inner, LockError,
+    Heartbeat, Holder, Inner, LockError, Repair,
     claim_guard::ClaimGuard,
     renewer::{LeaseRenewer, Renewable, Renewal},
     state::LockState,
@@ -26,31 +26,49 @@ pub struct Held<R: Register<State = LockState>> {
     renewer: LeaseRenewer,
     guard: ClaimGuard<R>,
     token: u64,
+    slots: Vec<u32>,
     since: Instant,
 }
 
 impl<R: Register<State = LockState>> Held<R> {
-    /// Holds a granted claim that was renewed `renewals` times. Its last write was sent at `sent`.
-    pub(super) fn new(guard: ClaimGuard<R>, token: u64, sent: Duration, renewals: u64) -> Self {
+    /// Holds a granted claim. The holder's heartbeat was not written before `sent`.
+    pub(super) fn new(guard: ClaimGuard<R>, holder: &Holder, token: u64, sent: Duration) -> Self {
         let lease = HeldLease {
             inner: Arc::clone(&guard.inner),
             claim: guard.id().to_owned(),
             token,
         };
         Self {
-            renewer: LeaseRenewer::start(lease, sent, renewals),
+            renewer: LeaseRenewer::start_with_ttl(lease, sent, holder.ttl(), holder.renewals),
+            slots: holder.slots.clone(),
             guard,
             token,
             since: Instant::now(),
         }
     }
 
-    /// Returns the fencing token. It rises with every grant of this lock, even if the Lease is
-    /// deleted and created again. A resource is safe from slow holders if it rejects tokens lower
-    /// than the highest one it has seen.
+    /// Returns the fencing token. A resource is safe from slow holders if it rejects tokens lower
+    /// than the highest one it has seen. Tokens rise even if the Lease is deleted and created
+    /// again.
+    ///
+    /// - Exclusive: the token is higher than all earlier ones.
+    /// - Shared: all holders have the same token, until none of them is left.
+    /// - Permits: the token is higher than all earlier ones of its [slots](Held::slots). The
+    ///   resource must keep the highest token of each slot: a single one rejects valid holders.
     #[must_use]
     pub const fn token(&self) -> u64 {
         self.token
+    }
+
+    /// Returns the numbers of the held permits, from 0. No other holder has any of them. Only a
+    /// semaphore has slots.
+    #[must_use]
+    pub fn slots(&self) -> &[u32] {
+        &self.slots
+    }
+
+    pub(super) fn lock_name(&self) -> &str {
+        &self.guard.inner.name
     }
 
     /// Returns the claim's id.
@@ -140,6 +158,23 @@ impl<R: Register<State = LockState>> Renewable for HeldLease<R> {
             Ok(renewed) if renewed.outcome => Renewal::Done(renewed.sent),
             Ok(gone) => Renewal::Lost(loss_reason(&gone.at.state)),
             Err(error) => Renewal::Failed(error.to_string()),
+        }
+    }
+
+    /// Removes waiters that have expired. There may be no live waiter to do it.
+    async fn maintain(&self) {
+        let inner = &self.inner;
+        let Some(at) = inner.latest() else { return };
+        let now = inner.session.clock.now();
+        let mut expired = inner.cache.observer.lock().expired(&at.state, now);
+        expired.retain(|heartbeat| matches!(heartbeat, Heartbeat::Probed(..)));
+        if !expired.is_empty() {
+            let repair = Repair::Expire(expired);
+            let remove = |state: &LockState, now| state.repair(&repair, &self.claim, now);
+            // The limit keeps the next renewal in time, which also tries this again.
+            let _ = inner
+                .run(inner.ttl / 10, RetryPolicy::default(), remove)
+                .await;
         }
     }
 

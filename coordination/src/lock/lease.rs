@@ -2,7 +2,7 @@
 //! leases` shows it and client-go's leader election respects it. Claims and waiters are in an
 //! annotation.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
 use k8s_openapi::{
@@ -13,7 +13,7 @@ use kube::api::ObjectMeta;
 use quorate_crds::names;
 use serde::{Deserialize, Serialize};
 
-use super::state::{Claim, Foreign, Holder, LockState};
+use super::{Claim, DEFAULT_TTL, Foreign, Holder, LockState, Probe, limits};
 use crate::{KubeState, Stamp};
 
 /// The Lease's annotation is not the state of a lock.
@@ -29,12 +29,20 @@ pub struct InvalidLease {
 
 /// The content of the annotation.
 #[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct LockAnnotation {
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "limits::holders")]
     holders: Vec<Holder>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "limits::waiters")]
     waiters: Vec<Claim>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(deserialize_with = "limits::probes")]
+    probes: BTreeMap<String, Probe>,
+    round: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shared_token: Option<u64>,
     lamport: i64,
     hlc: Stamp,
 }
@@ -59,17 +67,10 @@ impl KubeState for LockState {
         // client-go keeps annotations and replaces the spec. So the holder is a client of this
         // crate only if it matches the claims.
         let ours = shown.as_deref() == holder_identity(&claims.holders).as_deref();
-        let foreign = shown.filter(|_| !ours).map(|identity| {
-            let seconds = spec
-                .lease_duration_seconds
-                .unwrap_or_default()
-                .max(0)
-                .unsigned_abs();
-            Foreign {
-                identity,
-                ttl: Duration::from_secs(seconds.into()),
-                renewed,
-            }
+        let foreign = shown.filter(|_| !ours).map(|identity| Foreign {
+            identity,
+            ttl: foreign_ttl(spec.lease_duration_seconds),
+            renewed,
         });
         let granted = lease
             .metadata
@@ -79,6 +80,9 @@ impl KubeState for LockState {
         Ok(Self {
             holders: if ours { claims.holders } else { Vec::new() },
             waiters: claims.waiters,
+            probes: claims.probes,
+            round: claims.round,
+            shared_token: claims.shared_token.filter(|_| ours),
             foreign,
             granted,
             transitions: spec.lease_transitions.unwrap_or_default(),
@@ -93,6 +97,9 @@ impl KubeState for LockState {
         let Self {
             holders,
             waiters,
+            probes,
+            round,
+            shared_token,
             lamport,
             hlc,
             ..
@@ -100,6 +107,9 @@ impl KubeState for LockState {
         let claims = LockAnnotation {
             holders,
             waiters,
+            probes,
+            round,
+            shared_token,
             lamport,
             hlc,
         };
@@ -159,6 +169,14 @@ fn holder_identity(holders: &[Holder]) -> Option<String> {
     Some(format!("{}_{}{more}", first.claim.identity, first.claim.id))
 }
 
+/// Returns the TTL of a foreign holder. A holder that states no duration is still a holder.
+pub fn foreign_ttl(seconds: Option<i32>) -> Duration {
+    match seconds {
+        Some(seconds @ 1..) => Duration::from_secs(seconds.unsigned_abs().into()),
+        _ => DEFAULT_TTL,
+    }
+}
+
 /// Rounds up to whole seconds.
 pub fn whole_seconds(time: Duration) -> i32 {
     i32::try_from(time.as_millis().div_ceil(1000))
@@ -174,7 +192,7 @@ pub fn micros(time: Timestamp) -> Timestamp {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Step, lock::state::Mode};
+    use crate::{Mode, Step};
 
     fn claim(id: &str) -> Claim {
         let ttl_millis = 15_000;
@@ -250,6 +268,49 @@ mod tests {
             ..LeaseSpec::default()
         });
         assert!(LockState::from_object(&lease).unwrap().is_free());
+    }
+
+    #[test]
+    fn a_holder_without_a_duration_has_the_default() {
+        for seconds in [None, Some(0), Some(-1)] {
+            let spec = serde_json::json!({"holderIdentity": "x", "leaseDurationSeconds": seconds});
+            let lease = serde_json::from_value(serde_json::json!({"spec": spec})).unwrap();
+            let state = LockState::from_object(&lease).unwrap();
+            let written = held(&state, "a", Timestamp::UNIX_EPOCH).to_object(lease.metadata);
+            for state in [state, LockState::from_object(&written).unwrap()] {
+                assert_eq!(state.foreign.unwrap().ttl, DEFAULT_TTL);
+            }
+        }
+    }
+
+    #[test]
+    fn a_state_beyond_the_limits_is_not_read() {
+        let now = Timestamp::UNIX_EPOCH;
+        let good = held(&held(&LockState::default(), "a", now), "b", now);
+        let refused = |change: fn(&mut LockState), reason: &str| {
+            let mut state = good.clone();
+            change(&mut state);
+            let error = LockState::from_object(&state.to_object(ObjectMeta::default()));
+            let error = error.unwrap_err().to_string();
+            assert!(error.contains(reason), "{error}");
+            // A register over several clusters stores the state in this form.
+            let value = serde_json::to_value(&state).unwrap();
+            assert!(serde_json::from_value::<LockState>(value).is_err());
+        };
+        refused(|s| s.waiters = vec![claim("c"); 513], "513 waiters");
+        refused(
+            |s| s.holders = vec![s.holders[0].clone(); 513],
+            "513 holders",
+        );
+        refused(|s| s.holders[0].slots = vec![0; 513], "513 slots");
+        refused(|s| s.holders[0].claim.ttl_millis = u64::MAX, "to 1 h");
+        refused(|s| s.waiters[0].ttl_millis = 0, "from 1 s");
+        refused(|s| s.waiters[0].client = "c".repeat(64), "64 bytes");
+        refused(|s| s.waiters[0].identity.push('\n'), "an identity");
+        refused(
+            |s| s.waiters[0].mode = Mode::Permits { take: 2, of: 1 },
+            "2 of 1",
+        );
     }
 
     #[test]

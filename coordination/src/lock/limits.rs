@@ -1,6 +1,10 @@
-//! Valid ranges of a lock's parameters.
+//! Valid ranges of a lock's parameters, and of a state that is read: anybody may have written it.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
+
+use serde::{Deserialize, Deserializer, de::Error};
+
+use super::{Claim, Holder, MAX_HOLDERS, MAX_WAITERS, Probe};
 
 /// The shortest TTL. A Lease counts in seconds.
 pub const SHORTEST_TTL: Duration = Duration::from_secs(1);
@@ -10,6 +14,10 @@ pub const LONGEST_TTL: Duration = Duration::from_secs(3600);
 pub const MOST_PERMITS: u32 = 512;
 /// The most characters of an identity.
 const LONGEST_IDENTITY: usize = 200;
+/// The most bytes of an id. A client's id becomes the value of a label.
+const LONGEST_ID: usize = 63;
+/// The longest time limit of one call. A call that hangs must not cost minutes of a long TTL.
+const LONGEST_CALL: Duration = Duration::from_secs(5);
 
 /// A parameter is out of range.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -91,10 +99,61 @@ pub fn identity(identity: &str) -> Result<(), Invalid> {
     if good { Ok(()) } else { Err(Invalid::Identity) }
 }
 
+/// Returns the time limit of one call to the API server, for a lock with this TTL.
+pub fn call_limit(ttl: Duration) -> Duration {
+    LONGEST_CALL.min(ttl / 5)
+}
+
+pub(super) fn holders<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Holder>, D::Error> {
+    let holders = Vec::<Holder>::deserialize(from)?;
+    at_most(MAX_HOLDERS, holders.len(), "holders")?;
+    let slots = holders.iter().map(|holder| holder.slots.len()).sum();
+    at_most(MOST_PERMITS as usize, slots, "slots")?;
+    holders.iter().try_for_each(|holder| claim(&holder.claim))?;
+    Ok(holders)
+}
+
+pub(super) fn waiters<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Claim>, D::Error> {
+    let waiters = Vec::deserialize(from)?;
+    at_most(MAX_WAITERS, waiters.len(), "waiters")?;
+    waiters.iter().try_for_each(claim)?;
+    Ok(waiters)
+}
+
+pub(super) fn probes<'de, D: Deserializer<'de>>(
+    from: D,
+) -> Result<BTreeMap<String, Probe>, D::Error> {
+    let probes = BTreeMap::deserialize(from)?;
+    at_most(MAX_WAITERS, probes.len(), "probes")?;
+    Ok(probes)
+}
+
+fn claim<E: Error>(claim: &Claim) -> Result<(), E> {
+    let longest = claim.id.len().max(claim.client.len());
+    at_most(LONGEST_ID, longest, "bytes in an id")?;
+    ttl(claim.ttl())
+        .and_then(|()| mode(claim.mode))
+        .and_then(|()| identity(&claim.identity))
+        .map_err(|invalid| E::custom(format_args!("claim {:?}: {invalid}", claim.id)))
+}
+
+fn at_most<E: Error>(limit: usize, count: usize, what: &str) -> Result<(), E> {
+    if count > limit {
+        return Err(E::custom(format_args!("{count} {what}, more than {limit}")));
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::Mode;
+
+    #[test]
+    fn a_long_ttl_does_not_make_calls_long() {
+        assert_eq!(call_limit(SHORTEST_TTL), Duration::from_millis(200));
+        assert_eq!(call_limit(LONGEST_TTL), Duration::from_secs(5));
+    }
 
     #[test]
     fn lock_parameters_out_of_range_are_rejected() {

@@ -17,6 +17,7 @@
 //! suspended in the middle of a write.** A resource that must never be written by two holders has
 //! to check the fencing token.
 
+mod claim;
 mod claim_guard;
 mod claiming;
 mod expiry;
@@ -24,6 +25,8 @@ mod held;
 mod lease;
 mod limits;
 mod renewer;
+mod repair;
+mod scope;
 mod state;
 mod watcher;
 
@@ -35,7 +38,6 @@ use std::{
     time::Duration,
 };
 
-use parking_lot::Mutex;
 use quorate_crds::names;
 use tokio::{sync::watch, task::JoinHandle};
 
@@ -43,18 +45,18 @@ use crate::{
     Completed, Driver, KubeNamespace, KubeRegister, OperationError, Register, RetryPolicy, Session,
     Step, Version, Versioned,
 };
+pub use claim::{Claim, Foreign, Heartbeat, Holder, Mode};
 use claiming::{Claiming, Deadline};
-pub use expiry::{DRIFT_PERCENT, Observer, holder_ttl, observer_ttl};
+pub use expiry::{DRIFT_PERCENT, Observer, holder_ttl, observer_ttl, poll_interval};
 pub use held::Held;
 pub use lease::InvalidLease;
-pub(crate) use lease::{micros, whole_seconds};
+pub(crate) use lease::{foreign_ttl, micros, whole_seconds};
 pub use limits::{Invalid, LONGEST_TTL, MOST_PERMITS, SHORTEST_TTL, object_name};
-pub(crate) use limits::{identity as check_identity, ttl as check_ttl};
+pub(crate) use limits::{call_limit, identity as check_identity, ttl as check_ttl};
 pub(crate) use renewer::{LeaseRenewer, Renewable, Renewal};
-pub use state::{
-    Claim, Claimed, Foreign, Heartbeat, Holder, LockState, MANY, MAX_HOLDERS, MAX_WAITERS, Mode,
-};
-use watcher::{Latest, WatchTask};
+pub use repair::{Front, Probe, Repair};
+pub use state::{Claimed, LockState, MANY, MAX_HOLDERS, MAX_WAITERS};
+use watcher::{Latest, LockCache, WatchTask};
 
 /// The default TTL of a lock.
 pub const DEFAULT_TTL: Duration = Duration::from_secs(15);
@@ -75,7 +77,7 @@ pub enum LockError {
         /// How long the client waited.
         waited: Duration,
     },
-    /// The queue of waiters is full.
+    /// The queue of waiters was full until the time to wait had passed.
     #[error(
         "lock {lock}: its queue is full (at most {MAX_WAITERS} claims, fewer if their names are long): try again later"
     )]
@@ -83,9 +85,9 @@ pub enum LockError {
         /// Namespace and name.
         lock: String,
     },
-    /// The semaphore is in use with a different number of permits.
+    /// The semaphore is in use with a different number of permits, and the claim was not to wait.
     #[error(
-        "semaphore {lock} is in use with {others} permits, not {asked}: all its clients must use the same number"
+        "semaphore {lock} is in use with {others} permits, not {asked}: use the same number, or wait until those claims have ended"
     )]
     OtherPermits {
         /// Namespace and name.
@@ -104,6 +106,14 @@ pub enum LockError {
         lock: String,
         /// The claim's id.
         claim: String,
+    },
+    /// The lock ended before the work under it.
+    #[error("lock {lock} was lost before its work ended: {reason}: the work may be partly done")]
+    Lost {
+        /// Namespace and name.
+        lock: String,
+        /// Why the lock was lost.
+        reason: String,
     },
     /// The API server cannot be reached, or rejects the operation.
     #[error(transparent)]
@@ -124,8 +134,7 @@ struct Inner<R: Register<State = LockState>> {
     session: Session,
     name: String,
     ttl: Duration,
-    observer: Mutex<Observer>,
-    latest: Arc<watch::Sender<Latest<R>>>,
+    cache: Arc<LockCache<R>>,
     watch_task: WatchTask,
     /// Whether others wrote during the last operation. The cached state is then probably outdated.
     contended: AtomicBool,
@@ -159,7 +168,7 @@ impl Lock<KubeRegister<LockState>> {
     ) -> Result<Self, LockError> {
         object_name(name)?;
         let concern = format!("{} in ({},{MANY})", names::LOCK_GRANTED, session.id);
-        let register = KubeRegister::new(namespace, name, ttl / 5).with_writer(&session);
+        let register = KubeRegister::new(namespace, name, call_limit(ttl)).with_writer(&session);
         Self::new(
             register.with_label_selector(&concern),
             session,
@@ -186,11 +195,10 @@ impl<R: Register<State = LockState>> Lock<R> {
         limits::identity(&session.identity)?;
         Ok(Self(Arc::new(Inner {
             register: Arc::new(register),
+            cache: Arc::new(LockCache::new(&session)),
             session,
             name: name.to_owned(),
             ttl,
-            observer: Mutex::default(),
-            latest: Arc::new(watch::Sender::new(None)),
             watch_task: WatchTask::default(),
             contended: AtomicBool::new(false),
             waiters_expected: AtomicBool::new(true),
@@ -307,9 +315,13 @@ impl<R: Register<State = LockState>> Inner<R> {
         let done = driver
             .run_with(&*self.register, &mut newest, |at| {
                 if at.version.token() < std::mem::replace(&mut last, at.version.token()) {
-                    self.reset_latest(at);
+                    self.cache.reset(at);
                 }
-                self.session.stamped(&at.state, operation(&at.state, now))
+                let mut step = operation(&at.state, now);
+                if let Step::Write(next, _) = &mut step {
+                    next.issue_shared_token(at.version.token());
+                }
+                self.session.stamped(&at.state, step)
             })
             .await?;
         self.contended.store(done.conflicts > 0, Ordering::Relaxed);
@@ -321,7 +333,7 @@ impl<R: Register<State = LockState>> Inner<R> {
             .as_nanos();
         self.write_nanos
             .store(u64::try_from(took).unwrap_or(u64::MAX), Ordering::Relaxed);
-        self.record(&done.at);
+        self.cache.record(&done.at);
         Ok(done)
     }
 
@@ -333,16 +345,10 @@ impl<R: Register<State = LockState>> Inner<R> {
         let before = self.latest().map_or(0, |at| at.version.token());
         let at = self.session.driver(limit).read(&*self.register).await?;
         if at.version.token() < before {
-            self.reset_latest(&at);
+            self.cache.reset(&at);
         }
-        self.record(&at);
+        self.cache.record(&at);
         Ok(at)
-    }
-
-    /// Replaces the cached state after the register's versions went backwards, as after a restore
-    /// from a backup.
-    fn reset_latest(&self, at: &Versioned<LockState, R::Version>) {
-        self.latest.send_replace(Some(at.clone()));
     }
 
     async fn release(&self, claim: &str, limit: Duration) -> Result<bool, OperationError> {
@@ -370,13 +376,7 @@ impl<R: Register<State = LockState>> Inner<R> {
 
     /// Returns the newest state seen in this process.
     fn latest(&self) -> Latest<R> {
-        self.latest.borrow().clone()
-    }
-
-    fn record(&self, at: &Versioned<LockState, R::Version>) {
-        let now = self.session.clock.now();
-        self.observer.lock().observe(&at.state, now);
-        watcher::update_latest::<R>(&self.latest, at);
+        self.cache.latest.borrow().clone()
     }
 
     /// Returns whether the watch reports changes of this state, so that the cached state is
@@ -395,16 +395,11 @@ impl<R: Register<State = LockState>> Inner<R> {
 
     /// Subscribes to the lock's watch, and starts it if necessary.
     fn subscribe(&self) -> watch::Receiver<Latest<R>> {
-        let receiver = self.latest.subscribe();
+        let receiver = self.cache.latest.subscribe();
         let mut watch_task = self.watch_task.lock();
         if watch_task.as_ref().is_none_or(JoinHandle::is_finished) {
-            let (latest, own) = (Arc::clone(&self.latest), Arc::clone(&self.watch_task));
-            let task = watcher::run(
-                Arc::clone(&self.register),
-                self.session.clone(),
-                latest,
-                own,
-            );
+            let (cache, own) = (Arc::clone(&self.cache), Arc::clone(&self.watch_task));
+            let task = watcher::run(Arc::clone(&self.register), self.session.clone(), cache, own);
             *watch_task = Some(tokio::spawn(task));
         }
         receiver

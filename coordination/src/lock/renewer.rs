@@ -71,9 +71,20 @@ impl LeaseRenewer {
     /// Starts to renew a lease that was renewed `renewals` times. Its last write was sent at
     /// `sent`.
     pub fn start(lease: impl Renewable, sent: Duration, renewals: u64) -> Self {
+        let ttl = lease.ttl();
+        Self::start_with_ttl(lease, sent, ttl, renewals)
+    }
+
+    /// Starts like [`LeaseRenewer::start`], for a lease that has this TTL until its next renewal.
+    pub fn start_with_ttl(
+        lease: impl Renewable,
+        sent: Duration,
+        ttl: Duration,
+        renewals: u64,
+    ) -> Self {
         let clock = Arc::clone(&lease.session().clock);
         let validity = Arc::<Validity>::default();
-        validity.extend(sent, lease.ttl());
+        validity.extend(sent, ttl);
         let task = tokio::spawn(run(lease, Arc::clone(&validity), renewals));
         Self {
             clock,
@@ -139,11 +150,13 @@ async fn renew(lease: &impl Renewable, validity: &Validity, mut renewals: u64) -
         let remaining = validity.remaining(session.clock.now());
         remaining.saturating_sub(ttl / 10)
     };
-    // The jitter spreads the renewals of holders that started together. A lease whose grant or
-    // renewal was answered late expires sooner.
+    // A renewal is due when a third of the TTL is used up, which a late or provisional grant may
+    // be from the start. The shortest wait spares brief holders that write. The jitter spreads the
+    // renewals of holders that started together.
     let interval = || {
-        let interval = (ttl / 3).saturating_sub(session.random.up_to(ttl / 30));
-        interval.min(left() / 2)
+        let used = holder_ttl(ttl).saturating_sub(validity.remaining(session.clock.now()));
+        let interval = (ttl / 3).saturating_sub(used + session.random.up_to(ttl / 30));
+        interval.max(ttl / 30).min(left() / 2)
     };
     let (mut last_error, mut wait) = (None, interval());
     loop {

@@ -3,106 +3,52 @@
 //! A claim is granted in the write that adds it, if the current holders allow it and nobody waits.
 //! A release grants the lock to the next waiter in the same write. Invariants, checked by
 //! `tests/it/lock_state.rs`: an exclusive holder is alone; the holders never exceed the permits;
-//! claims are granted in the order of their arrival; the lock is never free while the first waiter
-//! could hold it.
+//! claims are granted in the order of their arrival, except for waiters that are passed over; the
+//! lock is free while the first waiter could hold it only after an expiry (see `repair.rs`).
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, HashSet},
+    time::Duration,
+};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{Process, Stamp, Stamped, Stamps, Step};
+use super::{
+    claim::{Claim, Foreign, Heartbeat, Holder, Mode},
+    limits,
+    repair::Probe,
+};
+use crate::{Stamp, Stamped, Stamps, Step};
 
 /// The most waiters. It bounds the size of the object.
 pub const MAX_WAITERS: usize = 512;
-/// The most bytes of all claims as JSON. An object's annotations have 256 KiB.
+/// The most bytes of all claims as JSON. An object's annotations have 256 KiB, and the rest is for
+/// what grants and probes add.
 pub const MAX_BYTES: usize = 220 * 1024;
 /// The most holders of a shared lock or a semaphore.
 pub const MAX_HOLDERS: usize = 512;
-
-/// How much of the lock a claim takes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Mode {
-    /// The whole lock.
-    Exclusive,
-    /// The lock, shared with other [`Mode::Shared`] claims.
-    Shared,
-    /// Some permits of a semaphore.
-    Permits {
-        /// The permits claimed.
-        take: u32,
-        /// All permits of the semaphore. All clients must use the same number.
-        of: u32,
-    },
-}
-
-/// A client's request for the lock.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Claim {
-    /// A unique id that is never reused.
-    pub id: String,
-    /// The id of the [`crate::Session`].
-    pub client: String,
-    /// The client's name, shown to users.
-    pub identity: String,
-    /// How much of the lock is claimed.
-    pub mode: Mode,
-    /// The TTL in milliseconds.
-    pub ttl_millis: u64,
-    /// The client's process. When it ends, the claim may be removed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub process: Option<Process>,
-}
-
-impl Claim {
-    /// Returns the TTL.
-    #[must_use]
-    pub const fn ttl(&self) -> Duration {
-        Duration::from_millis(self.ttl_millis)
-    }
-}
-
-impl Claim {
-    /// Returns the claim's size, including what a holder adds.
-    fn bytes(&self) -> usize {
-        serde_json::to_string(self).map_or(0, |text| text.len()) + 40
-    }
-}
-
-/// A claim that holds the lock.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Holder {
-    /// The claim.
-    #[serde(flatten)]
-    pub claim: Claim,
-    /// The number of renewals. If it does not change for the claim's TTL, others may take the lock.
-    pub renewals: u64,
-}
-
-/// A holder that does not use this crate: client-go's leader election, or a person.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Foreign {
-    /// The holder's identity.
-    pub identity: String,
-    /// The holder's TTL.
-    pub ttl: Duration,
-    /// The time of its last renewal by its own clock. Only a change is meaningful.
-    pub renewed: Option<Timestamp>,
-}
 
 /// The state of a lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LockState {
     /// The holders, in the order of their grants.
+    #[serde(deserialize_with = "limits::holders")]
     pub holders: Vec<Holder>,
     /// The waiters, in the order of their arrival.
+    #[serde(deserialize_with = "limits::waiters")]
     pub waiters: Vec<Claim>,
+    /// The unanswered probes, by the id of the waiter's claim.
+    #[serde(deserialize_with = "limits::probes")]
+    pub probes: BTreeMap<String, Probe>,
+    /// The number of the last round of probes.
+    pub round: u32,
+    /// The fencing token of all shared holders.
+    pub shared_token: Option<u64>,
     /// The foreign holder. There is no other holder then.
     pub foreign: Option<Foreign>,
-    /// The client that received the last grant, or [`MANY`].
+    /// The client that is notified of this version, usually of its grant, or [`MANY`].
     pub granted: Option<String>,
     /// How often a write granted the lock, as in a Lease's `leaseTransitions`.
     pub transitions: i32,
@@ -129,7 +75,7 @@ impl Stamped for LockState {
     }
 }
 
-/// The value of [`LockState::granted`] after a write that granted several claims.
+/// The value of [`LockState::granted`] that notifies all clients.
 pub const MANY: &str = "many";
 
 /// The result of a claim.
@@ -143,26 +89,23 @@ pub enum Claimed {
     Busy(String),
     /// The queue is full.
     Full,
-    /// The semaphore is in use with this number of permits.
+    /// The semaphore is in use with this number of permits, and the claim was not to wait.
     OtherPermits(u32),
     /// The claim to be replaced does not hold the lock.
     Lost,
-}
-
-/// A holder's heartbeat, which changes with every renewal.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Heartbeat {
-    /// The claim's id and its number of renewals.
-    Claim(String, u64),
-    /// A foreign holder's state.
-    Foreign(Foreign),
 }
 
 impl LockState {
     /// Returns whether this claim holds the lock.
     #[must_use]
     pub fn holds(&self, id: &str) -> bool {
-        self.holders.iter().any(|holder| holder.claim.id == id)
+        self.holder(id).is_some()
+    }
+
+    /// Returns the holder with this claim.
+    #[must_use]
+    pub fn holder(&self, id: &str) -> Option<&Holder> {
+        self.holders.iter().find(|holder| holder.claim.id == id)
     }
 
     /// Returns whether this claim holds the lock or waits for it.
@@ -185,12 +128,10 @@ impl LockState {
 
     /// Returns the heartbeat and TTL of each holder.
     pub fn heartbeats(&self) -> impl Iterator<Item = (Heartbeat, Duration)> {
-        let ours = self.holders.iter().map(|h| {
-            (
-                Heartbeat::Claim(h.claim.id.clone(), h.renewals),
-                h.claim.ttl(),
-            )
-        });
+        let ours = self
+            .holders
+            .iter()
+            .map(|h| (Heartbeat::Claim(h.claim.id.clone(), h.renewals), h.ttl()));
         ours.chain(
             self.foreign
                 .iter()
@@ -226,17 +167,12 @@ impl LockState {
         if let Some(before) = self.position(&claim.id) {
             return Step::Answer(Claimed::Waiting(before));
         }
-        if let Some(others) = self.other_permits(claim.mode) {
-            return Step::Answer(Claimed::OtherPermits(others));
+        if !waits && !self.is_available(claim.mode) {
+            let others = self.other_permits(claim.mode);
+            let busy = || Claimed::Busy(self.held_by());
+            return Step::Answer(others.map_or_else(busy, Claimed::OtherPermits));
         }
-        let at_once = self.waiters.is_empty() && self.fits(claim.mode);
-        if !at_once && !waits {
-            return Step::Answer(Claimed::Busy(self.held_by()));
-        }
-        if self.is_full(claim) {
-            return Step::Answer(Claimed::Full);
-        }
-        self.clone().enqueue(claim, now)
+        self.clone().enqueue(self, claim, now)
     }
 
     /// Renews a holder unless it has this many renewals already. Returns whether it still holds the
@@ -249,7 +185,12 @@ impl LockState {
             Some(holder) if holder.renewals >= renewals => Step::Answer(true),
             Some(holder) => {
                 holder.renewals = renewals;
+                holder.provisional = false;
                 next.stamp_renewal(now);
+                // Any waiter may be the first live one, and counts the TTL from this event.
+                if !next.waiters.is_empty() {
+                    next.notify_all();
+                }
                 Step::Write(next, true)
             }
         }
@@ -259,13 +200,12 @@ impl LockState {
     /// whether there was such a claim.
     #[must_use]
     pub fn release(&self, id: &str, now: Timestamp) -> Step<Self, bool> {
-        let mut next = self.clone();
-        next.holders.retain(|holder| holder.claim.id != id);
-        next.waiters.retain(|claim| claim.id != id);
-        if next.holders.len() == self.holders.len() && next.waiters.len() == self.waiters.len() {
+        if !self.has(id) {
             return Step::Answer(false);
         }
-        next.promote(now);
+        let mut next = self.clone();
+        next.remove(id);
+        next.hand_over(self, now);
         Step::Write(next, true)
     }
 
@@ -275,15 +215,12 @@ impl LockState {
         if self.has(&claim.id) {
             return self.acquire(claim, true, now);
         }
-        let mut next = self.clone();
-        next.holders.retain(|holder| holder.claim.id != id);
-        if next.holders.len() == self.holders.len() {
+        if !self.holds(id) {
             return Step::Answer(Claimed::Lost);
         }
-        if next.is_full(claim) {
-            return Step::Answer(Claimed::Full);
-        }
-        next.enqueue(claim, now)
+        let mut next = self.clone();
+        next.remove(id);
+        next.enqueue(self, claim, now)
     }
 
     /// Removes a holder whose heartbeat is still the same, and grants the lock to the next waiter.
@@ -294,47 +231,104 @@ impl LockState {
             return Step::Answer(false);
         }
         let mut next = self.clone();
-        match heartbeat {
-            Heartbeat::Claim(id, _) => next.holders.retain(|holder| holder.claim.id != *id),
-            Heartbeat::Foreign(_) => next.foreign = None,
-        }
-        next.promote(now);
+        next.remove_unchanged(std::slice::from_ref(heartbeat));
+        next.hand_over(self, now);
         Step::Write(next, true)
     }
 
-    /// Grants a free lock to the first waiters. This is needed after a foreign holder has released
-    /// it. Returns whether it did.
-    #[must_use]
-    pub fn grant_next(&self, now: Timestamp) -> Step<Self, bool> {
-        let mut next = self.clone();
-        next.promote(now);
-        if next.holders.len() == self.holders.len() {
-            Step::Answer(false)
-        } else {
-            Step::Write(next, true)
+    /// Gives shared holders their token, in a state that replaces the version with the token
+    /// `base`. No earlier holder has seen a version above `base`, and every later one will see a
+    /// version above this one. A missing Lease has no version, so the next write does it then.
+    pub(super) fn issue_shared_token(&mut self, base: u64) {
+        let first = self.holders.first();
+        if base > 0 && first.is_some_and(|first| first.claim.mode == Mode::Shared) {
+            self.shared_token.get_or_insert(base.saturating_add(1));
         }
     }
 
-    fn enqueue(mut self, claim: &Claim, now: Timestamp) -> Step<Self, Claimed> {
+    /// Removes a claim, whether it holds or waits.
+    pub(super) fn remove(&mut self, id: &str) {
+        self.holders.retain(|holder| holder.claim.id != id);
+        self.waiters.retain(|claim| claim.id != id);
+        self.probes.remove(id);
+        if self.holders.is_empty() {
+            self.shared_token = None;
+        }
+    }
+
+    fn enqueue(mut self, before: &Self, claim: &Claim, now: Timestamp) -> Step<Self, Claimed> {
+        if self.is_full(claim) {
+            return Step::Answer(Claimed::Full);
+        }
         self.waiters.push(claim.clone());
-        self.promote(now);
+        self.hand_over(before, now);
+        if let Some(own) = self.holders.last_mut().filter(|h| h.claim.id == claim.id) {
+            own.provisional = false;
+        }
         let claimed = self
             .position(&claim.id)
             .map_or(Claimed::Granted, Claimed::Waiting);
         Step::Write(self, claimed)
     }
 
+    /// Grants the lock to the first waiters, unless it was vacant `before`: they may be dead then.
+    fn hand_over(&mut self, before: &Self, now: Timestamp) {
+        let holders = self.holders.len();
+        if !before.is_vacant() {
+            self.promote(now);
+        }
+        if self.holders.len() == holders {
+            self.notify_holder();
+        }
+    }
+
+    /// Returns whether there are waiters, and no client of this crate will hand the lock to them.
+    pub(super) fn concerns_all(&self) -> bool {
+        self.is_vacant() || (self.foreign.is_some() && !self.waiters.is_empty())
+    }
+
+    pub(super) fn notifies_all(&self) -> bool {
+        self.granted.as_deref() == Some(MANY)
+    }
+
+    pub(super) fn notify_all(&mut self) {
+        self.granted = Some(MANY.to_owned());
+    }
+
+    /// Spares the waiters the event of this write, unless it concerns them.
+    pub(super) fn notify_holder(&mut self) {
+        if self.concerns_all() {
+            self.notify_all();
+        } else if let Some(last) = self.holders.last().filter(|_| !self.waiters.is_empty()) {
+            self.granted = Some(last.claim.client.clone());
+        }
+    }
+
+    /// Returns the lowest slots that no holder has, one for each permit of this mode.
+    fn free_slots(&self, mode: Mode) -> Vec<u32> {
+        let Mode::Permits { take, of } = mode else {
+            return Vec::new();
+        };
+        let used: HashSet<_> = self.holders.iter().flat_map(|h| &h.slots).collect();
+        let free = (0..of).filter(|slot| !used.contains(slot));
+        free.take(take as usize).collect()
+    }
+
     /// Grants the lock to the first waiters, as far as the current holders allow.
-    fn promote(&mut self, now: Timestamp) {
+    pub(super) fn promote(&mut self, now: Timestamp) {
         let mut granted = Vec::new();
-        while self
-            .waiters
-            .first()
-            .is_some_and(|first| self.fits(first.mode))
+        while let Some(first) = (self.waiters.iter()).position(|c| !self.is_passed_over(&c.id))
+            && self.fits(self.waiters[first].mode)
         {
-            let claim = self.waiters.remove(0);
+            let claim = self.waiters.remove(first);
+            self.probes.remove(&claim.id);
             granted.push(claim.client.clone());
-            self.holders.push(Holder { claim, renewals: 0 });
+            self.holders.push(Holder {
+                slots: self.free_slots(claim.mode),
+                claim,
+                renewals: 0,
+                provisional: true,
+            });
         }
         let Some(first) = granted.first() else { return };
         self.granted = Some(if granted.len() == 1 {
@@ -355,9 +349,20 @@ impl LockState {
         self.renewed = Some(next.map_or(now, |next| next.max(now)));
     }
 
-    /// Returns whether the queue has no room for this claim.
-    fn is_full(&self, claim: &Claim) -> bool {
-        self.waiters.len() >= MAX_WAITERS || self.bytes() + claim.bytes() > MAX_BYTES
+    /// Returns whether a new claim with this mode would be granted at once.
+    fn is_available(&self, mode: Mode) -> bool {
+        self.eligible().next().is_none() && self.fits(mode)
+    }
+
+    /// Returns whether there is no room for this claim. Waiters that are passed over never keep it
+    /// from a free lock.
+    pub(super) fn is_full(&self, claim: &Claim) -> bool {
+        let too_large = || self.bytes() + claim.bytes() > MAX_BYTES;
+        if self.is_available(claim.mode) {
+            !self.is_free() && too_large()
+        } else {
+            self.waiters.len() >= MAX_WAITERS || too_large()
+        }
     }
 
     fn bytes(&self) -> usize {
@@ -370,7 +375,7 @@ impl LockState {
     }
 
     /// Returns whether the current holders allow another one with this mode.
-    fn fits(&self, mode: Mode) -> bool {
+    pub(super) fn fits(&self, mode: Mode) -> bool {
         let held = self.holders.iter().map(|holder| holder.claim.mode);
         if self.foreign.is_some() || self.holders.len() >= MAX_HOLDERS {
             return false;
@@ -389,7 +394,7 @@ impl LockState {
     }
 
     /// Returns the number of permits that current clients of the semaphore use, if it differs.
-    fn other_permits(&self, mode: Mode) -> Option<u32> {
+    pub(super) fn other_permits(&self, mode: Mode) -> Option<u32> {
         let Mode::Permits { of, .. } = mode else {
             return None;
         };
@@ -397,7 +402,7 @@ impl LockState {
             .holders
             .iter()
             .map(|holder| &holder.claim)
-            .chain(&self.waiters);
+            .chain(self.eligible());
         used.into_iter().find_map(|claim| match claim.mode {
             Mode::Permits { of: others, .. } if others != of => Some(others),
             _ => None,

@@ -10,8 +10,8 @@ use futures::StreamExt;
 use parking_lot::Mutex;
 use tokio::{sync::watch, task::JoinHandle, time::timeout};
 
-use super::state::LockState;
-use crate::{Register, Session, Version, Versioned};
+use super::{LockState, Observer};
+use crate::{Clock, Register, Session, Version, Versioned};
 
 /// An unused watch closes after this time.
 const LINGER: Duration = Duration::from_secs(30);
@@ -28,31 +28,55 @@ pub type Latest<R> = Option<Versioned<LockState, <R as Register>::Version>>;
 /// The running watch; `None` if there is none.
 pub type WatchTask = Arc<Mutex<Option<JoinHandle<()>>>>;
 
-/// Replaces the latest state if `seen` is newer.
-pub fn update_latest<R: Register<State = LockState>>(
-    latest: &watch::Sender<Latest<R>>,
-    seen: &Versioned<LockState, R::Version>,
-) -> bool {
-    latest.send_if_modified(|latest| {
-        let newer = latest
-            .as_ref()
-            .is_none_or(|known| known.version.token() < seen.version.token());
-        if newer {
-            *latest = Some(seen.clone());
+/// What this process has seen of a lock, by replies and by events.
+pub struct LockCache<R: Register<State = LockState>> {
+    pub latest: watch::Sender<Latest<R>>,
+    pub observer: Mutex<Observer>,
+    clock: Arc<dyn Clock>,
+}
+
+impl<R: Register<State = LockState>> LockCache<R> {
+    pub fn new(session: &Session) -> Self {
+        Self {
+            latest: watch::Sender::new(None),
+            observer: Mutex::default(),
+            clock: Arc::clone(&session.clock),
         }
-        newer
-    })
+    }
+
+    /// Records a state, unless a newer one is known.
+    pub fn record(&self, at: &Versioned<LockState, R::Version>) {
+        self.replace_if(at, |known| known < at.version.token());
+    }
+
+    /// Records a state after the register's versions went backwards, as after a restore from a
+    /// backup.
+    pub fn reset(&self, at: &Versioned<LockState, R::Version>) {
+        self.replace_if(at, |_| true);
+    }
+
+    fn replace_if(&self, at: &Versioned<LockState, R::Version>, is_old: impl Fn(u64) -> bool) {
+        self.latest.send_if_modified(|latest| {
+            let known = latest.as_ref().map(|known| known.version.token());
+            let replaces = known.is_none_or(is_old);
+            if replaces {
+                self.observer.lock().observe(&at.state, self.clock.now());
+                *latest = Some(at.clone());
+            }
+            replaces
+        });
+    }
 }
 
 /// Watches the lock until nobody has subscribed for a while.
 pub async fn run<R: Register<State = LockState>>(
     register: Arc<R>,
     session: Session,
-    latest: Arc<watch::Sender<Latest<R>>>,
+    cache: Arc<LockCache<R>>,
     watch_task: WatchTask,
 ) {
     let driver = session.driver(READ_TIMEOUT);
-    let mut pause = PAUSE;
+    let (latest, mut pause) = (&cache.latest, PAUSE);
     loop {
         let known = latest.borrow().clone();
         let from = match known {
@@ -60,13 +84,13 @@ pub async fn run<R: Register<State = LockState>>(
             None => driver.read(&*register).await,
         };
         if let Ok(from) = from {
-            update_latest::<R>(&latest, &from);
+            cache.record(&from);
             let mut events = register.watch(&from.version);
             loop {
                 match timeout(LINGER, events.next()).await {
                     Ok(Some(Some(seen))) => {
                         pause = PAUSE;
-                        update_latest::<R>(&latest, &seen);
+                        cache.record(&seen);
                     }
                     // The change no longer concerns this client, or the Lease was deleted. Holders
                     // and waiters find out by a read.
@@ -90,7 +114,7 @@ pub async fn run<R: Register<State = LockState>>(
         pause = (pause * 2).min(LONGEST_PAUSE);
         // Starts from the current version: the API server may have forgotten the old one.
         if let Ok(now) = driver.read(&*register).await {
-            update_latest::<R>(&latest, &now);
+            cache.record(&now);
         }
     }
 }

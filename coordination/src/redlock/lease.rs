@@ -12,7 +12,10 @@ use quorate_crds::names;
 use serde::{Deserialize, Serialize};
 
 use super::state::{Holder, MemberState};
-use crate::{KubeState, lock::whole_seconds};
+use crate::{
+    KubeState,
+    lock::{foreign_ttl, whole_seconds},
+};
 
 /// The Lease does not hold the state of a RedLock.
 #[derive(Debug, thiserror::Error)]
@@ -95,19 +98,12 @@ impl KubeState for MemberState {
                     renewals: annotation_state.renewals,
                 }
             }
-            _ => {
-                let seconds = spec
-                    .lease_duration_seconds
-                    .unwrap_or_default()
-                    .max(0)
-                    .unsigned_abs();
-                Holder {
-                    claim: String::new(),
-                    identity: shown,
-                    ttl: Duration::from_secs(seconds.into()),
-                    renewals: 0,
-                }
-            }
+            _ => Holder {
+                claim: String::new(),
+                identity: shown,
+                ttl: foreign_ttl(spec.lease_duration_seconds),
+                renewals: 0,
+            },
         });
         Ok(Self {
             joined: true,

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use quorate_coordination::{Lock, LockError, Mode, Random, Session};
 use quorate_testing::lock::{
     client::{Script, Variant, run_client},
-    history,
+    history::{self, Event},
 };
 use tokio::time::{sleep, timeout};
 
@@ -129,12 +129,38 @@ fn check_tokens(simulation: &Simulation) -> Result<(), String> {
     history::versions(&versions)?;
     history::tokens(&grants)?;
     history::shown(&grants, &versions)?;
-    history::fenced(&simulation.accepted())
+    check_token_order(simulation)?;
+    check_writes(simulation)
+}
+
+fn check_token_order(simulation: &Simulation) -> Result<(), String> {
+    let grants = history::grants(&simulation.events());
+    history::token_order(&grants, &simulation.versions())
+}
+
+fn check_writes(simulation: &Simulation) -> Result<(), String> {
+    let events = simulation.events();
+    let accepted = events.iter().filter_map(|event| match event {
+        Event::Wrote {
+            claim,
+            accepted: true,
+            ..
+        } => Some(claim.as_str()),
+        _ => None,
+    });
+    history::no_stale_writes(&accepted.collect::<Vec<_>>(), &simulation.versions())
+}
+
+fn check_rejections(simulation: &Simulation) -> Result<(), String> {
+    let events = simulation.events();
+    history::no_valid_holder_rejected(&history::grants(&events), &events)
 }
 
 fn check(simulation: &Simulation) -> Result<(), String> {
     check_tokens(simulation)?;
-    history::exclusion(&history::grants(&simulation.events()))
+    check_exclusion(simulation)?;
+    check_rejections(simulation)?;
+    history::succession(&history::grants(&simulation.events()))
 }
 
 fn modes() -> impl Strategy<Value = Vec<Mode>> {
@@ -142,6 +168,7 @@ fn modes() -> impl Strategy<Value = Vec<Mode>> {
         3 => Just(vec![Mode::Exclusive]),
         1 => Just(vec![Mode::Exclusive, Mode::Shared, Mode::Shared]),
         1 => Just(vec![Mode::Permits { take: 1, of: 3 }, Mode::Permits { take: 2, of: 3 }, Mode::Permits { take: 3, of: 3 }]),
+        1 => Just(vec![Mode::Permits { take: 1, of: 2 }, Mode::Permits { take: 1, of: 3 }]),
     ]
 }
 
@@ -160,9 +187,9 @@ proptest! {
 
     #[test]
     fn tokens_rise_whatever_the_clocks_do(
-        seed in any::<u64>(), drift in 0.1..0.9
+        seed in any::<u64>(), drift in 0.1..0.9, modes in modes()
     ) {
-        let (simulation, _) = play(&Plan { drift, ..Plan::of_seed(seed) });
+        let (simulation, _) = play(&Plan { drift, modes, ..Plan::of_seed(seed) });
         prop_assert_eq!(check_tokens(&simulation), Ok(()));
     }
 }
@@ -248,6 +275,50 @@ fn late_writes_land_without_a_fencing_token() {
             fenced: false,
             ..Plan::of_seed(seed)
         },
-        |simulation| history::fenced(&simulation.accepted()),
+        check_writes,
     );
+}
+
+fn defective(variant: Variant, mode: Mode) -> impl Fn(u64) -> Plan {
+    move |seed| Plan {
+        variant,
+        modes: vec![mode],
+        ..Plan::of_seed(seed)
+    }
+}
+
+#[test]
+fn a_fence_with_useless_tokens_is_detected() {
+    assert_detected(
+        defective(Variant::ConstantToken, Mode::Exclusive),
+        check_writes,
+    );
+}
+
+#[test]
+fn several_tokens_in_a_shared_period_are_detected() {
+    let plan = defective(Variant::OwnToken, Mode::Shared);
+    assert_detected(&plan, check_token_order);
+    assert_detected(&plan, check_rejections);
+}
+
+#[test]
+fn a_single_maximum_does_not_fence_a_semaphore() {
+    let permit = Mode::Permits { take: 1, of: 3 };
+    assert_detected(defective(Variant::NoSlots, permit), check_rejections);
+}
+
+#[test]
+fn swapped_tokens_of_two_waiters_are_detected() {
+    let (simulation, _) = play(&Plan {
+        faults: 0,
+        crashes: false,
+        ..Plan::of_seed(0)
+    });
+    let grants = history::grants(&simulation.events());
+    let waited = grants.windows(2).find(|pair| pair[1].asked < pair[0].from);
+    let mut pair = waited.unwrap().to_vec();
+    (pair[0].token, pair[1].token) = (pair[1].token, pair[0].token);
+    assert!(history::succession(&pair).is_err());
+    assert!(history::token_order(&pair, &simulation.versions()).is_err());
 }

@@ -6,7 +6,7 @@ use kube::api::ObjectMeta;
 use proptest::prelude::*;
 use quorate_coordination::{
     KubeState, LockState, Mode, Step,
-    lock::{Claim, Claimed, Foreign, Heartbeat, MAX_WAITERS},
+    lock::{Claim, Claimed, Foreign, Heartbeat, MAX_WAITERS, Observer, Probe},
 };
 use quorate_testing::lock::history::{LeaseSeen, versions};
 use std::time::Duration;
@@ -21,7 +21,8 @@ enum Operation {
     Release(usize),
     PassOn(usize),
     Steal(usize),
-    Settle,
+    /// The waiter at this position writes its next repair, after this many seconds.
+    Repair(usize, u64),
     /// client-go takes or releases the Lease.
     ForeignTakes,
     ForeignLeaves,
@@ -44,7 +45,7 @@ fn operation() -> impl Strategy<Value = Operation> {
         6 => (0..30_usize).prop_map(Operation::Release),
         3 => (0..30_usize).prop_map(Operation::PassOn),
         2 => (0..4_usize).prop_map(Operation::Steal),
-        1 => Just(Operation::Settle),
+        8 => (0..5_usize, 0..20_u64).prop_map(|(by, after)| Operation::Repair(by, after)),
         1 => Just(Operation::ForeignTakes),
         1 => Just(Operation::ForeignLeaves),
         1 => Just(Operation::Deleted),
@@ -140,7 +141,24 @@ fn applied(state: &LockState, operation: &Operation, number: usize, now: Timesta
             Some((heartbeat, _)) => state.steal(&heartbeat, now),
             None => state.steal(&Heartbeat::Claim("nobody".to_owned(), 0), now),
         },
-        Operation::Settle => state.grant_next(now),
+        Operation::Repair(by, after) => {
+            let outside = claim(number, Mode::Shared);
+            let by = state.waiters.get(*by).unwrap_or(&outside);
+            let (mut observer, after) = (Observer::default(), Duration::from_secs(*after));
+            observer.observe(state, Duration::ZERO);
+            let due = observer.next_repair(state, by, after);
+            let Some((_, repair)) = due.filter(|(due, _)| *due <= after) else {
+                return state.clone();
+            };
+            let repaired = next(state, state.repair(&repair, &by.id, now));
+            assert_ne!(
+                repaired, *state,
+                "its client would repeat {repair:?} forever"
+            );
+            // A repetition, as after a lost reply, writes nothing.
+            assert_eq!(repaired.repair(&repair, &by.id, now), Step::Answer(false));
+            return repaired;
+        }
         Operation::ForeignTakes => {
             let foreign = Foreign {
                 identity: format!("go-{number}"),
@@ -192,6 +210,10 @@ proptest! {
             prop_assert_eq!(&back.holders, &after.holders);
             prop_assert_eq!(&back.waiters, &after.waiters);
             prop_assert_eq!(&back.foreign, &after.foreign);
+            prop_assert_eq!((&back.probes, back.round), (&after.probes, after.round));
+            prop_assert!(after.probes.keys().all(|id| after.position(id).is_some()));
+            let may_vacate = matches!(operation, Operation::Repair(..) | Operation::ForeignLeaves);
+            prop_assert!(!after.is_vacant() || state.is_vacant() || may_vacate);
             if after != state {
                 history.push(LeaseSeen { token: u64::try_from(number).unwrap() + 1, state: after.clone() });
             }
@@ -253,6 +275,33 @@ fn claims_are_limited_by_the_size_of_the_object() {
         claims < MAX_WAITERS && bytes > 200 * 1024 && bytes < 256 * 1024,
         "{claims} {bytes}"
     );
+}
+
+#[test]
+fn grants_and_probes_fit_into_a_full_lease() {
+    let (mut state, now) = (LockState::default(), Timestamp::UNIX_EPOCH);
+    // With this length, both the number of claims and their size are at the limit.
+    for number in 0..1024 {
+        let claim = Claim {
+            id: format!("{number:020}"),
+            identity: "p".repeat(62),
+            ..claim(number, Mode::Permits { take: 1, of: 512 })
+        };
+        state = next(&state, state.acquire(&claim, true, now));
+    }
+    assert!(
+        (490..MAX_WAITERS).contains(&state.waiters.len()),
+        "{}",
+        state.waiters.len()
+    );
+    for holder in &mut state.holders {
+        holder.provisional = true;
+    }
+    let ids = state.waiters.iter().map(|claim| claim.id.clone());
+    state.probes = ids.map(|id| (id, Probe::Passed(u32::MAX))).collect();
+    let annotations = state.to_object(ObjectMeta::default()).metadata.annotations;
+    let bytes: usize = annotations.unwrap().values().map(String::len).sum();
+    assert!(bytes < 240 * 1024, "{bytes}");
 }
 
 #[test]

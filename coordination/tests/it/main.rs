@@ -4,7 +4,11 @@
 mod counter;
 mod lock;
 mod lock_histories;
+mod lock_lease;
+mod lock_modes;
+mod lock_scope;
 mod lock_state;
+mod lock_waiters;
 mod queue;
 mod quorum;
 mod quorum_reconfigure;

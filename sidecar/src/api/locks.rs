@@ -48,7 +48,7 @@ pub struct Acquire {
     #[schemars(range(min = 1, max = MOST_PERMITS))]
     take: Option<u32>,
     /// The number of permits that the semaphore has, with mode `permits` only, and required there.
-    /// All users of a semaphore must give the same number.
+    /// A claim waits until those with another number have ended.
     #[schemars(range(min = 1, max = MOST_PERMITS))]
     of: Option<u32>,
     /// The seconds after which the lock expires without a renewal. After a crash, others wait this
@@ -89,9 +89,12 @@ pub struct Lease {
     /// can do so.
     #[serde(rename = "lease")]
     id: String,
-    /// The fencing token. It rises with every grant, so that a protected resource can reject a
-    /// token lower than the highest it has seen.
+    /// The fencing token. A protected resource rejects a token lower than the highest it has seen.
+    /// Shared holders have the same token. With permits, tokens are compared for each slot.
     token: u64,
+    /// The numbers of the held permits, from 0, with mode `permits` only.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    slots: Vec<u32>,
     /// The seconds for which the lock is certainly held from now on.
     valid_for: f64,
     /// The seconds after which the lock is released without a renewal.
@@ -120,6 +123,9 @@ pub enum HoldEvent {
     Granted {
         /// The fencing token.
         token: u64,
+        /// The numbers of the held permits, from 0, with mode `permits` only.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        slots: Vec<u32>,
         /// The seconds for which the lock is certainly held from now on.
         valid_for: f64,
     },
@@ -256,6 +262,7 @@ async fn acquire<B: Backend>(
 ) -> Result<Response, Problem> {
     let ttl = request.ttl()?;
     let (slot, held) = acquire_lock(&api, &name, container, &request).await?;
+    let slots = held.slots().to_vec();
     let held = api.locks.hold(slot, held, Some(ttl));
     let lease = api.session.random.id();
     let (token, valid_for) = (held.token, as_seconds(held.renew().await?));
@@ -265,6 +272,7 @@ async fn acquire<B: Backend>(
         name,
         id: lease,
         token,
+        slots,
         valid_for,
         ttl: request.ttl,
     });
@@ -300,11 +308,16 @@ async fn hold<B: Backend>(
     JsonBody(request): JsonBody<Acquire>,
 ) -> Result<Response, Problem> {
     let (slot, held) = acquire_lock(&api, &name, container, &request).await?;
+    let slots = held.slots().to_vec();
     let held = api.locks.hold(slot, held, None);
     let (token, valid_for) = (held.token, as_seconds(held.renew().await?));
     let (interval, first) = (
         Duration::from_secs_f64(request.ttl / 3.0),
-        HoldEvent::Granted { token, valid_for },
+        HoldEvent::Granted {
+            token,
+            slots,
+            valid_for,
+        },
     );
     let lines = stream::unfold((Some(held), Some(first)), move |(held, first)| async move {
         let held = held?;

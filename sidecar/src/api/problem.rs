@@ -179,7 +179,7 @@ impl From<LockError> for Problem {
                 "Too many claims wait for the lock",
                 detail,
             ),
-            LockError::NoSuchClaim { .. } => Self::gone(detail),
+            LockError::NoSuchClaim { .. } | LockError::Lost { .. } => Self::gone(detail),
             LockError::Operation(error) => error.into(),
         }
     }

@@ -174,7 +174,8 @@ async fn shared_locks_and_semaphores() {
     }
     local.post("/v1/locks/doc", &json!({})).await.is(409);
     let permits = |take: u32, of: u32| json!({"mode": "permits", "take": take, "of": of});
-    local.post("/v1/locks/pool", &permits(2, 3)).await.is(201);
+    let two = local.post("/v1/locks/pool", &permits(2, 3)).await.is(201);
+    assert_eq!(two.json["slots"], json!([0, 1]));
     local.post("/v1/locks/pool", &permits(2, 3)).await.is(409);
     local
         .post("/v1/locks/pool", &json!({"mode": "permits", "of": 3}))

@@ -39,6 +39,12 @@ pub enum Variant {
     SinceNews,
     /// Takes the lock from its holder without observing that it expired.
     Thief,
+    /// Always uses the same token.
+    ConstantToken,
+    /// Uses the time of its grant as its token, also in a shared period.
+    OwnToken,
+    /// Writes without its slots, so that the resource keeps a single highest token.
+    NoSlots,
 }
 
 /// The environment of a test client.
@@ -46,9 +52,9 @@ pub trait TestEnv: Sync {
     /// Returns the time by the shared clock.
     fn now(&self) -> Duration;
     fn note(&self, event: Event);
-    /// Writes to the protected resource with this token. Returns whether it accepted the write, if
-    /// that is known.
-    fn write(&self, who: &str, token: u64) -> impl Future<Output = Option<bool>> + Send;
+    /// Writes to the protected resource under this grant, to these slots of a semaphore. Returns
+    /// whether it accepted the write, if that is known.
+    fn write(&self, grant: &Grant, slots: &[u32]) -> impl Future<Output = Option<bool>> + Send;
 }
 
 /// Runs the script. Errors that a lock may return in normal operation are tolerated, and others are
@@ -91,13 +97,17 @@ pub async fn run_client<R: Register<State = LockState>>(
                 who: script.who.clone(),
                 claim,
                 mode,
-                token: held.token(),
+                token: match script.variant {
+                    Variant::ConstantToken => 1,
+                    Variant::OwnToken => u64::try_from(from.as_micros()).unwrap_or_default(),
+                    _ => held.token(),
+                },
                 asked,
                 from,
                 until: from,
             };
-            env.note(Event::Granted(grant));
-            use_lock(&held, script, random, env).await;
+            env.note(Event::Granted(grant.clone()));
+            use_lock((&held, &grant), script, random, env).await;
             env.note(Event::Ended {
                 claim: held.claim().to_owned(),
                 at: env.now(),
@@ -150,7 +160,7 @@ async fn wait<R: Register<State = LockState>>(
 
 /// Holds the lock for a while, and writes.
 async fn use_lock<R: Register<State = LockState>>(
-    held: &Held<R>,
+    (held, grant): (&Held<R>, &Grant),
     script: &Script,
     random: &Random,
     env: &impl TestEnv,
@@ -173,11 +183,17 @@ async fn use_lock<R: Register<State = LockState>>(
         if choose(random, 10) == 0 {
             sleep(random.up_to(script.pause * 2)).await;
         }
-        if let Some(accepted) = env.write(&script.who, held.token()).await {
+        let slots = if script.variant == Variant::NoSlots {
+            &[]
+        } else {
+            held.slots()
+        };
+        if let Some(accepted) = env.write(grant, slots).await {
             env.note(Event::Wrote {
                 claim: held.claim().to_owned(),
-                token: held.token(),
+                token: grant.token,
                 accepted,
+                at: env.now(),
             });
         }
         if env.now() >= granted + hold {

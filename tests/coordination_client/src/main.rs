@@ -21,7 +21,7 @@ use quorate_harness::{
 };
 use quorate_testing::lock::{
     client::{Script, TestEnv, Variant, run_client},
-    history::Event,
+    history::{Event, Grant},
 };
 use serde_json::json;
 use tokio::{
@@ -181,7 +181,8 @@ impl TestEnv for Outputs {
         println!("{}", serde_json::to_string(&event).unwrap_or_default());
     }
 
-    async fn write(&self, who: &str, token: u64) -> Option<bool> {
+    async fn write(&self, grant: &Grant, _: &[u32]) -> Option<bool> {
+        let Grant { claim, token, .. } = grant;
         let name = self.protects.as_ref()?;
         let write = async {
             let mut secret = self.secrets.get(name).await.ok()?;
@@ -190,7 +191,7 @@ impl TestEnv for Outputs {
             // Makes each write different, so that the API server creates a version for it.
             annotations.insert(
                 "by".to_owned(),
-                format!("{who} at {}", self.now().as_nanos()),
+                format!("{claim} at {}", self.now().as_nanos()),
             );
             match self
                 .secrets

@@ -124,8 +124,10 @@ impl LockRun<'_> {
     async fn holding<R: Register<State = LockState>>(&mut self, lock: &Lock<R>) -> Result {
         let (namespace, options) = (&self.cluster.namespace, self.options);
         let held = self.acquire(lock).await?;
+        let slots: Vec<_> = held.slots().iter().map(u32::to_string).collect();
         let environment = [
             ("QUORATE_TOKEN", held.token().to_string()),
+            ("QUORATE_SLOTS", slots.join(",")),
             ("QUORATE_LOCK", options.lock.clone()),
             ("QUORATE_NAMESPACE", namespace.clone()),
             ("QUORATE_CLAIM", held.claim().to_owned()),
@@ -285,7 +287,7 @@ fn lock_error(error: &LockError) -> CliError {
     let exit = match error {
         LockError::Busy { .. } | LockError::Full { .. } => Exit::LockTimeout,
         LockError::Invalid(_) | LockError::OtherPermits { .. } => Exit::LockRunUsage,
-        LockError::NoSuchClaim { .. } => Exit::LockLost,
+        LockError::NoSuchClaim { .. } | LockError::Lost { .. } => Exit::LockLost,
         LockError::Operation(
             OperationError::Refused { .. }
             | OperationError::TimedOut { .. }

@@ -1,6 +1,7 @@
 //! Shared code of the tests.
 
 pub mod clusters;
+pub mod lease;
 pub mod simulation;
 
 /// Returns the configuration of a property test with `count` cases, or as many as `PROPTEST_CASES`

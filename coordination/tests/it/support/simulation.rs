@@ -3,6 +3,7 @@
 //! clients are disconnected for a while or forever, and their clocks have different rates.
 
 use std::{
+    collections::HashMap,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering},
@@ -15,7 +16,7 @@ use jiff::Timestamp;
 use quorate_coordination::{Clock, LockState, Random, Register, RegisterError, Versioned};
 use quorate_testing::lock::{
     client::{TestEnv, choose},
-    history::{Event, LeaseSeen},
+    history::{Event, Grant, LeaseSeen},
 };
 use tokio::{
     sync::watch,
@@ -46,7 +47,8 @@ pub struct Simulation {
     present: watch::Sender<Versioned<LockState, u64>>,
     versions: Mutex<Vec<LeaseSeen>>,
     events: Mutex<Vec<Event>>,
-    accepted: Mutex<Vec<u64>>,
+    /// The highest token that the protected resource has seen, for each slot.
+    highest: Mutex<HashMap<u32, u64>>,
 }
 
 impl Simulation {
@@ -60,7 +62,7 @@ impl Simulation {
             }),
             versions: Mutex::default(),
             events: Mutex::default(),
-            accepted: Mutex::default(),
+            highest: Mutex::default(),
         })
     }
 
@@ -70,11 +72,6 @@ impl Simulation {
 
     pub fn events(&self) -> Vec<Event> {
         locked(&self.events).clone()
-    }
-
-    /// Returns the tokens of the accepted writes to the protected resource, in order.
-    pub fn accepted(&self) -> Vec<u64> {
-        locked(&self.accepted).clone()
     }
 
     fn write_state(&self, base: u64, next: &LockState) -> Result<u64, RegisterError> {
@@ -104,11 +101,13 @@ impl TestEnv for Simulation {
         locked(&self.events).push(event);
     }
 
-    async fn write(&self, _: &str, token: u64) -> Option<bool> {
-        let mut accepted = locked(&self.accepted);
-        let good = !self.profile.fenced || accepted.last().is_none_or(|last| *last <= token);
+    async fn write(&self, grant: &Grant, slots: &[u32]) -> Option<bool> {
+        let slots = if slots.is_empty() { &[0] } else { slots };
+        let mut highest = locked(&self.highest);
+        let is_current = |slot| highest.get(slot).is_none_or(|seen| *seen <= grant.token);
+        let good = !self.profile.fenced || slots.iter().all(is_current);
         if good {
-            accepted.push(token);
+            highest.extend(slots.iter().map(|slot| (*slot, grant.token)));
         }
         Some(good)
     }

@@ -1,0 +1,108 @@
+//! The parts of a lock's state: claims, holders and their heartbeats.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::expiry::provisional_ttl;
+use crate::Process;
+
+/// How much of the lock a claim takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Mode {
+    /// The whole lock.
+    Exclusive,
+    /// The lock, shared with other [`Mode::Shared`] claims.
+    Shared,
+    /// Some permits of a semaphore.
+    Permits {
+        /// The permits claimed.
+        take: u32,
+        /// All permits of the semaphore. Claims with different numbers never hold it together.
+        of: u32,
+    },
+}
+
+/// A client's request for the lock.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Claim {
+    /// A unique id that is never reused.
+    pub id: String,
+    /// The id of the [`crate::Session`].
+    pub client: String,
+    /// The client's name, shown to users.
+    pub identity: String,
+    /// How much of the lock is claimed.
+    pub mode: Mode,
+    /// The TTL in milliseconds.
+    pub ttl_millis: u64,
+    /// The client's process. When it ends, the claim may be removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub process: Option<Process>,
+}
+
+impl Claim {
+    /// Returns the TTL.
+    #[must_use]
+    pub const fn ttl(&self) -> Duration {
+        Duration::from_millis(self.ttl_millis)
+    }
+
+    /// Returns the claim's size, including what a holder adds.
+    pub(super) fn bytes(&self) -> usize {
+        serde_json::to_string(self).map_or(0, |text| text.len()) + 40
+    }
+}
+
+/// A claim that holds the lock.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Holder {
+    /// The claim.
+    #[serde(flatten)]
+    pub claim: Claim,
+    /// The number of renewals. If it does not change for the claim's TTL, others may take the lock.
+    pub renewals: u64,
+    /// Whether the claim was granted while it waited, and has not been renewed since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub provisional: bool,
+    /// The numbers of its permits, from 0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub slots: Vec<u32>,
+}
+
+impl Holder {
+    /// Returns the TTL of its current heartbeat.
+    #[must_use]
+    pub fn ttl(&self) -> Duration {
+        if self.provisional {
+            provisional_ttl(self.claim.ttl())
+        } else {
+            self.claim.ttl()
+        }
+    }
+}
+
+/// A holder that does not use this crate: client-go's leader election, or a person.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Foreign {
+    /// The holder's identity.
+    pub identity: String,
+    /// The holder's TTL.
+    pub ttl: Duration,
+    /// The time of its last renewal by its own clock. Only a change is meaningful.
+    pub renewed: Option<Timestamp>,
+}
+
+/// A client's heartbeat, which changes with every sign of life.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Heartbeat {
+    /// The claim's id and its number of renewals.
+    Claim(String, u64),
+    /// A foreign holder's state.
+    Foreign(Foreign),
+    /// The id of a waiting claim, and the round of the probe that it has not answered.
+    Probed(String, u32),
+}
