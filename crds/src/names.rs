@@ -83,6 +83,10 @@ pub const LOCK: &str = "quorate.io/lock";
 pub const REDLOCK: &str = "quorate.io/redlock";
 /// Label on a Lease: the client that is notified of this version, usually of its grant, or `many`.
 pub const LOCK_GRANTED: &str = "quorate.io/granted";
+/// Annotation on a Lease: a renewal that a holder of a lock wants to have written, as JSON.
+pub const RENEWAL: &str = "quorate.io/renewal";
+/// Label on a Lease with [`RENEWAL`]: a hash of the lock's name.
+pub const RENEWAL_OF: &str = "quorate.io/renewal-of";
 /// Annotation on objects of the coordination API: the uid of the pod that wrote this version.
 pub const WRITER: &str = "quorate.io/writer";
 

@@ -6,6 +6,7 @@
 mod agreement;
 mod chart;
 mod coordination_counter;
+mod coordination_crowd;
 mod coordination_election;
 mod coordination_examples;
 mod coordination_lock;

@@ -68,12 +68,21 @@ pub struct Holder {
     /// Whether the claim was granted while it waited, and has not been renewed since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub provisional: bool,
-    /// The numbers of its permits, from 0.
+    /// The numbers of its permits, from 0. A shared holder has one too, for its mailbox.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub slots: Vec<u32>,
 }
 
 impl Holder {
+    /// Records the renewal with this number. Returns whether it is new.
+    pub(super) const fn renew(&mut self, number: u64) -> bool {
+        let is_new = number > self.renewals;
+        if is_new {
+            (self.renewals, self.provisional) = (number, false);
+        }
+        is_new
+    }
+
     /// Returns the TTL of its current heartbeat.
     #[must_use]
     pub fn ttl(&self) -> Duration {

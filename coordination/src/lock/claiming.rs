@@ -81,7 +81,7 @@ enum Progress<R: Register<State = LockState>> {
     /// The lock is held.
     Held(Held<R>),
     /// The claim is in the register, or waits for room in it.
-    Waiting(PendingClaim<R>),
+    Waiting(Box<PendingClaim<R>>),
     /// The claim is gone, and the next one needs a new id.
     Lost,
 }
@@ -135,7 +135,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
             };
             claim = match progress {
                 Ok(Progress::Held(held)) => return Ok(held),
-                Ok(Progress::Waiting(claim)) => Some(claim),
+                Ok(Progress::Waiting(claim)) => Some(*claim),
                 Ok(Progress::Lost) => None,
                 // Without a limit, an outage does not end the wait.
                 Err(LockError::Operation(
@@ -217,14 +217,14 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
     }
 
     fn pending(&self, guard: ClaimGuard<R>, done: Completed<R, Claimed>) -> Progress<R> {
-        Progress::Waiting(PendingClaim {
+        Progress::Waiting(Box::new(PendingClaim {
             guard,
             queued: done.outcome != Claimed::Full,
             read_at: Instant::now() + poll_interval(self.inner.ttl),
             at: done.at,
             since: done.sent,
             updates: None,
-        })
+        }))
     }
 
     /// Follows a claim to its next state.
@@ -236,7 +236,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
             state.is_full(&claim.guard.claim)
         };
         if waits {
-            return Ok(Progress::Waiting(self.wait(claim).await?));
+            return Ok(Progress::Waiting(Box::new(self.wait(claim).await?)));
         }
         self.take(claim).await
     }

@@ -8,7 +8,7 @@ use std::{
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    Heartbeat, Holder, Inner, LockError, Repair,
+    Heartbeat, Holder, Inner, LockError, Mode, RenewalRequest, Repair,
     claim_guard::ClaimGuard,
     renewer::{LeaseRenewer, Renewable, Renewal},
     state::LockState,
@@ -64,7 +64,10 @@ impl<R: Register<State = LockState>> Held<R> {
     /// semaphore has slots.
     #[must_use]
     pub fn slots(&self) -> &[u32] {
-        &self.slots
+        match self.guard.claim.mode {
+            Mode::Permits { .. } => &self.slots,
+            Mode::Exclusive | Mode::Shared => &[],
+        }
     }
 
     pub(super) fn lock_name(&self) -> &str {
@@ -150,15 +153,21 @@ impl<R: Register<State = LockState>> Renewable for HeldLease<R> {
         self.inner.ttl
     }
 
+    fn interval(&self) -> Duration {
+        // The other holders wait at least a sixth of the TTL for the relay.
+        self.ttl()
+            / if self.inner.is_relay(&self.claim) {
+                8
+            } else {
+                3
+            }
+    }
+
     async fn renew(&self, number: u64, limit: Duration) -> Renewal {
-        let renewed = self.inner.run(limit, RetryPolicy::urgent(), |state, now| {
-            state.renew(&self.claim, number, now)
-        });
-        match renewed.await {
-            Ok(renewed) if renewed.outcome => Renewal::Done(renewed.sent),
-            Ok(gone) => Renewal::Lost(loss_reason(&gone.at.state)),
-            Err(error) => Renewal::Failed(error.to_string()),
-        }
+        let claim = self.claim.clone();
+        self.inner
+            .renew(&RenewalRequest { claim, number }, limit)
+            .await
     }
 
     /// Removes waiters that have expired. There may be no live waiter to do it.
@@ -206,7 +215,7 @@ impl<R: Register<State = LockState>> Renewable for HeldLease<R> {
     }
 }
 
-fn loss_reason(state: &LockState) -> String {
+pub(super) fn loss_reason(state: &LockState) -> String {
     match state.held_by() {
         by if by.is_empty() => "it was revoked".to_owned(),
         by => format!("it was revoked, and {by} holds it now"),

@@ -43,6 +43,8 @@ struct LockAnnotation {
     round: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     shared_token: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    relay: Option<String>,
     lamport: i64,
     hlc: Stamp,
 }
@@ -83,6 +85,7 @@ impl KubeState for LockState {
             probes: claims.probes,
             round: claims.round,
             shared_token: claims.shared_token.filter(|_| ours),
+            relay: claims.relay.filter(|_| ours),
             foreign,
             granted,
             transitions: spec.lease_transitions.unwrap_or_default(),
@@ -100,6 +103,7 @@ impl KubeState for LockState {
             probes,
             round,
             shared_token,
+            relay,
             lamport,
             hlc,
             ..
@@ -110,6 +114,7 @@ impl KubeState for LockState {
             probes,
             round,
             shared_token,
+            relay,
             lamport,
             hlc,
         };

@@ -24,6 +24,8 @@ mod expiry;
 mod held;
 mod lease;
 mod limits;
+mod mailbox;
+mod relay;
 mod renewer;
 mod repair;
 mod scope;
@@ -32,7 +34,7 @@ mod watcher;
 
 use std::{
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -53,6 +55,8 @@ pub use lease::InvalidLease;
 pub(crate) use lease::{foreign_ttl, micros, whole_seconds};
 pub use limits::{Invalid, LONGEST_TTL, MOST_PERMITS, SHORTEST_TTL, object_name};
 pub(crate) use limits::{call_limit, identity as check_identity, ttl as check_ttl};
+use mailbox::LeaseMailboxes;
+pub use relay::{FEW_HOLDERS, Mailboxes, RenewalRequest};
 pub(crate) use renewer::{LeaseRenewer, Renewable, Renewal};
 pub use repair::{Front, Probe, Repair};
 pub use state::{Claimed, LockState, MANY, MAX_HOLDERS, MAX_WAITERS};
@@ -136,6 +140,7 @@ struct Inner<R: Register<State = LockState>> {
     ttl: Duration,
     cache: Arc<LockCache<R>>,
     watch_task: WatchTask,
+    mailboxes: OnceLock<Box<dyn Mailboxes<R::Version>>>,
     /// Whether others wrote during the last operation. The cached state is then probably outdated.
     contended: AtomicBool,
     /// Whether others tend to claim the lock as soon as it is granted.
@@ -169,12 +174,14 @@ impl Lock<KubeRegister<LockState>> {
         object_name(name)?;
         let concern = format!("{} in ({},{MANY})", names::LOCK_GRANTED, session.id);
         let register = KubeRegister::new(namespace, name, call_limit(ttl)).with_writer(&session);
-        Self::new(
+        let mailboxes = LeaseMailboxes::new(namespace, name, &session, call_limit(ttl));
+        let lock = Self::new(
             register.with_label_selector(&concern),
             session,
             &format!("{namespace}/{name}"),
             ttl,
-        )
+        )?;
+        Ok(lock.with_mailboxes(mailboxes))
     }
 }
 
@@ -200,6 +207,7 @@ impl<R: Register<State = LockState>> Lock<R> {
             name: name.to_owned(),
             ttl,
             watch_task: WatchTask::default(),
+            mailboxes: OnceLock::new(),
             contended: AtomicBool::new(false),
             waiters_expected: AtomicBool::new(true),
             write_nanos: AtomicU64::new(0),

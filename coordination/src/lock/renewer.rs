@@ -30,6 +30,11 @@ pub trait Renewable: Send + Sync + 'static {
     /// Returns the lease's TTL.
     fn ttl(&self) -> Duration;
 
+    /// Returns the time between two renewals.
+    fn interval(&self) -> Duration {
+        self.ttl() / 3
+    }
+
     /// Writes the renewal with this number within `limit`.
     fn renew(&self, number: u64, limit: Duration) -> impl Future<Output = Renewal> + Send;
 
@@ -150,20 +155,22 @@ async fn renew(lease: &impl Renewable, validity: &Validity, mut renewals: u64) -
         let remaining = validity.remaining(session.clock.now());
         remaining.saturating_sub(ttl / 10)
     };
-    // A renewal is due when a third of the TTL is used up, which a late or provisional grant may
-    // be from the start. The shortest wait spares brief holders that write. The jitter spreads the
+    // A renewal is due when an interval of the TTL is used up, for a late or provisional grant
+    // maybe at once. The shortest wait spares brief holders that write. The jitter spreads the
     // renewals of holders that started together.
     let interval = || {
         let used = holder_ttl(ttl).saturating_sub(validity.remaining(session.clock.now()));
-        let interval = (ttl / 3).saturating_sub(used + session.random.up_to(ttl / 30));
+        let interval = lease
+            .interval()
+            .saturating_sub(used + session.random.up_to(ttl / 30));
         interval.max(ttl / 30).min(left() / 2)
     };
-    let (mut last_error, mut wait) = (None, interval());
+    let (mut first_error, mut wait) = (None, interval());
     loop {
         sleep(wait.min(left())).await;
         let limit = left();
         if limit.is_zero() {
-            let why = last_error
+            let why = first_error
                 .unwrap_or_else(|| "this process or its machine was suspended".to_owned());
             return format!("it could not be renewed in time: {why}");
         }
@@ -173,9 +180,10 @@ async fn renew(lease: &impl Renewable, validity: &Validity, mut renewals: u64) -
         match lease.renew(renewals, limit).await {
             Renewal::Done(sent) => {
                 validity.extend(sent, ttl);
-                (last_error, wait) = (None, interval());
+                (first_error, wait) = (None, interval());
             }
-            Renewal::Failed(why) => (last_error, wait) = (Some(why), RETRY),
+            // The last attempt may be too short to find the cause.
+            Renewal::Failed(why) => (first_error, wait) = (first_error.or(Some(why)), RETRY),
             Renewal::Lost(reason) => return reason,
         }
         // This must not delay the report of a loss.

@@ -46,6 +46,8 @@ pub struct LockState {
     pub round: u32,
     /// The fencing token of all shared holders.
     pub shared_token: Option<u64>,
+    /// The claim that last wrote the renewals of other holders.
+    pub relay: Option<String>,
     /// The foreign holder. There is no other holder then.
     pub foreign: Option<Foreign>,
     /// The client that is notified of this version, usually of its grant, or [`MANY`].
@@ -180,20 +182,18 @@ impl LockState {
     #[must_use]
     pub fn renew(&self, id: &str, renewals: u64, now: Timestamp) -> Step<Self, bool> {
         let mut next = self.clone();
-        match next.holders.iter_mut().find(|holder| holder.claim.id == id) {
-            None => Step::Answer(false),
-            Some(holder) if holder.renewals >= renewals => Step::Answer(true),
-            Some(holder) => {
-                holder.renewals = renewals;
-                holder.provisional = false;
-                next.stamp_renewal(now);
-                // Any waiter may be the first live one, and counts the TTL from this event.
-                if !next.waiters.is_empty() {
-                    next.notify_all();
-                }
-                Step::Write(next, true)
-            }
+        let Some(holder) = next.holders.iter_mut().find(|holder| holder.claim.id == id) else {
+            return Step::Answer(false);
+        };
+        if !holder.renew(renewals) {
+            return Step::Answer(true);
         }
+        next.stamp_renewal(now);
+        // Any waiter may be the first live one, and counts the TTL from this event.
+        if !next.waiters.is_empty() {
+            next.notify_all();
+        }
+        Step::Write(next, true)
     }
 
     /// Removes a claim, whether it holds or waits, and grants the lock to the next waiter. Returns
@@ -251,6 +251,7 @@ impl LockState {
         self.holders.retain(|holder| holder.claim.id != id);
         self.waiters.retain(|claim| claim.id != id);
         self.probes.remove(id);
+        self.relay.take_if(|relay| relay == id);
         if self.holders.is_empty() {
             self.shared_token = None;
         }
@@ -304,13 +305,15 @@ impl LockState {
         }
     }
 
-    /// Returns the lowest slots that no holder has, one for each permit of this mode.
+    /// Returns the lowest slots that no holder has, as many as this mode needs.
     fn free_slots(&self, mode: Mode) -> Vec<u32> {
-        let Mode::Permits { take, of } = mode else {
-            return Vec::new();
+        let take = match mode {
+            Mode::Exclusive => 0,
+            Mode::Shared => 1,
+            Mode::Permits { take, .. } => take,
         };
         let used: HashSet<_> = self.holders.iter().flat_map(|h| &h.slots).collect();
-        let free = (0..of).filter(|slot| !used.contains(slot));
+        let free = (0..limits::MOST_PERMITS).filter(|slot| !used.contains(slot));
         free.take(take as usize).collect()
     }
 

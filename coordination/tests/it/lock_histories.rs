@@ -98,6 +98,7 @@ async fn client(simulation: Arc<Simulation>, plan: Plan, number: usize) {
         );
         let link = Link::new(&simulation, &format!("{} {who}", plan.seed));
         let lock = Lock::new(link.clone(), session, "n/l", TTL).unwrap();
+        let lock = lock.with_mailboxes(link.clone());
         let script = Script {
             who,
             ttl: TTL,
@@ -159,6 +160,7 @@ fn check_rejections(simulation: &Simulation) -> Result<(), String> {
 fn check(simulation: &Simulation) -> Result<(), String> {
     check_tokens(simulation)?;
     check_exclusion(simulation)?;
+    simulation.check_validity()?;
     check_rejections(simulation)?;
     history::succession(&history::grants(&simulation.events()))
 }
@@ -321,4 +323,39 @@ fn swapped_tokens_of_two_waiters_are_detected() {
     (pair[0].token, pair[1].token) = (pair[1].token, pair[0].token);
     assert!(history::succession(&pair).is_err());
     assert!(history::token_order(&pair, &simulation.versions()).is_err());
+}
+
+/// A plan with so many holders that they combine their renewals.
+fn crowd(seed: u64) -> Plan {
+    let modes = vec![Mode::Permits { take: 1, of: 12 }];
+    Plan {
+        clients: 20,
+        faults: 3,
+        modes,
+        ..Plan::of_seed(seed)
+    }
+}
+
+proptest! {
+    #![proptest_config(cases(4))]
+
+    #[test]
+    fn relayed_renewals_are_safe_despite_faults(seed: u64) {
+        let (simulation, ended) = play(&crowd(seed));
+        prop_assert_eq!(check(&simulation), Ok(()));
+        prop_assert!(ended);
+        prop_assert!(simulation.versions().iter().any(|seen| seen.state.relay.is_some()));
+    }
+}
+
+#[test]
+fn a_validity_beyond_the_heartbeat_is_detected() {
+    let variant = Variant::WholeTtl;
+    assert_detected(
+        |seed| Plan {
+            variant,
+            ..crowd(seed)
+        },
+        Simulation::check_validity,
+    );
 }

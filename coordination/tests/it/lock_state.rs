@@ -6,7 +6,7 @@ use kube::api::ObjectMeta;
 use proptest::prelude::*;
 use quorate_coordination::{
     KubeState, LockState, Mode, Step,
-    lock::{Claim, Claimed, Foreign, Heartbeat, MAX_WAITERS, Observer, Probe},
+    lock::{Claim, Claimed, Foreign, Heartbeat, MAX_WAITERS, Observer, Probe, Repair},
 };
 use quorate_testing::lock::history::{LeaseSeen, versions};
 use std::time::Duration;
@@ -287,16 +287,22 @@ fn grants_and_probes_fit_into_a_full_lease() {
             identity: "p".repeat(62),
             ..claim(number, Mode::Permits { take: 1, of: 512 })
         };
-        state = next(&state, state.acquire(&claim, true, now));
+        // Only the last claims can be rejected, and each check measures all others.
+        if number < 990 {
+            state.waiters.push(claim);
+        } else {
+            if let Some(front) = state.front().filter(|_| state.is_vacant()) {
+                let first = &state.waiters[0].id;
+                state = next(&state, state.repair(&Repair::PassOver(front), first, now));
+            }
+            state = next(&state, state.acquire(&claim, true, now));
+        }
     }
     assert!(
         (490..MAX_WAITERS).contains(&state.waiters.len()),
         "{}",
         state.waiters.len()
     );
-    for holder in &mut state.holders {
-        holder.provisional = true;
-    }
     let ids = state.waiters.iter().map(|claim| claim.id.clone());
     state.probes = ids.map(|id| (id, Probe::Passed(u32::MAX))).collect();
     let annotations = state.to_object(ObjectMeta::default()).metadata.annotations;

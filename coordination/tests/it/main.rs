@@ -6,6 +6,7 @@ mod lock;
 mod lock_histories;
 mod lock_lease;
 mod lock_modes;
+mod lock_relay;
 mod lock_scope;
 mod lock_state;
 mod lock_waiters;

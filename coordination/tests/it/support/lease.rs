@@ -2,20 +2,21 @@
 //! label addresses to them. Clients can be cut off.
 
 use std::{
+    collections::BTreeMap,
     future::ready,
     sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
 
-use futures::{StreamExt, stream::BoxStream};
+use futures::{StreamExt, future::BoxFuture, stream::BoxStream};
 use jiff::Timestamp;
 use quorate_coordination::{
     Held, Lock, LockState, Mode, Random, Register, RegisterError, Session, SimRegister, Step,
     Versioned, Virtual,
-    lock::{Claim, MANY},
+    lock::{Claim, MANY, Mailboxes, RenewalRequest},
 };
 use tokio::{
     sync::watch,
@@ -32,6 +33,9 @@ const LATENCY: Duration = Duration::from_millis(4);
 pub struct SimLease {
     pub register: SimRegister<LockState>,
     pub reads: Arc<AtomicUsize>,
+    pub conflicts: Arc<AtomicUsize>,
+    pub mailboxes: Arc<Mutex<BTreeMap<u32, RenewalRequest>>>,
+    pub forbids_mailboxes: Arc<AtomicBool>,
 }
 
 /// A client of the lock.
@@ -42,6 +46,7 @@ pub struct Client {
 }
 
 /// A client's connection to the Lease.
+#[derive(Clone)]
 pub struct Connection {
     lease: SimLease,
     client: String,
@@ -54,6 +59,9 @@ impl SimLease {
         Self {
             register: SimRegister::new(LockState::default()).far(random, LATENCY),
             reads: Arc::default(),
+            conflicts: Arc::default(),
+            mailboxes: Arc::default(),
+            forbids_mailboxes: Arc::default(),
         }
     }
 
@@ -71,7 +79,9 @@ impl SimLease {
             online: online.clone(),
         };
         Client {
-            lock: Lock::new(connection, session, "n/l", TTL).unwrap(),
+            lock: Lock::new(connection.clone(), session, "n/l", TTL)
+                .unwrap()
+                .with_mailboxes(connection),
             name: name.to_owned(),
             online,
         }
@@ -148,6 +158,13 @@ impl Client {
 }
 
 impl Connection {
+    async fn mailboxes(&self) -> Option<MutexGuard<'_, BTreeMap<u32, RenewalRequest>>> {
+        self.until_online().await;
+        sleep(LATENCY).await;
+        let is_allowed = !self.lease.forbids_mailboxes.load(Ordering::Relaxed);
+        is_allowed.then(|| self.lease.mailboxes.lock().unwrap())
+    }
+
     async fn until_online(&self) {
         self.online.subscribe().wait_for(|is| *is).await.unwrap();
     }
@@ -165,7 +182,10 @@ impl Register for Connection {
 
     async fn compare_and_swap(&self, base: &u64, next: &LockState) -> Result<u64, RegisterError> {
         self.until_online().await;
-        self.lease.register.compare_and_swap(base, next).await
+        let written = self.lease.register.compare_and_swap(base, next).await;
+        let conflicts = usize::from(written == Err(RegisterError::Conflict));
+        self.lease.conflicts.fetch_add(conflicts, Ordering::Relaxed);
+        written
     }
 
     fn watch(&self, from: &u64) -> BoxStream<'static, Option<Versioned<LockState, u64>>> {
@@ -185,5 +205,18 @@ impl Register for Connection {
 
     fn name(&self) -> String {
         self.lease.register.name()
+    }
+}
+
+impl Mailboxes<u64> for Connection {
+    fn post(&self, _: &u64, slot: u32, request: RenewalRequest) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let mailboxes = self.mailboxes().await;
+            mailboxes.map(|mut all| all.insert(slot, request)).is_some()
+        })
+    }
+
+    fn collect(&self) -> BoxFuture<'_, Option<Vec<RenewalRequest>>> {
+        Box::pin(async { Some(self.mailboxes().await?.values().cloned().collect()) })
     }
 }

@@ -11,9 +11,12 @@ use std::{
     time::Duration,
 };
 
-use futures::{StreamExt, stream::BoxStream};
+use futures::{StreamExt, future::BoxFuture, stream::BoxStream};
 use jiff::Timestamp;
-use quorate_coordination::{Clock, LockState, Random, Register, RegisterError, Versioned};
+use quorate_coordination::{
+    Clock, LockState, Random, Register, RegisterError, Versioned,
+    lock::{Mailboxes, RenewalRequest},
+};
 use quorate_testing::lock::{
     client::{TestEnv, choose},
     history::{Event, Grant, LeaseSeen},
@@ -47,6 +50,11 @@ pub struct Simulation {
     present: watch::Sender<Versioned<LockState, u64>>,
     versions: Mutex<Vec<LeaseSeen>>,
     events: Mutex<Vec<Event>>,
+    mailboxes: Mutex<HashMap<u32, RenewalRequest>>,
+    /// The last heartbeat of each claim, and the earliest time at which it can expire.
+    heartbeats: Mutex<HashMap<String, (u64, Duration)>>,
+    /// The claims that were considered valid beyond that time.
+    overrated: Mutex<Vec<String>>,
     /// The highest token that the protected resource has seen, for each slot.
     highest: Mutex<HashMap<u32, u64>>,
 }
@@ -62,6 +70,9 @@ impl Simulation {
             }),
             versions: Mutex::default(),
             events: Mutex::default(),
+            mailboxes: Mutex::default(),
+            heartbeats: Mutex::default(),
+            overrated: Mutex::default(),
             highest: Mutex::default(),
         })
     }
@@ -74,12 +85,31 @@ impl Simulation {
         locked(&self.events).clone()
     }
 
+    /// Checks that no holder counted on more time than its heartbeat in the lock gave it. Unlike
+    /// two holders at once, this needs no waiter that strikes at the right moment.
+    pub fn check_validity(&self) -> Result<(), String> {
+        let first = locked(&self.overrated).first().cloned();
+        first.map_or(Ok(()), |claim| {
+            Err(format!("claim {claim} outlives its heartbeat"))
+        })
+    }
+
     fn write_state(&self, base: u64, next: &LockState) -> Result<u64, RegisterError> {
         let present = self.present.borrow().version;
         if present != base && self.profile.checks_versions {
             return Err(RegisterError::Conflict);
         }
         let version = present + 1;
+        for holder in &next.holders {
+            let heartbeat = (holder.renewals, self.now() + holder.ttl());
+            let mut heartbeats = locked(&self.heartbeats);
+            let last = heartbeats
+                .entry(holder.claim.id.clone())
+                .or_insert(heartbeat);
+            if last.0 != holder.renewals {
+                *last = heartbeat;
+            }
+        }
         locked(&self.versions).push(LeaseSeen {
             token: version,
             state: next.clone(),
@@ -98,6 +128,12 @@ impl TestEnv for Simulation {
     }
 
     fn note(&self, event: Event) {
+        if let Event::ValidUntil { claim, until } = &event
+            // The rates of clocks are rounded.
+            && *until > locked(&self.heartbeats)[claim].1 + Duration::from_micros(1)
+        {
+            locked(&self.overrated).push(claim.clone());
+        }
         locked(&self.events).push(event);
     }
 
@@ -254,6 +290,29 @@ impl Register for Link {
 
     fn name(&self) -> String {
         "a register in virtual time".to_owned()
+    }
+}
+
+impl Mailboxes<u64> for Link {
+    fn post(&self, _: &u64, slot: u32, request: RenewalRequest) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let deadline = self.deadline();
+            // With a fault, the request is lost although the reply reports success.
+            if self.way(deadline).await.is_ok() && !self.is_faulty() {
+                locked(&self.simulation.mailboxes).insert(slot, request);
+            }
+            self.way(deadline).await.is_ok()
+        })
+    }
+
+    fn collect(&self) -> BoxFuture<'_, Option<Vec<RenewalRequest>>> {
+        Box::pin(async {
+            let requests = locked(&self.simulation.mailboxes)
+                .values()
+                .cloned()
+                .collect();
+            self.way(self.deadline()).await.ok().map(|()| requests)
+        })
     }
 }
 

@@ -1,0 +1,156 @@
+//! Mailboxes for renewals, as small Leases. There is one for each slot, which its next holder uses
+//! again, and the lock's Lease owns them. So their number is bounded, and nobody has to delete
+//! them.
+
+use std::{collections::HashMap, convert::Infallible, time::Duration};
+
+use futures::{FutureExt, future::BoxFuture};
+use k8s_openapi::{
+    api::coordination::v1::Lease, apimachinery::pkg::apis::meta::v1::OwnerReference,
+};
+use kube::{
+    Resource, ResourceExt,
+    api::{ListParams, ObjectMeta},
+};
+use parking_lot::Mutex;
+use quorate_client::timed;
+use quorate_crds::head::hex;
+use quorate_crds::names;
+use sha2::{Digest, Sha256};
+
+use super::{MOST_PERMITS, Mailboxes, RenewalRequest};
+use crate::{KubeNamespace, KubeRegister, KubeState, ObjectVersion, Session, Step, Versioned};
+
+/// The mailboxes of one lock.
+pub struct LeaseMailboxes {
+    namespace: KubeNamespace,
+    /// A hash of the lock's name, which itself may be too long for a label.
+    key: String,
+    session: Session,
+    limit: Duration,
+    /// The last write to each slot. It saves a read.
+    written: Mutex<HashMap<u32, Versioned<Mailbox, ObjectVersion>>>,
+}
+
+impl LeaseMailboxes {
+    /// Returns the mailboxes of this lock. Each operation has the time limit `limit`.
+    pub fn new(namespace: &KubeNamespace, lock: &str, session: &Session, limit: Duration) -> Self {
+        Self {
+            namespace: namespace.clone(),
+            key: hex(&Sha256::digest(lock)[..10]),
+            session: session.clone(),
+            limit,
+            written: Mutex::default(),
+        }
+    }
+
+    async fn write(&self, slot: u32, next: Mailbox) -> bool {
+        let name = format!("quorate-renewal-{}-{slot}", self.key);
+        let register =
+            KubeRegister::new(&self.namespace, &name, self.limit).with_writer(&self.session);
+        let known = self.written.lock().remove(&slot);
+        let driver = self.session.driver(self.limit);
+        let written = driver.run(&register, known, |at| {
+            if at.state == next {
+                Step::Answer(())
+            } else {
+                Step::Write(next.clone(), ())
+            }
+        });
+        match written.await {
+            Ok(done) => {
+                self.written.lock().insert(slot, done.at);
+                true
+            }
+            Err(error) => {
+                tracing::debug!("posting a renewal: {error}");
+                false
+            }
+        }
+    }
+
+    async fn list(&self) -> Option<Vec<RenewalRequest>> {
+        let selector = format!("{}={}", names::RENEWAL_OF, self.key);
+        let params = ListParams::default().labels(&selector).limit(MOST_PERMITS);
+        let listed = timed(self.limit, self.namespace.api::<Lease>().list(&params)).await;
+        let listed = listed.inspect_err(|error| tracing::debug!("listing renewals: {error}"));
+        Some(listed.ok()?.iter().filter_map(request_in).collect())
+    }
+}
+
+impl Mailboxes<ObjectVersion> for LeaseMailboxes {
+    fn post(
+        &self,
+        lock: &ObjectVersion,
+        slot: u32,
+        request: RenewalRequest,
+    ) -> BoxFuture<'_, bool> {
+        let owner = lock.metadata().and_then(|lock| {
+            Some(OwnerReference {
+                api_version: Lease::api_version(&()).into_owned(),
+                kind: Lease::kind(&()).into_owned(),
+                name: lock.name.clone()?,
+                uid: lock.uid.clone()?,
+                ..OwnerReference::default()
+            })
+        });
+        let key = self.key.clone();
+        self.write(
+            slot,
+            Mailbox {
+                request,
+                key,
+                owner,
+            },
+        )
+        .boxed()
+    }
+
+    fn collect(&self) -> BoxFuture<'_, Option<Vec<RenewalRequest>>> {
+        self.list().boxed()
+    }
+}
+
+/// The state of one mailbox. Invalid content counts as none, and is overwritten.
+#[derive(Clone, Default, PartialEq)]
+struct Mailbox {
+    request: RenewalRequest,
+    key: String,
+    owner: Option<OwnerReference>,
+}
+
+impl KubeState for Mailbox {
+    type Object = Lease;
+    type Error = Infallible;
+
+    fn when_missing() -> Option<Self> {
+        Some(Self::default())
+    }
+
+    fn from_object(lease: &Lease) -> Result<Self, Infallible> {
+        let key = lease.labels().get(names::RENEWAL_OF);
+        Ok(Self {
+            request: request_in(lease).unwrap_or_default(),
+            key: key.cloned().unwrap_or_default(),
+            owner: lease.owner_references().first().cloned(),
+        })
+    }
+
+    fn to_object(&self, mut metadata: ObjectMeta) -> Lease {
+        // This type always serializes.
+        let request = serde_json::to_string(&self.request).unwrap_or_default();
+        let annotations = metadata.annotations.get_or_insert_default();
+        annotations.insert(names::RENEWAL.to_owned(), request);
+        let labels = metadata.labels.get_or_insert_default();
+        labels.insert(names::RENEWAL_OF.to_owned(), self.key.clone());
+        metadata.owner_references = self.owner.clone().map(|owner| vec![owner]);
+        Lease {
+            metadata,
+            spec: None,
+        }
+    }
+}
+
+fn request_in(lease: &Lease) -> Option<RenewalRequest> {
+    serde_json::from_str(lease.annotations().get(names::RENEWAL)?).ok()
+}

@@ -1,0 +1,146 @@
+//! Renewals of many holders in one write. Hundreds of them would conflict with each other.
+//!
+//! Each holder posts its renewal to a small mailbox of its own. One holder, the **relay**, copies
+//! all of them into the lock. A holder whose renewal does not appear there in time copies them by
+//! itself, and so becomes the relay.
+//!
+//! **Why this is safe.** A renewal counts only once the lock shows it, and from before it was
+//! posted. So observers and client-go need nothing but the lock, and mailboxes may fail in any way.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+use super::{Inner, Lock, LockState, Renewal, held::loss_reason};
+use crate::{Register, RetryPolicy, Step};
+
+/// Up to this many holders write their renewals by themselves.
+pub const FEW_HOLDERS: usize = 8;
+
+/// A renewal that a holder wants to have written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RenewalRequest {
+    /// The id of the holder's claim.
+    pub claim: String,
+    /// The number of the renewal.
+    pub number: u64,
+}
+
+/// A mailbox for each slot of a lock whose register has versions of type `V`.
+pub trait Mailboxes<V>: Send + Sync {
+    /// Replaces the request in a mailbox. `lock` is a recent version of the lock. Returns whether
+    /// that certainly succeeded.
+    fn post(&self, lock: &V, slot: u32, request: RenewalRequest) -> BoxFuture<'_, bool>;
+
+    /// Returns the requests of all mailboxes; `None` if they cannot be read.
+    fn collect(&self) -> BoxFuture<'_, Option<Vec<RenewalRequest>>>;
+}
+
+impl<R: Register<State = LockState>> Lock<R> {
+    /// Lets many holders combine their renewals by these mailboxes, unless the lock has some
+    /// already, as that of [`Lock::on_lease`] does.
+    #[must_use]
+    pub fn with_mailboxes(self, mailboxes: impl Mailboxes<R::Version> + 'static) -> Self {
+        self.0.mailboxes.get_or_init(|| Box::new(mailboxes));
+        self
+    }
+}
+
+impl LockState {
+    /// Renews like [`LockState::renew`], together with the requests of other holders, and makes the
+    /// writer the relay.
+    #[must_use]
+    pub fn renew_all(
+        &self,
+        own: &RenewalRequest,
+        others: &[RenewalRequest],
+        now: Timestamp,
+    ) -> Step<Self, bool> {
+        let mut step = self.renew(&own.claim, own.number, now);
+        if let Step::Write(next, _) = &mut step {
+            for holder in &mut next.holders {
+                if let Some(request) = others.iter().find(|one| one.claim == holder.claim.id) {
+                    holder.renew(request.number);
+                }
+            }
+            next.relay = Some(own.claim.clone());
+            next.notify_all();
+        }
+        step
+    }
+
+    /// Returns whether the holder has exactly this renewal.
+    pub(super) fn shows(&self, request: &RenewalRequest) -> bool {
+        let holder = self.holder(&request.claim);
+        holder.is_some_and(|holder| holder.renewals == request.number)
+    }
+}
+
+impl<R: Register<State = LockState>> Inner<R> {
+    /// Returns the mailboxes, if there are enough holders to use them.
+    fn mailboxes_in_use(&self) -> Option<&dyn Mailboxes<R::Version>> {
+        let holders = self.cache.latest.borrow().as_ref()?.state.holders.len();
+        let mailboxes = self.mailboxes.get().filter(|_| holders > FEW_HOLDERS)?;
+        Some(&**mailboxes)
+    }
+
+    /// Returns whether this claim writes the renewals of the others.
+    pub(super) fn is_relay(&self, claim: &str) -> bool {
+        self.mailboxes_in_use().is_some()
+            && (self.cache.latest.borrow().as_ref())
+                .is_some_and(|at| at.state.relay.as_deref() == Some(claim))
+    }
+
+    /// Renews a claim within `limit`, by the relay or by a write.
+    pub(super) async fn renew(&self, request: &RenewalRequest, limit: Duration) -> Renewal {
+        let (clock, mailboxes) = (&self.session.clock, self.mailboxes_in_use());
+        let began = clock.now();
+        let mut others = None;
+        if let Some(mailboxes) = mailboxes {
+            // The reserve is for the holder's own write, before it has to prepare for a loss. The
+            // jitter lets one holder replace a dead relay before the others try.
+            let reserve = self.ttl * 3 / 10 + self.session.random.up_to(self.ttl / 20);
+            let relayed = self.by_relay(mailboxes, request);
+            if !self.is_relay(&request.claim)
+                && timeout(limit.saturating_sub(reserve), relayed).await == Ok(Some(()))
+            {
+                return Renewal::Done(began);
+            }
+            let collected = timeout((self.ttl / 10).min(limit / 2), mailboxes.collect());
+            others = collected.await.ok().flatten();
+        }
+        let limit = (began + limit).saturating_sub(clock.now());
+        let written = self.run(limit, RetryPolicy::urgent(), |state, now| match &others {
+            Some(others) => state.renew_all(request, others, now),
+            None => state.renew(&request.claim, request.number, now),
+        });
+        match written.await {
+            Ok(done) if !done.at.state.shows(request) => Renewal::Lost(loss_reason(&done.at.state)),
+            // The relay may have written it long before this attempt.
+            Ok(_) if mailboxes.is_some() => Renewal::Done(began),
+            Ok(done) => Renewal::Done(done.sent),
+            Err(error) => Renewal::Failed(error.to_string()),
+        }
+    }
+
+    /// Posts a request, and waits until the lock shows it. Returns `None` if it cannot be posted.
+    async fn by_relay(
+        &self,
+        mailboxes: &dyn Mailboxes<R::Version>,
+        request: &RenewalRequest,
+    ) -> Option<()> {
+        let mut updates = self.subscribe();
+        let posted = {
+            let latest = updates.borrow();
+            let at = latest.as_ref()?;
+            let slot = *at.state.holder(&request.claim)?.slots.first()?;
+            mailboxes.post(&at.version, slot, request.clone())
+        };
+        posted.await.then_some(())?;
+        let shown = updates.wait_for(|at| at.as_ref().is_some_and(|at| at.state.shows(request)));
+        shown.await.ok().map(drop)
+    }
+}

@@ -1,0 +1,105 @@
+//! Tests the renewals of many holders, in virtual time.
+
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+
+use quorate_coordination::{
+    Held, Mode,
+    lock::{FEW_HOLDERS, holder_ttl, observer_ttl},
+};
+use tokio::time::{Instant, sleep};
+
+use crate::support::lease::{Client, Connection, SimLease, TTL};
+
+type Crowd = Vec<(Client, Held<Connection>)>;
+
+async fn crowd(lease: &SimLease, count: usize, mode: Mode) -> Crowd {
+    let mut crowd = Vec::new();
+    for number in 0..count {
+        let client = lease.client(&format!("holder-{number}"));
+        let held = client.hold(mode).await;
+        crowd.push((client, held));
+    }
+    sleep(TTL).await;
+    crowd
+}
+
+/// Lets two TTLs pass, and returns the writes to the lock and their conflicts. All the while, each
+/// holder has time to end its work, and client-go would not take the Lease before that.
+async fn keep(lease: &SimLease, crowd: &Crowd) -> (u64, usize) {
+    let before = (lease.register.now().version, lease.conflicts.load(Relaxed));
+    let (mut renew_time, mut changed) = (None, Instant::now());
+    for _ in 0..200 {
+        sleep(TTL / 100).await;
+        if std::mem::replace(&mut renew_time, lease.state().renewed) != renew_time {
+            changed = Instant::now();
+        }
+        for (_, held) in crowd {
+            let valid = held.valid_for();
+            assert!(valid > TTL * 39 / 100, "{valid:?}");
+            assert!(changed.elapsed() + valid <= holder_ttl(TTL));
+        }
+    }
+    let writes = lease.register.now().version - before.0;
+    (writes, lease.conflicts.load(Relaxed) - before.1)
+}
+
+fn take_relay(lease: &SimLease, crowd: &mut Crowd) -> (Client, Held<Connection>) {
+    let relay = lease.state().relay.unwrap();
+    let index = crowd.iter().position(|(_, held)| held.claim() == relay);
+    crowd.remove(index.unwrap())
+}
+
+#[tokio::test(start_paused = true)]
+async fn renewals_of_many_holders_do_not_conflict() {
+    const COUNT: u32 = 48;
+    let (lease, mode) = (SimLease::new(), Mode::Permits { take: 1, of: COUNT });
+    let crowd = crowd(&lease, COUNT as usize, mode).await;
+    for number in 0..COUNT {
+        let client = lease.client(&format!("waiter-{number}"));
+        let _waiting = lease.enqueue(&client, mode).await;
+    }
+    sleep(TTL / 3).await;
+    let (writes, conflicts) = keep(&lease, &crowd).await;
+    println!("{writes} writes, {conflicts} conflicts");
+    assert!(writes <= 22 && conflicts == 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn holders_renew_by_themselves_without_mailboxes() {
+    let lease = SimLease::new();
+    let crowd = crowd(&lease, 24, Mode::Shared).await;
+    lease.forbids_mailboxes.store(true, Relaxed);
+    let (writes, conflicts) = keep(&lease, &crowd).await;
+    assert!(writes >= 24 * 6 && conflicts > 0, "{writes}, {conflicts}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn few_holders_need_no_mailboxes() {
+    let lease = SimLease::new();
+    let _crowd = crowd(&lease, FEW_HOLDERS, Mode::Shared).await;
+    assert!(lease.mailboxes.lock().unwrap().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_relay_that_releases_or_dies_is_replaced() {
+    let lease = SimLease::new();
+    let mut crowd = crowd(&lease, 16, Mode::Shared).await;
+    take_relay(&lease, &mut crowd).1.release().await.unwrap();
+    assert!(keep(&lease, &crowd).await.0 <= 22);
+    let (relay, _held) = take_relay(&lease, &mut crowd);
+    relay.set_online(false);
+    assert!(keep(&lease, &crowd).await.0 <= 22);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_relay_does_not_keep_a_dead_holder_alive() {
+    let (lease, mode) = (SimLease::new(), Mode::Permits { take: 1, of: 12 });
+    let mut crowd = crowd(&lease, 12, mode).await;
+    let _relay = take_relay(&lease, &mut crowd);
+    let waiting = lease.enqueue(&lease.client("next"), mode).await;
+    let ((dead, held), died) = (&crowd[0], Instant::now());
+    dead.set_online(false);
+    assert_eq!(waiting.await.unwrap().slots(), held.slots());
+    assert!(held.valid_for().is_zero());
+    assert!(died.elapsed() < TTL / 8 + observer_ttl(TTL) + Duration::from_millis(200));
+}

@@ -1,0 +1,93 @@
+//! Locks with many clients on a real API server, whose label selectors decide who sees what. The
+//! tests of `quorate-coordination` check the times.
+
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use jiff::Timestamp;
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::{Api, ResourceExt, api::ListParams};
+use quorate_coordination::{
+    KubeNamespace, KubeRegister, KubeState, Lock, LockState, Mode, Register, Session, Step,
+    lock::{Claim, DEFAULT_TTL, FEW_HOLDERS, MAX_WAITERS},
+};
+use quorate_crds::names;
+use quorate_harness::{
+    version_recorder::VersionRecorder,
+    wait::{DEADLINE, wait_for},
+};
+
+use crate::coordination_counter::shared;
+
+fn lock(namespace: &KubeNamespace, name: &str) -> Lock<KubeRegister<LockState>> {
+    Lock::on_lease(namespace, name, Session::new("live").unwrap(), DEFAULT_TTL).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lease_full_of_the_dead_needs_one_grant() {
+    let cluster = shared().await;
+    let namespace = KubeNamespace::default_of(cluster.client().await.unwrap());
+    let register = KubeRegister::<LockState>::new(&namespace, "dead", Duration::from_secs(60));
+    let mut at = register.read().await.unwrap();
+    for number in 0..=MAX_WAITERS {
+        let claim = Claim {
+            id: number.to_string(),
+            client: number.to_string(),
+            identity: "dead".to_owned(),
+            mode: Mode::Exclusive,
+            ttl_millis: 1000,
+            process: None,
+        };
+        let Step::Write(next, _) = at.state.acquire(&claim, true, Timestamp::UNIX_EPOCH) else {
+            panic!("no room for claim {number}")
+        };
+        at.state = next;
+    }
+    register
+        .compare_and_swap(&at.version, &at.state)
+        .await
+        .unwrap();
+    let lock = lock(&namespace, "dead");
+    let held = lock.acquire(Mode::Exclusive, Some(DEADLINE)).await.unwrap();
+    let state = lock.state().await.unwrap().state;
+    assert_eq!(state.transitions, at.state.transitions + 1);
+    held.release().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_holders_renew_by_small_leases() {
+    let cluster = shared().await;
+    let client = cluster.client().await.unwrap();
+    let namespace = KubeNamespace::default_of(client.clone());
+    let locks: Vec<_> = (0..FEW_HOLDERS * 2)
+        .map(|_| lock(&namespace, "crowd"))
+        .collect();
+    let held = try_join_all(locks.iter().map(|lock| lock.acquire(Mode::Shared, None)));
+    let held = held.await.unwrap();
+    assert!(held.iter().all(|one| one.token() == held[0].token()));
+    let leases: Api<Lease> = Api::default_namespaced(client);
+    let recorder = VersionRecorder::start(leases.clone(), "crowd")
+        .await
+        .unwrap();
+    wait_for("one write to renew several holders", || async {
+        let renewals = |(_, lease): &(u64, Option<Lease>)| {
+            let state = LockState::from_object(lease.as_ref().unwrap()).unwrap();
+            state.holders.iter().map(|holder| holder.renewals).collect()
+        };
+        let all: Vec<Vec<u64>> = recorder.versions().iter().map(renewals).collect();
+        let renewed =
+            |pair: &[Vec<u64>]| pair[0].iter().zip(&pair[1]).filter(|(a, b)| a < b).count();
+        let combined = all.windows(2).any(|pair| renewed(pair) > 1);
+        combined.then_some(()).ok_or(format!("{all:?}"))
+    })
+    .await
+    .unwrap();
+    let owner = leases.get("crowd").await.unwrap().uid().unwrap();
+    let selector = ListParams::default().labels(names::RENEWAL_OF);
+    let mailboxes = leases.list(&selector).await.unwrap().items;
+    assert!((1..=held.len()).contains(&mailboxes.len()));
+    for mailbox in mailboxes {
+        assert_eq!(mailbox.owner_references()[0].uid, owner);
+        assert!(serde_json::to_vec(&mailbox).unwrap().len() < 1500);
+    }
+}
