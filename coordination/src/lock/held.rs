@@ -192,18 +192,21 @@ impl<R: Register<State = LockState>> Renewable for HeldLease<R> {
         sleep(WATCH_AFTER).await;
         let inner = &self.inner;
         let mut updates = inner.subscribe();
+        let mut known = updates.borrow().as_ref().map(|at| at.version.token());
         loop {
             if updates.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }
-            let seen = inner
-                .latest()
-                .is_some_and(|at| at.version.token() >= self.token && at.state.holds(&self.claim));
-            let fresh = updates
-                .borrow()
-                .as_ref()
-                .is_some_and(|at| at.version.token() > self.token);
-            if seen && fresh {
+            let is_held = updates.borrow_and_update().as_ref().is_some_and(|at| {
+                let token = at.version.token();
+                // An event without a state: the lock concerns another client now. Among several
+                // holders that is normal.
+                let moved_on = known.replace(token) == Some(token)
+                    && inner.register.is_selective()
+                    && at.state.holders.len() == 1;
+                token > self.token && at.state.holds(&self.claim) && !moved_on
+            });
+            if is_held {
                 continue;
             }
             if let Ok(at) = inner.read(inner.ttl).await

@@ -36,6 +36,19 @@ async fn a_scope_is_cancelled_before_the_next_holder() {
     assert!(matches!(scope.await, Ok(Err(LockError::Lost { .. }))));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_forced_hand_over_cancels_a_scope_at_once() {
+    let lease = SimLease::new();
+    let held = lease.client("a").hold(Mode::Exclusive).await;
+    let (claim, next) = (held.claim().to_owned(), lease.client("b"));
+    let scope = tokio::spawn(held.scope(|_| pending::<()>()));
+    let _waiting = lease.enqueue(&next, Mode::Exclusive).await;
+    lease.until(|state| state.holders[0].renewals == 1).await;
+    next.lock.force_release(&claim).await.unwrap();
+    sleep(TTL / 100).await;
+    assert!(scope.is_finished());
+}
+
 /// A clock that moves while timers do not, as when the machine sleeps.
 #[derive(Default)]
 struct Sleepy(Mutex<Duration>);

@@ -427,6 +427,7 @@ fn write(env: &TestEnv, token: u64, fenced: bool) {
 fn check(env: &TestEnv) -> Result<(), String> {
     let grants = history::grants(&env.events.lock().unwrap());
     history::tokens(&grants)?;
+    history::succession(&grants)?;
     history::fenced(&env.accepted.lock().unwrap())?;
     history::exclusion(&grants)
 }
