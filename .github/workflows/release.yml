@@ -74,8 +74,12 @@ jobs:
               --build-arg "VERSION=$version" --build-arg "REVISION=$GITHUB_SHA" "in/programs-$arch"
             docker push "$image:$version-$arch"
           done
-          docker buildx imagetools create -t "$image:$version" "$image:$version"-{amd64,arm64}
+          # By digests, since another writer of the registry could move a tag meanwhile.
+          mapfile -t pushed < <(docker inspect -f '{{index .RepoDigests 0}}' "$image:$version"-{amd64,arm64} | sort)
+          docker buildx imagetools create -t "$image:$version" "${pushed[@]}"
           digest=$(docker buildx imagetools inspect "$image:$version" --format '{{json .Manifest}}' | jq -r .digest)
+          docker buildx imagetools inspect --raw "$image@$digest" | jq -r '.manifests[].digest' | sort |
+            diff - <(printf '%s\n' "${pushed[@]#*@}")
           cosign sign --yes --recursive "$image@$digest"
           cosign attest --yes --type cyclonedx --predicate "in/out-sbom/quorate-$name.cdx.json" "$image@$digest"
           echo "$name=$digest" >>"$GITHUB_OUTPUT"

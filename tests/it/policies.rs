@@ -735,6 +735,7 @@ async fn only_the_operator_writes_and_deletes_heads() {
             new("web.quorate-next", "candidate"),
             new("web.quorate-r7", "revision"),
             new("none.quorate", "head"),
+            ed(&["create", "secret", "generic", "later.quorate"]),
         ]
     };
     let spec = format!("{{{INLINE}}}");
@@ -977,7 +978,12 @@ async fn configs_cannot_reference_unreadable_secrets() {
         &[],
     );
     for (what, attempt) in attempts(&env.namespace) {
-        assert_eq!(attempt, Ok(()), "{what}");
+        // The other config may come to read any Secret.
+        assert_eq!(
+            attempt.is_ok(),
+            !what.starts_with("another config"),
+            "{what}"
+        );
     }
     // … up to the limit of individual checks …
     let many = |count: usize| {
@@ -1012,6 +1018,7 @@ async fn configs_cannot_reference_unreadable_secrets() {
         &[],
     );
     many(64).unwrap();
+    assert!(attempts(&env.namespace).iter().all(|(_, a)| a.is_ok()));
     allowed();
 }
 

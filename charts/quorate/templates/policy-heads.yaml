@@ -17,15 +17,18 @@ spec:
       operations: [CREATE, UPDATE, DELETE]
       resources: [secrets]
   matchConditions:
-  # A Secret's type never changes.
-  - name: has-type-of-quorate
-    expression: "(object == null ? oldObject : object).?type.orValue('').startsWith('quorate.io/')"
+  # A Secret's type never changes. The name counts too, since kubelet mounts a Secret of any type.
+  - name: has-type-or-name-of-quorate
+    expression: >-
+      (object == null ? oldObject : object).?type.orValue('').startsWith('quorate.io/') || request.operation == 'CREATE' &&
+      object.metadata.?name.orValue('').matches('[.]quorate(-next|-[ra][0-9]+|-c[0-9a-f]{32})?$')
   - name: not-by-the-operator
     expression: request.userInfo.username != '{{ include "quorate.operatorUser" . }}'
   # The other members of a ClusterQuorum store here the content that all decide on.
   - name: not-by-a-member
     expression: >-
       !(request.operation == 'CREATE' && object.?type.orValue('') == 'quorate.io/agreed' &&
+      object.metadata.?name.orValue('').matches('[.]quorate-[ac][0-9a-f]+$') &&
       {{ include "quorate.mayDecide" . }})
   - name: not-by-a-controller
     expression: '!({{ include "quorate.isController" . }})'
@@ -47,7 +50,8 @@ spec:
       object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
     message: only Quorate's operator may write Secrets of the types quorate.io/…
     messageExpression: >-
-      'Secret ' + variables.secret.metadata.?name.orValue('') + ' is of type ' + variables.secret.type +
+      'Secret ' + variables.secret.metadata.?name.orValue('') +
+      (variables.secret.type.startsWith('quorate.io/') ? ' is of type ' + variables.secret.type : ' has a reserved name') +
       ', which only Quorate\'s operator may write and delete: change or delete the DistributedConfig ' +
       variables.secret.metadata.?labels[?'quorate.io/config'].orValue('that owns it') + ' instead{{ include "quorate.recoveryHint" . }}'
     reason: Forbidden

@@ -33,12 +33,11 @@ spec:
   # The operator sends these credentials to an address that the writer chooses.
   - name: gateSecrets
     expression: object.spec.?rollout.?gates.orValue([]).filter(gate, has(gate.secretRef)).map(gate, gate.secretRef.name)
-  # The values of another config are in its head. A config in another namespace consents by
-  # sharedWith.
-  - name: referencedHeads
+  # Such a layer merges the other config's layers anew, also values that its files leave out. A
+  # policy cannot see which Secrets these are. A config in another namespace consents by sharedWith.
+  - name: includesNeighbour
     expression: >-
-      object.spec.layers.filter(layer, has(layer.configRef) && layer.configRef.?namespace.orValue(request.namespace) == request.namespace)
-      .map(layer, layer.configRef.name + '.quorate')
+      object.spec.layers.exists(layer, has(layer.configRef) && layer.configRef.?namespace.orValue(request.namespace) == request.namespace)
   # Sharing the head or restoring old content requires `get` on the head, which may contain values
   # of Secrets that the spec no longer names.
   - name: exposesHead
@@ -50,7 +49,7 @@ spec:
   - name: ownHead
     expression: "variables.exposesHead ? [object.metadata.?name.orValue('') + '.quorate'] : []"
   - name: references
-    expression: variables.ownHead + variables.layerSecrets + variables.fileSecrets + variables.gateSecrets + variables.referencedHeads
+    expression: variables.ownHead + variables.layerSecrets + variables.fileSecrets + variables.gateSecrets
   - name: secretNames
     expression: variables.references.transformList(index, name, variables.references.indexOf(name) == index, name)
   - name: accessToSecrets
@@ -59,6 +58,11 @@ spec:
   - name: mayGetAllSecrets
     expression: variables.accessToSecrets.check('get').allowed()
   validations:
+  - expression: '!variables.includesNeighbour || variables.mayGetAllSecrets'
+    message: >-
+      a configRef in the same namespace can read any of its Secrets, some of which you may not get: ask for the right to get all,
+      or let somebody with that right write the config
+    reason: Forbidden
   # The cost limits of CEL are 1,000,000 for an expression and 10,000,000 for all. A check costs
   # 350,000. So each expression has one check, and their number is limited.
   - expression: variables.secretNames.size() <= {{ $maxSecrets }} || variables.mayGetAllSecrets
