@@ -4,26 +4,25 @@ use std::{
     error::Error,
     future::ready,
     io,
-    net::{IpAddr, SocketAddr, ToSocketAddrs},
+    net::SocketAddr,
     task::{Context, Poll},
 };
 
 use futures::future::BoxFuture;
 use http::Uri;
 use hyper_util::{client::legacy::connect::HttpConnector, rt::TokioIo};
-use tokio::{net::TcpStream, sync::Semaphore};
+use tokio::net::TcpStream;
 use tower::{BoxError, Service, ServiceExt, service_fn};
 
-use super::Allowlist;
-
-/// A lookup blocks one of the threads that also resolve layers, and a user's name server may be
-/// slow.
-static LOOKUPS: Semaphore = Semaphore::const_new(2);
+use super::{Allowlist, lookup};
 
 /// Resolves a name for each connection, and connects to exactly the addresses that it has checked.
 /// So a name whose address changes after the check (DNS rebinding) gains nothing.
-#[derive(Clone, Debug, Default)]
-pub struct Connector(pub Allowlist);
+#[derive(Clone, Debug)]
+pub struct Connector {
+    allowed: Allowlist,
+    namespace: String,
+}
 
 /// Why no connection was tried.
 #[derive(Debug, thiserror::Error)]
@@ -37,33 +36,30 @@ pub enum DestinationError {
 }
 
 impl Connector {
+    /// Returns a connector for the addresses that the users of a namespace have chosen.
+    #[must_use]
+    pub fn new(allowed: &Allowlist, namespace: &str) -> Self {
+        Self {
+            allowed: allowed.clone(),
+            namespace: namespace.to_owned(),
+        }
+    }
+
     /// Returns the allowed addresses of a URL's host.
     pub(super) async fn addresses(&self, url: &Uri) -> Result<Vec<SocketAddr>, DestinationError> {
         let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
-        let mut addresses = resolve(host.to_owned()).await.unwrap_or_default();
-        if addresses.is_empty() && self.0.allows_name(host) {
+        let mut addresses = lookup::resolve(&self.namespace, host)
+            .await
+            .unwrap_or_default();
+        if addresses.is_empty() && self.allowed.allows_name(host) {
             return Err(DestinationError::Unresolved);
         }
-        addresses.retain(|address| self.0.allows(host, address.ip()));
+        addresses.retain(|address| self.allowed.allows(host, address.ip()));
         if addresses.is_empty() {
             return Err(DestinationError::NotAllowed);
         }
         Ok(addresses)
     }
-}
-
-/// Returns addresses with port 0, for which the HTTP connector takes the URL's port.
-async fn resolve(host: String) -> Option<Vec<SocketAddr>> {
-    if let Ok(address) = host.parse::<IpAddr>() {
-        return Some(vec![(address, 0).into()]);
-    }
-    let permit = LOOKUPS.acquire().await.ok()?;
-    let lookup = tokio::task::spawn_blocking(move || {
-        // The lookup goes on when its caller gives up.
-        let _permit = permit;
-        (host, 0).to_socket_addrs()
-    });
-    Some(lookup.await.ok()?.ok()?.collect())
 }
 
 impl Service<Uri> for Connector {

@@ -7,6 +7,7 @@
 
 mod allowlist;
 mod connector;
+mod lookup;
 
 pub use allowlist::Allowlist;
 pub use connector::{Connector, describe_failure};

@@ -100,7 +100,7 @@ pub enum GateError {
 
 /// An HTTP client for gates.
 pub struct GateClient {
-    connector: Connector,
+    allowed: Allowlist,
     trusted_roots: Arc<RootCertStore>,
     reveal_values: bool,
 }
@@ -137,7 +137,7 @@ impl GateClient {
     #[must_use]
     pub fn new(allowed: Allowlist, reveal_values: bool) -> Self {
         Self {
-            connector: Connector(allowed),
+            allowed,
             trusted_roots: Arc::new(trusted_roots()),
             reveal_values,
         }
@@ -155,10 +155,13 @@ impl GateClient {
     ) -> Result<(), GateError> {
         let credentials = Credentials::read(client, namespace, gate).await?;
         match (&gate.http, &gate.prometheus) {
-            (Some(gate), _) => self.get(&gate.url, "", credentials).await.map(drop),
+            (Some(gate), _) => self
+                .get(namespace, &gate.url, "", credentials)
+                .await
+                .map(drop),
             (None, Some(gate)) => {
                 let query = prometheus::path_and_query(gate);
-                let body = self.get(&gate.url, &query, credentials).await?;
+                let body = self.get(namespace, &gate.url, &query, credentials).await?;
                 prometheus::check_bounds(gate, &body, self.reveal_values)
             }
             (None, None) => Ok(()),
@@ -168,6 +171,7 @@ impl GateClient {
     /// Returns a client for one request. Gates are checked too rarely to keep connections open.
     fn client(
         &self,
+        namespace: &str,
         roots: Option<RootCertStore>,
     ) -> Result<Client<HttpsConnector<Connector>, Empty<Bytes>>, GateError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -180,7 +184,7 @@ impl GateClient {
             .with_tls_config(tls)
             .https_or_http()
             .enable_http1()
-            .wrap_connector(self.connector.clone());
+            .wrap_connector(Connector::new(&self.allowed, namespace));
         Ok(Client::builder(TokioExecutor::new())
             .pool_max_idle_per_host(0)
             .build(connector))
@@ -190,12 +194,13 @@ impl GateClient {
     /// errors.
     async fn get(
         &self,
+        namespace: &str,
         url: &str,
         query: &str,
         credentials: Credentials,
     ) -> Result<Bytes, GateError> {
         let host = || url.split('?').next().unwrap_or_default().to_owned();
-        let client = self.client(credentials.roots)?;
+        let client = self.client(namespace, credentials.roots)?;
         let address = if query.is_empty() {
             url.to_owned()
         } else {

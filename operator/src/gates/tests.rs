@@ -113,7 +113,7 @@ async fn loopback_is_refused_under_every_name() {
     ] {
         let url = format!("http://{host}:{port}");
         let error = gates
-            .get(&url, "", Credentials::default())
+            .get("shop", &url, "", Credentials::default())
             .await
             .unwrap_err();
         assert!(error.to_string().contains("is not allowed"), "{error}");
