@@ -46,6 +46,12 @@ fn attempts(env: &TestEnv<'_>, namespace: &str) -> Vec<(String, Result<(), Strin
     ];
     // The operator has `update` on these kinds, and not `patch`.
     let updates = [
+        (
+            "rolebinding",
+            "owned.quorate",
+            "/subjects/0/namespace",
+            json!("default"),
+        ),
         ("role", "owned.quorate", "/rules/0/verbs", json!(["create"])),
         ("role", "owned.quorate", "/rules/0/resourceNames", json!([])),
         (
