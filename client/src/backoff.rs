@@ -4,13 +4,11 @@
 //! [`crate::timed`] waits as long as an overloaded API server asks to, before these delays.
 
 use std::{
-    hash::{DefaultHasher, Hash, Hasher},
+    hash::{BuildHasher, DefaultHasher, Hash, Hasher, RandomState},
     time::Duration,
 };
 
-use kube::runtime::utils;
-
-/// Exponential back-off with jitter.
+/// Exponential back-off with full jitter: each delay is a random part of a limit that grows.
 #[derive(Clone, Debug)]
 pub struct Backoff {
     first: Duration,
@@ -20,7 +18,7 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Starts with `first`, and doubles up to `longest`.
+    /// The limit starts with `first`, and doubles up to `longest`.
     #[must_use]
     pub fn new(first: Duration, longest: Duration, seed: &str) -> Self {
         Self {
@@ -35,7 +33,12 @@ impl Backoff {
     pub fn next_delay(&mut self) -> Duration {
         let delay = self.next;
         self.next = (delay * 2).min(self.longest);
-        self.jitter.apply(delay)
+        self.jitter.up_to(delay)
+    }
+
+    /// Skips the limits below this one.
+    pub fn raise_to(&mut self, limit: Duration) {
+        self.next = self.next.max(limit).min(self.longest);
     }
 
     /// Starts with the first delay again.
@@ -44,22 +47,7 @@ impl Backoff {
     }
 }
 
-impl Iterator for Backoff {
-    type Item = Duration;
-
-    fn next(&mut self) -> Option<Duration> {
-        Some(self.next_delay())
-    }
-}
-
-/// For the watchers of kube.
-impl utils::Backoff for Backoff {
-    fn reset(&mut self) {
-        Self::reset(self);
-    }
-}
-
-/// Changes durations by up to 10% in either direction.
+/// Random durations.
 #[derive(Clone, Debug)]
 pub struct Jitter {
     seed: u64,
@@ -78,11 +66,30 @@ impl Jitter {
 
     /// Returns 90% to 110% of a duration.
     pub fn apply(&mut self, duration: Duration) -> Duration {
-        self.count += 1;
-        let per_mille = hash((self.seed, self.count)) % 201;
-        duration
-            .mul_f64(f64::from(u16::try_from(per_mille).unwrap_or_default()).mul_add(0.001, 0.9))
+        duration.mul_f64(0.9) + self.up_to(duration / 5)
     }
+
+    /// Returns any part of a duration.
+    pub fn up_to(&mut self, duration: Duration) -> Duration {
+        duration.mul_f64(f64::from(self.below(1_000_000)) / 1e6)
+    }
+
+    /// Returns the seconds after which the API server is to end a watch: three minutes on average.
+    /// The range is as wide, so that watches which begin together end evenly spread.
+    pub fn watch_seconds(&mut self) -> u32 {
+        90 + self.below(180)
+    }
+
+    fn below(&mut self, limit: u32) -> u32 {
+        self.count += 1;
+        u32::try_from(hash((self.seed, self.count)) % u64::from(limit)).unwrap_or_default()
+    }
+}
+
+/// Returns another seed each time, for clients that have no identity.
+#[must_use]
+pub fn random_seed() -> String {
+    RandomState::new().hash_one(0).to_string()
 }
 
 fn hash(value: impl Hash) -> u64 {
@@ -101,13 +108,15 @@ mod tests {
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(8), "pod-1");
         for seconds in [1.0, 2.0, 4.0, 8.0, 8.0] {
             let delay = backoff.next_delay().as_secs_f64();
-            assert!(
-                (seconds * 0.9..=seconds * 1.1).contains(&delay),
-                "{delay} for {seconds}"
-            );
+            assert!((0.0..=seconds).contains(&delay), "{delay} for {seconds}");
         }
         backoff.reset();
-        assert!(backoff.next_delay() <= Duration::from_millis(1100));
+        assert!(backoff.next_delay() <= Duration::from_secs(1));
+        let later: Vec<_> = (0..200).map(|_| backoff.next_delay().as_secs()).collect();
+        assert!(
+            (0..8).all(|second| later[3..].contains(&second)),
+            "{later:?}"
+        );
     }
 
     #[test]

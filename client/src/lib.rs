@@ -18,12 +18,24 @@
 //! ```
 
 mod backoff;
+mod bounded;
 mod call;
 mod connect;
 mod error;
+mod list;
+mod raw;
+#[cfg(test)]
+mod reading_tests;
 mod retry_after;
+mod scanner;
+mod splitter;
+mod watch;
 
-pub use backoff::{Backoff, Jitter};
+pub use backoff::{Backoff, Jitter, random_seed};
+pub use bounded::bounded;
 pub use call::{call, found, timed};
 pub use connect::{ConnectError, client, connect};
 pub use error::{ApiError, Cause, describe, error_chain};
+pub use list::list;
+pub use raw::{MAX_OBJECT_WEIGHT, Raw, Unreadable};
+pub use watch::watch;

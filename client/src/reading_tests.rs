@@ -1,0 +1,236 @@
+//! Lists, watches and bounds, against servers that send what no client expects.
+
+use std::{
+    convert::Infallible,
+    iter,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use futures::{StreamExt, stream};
+use http::{Request, Response};
+use http_body_util::StreamBody;
+use hyper::body::{Bytes, Frame};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::{
+    Api, Client,
+    api::{ListParams, WatchParams},
+    client::Body,
+    runtime::{
+        WatchStreamExt,
+        watcher::{self, Event},
+    },
+};
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use crate::{Raw, Unreadable, bounded, describe, list, watch};
+
+const LONGEST: Duration = Duration::from_secs(30);
+
+type Queries = Arc<Mutex<Vec<String>>>;
+
+/// A server that responds to the request of each number with a status and the parts of a body.
+fn server<I>(respond: impl Fn(usize) -> (u16, I) + Send + 'static) -> (Api<ConfigMap>, Queries)
+where
+    I: IntoIterator<Item = String, IntoIter: Send + 'static>,
+{
+    let queries = Queries::default();
+    let seen = Arc::clone(&queries);
+    let service = tower::service_fn(move |request: Request<Body>| {
+        let mut seen = seen.lock().unwrap();
+        let (status, parts) = respond(seen.len());
+        seen.push(request.uri().query().unwrap_or_default().to_owned());
+        let frames = stream::iter(parts).map(frame).boxed();
+        std::future::ready(
+            Response::builder()
+                .status(status)
+                .body(StreamBody::new(frames)),
+        )
+    });
+    (
+        Api::default_namespaced(bounded(Client::new(service, "n"), 1)),
+        queries,
+    )
+}
+
+#[allow(clippy::unnecessary_wraps, reason = "a body is a stream of results")]
+fn frame(part: String) -> Result<Frame<Bytes>, Infallible> {
+    Ok(Frame::data(part.into()))
+}
+
+fn map(name: &str, text: &str) -> Value {
+    json!({"metadata": {"name": name, "resourceVersion": name}, "data": {"k": text}})
+}
+
+fn unreadable() -> Value {
+    json!({"metadata": {"name": "odd", "managedFields": [{"time": "9999-12-31T23:59:59Z"}]}})
+}
+
+fn page(items: &[Value], next: &str) -> String {
+    json!({"items": items, "metadata": {"resourceVersion": "7", "continue": next}}).to_string()
+}
+
+fn event(type_: &str, object: &Value) -> String {
+    format!("{}\n", json!({"type": type_, "object": object}))
+}
+
+async fn texts(api: &Api<ConfigMap>) -> kube::Result<Vec<Option<String>>> {
+    let mut texts = Vec::new();
+    let each = |map: Raw<ConfigMap>| texts.push(map.parse().ok().and_then(|m| m.data?.remove("k")));
+    list(api, &ListParams::default(), each).await?;
+    Ok(texts)
+}
+
+#[tokio::test]
+async fn an_unreadable_object_hides_no_other() {
+    let (api, _) = server(|_| (200, [page(&[unreadable(), map("a", "x")], "")]));
+    assert_eq!(texts(&api).await.unwrap(), [None, Some("x".into())]);
+    assert!(
+        api.list(&ListParams::default()).await.is_err(),
+        "the control"
+    );
+}
+
+#[tokio::test]
+async fn pages_are_split_wherever_their_parts_end() {
+    const TEXTS: [&str; 4] = [r#"}]"{["#, r"\", r#"\\"\"}"#, ""];
+    for size in 1..40 {
+        let (api, queries) = server(move |number| {
+            let page = page(&TEXTS.map(|text| map("a", text)), ["more", ""][number]);
+            let parts = page.as_bytes().chunks(size);
+            (
+                200,
+                parts
+                    .map(|part| String::from_utf8_lossy(part).into_owned())
+                    .collect::<Vec<_>>(),
+            )
+        });
+        let texts: Vec<_> = texts(&api).await.unwrap().into_iter().flatten().collect();
+        assert_eq!(texts, TEXTS.repeat(2));
+        let second = queries.lock().unwrap()[1].clone();
+        assert!(second.contains("limit=250&continue=more"), "{second}");
+    }
+}
+
+#[tokio::test]
+async fn a_page_that_is_cut_off_is_no_complete_list() {
+    let whole = page(&[map("a", "x"), map("b", "y")], "");
+    for length in 0..whole.len() {
+        let part = whole[..length].to_owned();
+        let (api, _) = server(move |_| (200, [part.clone()]));
+        assert!(texts(&api).await.is_err(), "{length}");
+    }
+}
+
+#[tokio::test]
+async fn endless_bodies_end_at_a_bound() {
+    let bodies = [
+        (200, r#"{"items":[{"a":""#, "x"),
+        (200, "", " "),
+        (500, "", "\n"),
+    ];
+    for (status, start, filler) in bodies {
+        let parts = iter::once(start.to_owned()).chain(iter::repeat(filler.repeat(1 << 16)));
+        let (api, _) = server(move |_| (status, parts.clone()));
+        let watched = match api.watch(&WatchParams::default(), "0").await {
+            Ok(events) => events.boxed().next().await.unwrap().unwrap_err(),
+            Err(error) => error,
+        };
+        for error in [
+            watched,
+            api.get("a").await.unwrap_err(),
+            texts(&api).await.unwrap_err(),
+        ] {
+            assert!(describe(&error).contains("too large"), "{error}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn long_lists_and_watches_are_within_the_bound() {
+    let large = || map("a", &"x".repeat(400_000));
+    let (api, _) = server(move |_| (200, [page(&vec![large(); 4], "")]));
+    assert_eq!(texts(&api).await.unwrap().len(), 4);
+    let (api, _) = server(move |_| (200, vec![event("ADDED", &large()); 4]));
+    let events = api.watch(&WatchParams::default(), "0").await.unwrap();
+    assert_eq!(events.map(Result::unwrap).count().await, 4);
+}
+
+#[test]
+fn a_short_text_of_many_maps_is_not_parsed() {
+    let maps = format!("[[[{}0]]]", r#"{"":0},"#.repeat(30_000));
+    let raw = |json: String| Raw::<Value>::new(&json).unwrap();
+    let heavy = raw(format!(r#"{{"metadata":{{}},"spec":{maps}}}"#));
+    assert!(matches!(heavy.parse(), Err(Unreadable::TooLarge(_))));
+    let quoted = raw(json!({"metadata": {}, "spec": maps}).to_string());
+    assert!(quoted.parse().is_ok());
+    let managed = raw(format!(
+        r#"{{"metadata":{{"managedFields":[{{"fieldsV1":{maps}}}]}}}}"#
+    ));
+    assert!(managed.weight() < 1000);
+    assert_eq!(
+        managed.parse().unwrap(),
+        json!({"metadata": {"managedFields": [{"fieldsV1": null}]}})
+    );
+}
+
+#[test]
+fn only_values_nested_too_deep_are_cut() {
+    let object = |inner: &str| {
+        let (open, close) = ("[".repeat(99), "]".repeat(99));
+        format!(r#"{{"metadata":{{}},"spec":{open}"x{{",{inner},2{close}}}"#)
+    };
+    let deep = object(&("[".repeat(5000) + &"]".repeat(5000)));
+    let parsed: Value = Raw::new(&deep).unwrap().parse().unwrap();
+    assert_eq!(parsed.to_string(), object("null"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_resumes_and_lists_again_when_expired() {
+    let (api, queries) = server(|number| match number {
+        1 => (
+            200,
+            [event("ADDED", &unreadable()) + &event("BOOKMARK", &map("8", ""))],
+        ),
+        2 => (503, [String::new()]),
+        3 => (
+            200,
+            [event("DELETED", &map("9", "")) + &event("ERROR", &json!({"code": 410}))],
+        ),
+        _ => (200, [page(&[map("1", "")], "")]),
+    });
+    let events = watch(api, ListParams::default().labels("a"), LONGEST).map(|event| match event {
+        Ok(Event::Init) => "(".into(),
+        Ok(Event::InitDone) => ")".into(),
+        Ok(Event::InitApply(map) | Event::Apply(map)) => format!("+{map}"),
+        Ok(Event::Delete(map)) => format!("-{map}"),
+        Err(_) => "!".into(),
+    });
+    assert_eq!(
+        events.take(10).collect::<String>().await,
+        "(+1)+odd!-9!(+1)"
+    );
+    for (query, version) in queries.lock().unwrap()[1..].iter().zip([7, 8, 8]) {
+        assert!(
+            query.contains(&format!("resourceVersion={version}")),
+            "{query}"
+        );
+        assert!(query.contains("labelSelector=a"), "{query}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn forbidden_lists_and_empty_watches_back_off() {
+    let hour = Duration::from_secs(3600);
+    let forbidden = || server(|_| (403, [String::new()]));
+    let empty = server(|number| (200, (number == 0).then(|| page(&[], ""))));
+    for (api, queries) in [forbidden(), empty] {
+        let _ = timeout(hour, watch(api, ListParams::default(), LONGEST).count()).await;
+        assert!((120..400).contains(&queries.lock().unwrap().len()));
+    }
+    let (api, queries) = forbidden();
+    let control = watcher::watcher(api, watcher::Config::default()).default_backoff();
+    let _ = timeout(hour, control.count()).await;
+    assert!(queries.lock().unwrap().len() > 2000);
+}

@@ -1,0 +1,177 @@
+//! Lists and watches a collection forever, with the events of kube's watcher. Unlike that, it holds
+//! one object at a time, passes unreadable objects on, ends its watches at random times, and keeps
+//! backing off while lists fail (ADR 043).
+
+use std::time::Duration;
+
+use futures::{StreamExt, stream, stream::BoxStream};
+use kube::{
+    Api, Resource,
+    api::{ListParams, WatchParams},
+    core::{Request, Status},
+    runtime::watcher::{Error, Event},
+};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::{
+    Backoff, Jitter, Raw,
+    list::{Listed, Listing},
+    random_seed,
+    splitter::Splitter,
+};
+
+/// The limit of the first delay after an error.
+const FIRST_DELAY: Duration = Duration::from_millis(200);
+/// The API server has ended every watch by this time, so a watch that is silent for longer is dead.
+const MAX_SILENCE: Duration = Duration::from_secs(300);
+
+/// Watches the objects that the selectors of `params` select. The stream never ends. After an
+/// error, it waits for a growing time, up to `longest_delay`.
+#[must_use]
+pub fn watch<K: Resource + Clone + 'static>(
+    api: Api<K>,
+    params: ListParams,
+    longest_delay: Duration,
+) -> BoxStream<'static, Result<Event<Raw<K>>, Error>> {
+    let watcher = Watcher {
+        api,
+        params,
+        state: State::Unlisted,
+        version: String::new(),
+        jitter: Jitter::new(&random_seed()),
+        backoff: Backoff::new(FIRST_DELAY, longest_delay, &random_seed()),
+        longest_delay,
+    };
+    let events = stream::unfold((watcher, None), |(mut watcher, delay)| async move {
+        if let Some(delay) = delay {
+            sleep(delay).await;
+        }
+        loop {
+            if let Some(event) = watcher.step().await.transpose() {
+                let delay = event.is_err().then(|| watcher.backoff.next_delay());
+                return Some((event, (watcher, delay)));
+            }
+        }
+    });
+    events.boxed()
+}
+
+enum State {
+    Unlisted,
+    Listing(Box<Listing>),
+    Listed,
+    Watching { events: Splitter, since: Instant },
+}
+
+struct Watcher<K> {
+    api: Api<K>,
+    params: ListParams,
+    state: State,
+    /// The version to resume from.
+    version: String,
+    jitter: Jitter,
+    backoff: Backoff,
+    longest_delay: Duration,
+}
+
+impl<K: Resource + Clone> Watcher<K> {
+    async fn step(&mut self) -> Result<Option<Event<Raw<K>>>, Error> {
+        match &mut self.state {
+            State::Unlisted => {
+                self.state = State::Listing(Box::new(Listing::new(&self.api, &self.params)));
+                Ok(Some(Event::Init))
+            }
+            State::Listing(listing) => match listing.next().await {
+                Ok(Listed::Object(object)) => Ok(Some(Event::InitApply(object))),
+                Ok(Listed::End { version }) => {
+                    (self.state, self.version) = (State::Listed, version);
+                    Ok(Some(Event::InitDone))
+                }
+                Err(error) => {
+                    self.state = State::Unlisted;
+                    Err(Error::InitialListFailed(error))
+                }
+            },
+            State::Listed => {
+                let events = self.start().await;
+                let events = events.map_err(|error| Error::WatchStartFailed(self.failed(error)))?;
+                self.state = State::Watching {
+                    events,
+                    since: Instant::now(),
+                };
+                Ok(None)
+            }
+            State::Watching { events, since } => {
+                events.envelope.clear();
+                let next = timeout(MAX_SILENCE, events.next())
+                    .await
+                    .unwrap_or(Ok(None));
+                // Only a watch that lasts shows that the trouble is over.
+                let has_lasted = since.elapsed() > self.longest_delay;
+                if has_lasted {
+                    self.backoff.reset();
+                }
+                if let Some(json) = next.transpose() {
+                    let event = json.and_then(|json| self.event(&json));
+                    return event.map_err(|error| Error::WatchFailed(self.failed(error)));
+                }
+                self.state = State::Listed;
+                if !has_lasted {
+                    sleep(self.backoff.next_delay()).await;
+                }
+                Ok(None)
+            }
+        }
+    }
+
+    async fn start(&mut self) -> kube::Result<Splitter> {
+        let params = WatchParams {
+            label_selector: self.params.label_selector.clone(),
+            field_selector: self.params.field_selector.clone(),
+            timeout: Some(self.jitter.watch_seconds()),
+            ..WatchParams::default()
+        };
+        let collection = Request::new(self.api.resource_url());
+        let request = if K::metadata_api() {
+            collection.watch_metadata(&params, &self.version)
+        } else {
+            collection.watch(&params, &self.version)
+        };
+        let request = request.map_err(kube::Error::BuildRequest)?;
+        Splitter::open(&self.api.clone().into_client(), request, 0).await
+    }
+
+    fn event(&mut self, json: &str) -> kube::Result<Option<Event<Raw<K>>>> {
+        #[derive(Deserialize)]
+        struct Line<'a> {
+            r#type: &'a str,
+            object: &'a RawValue,
+        }
+        let line: Line<'_> = serde_json::from_str(json).map_err(kube::Error::SerdeError)?;
+        if line.r#type == "ERROR" {
+            let status = serde_json::from_str::<Box<Status>>(line.object.get());
+            return Err(status.map_or_else(kube::Error::SerdeError, kube::Error::Api));
+        }
+        let object = Raw::new(line.object.get()).map_err(kube::Error::SerdeError)?;
+        if let Some(version) = &object.identity().resource_version {
+            self.version.clone_from(version);
+        }
+        Ok(match line.r#type {
+            "ADDED" | "MODIFIED" => Some(Event::Apply(object)),
+            "DELETED" => Some(Event::Delete(object)),
+            _ => None,
+        })
+    }
+
+    /// Ends a watch. The next one resumes, unless that would meet the same error.
+    fn failed(&mut self, error: kube::Error) -> kube::Error {
+        self.state = match &error {
+            kube::Error::Api(status) if status.code == 410 => State::Unlisted,
+            kube::Error::SerdeError(_) | kube::Error::FromUtf8(_) => State::Unlisted,
+            _ => State::Listed,
+        };
+        error
+    }
+}
