@@ -1,29 +1,24 @@
 //! The HTTP/1.1 server of operator and sidecar. It limits connections, the size of a request, and
 //! the time for its head, so that no client can exhaust the process.
 
-use std::{collections::VecDeque, io, pin::pin, sync::Arc, time::Duration};
+mod connection;
+
+use std::{io, sync::Arc, time::Duration};
 
 use axum::Router;
-use http_body_util::Limited;
-use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::{
-    io::{AsyncRead, AsyncWrite, AsyncWriteExt},
+    io::AsyncWriteExt,
     net::{TcpListener, UnixListener},
     sync::{Semaphore, watch},
-    task::AbortHandle,
+    task::{AbortHandle, yield_now},
     time::{sleep, timeout},
 };
-use tower::ServiceExt;
 
-/// The most connections of a server at once, streams included.
+pub use self::connection::MAX_BODY_BYTES;
+use self::connection::{Connection, MAX_UPLOADS, Socket};
+
+/// The most connections of a server at once, streams included, unless it sets another limit.
 pub const MAX_CONNECTIONS: u16 = 128;
-/// The most bytes of a body that a handler can read. A handler may have a lower limit.
-pub const MAX_BODY_BYTES: usize = 1 << 20;
-/// How long a client may take to send a request's head. Idle connections end after this time, too.
-const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
-/// The size of a connection's read buffer, which limits a request's head.
-const MAX_HEADER_BYTES: usize = 32 * 1024;
 /// The delay after a failed `accept`, most often for lack of file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(200);
 /// How long responses in progress may delay the end. Streams may never end by themselves.
@@ -37,10 +32,6 @@ pub enum Listener {
     Unix(UnixListener),
 }
 
-trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
-
 impl From<TcpListener> for Listener {
     fn from(listener: TcpListener) -> Self {
         Self::Tcp(listener)
@@ -48,7 +39,7 @@ impl From<TcpListener> for Listener {
 }
 
 impl Listener {
-    async fn accept(&self) -> io::Result<Box<dyn Connection>> {
+    async fn accept(&self) -> io::Result<Box<dyn Socket>> {
         Ok(match self {
             Self::Tcp(listener) => {
                 let (stream, _) = listener.accept().await?;
@@ -73,6 +64,7 @@ pub struct Server {
     router: Router,
     /// Without it, the oldest connection makes room for a new one.
     refusal: Option<Refusal>,
+    max_connections: u16,
     /// One for each connection.
     slots: Arc<Semaphore>,
     ending: watch::Sender<bool>,
@@ -80,19 +72,32 @@ pub struct Server {
 
 impl Server {
     /// Creates a server that serves these routes once it runs. At the limit, a new connection ends
-    /// the oldest one, so that idle clients cannot keep the kubelet from its probes.
+    /// the one that has waited longest for a complete request, or else the oldest one. So no client
+    /// keeps the kubelet from its probes.
     #[must_use]
     pub fn new(listener: impl Into<Listener>, router: Router) -> Self {
         Self {
             listener: listener.into(),
             router,
             refusal: None,
+            max_connections: MAX_CONNECTIONS,
             slots: Arc::new(Semaphore::new(MAX_CONNECTIONS.into())),
             ending: watch::Sender::new(false),
         }
     }
 
-    /// Keeps all open connections, and responds to those beyond the limit with 503 and this body.
+    /// Sets the most connections at once.
+    #[must_use]
+    pub fn with_max_connections(self, max_connections: u16) -> Self {
+        Self {
+            max_connections,
+            slots: Arc::new(Semaphore::new(max_connections.into())),
+            ..self
+        }
+    }
+
+    /// Keeps every connection that has a complete request. If all have one, responds to those beyond
+    /// the limit with 503 and this body.
     #[must_use]
     pub fn with_refusal(self, media_type: &'static str, body: String) -> Self {
         Self {
@@ -103,37 +108,49 @@ impl Server {
 
     /// Accepts and serves connections until the future is dropped.
     pub async fn run(&self) {
-        // The tasks of the connections, oldest first.
-        let mut tasks: VecDeque<AbortHandle> = VecDeque::new();
+        let uploads = Arc::new(Semaphore::new(MAX_UPLOADS));
+        // Oldest first.
+        let mut open: Vec<(Arc<Connection>, AbortHandle)> = Vec::new();
         loop {
-            let connection = match self.listener.accept().await {
-                Ok(connection) => connection,
+            let socket = match self.listener.accept().await {
+                Ok(socket) => socket,
                 Err(error) => {
                     tracing::warn!("the HTTP server cannot accept a connection: {error}");
                     sleep(ACCEPT_RETRY).await;
                     continue;
                 }
             };
-            tasks.retain(|task| !task.is_finished());
-            if self.slots.available_permits() == 0 {
-                if let Some(refusal) = &self.refusal {
-                    refuse(connection, refusal).await;
-                    continue;
-                }
-                if let Some(oldest) = tasks.pop_front() {
-                    oldest.abort();
-                }
+            // Requests that have arrived are read first, and a flood leaves time for other work.
+            yield_now().await;
+            open.retain(|(_, task)| !task.is_finished());
+            if open.len() >= self.max_connections.max(1).into() {
+                let waiting = open
+                    .iter()
+                    .enumerate()
+                    .filter_map(|(index, (connection, _))| {
+                        Some((connection.waiting_since()?, index))
+                    });
+                let evicted = match (waiting.min(), &self.refusal) {
+                    (Some((_, index)), _) => index,
+                    (None, None) => 0,
+                    (None, Some(refusal)) => {
+                        refuse(socket, refusal).await;
+                        continue;
+                    }
+                };
+                open.remove(evicted).1.abort();
             }
             // The semaphore is never closed.
             let Ok(slot) = Arc::clone(&self.slots).acquire_owned().await else {
                 return;
             };
-            let (router, ending) = (self.router.clone(), self.ending.subscribe());
+            let connection = Connection::new(self.router.clone(), Arc::clone(&uploads));
+            let served = Arc::clone(&connection).serve(socket, self.ending.subscribe());
             let task = tokio::spawn(async move {
-                serve(connection, router, ending).await;
+                served.await;
                 drop(slot);
             });
-            tasks.push_back(task.abort_handle());
+            open.push((connection, task.abort_handle()));
         }
     }
 
@@ -141,13 +158,13 @@ impl Server {
     /// second. Call it when [`Server::run`] has ended.
     pub async fn end(&self) {
         self.ending.send_replace(true);
-        let all = self.slots.acquire_many(MAX_CONNECTIONS.into());
+        let all = self.slots.acquire_many(self.max_connections.into());
         // Longer responses are cut when the process ends.
         let _ = timeout(END_LIMIT, all).await;
     }
 }
 
-async fn refuse(mut connection: Box<dyn Connection>, Refusal { media_type, body }: &Refusal) {
+async fn refuse(mut connection: Box<dyn Socket>, Refusal { media_type, body }: &Refusal) {
     let response = format!(
         "HTTP/1.1 503 Service Unavailable\r\ncontent-type: {media_type}\r\n\
          content-length: {}\r\nretry-after: 1\r\nconnection: close\r\n\r\n{body}",
@@ -162,34 +179,16 @@ async fn refuse(mut connection: Box<dyn Connection>, Refusal { media_type, body 
     .await;
 }
 
-/// Serves a connection until the client closes it or the server ends.
-async fn serve(connection: Box<dyn Connection>, router: Router, mut ending: watch::Receiver<bool>) {
-    let service = service_fn(move |request: Request<Incoming>| {
-        let request = request.map(|body| Limited::new(body, MAX_BODY_BYTES));
-        router.clone().oneshot(request)
-    });
-    let served = http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEADER_TIMEOUT)
-        .max_buf_size(MAX_HEADER_BYTES)
-        .serve_connection(TokioIo::new(connection), service);
-    let mut served = pin!(served);
-    let ends = async { drop(ending.wait_for(|ending| *ending).await) };
-    tokio::select! {
-        // Clients may hang up at any time.
-        _ = served.as_mut() => return,
-        () = ends => served.as_mut().graceful_shutdown(),
-    }
-    let _ = served.await;
-}
-
 #[cfg(test)]
 mod tests {
     use axum::routing::{get, post};
     use hyper::body::Bytes;
     use tokio::{io::AsyncReadExt, net::TcpStream, sync::Notify, time::Instant};
 
-    use super::*;
+    use super::{
+        connection::{HEADER_TIMEOUT, MAX_HEADER_BYTES},
+        *,
+    };
 
     async fn start(router: Router) -> (Arc<Server>, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -242,6 +241,76 @@ mod tests {
         let request = "GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
         let probe = response(open(&address, request).await).await;
         assert!(probe.ends_with("\r\n\r\nok"), "{probe}");
+    }
+
+    #[tokio::test]
+    async fn a_flood_does_not_end_a_complete_request() {
+        let (asked, go) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+        let (begun, wait) = (Arc::clone(&asked), Arc::clone(&go));
+        let slow = move || async move {
+            begun.notify_one();
+            wait.notified().await;
+            "done"
+        };
+        let (_server, address) = start(Router::new().route("/", get(slow).post(size))).await;
+        let oldest = open(&address, "GET / HTTP/1.0\r\n\r\n").await;
+        asked.notified().await;
+        let floods = [
+            "",
+            "GET / HT",
+            "POST / HTTP/1.1\r\ncontent-length: 9\r\n\r\nx",
+            "GET /idle HTTP/1.1\r\n\r\n",
+        ];
+        for start in floods {
+            let mut flood = Vec::new();
+            for _ in 0..MAX_CONNECTIONS {
+                flood.push(open(&address, start).await);
+            }
+            // It ends by a reset if the server has not read everything.
+            let _ = flood[0].read_to_end(&mut Vec::new()).await;
+        }
+        go.notify_one();
+        assert!(response(oldest).await.ends_with("done"));
+    }
+
+    /// Sends the start of a request over a connection in memory, which works in virtual time.
+    async fn in_memory(uploads: &Arc<Semaphore>, start: &str) -> tokio::io::DuplexStream {
+        let (mut client, socket) = tokio::io::duplex(1 << 16);
+        let connection = Connection::new(Router::new().route("/", post(size)), Arc::clone(uploads));
+        tokio::spawn(async move {
+            let (_never, ending) = watch::channel(false);
+            connection.serve(Box::new(socket), ending).await;
+        });
+        client.write_all(start.as_bytes()).await.unwrap();
+        client
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_head_that_trickles_in_is_cut_off() {
+        let mut client = in_memory(&Arc::new(Semaphore::new(1)), "GET / HTTP/1.1\r\nx: ").await;
+        let start = Instant::now();
+        while client.write_all(b"x").await.is_ok() {
+            sleep(Duration::from_secs(1)).await;
+        }
+        assert!(start.elapsed().abs_diff(HEADER_TIMEOUT).as_secs() <= 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn large_bodies_take_turns_and_small_ones_pass() {
+        let uploads = Arc::new(Semaphore::new(1));
+        let post = |size| {
+            format!(
+                "POST / HTTP/1.1\r\ncontent-length: {size}\r\n\r\n{}",
+                "x".repeat(size)
+            )
+        };
+        let unfinished = in_memory(&uploads, &post(9000)[..100]).await;
+        let mut large = in_memory(&uploads, &post(9000)).await;
+        let mut small = in_memory(&uploads, &post(9)).await;
+        assert!(timeout(END_LIMIT, small.read_u8()).await.is_ok());
+        assert!(timeout(END_LIMIT, large.read_u8()).await.is_err());
+        drop(unfinished);
+        assert!(timeout(END_LIMIT, large.read_u8()).await.is_ok());
     }
 
     async fn size(body: Bytes) -> String {

@@ -91,7 +91,8 @@ impl Shared {
     /// pods.
     #[must_use]
     pub fn seed(&self, config: &str) -> String {
-        format!("{}/{config}", self.options.pod_uid)
+        let Options { pod_uid, salt, .. } = &self.options;
+        format!("{pod_uid}{salt}/{config}")
     }
 }
 
@@ -187,7 +188,8 @@ async fn local_api(
         namespace: KubeNamespace::new(client, &shared.options.namespace),
     };
     let api = Api::new(Arc::clone(shared), objects, session);
-    Ok((listen::server(listener, api.router()), api))
+    let server = listen::server(listener, api.router(), shared.options.api_max_connections);
+    Ok((server, api))
 }
 
 /// Starts the tasks of one config.

@@ -6,6 +6,7 @@ use std::{env, net::SocketAddr, path::PathBuf, time::Duration};
 
 use clap::{CommandFactory, FromArgMatches, builder::Resettable};
 use quorate_crds::Span;
+use quorate_http_server::MAX_CONNECTIONS;
 use quorate_telemetry::LogFormat;
 
 use crate::api::{is_label, listen::Address};
@@ -40,6 +41,10 @@ pub struct Options {
     /// pod's locks and read its configuration.
     #[arg(long, env = "QUORATE_API", value_name = "ADDRESS")]
     pub api: Option<Address>,
+
+    /// Most connections to the local API at a time, streams included.
+    #[arg(long, env = "QUORATE_API_MAX_CONNECTIONS", default_value_t = MAX_CONNECTIONS, value_parser = clap::value_parser!(u16).range(1..))]
+    pub api_max_connections: u16,
 
     /// Container that local API requests come from when they have no Quorate-Container header.
     #[arg(long, env = "QUORATE_CONTAINER", value_parser = container)]
@@ -90,6 +95,10 @@ pub struct Options {
     /// Format of log lines.
     #[arg(long, env = "QUORATE_LOG_FORMAT", default_value = "text")]
     pub log_format: LogFormat,
+
+    /// Makes the random choices of sidecars differ that know no pod uid.
+    #[arg(skip)]
+    pub salt: String,
 }
 
 impl Options {
@@ -102,7 +111,10 @@ impl Options {
             _ => arg,
         });
         let matches = command.get_matches();
-        Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+        Self {
+            salt: quorate_client::random_seed(),
+            ..Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+        }
     }
 }
 

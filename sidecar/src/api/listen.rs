@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::Context;
 use axum::Router;
-use quorate_http_server::{Listener, MAX_CONNECTIONS, Server};
+use quorate_http_server::{Listener, Server};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 
 use super::problem::{PROBLEM, Problem};
@@ -83,11 +83,14 @@ pub async fn bind(address: &Address) -> anyhow::Result<Listener> {
 
 /// Creates the server of the local API.
 #[must_use]
-pub fn server(listener: Listener, routes: Router) -> Server {
+pub fn server(listener: Listener, routes: Router, max_connections: u16) -> Server {
     let refusal = Problem::unavailable(format!(
-        "the pod has {MAX_CONNECTIONS} connections to the local API, the maximum: close some"
+        "the pod has {max_connections} connections to the local API, the maximum: close some, or \
+         raise --api-max-connections"
     ));
-    Server::new(listener, routes).with_refusal(PROBLEM, refusal.text())
+    Server::new(listener, routes)
+        .with_max_connections(max_connections)
+        .with_refusal(PROBLEM, refusal.text())
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::{os::unix::fs::FileTypeExt, time::Duration};
 
-use quorate_http_server::{Listener, MAX_CONNECTIONS};
+use quorate_http_server::Listener;
 use quorate_sidecar::api::listen::{self, Address};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
@@ -12,6 +12,7 @@ use tokio::{
 
 use crate::support::local_api::LocalApi;
 
+const MAX_CONNECTIONS: u16 = 20;
 const LIMIT: Duration = Duration::from_secs(20);
 
 async fn serve(local: &LocalApi, address: &Address) -> String {
@@ -20,7 +21,7 @@ async fn serve(local: &LocalApi, address: &Address) -> String {
         Listener::Tcp(listener) => listener.local_addr().unwrap().to_string(),
         Listener::Unix(_) => String::new(),
     };
-    let server = listen::server(listener, local.router.clone());
+    let server = listen::server(listener, local.router.clone(), MAX_CONNECTIONS);
     tokio::spawn(async move { server.run().await });
     address
 }
@@ -109,7 +110,7 @@ async fn connections_beyond_the_limit_get_503() {
         answer.starts_with("HTTP/1.1 503") && answer.contains("application/problem+json"),
         "{answer}"
     );
-    assert!(answer.contains("128 connections"), "{answer}");
+    assert!(answer.contains("20 connections"), "{answer}");
     open.pop();
     let served = async {
         loop {
