@@ -57,6 +57,8 @@ pub struct Call {
     pub path: String,
     /// The JSON that the call sends.
     pub body: Value,
+    /// Whether the call asks for metadata only. The response has whole objects all the same.
+    pub is_metadata_only: bool,
     query: String,
 }
 
@@ -66,6 +68,10 @@ impl Call {
         let body = body.collect_bytes().await.map_err(io::Error::other)?;
         let (method, path) = (parts.method, parts.uri.path().to_owned());
         let query = parts.uri.query().unwrap_or_default().to_owned();
+        let accept = parts
+            .headers
+            .get("accept")
+            .and_then(|value| value.to_str().ok());
         let in_namespace = path
             .split_once("/namespaces/")
             .and_then(|(_, rest)| rest.split('/').nth(2));
@@ -83,6 +89,7 @@ impl Call {
             method,
             path,
             body: serde_json::from_slice(&body).unwrap_or_default(),
+            is_metadata_only: accept.is_some_and(|accept| accept.contains("PartialObjectMetadata")),
             query,
         })
     }

@@ -3,6 +3,7 @@
 
 pub mod candidate;
 pub mod freshness;
+mod schedule;
 pub mod strong_reads;
 pub mod target;
 pub mod watcher;

@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api, ResourceExt,
-    api::{ListParams, WatchEvent, WatchParams},
+    api::{ListParams, ObjectMeta, WatchEvent, WatchParams},
 };
 use quorate_client::{Backoff, Cause, Jitter, timed};
 use quorate_crds::{ContentRef, ReplicaState, RolloutMode, head::Head, names};
@@ -31,22 +31,19 @@ use crate::{
     },
     head::{
         candidate::{self, CandidateError},
+        schedule::{BACKOFF, Schedule, SessionEnd},
         strong_reads::{Expected, HeadUnknown},
         target::{Pod, Target, target},
     },
     report::replica_report::ReplicaReport,
 };
 
-/// The API server ends a watch after this long, in seconds.
-const WATCH_SECONDS: u32 = 180;
 /// A watch that is silent for this long is dead: bookmarks come every minute.
 const MAX_SILENCE: Duration = Duration::from_secs(90);
 /// The time limit of a read, and of the start of a watch.
 const CALL_LIMIT: Duration = Duration::from_secs(10);
 /// The watch loop records its progress at least this often.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
-/// The first and the longest delay after a failed session or read.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(15));
 
 /// Why a pod cannot follow the head.
 #[derive(Debug, thiserror::Error)]
@@ -108,6 +105,10 @@ pub struct HeadWatcher<D> {
     has_canary: bool,
     /// When the head is read again, by the clock of its freshness.
     next_read_at: Duration,
+    /// The metadata of the head that needs no more work. While a read shows the same, the files are
+    /// not read again.
+    settled: Option<ObjectMeta>,
+    schedule: Schedule,
     backoff: Backoff,
     jitter: Jitter,
 }
@@ -139,6 +140,8 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             expected: Err(HeadUnknown::NotRead),
             has_canary: false,
             next_read_at: Duration::ZERO,
+            settled: None,
+            schedule: Schedule::new(&seed),
             backoff: Backoff::new(BACKOFF.0, BACKOFF.1, &seed),
             jitter: Jitter::new(&seed),
             shared,
@@ -148,23 +151,20 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
     /// Watches forever; with `--once`, until the first set is active.
     pub async fn run(mut self) {
         self.content.recover().await;
-        let mut session_backoff =
-            Backoff::new(BACKOFF.0, BACKOFF.1, &self.shared.seed(&self.config));
         loop {
             self.record_progress();
             let began = Instant::now();
-            if let Err(error) = self.session().await {
+            let end = self.session().await.unwrap_or_else(|error| {
                 self.handle_error(&error);
-            }
+                SessionEnd::Other
+            });
             if self.is_done() {
                 return;
             }
-            // A watch that ends at once, again and again, must not become a busy loop.
-            if began.elapsed() > BACKOFF.1 {
-                session_backoff.reset();
-            }
+            let read_interval = self.shared.health.read_interval(&self.config);
+            let delay = self.schedule.delay(end, began.elapsed(), read_interval);
             tokio::select! {
-                () = sleep(session_backoff.next_delay()) => {}
+                () = sleep(delay) => {}
                 () = self.shared.strong_reads.requested(&self.config) => {}
             }
             self.shared.metrics.reconnects.inc();
@@ -180,10 +180,10 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         self.shared.health.record_progress(&self.config);
     }
 
-    async fn session(&mut self) -> Result<(), WatchError> {
+    async fn session(&mut self) -> Result<SessionEnd, WatchError> {
         let version = self.read().await?;
         if self.is_done() {
-            return Ok(());
+            return Ok(SessionEnd::Other);
         }
         self.watch(&version).await
     }
@@ -206,6 +206,21 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         let name = names::head_name(&self.config);
         let selector = format!("metadata.name={name}");
         let params = ListParams::default().fields(&selector);
+        // During a canary, the same head may select this pod later.
+        if self.settled.is_some() && !self.has_canary {
+            let listed = self
+                .call(&name, "list and watch", self.secrets.list_metadata(&params))
+                .await?;
+            if listed.items.first().map(|head| &head.metadata) == self.settled.as_ref() {
+                self.shared.health.confirm(&self.config, sent);
+                self.next_read_at = self.regular_read();
+                self.recovered();
+                // A pod that reported itself stale is fresh again.
+                self.reports.send_modify(|_| {});
+                return Ok(listed.metadata.resource_version.unwrap_or_default());
+            }
+        }
+        self.settled = None;
         let listed = self
             .call(&name, "list and watch", self.secrets.list(&params))
             .await?;
@@ -228,12 +243,13 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         Ok(version)
     }
 
-    async fn watch(&mut self, version: &str) -> Result<(), WatchError> {
+    async fn watch(&mut self, version: &str) -> Result<SessionEnd, WatchError> {
         let name = names::head_name(&self.config);
         let selector = format!("metadata.name={name}");
-        let params = WatchParams::default()
-            .fields(&selector)
-            .timeout(WATCH_SECONDS);
+        let seconds = self.schedule.watch_seconds();
+        // The clock of the API server may be a little faster.
+        let regular_end = Instant::now() + Duration::from_secs((seconds - 1).into());
+        let params = WatchParams::default().fields(&selector).timeout(seconds);
         let events = self
             .call(
                 &name,
@@ -267,7 +283,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                 () = sleep(read_in.min(PROGRESS_INTERVAL)) => {
                     if last_event.elapsed() > MAX_SILENCE {
                         self.shared.metrics.error(Category::ApiWatch);
-                        return Ok(());
+                        return Ok(SessionEnd::Other);
                     }
                     continue;
                 }
@@ -283,7 +299,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                         .is_some_and(|highest| head.revision < highest)
                     {
                         // The next session begins with a quorum read, which decides.
-                        return Ok(());
+                        return Ok(SessionEnd::Other);
                     }
                     if self.is_newer(&secret) {
                         self.handle_head(&secret, head).await;
@@ -292,14 +308,16 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                 // A quorum read finds out whether the head is gone or was recreated.
                 Some(Ok(WatchEvent::Deleted(_))) => self.next_read_at = Duration::ZERO,
                 Some(Ok(WatchEvent::Bookmark(_))) => {}
-                // The watch ended, or its version is too old (410): the next session reads again.
-                None | Some(Ok(WatchEvent::Error(_))) => return Ok(()),
+                None if last_event >= regular_end => return Ok(SessionEnd::Other),
+                // The watch broke, or its version is too old (410): the next session reads again.
+                None | Some(Ok(WatchEvent::Error(_))) => return Ok(SessionEnd::Interrupted),
                 Some(Err(error)) => {
-                    return Err(self.api_error(&name, "list and watch", &error.into()));
+                    self.handle_error(&self.api_error(&name, "list and watch", &error.into()));
+                    return Ok(SessionEnd::Interrupted);
                 }
             }
         }
-        Ok(())
+        Ok(SessionEnd::Other)
     }
 
     /// The time of the next regular read, with jitter.
@@ -328,14 +346,21 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             revision: head.revision,
             hash: head.hash.clone(),
         };
+        self.settled = None;
         match self.reconcile(&content, &Arc::new(head)).await {
             Ok(()) => {
-                self.backoff.reset();
-                if self.content.active().is_some() {
-                    self.shared.health.set_problem(&self.config, None);
-                }
+                self.settled = self.content.active().map(|_| secret.metadata.clone());
+                self.recovered();
             }
             Err(error) => self.handle_error(&error),
+        }
+    }
+
+    /// Forgets earlier errors.
+    fn recovered(&mut self) {
+        self.backoff.reset();
+        if self.content.active().is_some() {
+            self.shared.health.set_problem(&self.config, None);
         }
     }
 

@@ -6,6 +6,7 @@ mod api_configs;
 mod api_listen;
 mod atomicity;
 mod crash;
+mod head_reads;
 mod head_watcher;
 mod hooks;
 mod reporter;

@@ -1,0 +1,113 @@
+//! When a sidecar begins its next session. All sidecars lose their watches at the same moment when
+//! an API server restarts, and must not return at the same moment.
+
+use std::time::Duration;
+
+use quorate_client::{Backoff, Jitter};
+
+/// The limits of the first and of the longest delay after a failed session or read.
+pub const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(15));
+/// The time over which sidecars return after their watches broke.
+const RETURN_WINDOW: Duration = Duration::from_secs(5);
+
+/// How a session ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SessionEnd {
+    /// The watch broke before its time, as those of all other sidecars may have.
+    Interrupted,
+    /// The watch reached its time or did not begin, or this sidecar ended it.
+    Other,
+}
+
+/// The delays between the sessions of one sidecar.
+pub struct Schedule {
+    backoff: Backoff,
+    jitter: Jitter,
+}
+
+impl Schedule {
+    pub fn new(seed: &str) -> Self {
+        Self {
+            backoff: Backoff::new(BACKOFF.0, BACKOFF.1, &format!("{seed}/sessions")),
+            jitter: Jitter::new(&format!("{seed}/watches")),
+        }
+    }
+
+    /// Returns the length of the next watch.
+    pub fn watch_seconds(&mut self) -> u32 {
+        self.jitter.watch_seconds()
+    }
+
+    /// Returns the delay after a session. The first one is within `read_interval`, so that the delay
+    /// alone does not make the files stale.
+    pub fn delay(
+        &mut self,
+        end: SessionEnd,
+        lasted: Duration,
+        read_interval: Duration,
+    ) -> Duration {
+        // A watch that ends at once, again and again, must not become a busy loop.
+        if lasted > BACKOFF.1 {
+            self.backoff.reset();
+        }
+        if end == SessionEnd::Interrupted {
+            self.backoff.raise_to(RETURN_WINDOW.min(read_interval));
+        }
+        self.backoff.next_delay()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    const MINUTE: Duration = Duration::from_secs(60);
+
+    /// The most of 5,000 sidecars that act within the same 100 ms.
+    fn peak(mut time_of: impl FnMut(Schedule) -> Duration) -> usize {
+        let mut counts = BTreeMap::new();
+        for pod in 0..5000 {
+            let time = time_of(Schedule::new(&format!("uid-{pod}/web")));
+            *counts.entry(time.as_millis() / 100).or_default() += 1;
+        }
+        counts.into_values().max().unwrap()
+    }
+
+    /// When a sidecar is back, after a session ended at time 0 and the API server was down.
+    fn return_time(schedule: &mut Schedule, end: SessionEnd, outage: Duration) -> Duration {
+        let mut time = schedule.delay(end, MINUTE, MINUTE);
+        while time < outage {
+            time += schedule.delay(SessionEnd::Other, Duration::ZERO, MINUTE);
+        }
+        assert!(time <= outage + BACKOFF.1);
+        time
+    }
+
+    #[test]
+    fn sidecars_return_spread_after_a_restart() {
+        for outage in [0, 1, 4, 10, 60].map(Duration::from_secs) {
+            let peak = peak(|mut pod| return_time(&mut pod, SessionEnd::Interrupted, outage));
+            println!("outage of {outage:?}: at most {peak} of 5,000 in 100 ms");
+            assert!(peak <= 200, "{peak} after {outage:?}");
+        }
+        // The control: back-off alone, while another API server is up.
+        assert_eq!(
+            peak(|mut pod| return_time(&mut pod, SessionEnd::Other, Duration::ZERO)),
+            5000
+        );
+    }
+
+    #[test]
+    fn watches_that_begin_together_end_apart() {
+        let peak = peak(|mut pod| Duration::from_secs(pod.watch_seconds().into()));
+        assert!(peak <= 60, "{peak}");
+    }
+
+    #[test]
+    fn a_short_max_age_shortens_the_window() {
+        let (mut pod, second) = (Schedule::new("a"), Duration::from_secs(1));
+        assert!((0..100).all(|_| pod.delay(SessionEnd::Interrupted, MINUTE, second) <= second));
+    }
+}
