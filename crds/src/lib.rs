@@ -6,6 +6,7 @@
 
 mod acceptor;
 mod agreement;
+mod bounds;
 mod cluster_quorum;
 mod config;
 mod counter;

@@ -8,6 +8,8 @@ use k8s_openapi::{
 };
 use kube::CustomResourceExt;
 
+use crate::bounds;
+
 /// All CRDs, in the order of the API reference.
 #[must_use]
 pub fn crds() -> Vec<CustomResourceDefinition> {
@@ -23,7 +25,10 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
     let versions = crds.iter_mut().flat_map(|crd| &mut crd.spec.versions);
     let schemas =
         versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut());
-    schemas.for_each(drop_nullable);
+    for schema in schemas {
+        visit(schema, drop_nullable);
+        visit(schema, bounds::complete);
+    }
     crds
 }
 
@@ -58,13 +63,18 @@ fn let_helm_adopt(metadata: &mut ObjectMeta) {
 /// field that is not nullable, so that absence has one form.
 fn drop_nullable(schema: &mut JSONSchemaProps) {
     schema.nullable = None;
+}
+
+/// Changes a schema, and then all schemas within it.
+fn visit(schema: &mut JSONSchemaProps, change: fn(&mut JSONSchemaProps)) {
+    change(schema);
     if let Some(JSONSchemaPropsOrArray::Schema(items)) = &mut schema.items {
-        drop_nullable(items);
+        visit(items, change);
     }
     if let Some(JSONSchemaPropsOrBool::Schema(members)) = &mut schema.additional_properties {
-        drop_nullable(members);
+        visit(members, change);
     }
     for (_, property) in schema.properties.iter_mut().flatten() {
-        drop_nullable(property);
+        visit(property, change);
     }
 }
