@@ -6,6 +6,7 @@ use std::{fmt::Debug, future::Future, time::Duration};
 use k8s_openapi::{NamespaceResourceScope, api::core::v1::Secret};
 use kube::{
     Api, Client, Config, Resource,
+    api::ListParams,
     config::{KubeConfigOptions, Kubeconfig},
 };
 use quorate_client::ApiError;
@@ -15,6 +16,7 @@ use serde::de::DeserializeOwned;
 use crate::{
     exit::{CliError, Exit, Result},
     options::Target,
+    printer::note,
 };
 
 /// The timeout of one call.
@@ -138,4 +140,24 @@ pub async fn call<T>(
     request: impl Future<Output = kube::Result<T>>,
 ) -> std::result::Result<T, ApiError> {
     quorate_client::call(CALL_TIMEOUT, || name.to_owned(), request).await
+}
+
+/// Lists objects. An unreadable one is left out, and a note says so.
+///
+/// # Errors
+/// Returns an [`ApiError`] that names the call.
+pub async fn list_readable<K>(
+    api: &Api<K>,
+    params: &ListParams,
+) -> std::result::Result<Vec<K>, ApiError>
+where
+    K: Resource<DynamicType = ()> + Clone + DeserializeOwned,
+{
+    let (kind, mut readable) = (K::kind(&()), Vec::new());
+    let listed = quorate_client::list(api, params, |raw| match raw.parse() {
+        Ok(object) => readable.push(object),
+        Err(error) => note(&format!("not listed: {kind} {error}")),
+    });
+    call(&format!("list {kind}s"), listed).await?;
+    Ok(readable)
 }

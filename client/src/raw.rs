@@ -22,6 +22,7 @@ pub const MAX_OBJECT_WEIGHT: usize = 16 << 20;
 
 /// An object of kind `K` as JSON text. The field sets of `managedFields`, and values below 100
 /// levels of nesting, are replaced by `null`.
+#[derive(Clone)]
 pub struct Raw<K> {
     identity: Box<ObjectMeta>,
     json: String,
@@ -88,6 +89,12 @@ impl<K> Raw<K> {
     #[must_use]
     pub const fn weight(&self) -> usize {
         self.weight
+    }
+
+    /// Returns the text, to parse a part of it.
+    #[must_use]
+    pub fn json(&self) -> &str {
+        &self.json
     }
 
     /// Parses the object.

@@ -93,6 +93,10 @@ pub async fn clients(own: &Client, namespace: &str, set: &ClusterQuorum) -> Vec<
     .await
 }
 
+/// The most memory for a response of a member, whose address anybody may have chosen. The largest
+/// object that is read is a Secret.
+const MAX_RESPONSE_MIB: usize = 4;
+
 async fn client(own: &Client, namespace: &str, member: &ClusterMember) -> Result<Client, String> {
     let Some(KubeconfigRef { name, key }) = &member.kubeconfig_secret_ref else {
         return Ok(own.clone());
@@ -122,6 +126,7 @@ async fn client(own: &Client, namespace: &str, member: &ClusterMember) -> Result
         config.map_err(|_| problem("has no current context with a cluster and a user"))?;
     config.connect_timeout = Some(CALL_TIMEOUT);
     quorate_client::client(config)
+        .map(|client| quorate_client::bounded(client, MAX_RESPONSE_MIB))
         .map_err(|_| problem("contains a certificate or a key that cannot be used"))
 }
 

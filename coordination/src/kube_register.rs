@@ -28,8 +28,10 @@ use crate::{
     lossless::{ForeignFields, Lossless},
 };
 
-/// After this many seconds the API server ends a watch.
-pub(crate) const WATCH_SECONDS: u32 = 290;
+/// Returns the seconds after which the API server is to end a watch.
+pub(crate) fn watch_seconds() -> u32 {
+    quorate_client::Jitter::new(&quorate_client::random_seed()).watch_seconds()
+}
 
 /// A state that is stored in a Kubernetes object.
 pub trait KubeState: Clone + Send + Sync + 'static {
@@ -170,7 +172,9 @@ impl<S: KubeState> KubeRegister<S> {
         from: &ObjectVersion,
         fields: &str,
     ) -> BoxStream<'static, Option<Versioned<S, ObjectVersion>>> {
-        let mut params = WatchParams::default().fields(fields).timeout(WATCH_SECONDS);
+        let mut params = WatchParams::default()
+            .fields(fields)
+            .timeout(watch_seconds());
         params.label_selector.clone_from(&self.labels);
         let from = from
             .metadata()

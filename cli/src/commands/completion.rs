@@ -217,17 +217,19 @@ where
         + std::fmt::Debug
         + DeserializeOwned,
 {
-    let api: Api<K> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
-    let Ok(found) = call("list", api.list_metadata(&ListParams::default())).await else {
-        return Vec::new();
-    };
-    let is_selected = |object: &&PartialObjectMeta<K>| is_selected(&object.metadata);
-    found
-        .items
-        .iter()
-        .filter(is_selected)
-        .map(ResourceExt::name_any)
-        .collect()
+    let api: Api<PartialObjectMeta<K>> =
+        Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    let (all, mut names) = (ListParams::default(), Vec::new());
+    let listed = quorate_client::list(&api, &all, |raw| {
+        if let Ok(object) = raw.parse()
+            && is_selected(&object.metadata)
+        {
+            names.push(object.name_any());
+        }
+    });
+    // A shell has no place for an error.
+    let _ = call("list", listed).await;
+    names
 }
 
 #[cfg(test)]

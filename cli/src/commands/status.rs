@@ -9,7 +9,7 @@ use quorate_crds::{
 use serde::Serialize;
 
 use crate::{
-    cluster::{Cluster, call},
+    cluster::{Cluster, list_readable},
     exit::{Exit, Result},
     format::{Cell, Fields, Style, Tone, age, count, printable, short_hash, table},
     options,
@@ -245,12 +245,8 @@ async fn list(cluster: &Cluster, printer: Printer, namespaces: bool) -> Result {
     } else {
         cluster.configs()
     };
-    let listed = call(
-        "list DistributedConfigs",
-        configs.list(&ListParams::default()),
-    )
-    .await?;
-    let statuses: Vec<StatusView> = listed.items.iter().map(StatusView::of).collect();
+    let listed = list_readable(&configs, &ListParams::default()).await?;
+    let statuses: Vec<StatusView> = listed.iter().map(StatusView::of).collect();
     if statuses.is_empty() {
         let scope = if namespaces {
             "any namespace"
@@ -282,8 +278,8 @@ pub async fn head_annotations(cluster: &Cluster, name: &str) -> HeadAnnotations 
 async fn replicas(cluster: &Cluster, name: &str) -> Vec<ConfigReplica> {
     let of_config = ListParams::default().labels(&format!("{}={name}", names::LABEL_CONFIG));
     let replicas = cluster.replicas();
-    match call("list ConfigReplicas", replicas.list(&of_config)).await {
-        Ok(listed) => listed.items,
+    match list_readable(&replicas, &of_config).await {
+        Ok(listed) => listed,
         Err(error) => {
             note(&format!("pods are not shown: {error}"));
             Vec::new()

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use jiff::Timestamp;
-use kube::runtime::{
-    WatchStreamExt,
-    watcher::{self, Event, watcher},
+use kube::{
+    api::ListParams,
+    runtime::watcher::{self, Event},
 };
-use quorate_client::error_chain;
+use quorate_client::{Raw, error_chain};
 use quorate_crds::{CandidateStatus, DistributedConfig, Phase};
 
 use crate::{
@@ -113,9 +113,9 @@ pub async fn run(target: ConfigTarget<'_>, timeout: TimeoutArgs) -> Result {
 /// Fails when the config is deleted, or the API server rejects the request.
 pub async fn follow(target: ConfigTarget<'_>, timeout: TimeoutArgs, goal: Goal) -> Result {
     let ConfigTarget { cluster, name, .. } = target;
-    let fields = watcher::Config::default().fields(&format!("metadata.name={name}"));
-    let events = watcher(cluster.configs(), fields).default_backoff();
-    let end = until_reached(target, goal, Box::pin(events));
+    let fields = ListParams::default().fields(&format!("metadata.name={name}"));
+    let events = quorate_client::watch(cluster.configs(), fields, Duration::from_secs(5));
+    let end = until_reached(target, goal, events);
     let Some(timeout) = timeout.timeout else {
         return end.await;
     };
@@ -132,7 +132,7 @@ pub async fn follow(target: ConfigTarget<'_>, timeout: TimeoutArgs, goal: Goal) 
 async fn until_reached(
     target: ConfigTarget<'_>,
     goal: Goal,
-    mut events: impl Stream<Item = watcher::Result<Event<DistributedConfig>>> + Unpin,
+    mut events: impl Stream<Item = watcher::Result<Event<Raw<DistributedConfig>>>> + Unpin,
 ) -> Result {
     let ConfigTarget {
         cluster,
@@ -186,6 +186,9 @@ async fn until_reached(
             }
         };
         interrupted = false;
+        let config = config
+            .parse()
+            .map_err(|error| CliError::new(format!("DistributedConfig {error}")))?;
         display.update(&config)?;
         if let Some(exit) = goal.reached(&config) {
             if exit == Exit::Failed {

@@ -7,20 +7,17 @@
 //! The age of an item is measured by the API server's clock, which records the time of each write.
 //! An expired claim is detected by local observation, as consumers do.
 
-use std::{collections::HashMap, pin::pin, time::Duration};
+use std::{collections::HashMap, time::Duration};
 
 use futures::{StreamExt, future::join_all, stream};
 use jiff::{Timestamp, fmt::rfc2822};
 use kube::{
     Api, Client, ResourceExt,
-    api::{ApiResource, DeleteParams, ObjectMeta, Preconditions},
+    api::{ApiResource, DeleteParams, ListParams, ObjectMeta, Preconditions},
     core::Object,
-    runtime::{
-        WatchStreamExt,
-        watcher::{self, Event, watcher},
-    },
+    runtime::watcher::{self, Event},
 };
-use quorate_client::{error_chain, timed};
+use quorate_client::{Raw, error_chain, timed, watch};
 use quorate_crds::{
     DistributedQueue, DistributedQueueSpec, QueueCounts, QueueItem, QueueItemState, QueueItemStatus,
 };
@@ -34,6 +31,8 @@ use super::{
 };
 use crate::{KubeNamespace, KubeRegister, KubeState, Session, Step, Versioned, lock::observer_ttl};
 
+/// The longest delay before a broken watch is retried.
+const LONGEST_DELAY: Duration = Duration::from_secs(15);
 /// The time between two rounds.
 const ROUND: Duration = Duration::from_secs(5);
 /// How long an acknowledged item without a name is kept. No request that could refer to it is
@@ -192,8 +191,8 @@ async fn clean(client: Client, namespace: Option<&str>, session: &Session) {
         Some(namespace) => Api::namespaced_with(client.clone(), namespace, &resource),
         None => Api::all_with(client.clone(), &resource),
     };
-    let mut queues = pin!(watcher(queues, watcher::Config::default()).default_backoff());
-    let mut items = pin!(watcher(items, watcher::Config::default()).default_backoff());
+    let mut queues = watch(queues, ListParams::default(), LONGEST_DELAY);
+    let mut items = watch(items, ListParams::default(), LONGEST_DELAY);
     let mut gc = Collector {
         cluster: KubeNamespace::default_of(client.clone()),
         client,
@@ -246,10 +245,18 @@ struct SeenItem {
     present: bool,
 }
 
+/// Forgets a deleted or unreadable object. Nothing is done for an unknown one.
+fn forget<K, V>(by_uid: &mut HashMap<String, V>, object: &Raw<K>) {
+    by_uid.remove(object.identity().uid.as_deref().unwrap_or_default());
+}
+
 impl Collector<'_> {
-    fn queue(&mut self, event: watcher::Result<Event<DistributedQueue>>) {
+    fn queue(&mut self, event: watcher::Result<Event<Raw<DistributedQueue>>>) {
         match event {
             Ok(Event::Apply(queue) | Event::InitApply(queue)) => {
+                let Ok(queue) = queue.parse() else {
+                    return forget(&mut self.queues, &queue);
+                };
                 let Ok(state) = QueueState::from_object(&queue);
                 let (namespace, name) = (queue.namespace().unwrap_or_default(), queue.name_any());
                 self.queues.insert(
@@ -262,7 +269,7 @@ impl Collector<'_> {
                     },
                 );
             }
-            Ok(Event::Delete(queue)) => drop(self.queues.remove(&queue.uid().unwrap_or_default())),
+            Ok(Event::Delete(queue)) => forget(&mut self.queues, &queue),
             Ok(Event::Init) => self
                 .queues
                 .values_mut()
@@ -275,10 +282,13 @@ impl Collector<'_> {
         }
     }
 
-    fn item(&mut self, event: watcher::Result<Event<PartialItem>>) {
+    fn item(&mut self, event: watcher::Result<Event<Raw<PartialItem>>>) {
         match event {
-            Ok(Event::Apply(item) | Event::InitApply(item)) => self.record(&item),
-            Ok(Event::Delete(item)) => drop(self.items.remove(&item.uid().unwrap_or_default())),
+            Ok(Event::Apply(item) | Event::InitApply(item)) => match item.parse() {
+                Ok(item) => self.record(&item),
+                Err(_) => forget(&mut self.items, &item),
+            },
+            Ok(Event::Delete(item)) => forget(&mut self.items, &item),
             Ok(Event::Init) => self
                 .items
                 .values_mut()

@@ -6,8 +6,9 @@ use futures::{StreamExt, future, stream, stream::BoxStream};
 use kube::{
     Api, ResourceExt,
     api::{DeleteParams, ListParams, Preconditions, WatchEvent, WatchParams},
+    core::{ObjectList, Request},
 };
-use quorate_client::{describe, timed};
+use quorate_client::{Raw, describe, timed};
 use quorate_crds::QueueItem;
 
 use super::{
@@ -17,7 +18,7 @@ use super::{
 };
 use crate::{
     KubeNamespace, KubeRegister, KubeState, ObjectVersion, RegisterError, Version, Versioned,
-    kube_register::{WATCH_SECONDS, timed_call},
+    kube_register::{timed_call, watch_seconds},
 };
 
 /// The number of items per page of a list. Payloads may be large.
@@ -43,6 +44,15 @@ impl KubeStore {
             name: name.to_owned(),
             limit,
         }
+    }
+
+    /// Reads a page of items without parsing them, so that an unreadable one hides no other.
+    async fn page(&self, params: &ListParams) -> kube::Result<ObjectList<Raw<QueueItem>>> {
+        let request = Request::new(self.items.resource_url()).list(params);
+        let client = self.items.clone().into_client();
+        client
+            .request(request.map_err(kube::Error::BuildRequest)?)
+            .await
     }
 
     /// Selects by fields, because users can change labels.
@@ -84,7 +94,7 @@ impl Store for KubeStore {
             .fields(&self.selector(filter))
             .limit(PAGE);
         loop {
-            let page = timed_call(self.limit, "list", self.items.list(&params))
+            let page = timed_call(self.limit, "list", self.page(&params))
                 .await
                 .map_err(|failure| match failure {
                     // The list took too long, and the API server has dropped its snapshot. A new
@@ -94,8 +104,8 @@ impl Store for KubeStore {
                     }
                     failure => failure,
                 })?;
-            for object in &page.items {
-                each(object.name_any(), versioned(object));
+            for object in page.items.iter().flat_map(Raw::parse) {
+                each(object.name_any(), versioned(&object));
             }
             params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
             if params.continue_token.is_none() {
@@ -111,7 +121,7 @@ impl Store for KubeStore {
     fn watch(&self, from: u64) -> BoxStream<'static, Event<ObjectVersion>> {
         let params = WatchParams::default()
             .fields(&self.selector(MessageFilter::Live))
-            .timeout(WATCH_SECONDS);
+            .timeout(watch_seconds());
         let (api, limit) = (self.items.clone(), self.limit);
         let events = async move {
             let broken = |why: String| stream::once(future::ready(Event::Interrupted(why))).boxed();

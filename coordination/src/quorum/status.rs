@@ -32,13 +32,7 @@ pub async fn list_registers(
 ) -> (Vec<RegisterStatus>, Vec<(String, String)>) {
     let asked = clusters.iter().map(|(cluster, client)| async move {
         let api: Api<Acceptor> = Api::namespaced(client.clone(), namespace);
-        let found = timed_call(limit, "list", api.list(&ListParams::default())).await;
-        (
-            cluster.clone(),
-            found
-                .map(|list| list.items)
-                .map_err(|failure| failure.to_string()),
-        )
+        (cluster.clone(), readable_acceptors(&api, limit).await)
     });
     let (mut acceptors, mut silent) = (
         BTreeMap::<String, BTreeMap<String, Acceptor>>::new(),
@@ -61,6 +55,25 @@ pub async fn list_registers(
         .into_iter()
         .filter_map(|(name, acceptors)| status_of(name, &acceptors, &silent));
     (statuses.collect(), silent.into_iter().collect())
+}
+
+/// Lists the acceptors of a cluster, whose server may never stop sending some.
+async fn readable_acceptors(api: &Api<Acceptor>, limit: Duration) -> Result<Vec<Acceptor>, String> {
+    const MAX_MIB: usize = 256;
+    let (all, mut found, mut weight) = (ListParams::default(), Vec::new(), 0);
+    let listed = quorate_client::list(api, &all, |raw| {
+        weight += raw.weight() + size_of::<Acceptor>();
+        if weight <= MAX_MIB << 20 {
+            found.extend(raw.parse());
+        }
+    });
+    timed_call(limit, "list", listed)
+        .await
+        .map_err(|failure| failure.to_string())?;
+    if weight > MAX_MIB << 20 {
+        return Err(format!("its Acceptors need more than {MAX_MIB} MiB"));
+    }
+    Ok(found)
 }
 
 /// Returns the status of one register from its acceptors by cluster; `None` if none of them is a

@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use super::{leases, read};
 use crate::{
-    cluster::{Cluster, call},
+    cluster::{Cluster, list_readable},
     exit::{Exit, Result},
     format::{Cell, Fields, Style, Tone, age, count, printable, table},
     options::LockListArgs,
@@ -111,11 +111,10 @@ pub async fn list(cluster: &Cluster, printer: Printer, options: LockListArgs) ->
     } else {
         leases(cluster)
     };
-    let listed = call("list Leases", api.list(&ListParams::default())).await?;
+    let listed = list_readable(&api, &ListParams::default()).await?;
     let now = Timestamp::now();
     let is_selected = |lease: &&Lease| options.all || lease.annotations().contains_key(names::LOCK);
     let locks: Vec<LockView> = listed
-        .items
         .iter()
         .filter(is_selected)
         .filter_map(|lease| read_lock(lease, now))
