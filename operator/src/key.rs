@@ -1,6 +1,6 @@
 //! The key that identifies a config.
 
-use kube::ResourceExt;
+use kube::{ResourceExt, api::ObjectMeta};
 
 /// The namespace and name of a `DistributedConfig`, or of another namespaced object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -14,9 +14,15 @@ pub struct Key {
 impl Key {
     /// The key of a namespaced object.
     pub fn of(object: &impl ResourceExt) -> Self {
+        object.meta().into()
+    }
+}
+
+impl From<&ObjectMeta> for Key {
+    fn from(metadata: &ObjectMeta) -> Self {
         Self {
-            namespace: object.namespace().unwrap_or_default(),
-            name: object.name_any(),
+            namespace: metadata.namespace.clone().unwrap_or_default(),
+            name: metadata.name.clone().unwrap_or_default(),
         }
     }
 }

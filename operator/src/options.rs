@@ -6,7 +6,7 @@ use quorate_coordination::Process;
 use quorate_crds::Span;
 use quorate_telemetry::LogFormat;
 
-use crate::{controller::leader::Election, egress::Allowlist};
+use crate::{controller::leader::Election, egress::Allowlist, store::DEFAULT_BUDGET_MIB};
 
 /// Publishes the content of DistributedConfigs in Secrets, which pods read. Connects to the cluster
 /// of KUBECONFIG, or to its own.
@@ -38,6 +38,11 @@ pub struct Options {
     /// Show the value of a Prometheus gate that fails in the config's status and events.
     #[arg(long, env = "QUORATE_REVEAL_GATE_VALUES")]
     pub reveal_gate_values: bool,
+
+    /// Memory that the configs of one namespace may take, in MiB. The ConfigMaps and Secrets of one
+    /// config may have a quarter of it. Configs beyond either get the reason `OverBudget`.
+    #[arg(long, env = "QUORATE_NAMESPACE_BUDGET_MIB", default_value_t = DEFAULT_BUDGET_MIB, value_parser = clap::value_parser!(u16).range(1..))]
+    pub namespace_budget_mib: u16,
 
     /// Elect one of several replicas as the leader. Only the leader writes; the others stand by.
     #[arg(long, env = "QUORATE_LEADER_ELECT")]

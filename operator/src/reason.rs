@@ -39,6 +39,10 @@ pub enum Reason {
     ReadDenied,
     /// The API server denies a write.
     WriteDenied,
+    /// The config or its sources exceed the namespace's share of the operator's memory.
+    OverBudget,
+    /// The config cannot be parsed.
+    Unreadable,
     /// A majority of the clusters did not respond.
     QuorumLost,
     /// The clusters cannot decide.
@@ -78,6 +82,8 @@ impl Reason {
             Self::LogNameTaken => "LogNameTaken",
             Self::ReadDenied => "ReadDenied",
             Self::WriteDenied => "WriteDenied",
+            Self::OverBudget => "OverBudget",
+            Self::Unreadable => "Unreadable",
             Self::QuorumLost => "QuorumLost",
             Self::AgreementFailed => "AgreementFailed",
             Self::OperatorFailed => "OperatorFailed",

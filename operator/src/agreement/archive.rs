@@ -32,6 +32,9 @@ use quorate_crds::{
 };
 use serde_json::json;
 
+/// A Secret with more metadata is not the operator's, and is not kept in memory.
+const MAX_METADATA_WEIGHT: usize = 32 * 1024;
+
 /// How long unreferenced content is kept, since somebody may be about to propose it.
 const UNREFERENCED_GRACE: Duration = Duration::from_secs(3600);
 
@@ -225,10 +228,16 @@ impl Archive<'_> {
         let params = ListParams::default()
             .labels(&labels)
             .fields(&format!("type={}", names::AGREED_TYPE));
-        let listed = timed_call(local_secrets.list_metadata(&params))
-            .await
-            .map_err(ArchiveError::Local)?
-            .items;
+        let namespace = self.config.namespace().unwrap_or_default();
+        let metadata: Api<PartialObjectMeta<Secret>> =
+            Api::namespaced(self.local_client()?.clone(), &namespace);
+        let mut listed = Vec::new();
+        let listing = quorate_client::list(&metadata, &params, |raw| {
+            if raw.weight() <= MAX_METADATA_WEIGHT {
+                listed.extend(raw.parse());
+            }
+        });
+        timed_call(listing).await.map_err(ArchiveError::Local)?;
         let oldest = (present.revision - limit.max(1) + 1).max(1);
         let revision = |secret: &PartialObjectMeta<Secret>| {
             let is_entry = secret

@@ -1,10 +1,15 @@
 //! Calls to the API server, with the operator's time limit, and the scopes of lists and watches.
 
-pub mod depth_limited;
-
 use std::{future::Future, time::Duration};
 
-use kube::{Api, Client, Resource, core::NamespaceResourceScope};
+use kube::{
+    Api, Client, Resource,
+    api::GetParams,
+    core::{NamespaceResourceScope, Request},
+};
+use quorate_client::Raw;
+
+use crate::Key;
 
 pub use quorate_client::{ApiError, describe, found};
 
@@ -20,6 +25,21 @@ pub async fn call<T>(
     request: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, ApiError> {
     quorate_client::call(CALL_LIMIT, name, request).await
+}
+
+/// Reads an object by quorum, without parsing it.
+///
+/// # Errors
+/// Those of the API server.
+pub async fn get_raw<K: Resource<DynamicType = ()>>(
+    client: &Client,
+    key: &Key,
+) -> kube::Result<Raw<K>> {
+    let collection = Request::new(K::url_path(&(), Some(&key.namespace)));
+    let request = collection.get(&key.name, &GetParams::default());
+    client
+        .request(request.map_err(kube::Error::BuildRequest)?)
+        .await
 }
 
 /// The scopes to list or watch for these namespaces: each of them, or for none a single scope

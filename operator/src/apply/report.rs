@@ -2,11 +2,12 @@
 
 use k8s_openapi::api::events::v1::Event;
 use kube::{Api, Client, Resource, ResourceExt, api::PostParams, core::Request};
+use quorate_client::Raw;
 use quorate_crds::DistributedConfig;
 
 use crate::{
     Key, Operator,
-    api::{ApiError, call, depth_limited::DepthLimited},
+    api::{ApiError, call},
 };
 
 /// Emits events that this operator has not emitted yet. An event that the API server rejects is
@@ -63,7 +64,7 @@ async fn write_event(client: &Client, event: &Event) -> Result<(), ApiError> {
 pub async fn write_status(
     client: &Client,
     config: &DistributedConfig,
-) -> Result<DepthLimited, ApiError> {
+) -> Result<Raw<DistributedConfig>, ApiError> {
     let key = Key::of(config);
     // The response contains the whole config, at any depth of nesting, which `Api` cannot parse.
     let request = async {

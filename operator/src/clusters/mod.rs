@@ -103,15 +103,17 @@ pub async fn probe_all(operator: &Operator) {
     loop {
         for scope in scopes(&operator.namespaces) {
             let cluster_quorums: Api<ClusterQuorum> = in_scope(operator.client.clone(), scope);
-            match call(
-                || "list ClusterQuorums".to_owned(),
-                cluster_quorums.list(&ListParams::default()),
-            )
-            .await
-            {
-                Ok(cluster_quorums) => {
-                    probe_quorums(operator, scope, &cluster_quorums.items).await;
-                }
+            let (all, mut readable) = (ListParams::default(), Vec::new());
+            let listed = quorate_client::list(&cluster_quorums, &all, |raw| match raw.parse() {
+                // The schema bounds everything but the metadata.
+                Ok(object) => readable.push(ClusterQuorum {
+                    metadata: raw.identity().clone(),
+                    ..object
+                }),
+                Err(error) => tracing::debug!(%error, "a ClusterQuorum is not probed"),
+            });
+            match call(|| "list ClusterQuorums".to_owned(), listed).await {
+                Ok(_) => probe_quorums(operator, scope, &readable).await,
                 Err(error) => tracing::debug!(%error, "the ClusterQuorums cannot be listed"),
             }
         }

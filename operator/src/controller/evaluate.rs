@@ -12,8 +12,7 @@ use crate::{
     decide::{
         Action, Decision, DecisionInput, Desired, decide, rollout::RolloutInputs, rollout_of,
     },
-    observe::{ReadError, pods},
-    revisions,
+    observe::{ReadError, logs, pods},
     store::{Assessment, HeadSnapshot, StepState},
 };
 
@@ -67,7 +66,7 @@ pub(super) async fn decide_run(
     }
 }
 
-/// Lists pods, ConfigReplicas and the log by quorum, and caches the assessment of the published
+/// Reads pods, ConfigReplicas and the log by quorum, and caches the assessment of the published
 /// revision.
 async fn strong_reads(
     operator: &Operator,
@@ -81,7 +80,7 @@ async fn strong_reads(
     }
     let ((), (log, highest)) = futures::try_join!(
         pods::list(client, store, config),
-        revisions::log::list(client, config)
+        logs::confirm(client, config, snapshot)
     )?;
     snapshot.log = log;
     snapshot.highest = snapshot.highest.max(highest);
@@ -114,13 +113,19 @@ pub(super) fn assess_at_rest(
     if !rolls_back || is_assessed || !may_be_good || snapshot.active_rollout().is_some() {
         return;
     }
-    // Its result triggers a run if it has news.
-    if operator.store.is_listing(&Key::of(&**config)) {
+    // A list in progress triggers a run if it has news, and outdated pods have scheduled one.
+    let (store, key) = (&operator.store, Key::of(&**config));
+    if store.is_listing(&key) || store.pods_are_outdated(&key) {
         return;
     }
+    // This only saves time later, so it is left out while the namespace is busy.
+    let Some(turn) = store.assessments.try_take(&key.namespace) else {
+        return;
+    };
     let (operator, config, mut snapshot) =
         (Arc::clone(operator), Arc::clone(config), snapshot.clone());
     tokio::spawn(async move {
+        let _turn = turn;
         if let Err(error) = Box::pin(strong_reads(&operator, &config, &mut snapshot)).await {
             tracing::debug!(config = %Key::of(&*config), %error, "the published revision could not be assessed; the next change tries again");
         }

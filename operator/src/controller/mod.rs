@@ -8,11 +8,12 @@ mod publish;
 pub mod reconcile;
 mod report;
 mod run_error;
+mod withheld;
 
 use std::{collections::HashMap, future::Future, sync::Arc, time::Duration};
 
 use kube::Client;
-use quorate_client::Backoff;
+use quorate_client::{Backoff, Jitter, bounded};
 use quorate_coordination::{Session, queue::gc};
 use quorate_http_server::Server;
 use tokio::{net::TcpListener, task::JoinSet};
@@ -26,13 +27,13 @@ use crate::{
     lock_reclaim,
     observe::watches,
     server::{self, health::Health, metrics::Metrics},
-    store::Store,
+    store::{Priority, Store},
 };
 
 pub use run_error::RunError;
 
-/// The most configs that are reconciled at the same time.
-const MAX_CONCURRENT_RUNS: usize = 8;
+/// The most memory that one response of the API server may take.
+const MAX_RESPONSE_MIB: usize = 32;
 
 /// The longest time between two iterations of the main loop.
 const LOOP_INTERVAL: Duration = Duration::from_secs(5);
@@ -55,6 +56,8 @@ pub struct Settings {
     pub reveal_gate_values: bool,
     /// The leader election, if there are several replicas.
     pub election: Option<leader::Election>,
+    /// The memory for the configs of each namespace, if it is not the default.
+    pub namespace_budget_mib: Option<u16>,
 }
 
 impl From<Vec<String>> for Settings {
@@ -84,7 +87,9 @@ pub async fn run(
         allowed_destinations,
         reveal_gate_values,
         election,
+        namespace_budget_mib,
     } = settings.into();
+    let client = bounded(client, MAX_RESPONSE_MIB);
     let leader = Arc::new(leader::Leader::default());
     let operator = Arc::new(Operator {
         client: if election.is_some() {
@@ -92,8 +97,8 @@ pub async fn run(
         } else {
             client.clone()
         },
-        store: Store::default(),
         gates: GateClient::new(allowed_destinations, reveal_gate_values),
+        store: namespace_budget_mib.map_or_else(Store::default, Store::with_budget),
         metrics: Metrics::default(),
         health: Health::new(watches::watch_names(&namespaces)),
         namespaces,
@@ -168,7 +173,7 @@ async fn run_due_configs(operator: Arc<Operator>) {
     loop {
         operator.health.record_turn();
         tokio::select! {
-            key = operator.store.queue.next(), if runs.len() < MAX_CONCURRENT_RUNS => {
+            key = operator.store.queue.next() => {
                 let (operator, run_key) = (Arc::clone(&operator), key.clone());
                 let handle = runs.spawn(async move {
                     let start = tokio::time::Instant::now();
@@ -204,8 +209,17 @@ fn finish_run(
     match result {
         Ok(next) => {
             failures.remove(&key);
-            if let Some(next) = next {
-                queue.add_after(key, next);
+            match next {
+                None => {}
+                // The next step of a change.
+                Some(Duration::ZERO) => queue.add(key),
+                Some(mut next) => {
+                    // Configs that started together must not stay together.
+                    if next >= reconcile::RESYNC {
+                        next += Jitter::new(&key.to_string()).up_to(next / 2);
+                    }
+                    queue.schedule(key, next, Priority::Routine);
+                }
             }
         }
         Err(error) => {
@@ -219,7 +233,7 @@ fn finish_run(
                 .or_insert_with(|| Backoff::new(BACKOFF.0, BACKOFF.1, &key.to_string()));
             let wait = backoff.next_delay();
             tracing::warn!(config = %key, %error, retry_after_ms = wait.as_millis(), "a run failed");
-            queue.add_after(key, wait);
+            queue.schedule(key, wait, Priority::Routine);
         }
     }
 }

@@ -9,12 +9,12 @@ use quorate_telemetry::Category;
 
 use super::{RunError, evaluate::decide_run};
 use crate::{
-    Operator, agreement,
+    Key, Operator, agreement,
     apply::{Applier, emit_events},
     decide::{Action, ApplyOutcome, Desired, RestoreReason, inputs_hash, rollout::Progress},
     observe::{self, ReadError},
     revisions, status,
-    store::{HeadSnapshot, ObservedHead},
+    store::{HeadSnapshot, ObservedHead, key_of},
 };
 
 /// The result of a run.
@@ -51,6 +51,7 @@ pub(super) async fn publish(
     } else {
         // Large layers take a while to resolve, so this must not block the thread that serves the
         // watches.
+        let _turn = store.resolutions.take(&Key::of(&**config).namespace).await;
         let config = Arc::clone(config);
         tokio::task::spawn_blocking(move || {
             let bundle = quorate_resolve::resolve(&config, &sources.content)?;
@@ -143,7 +144,9 @@ fn unknown_configs(
         .iter()
         .map(|target| {
             let namespace = &target.namespace;
-            let reason = if operator.serves(namespace) {
+            let reason = if operator.store.withheld(&key_of(target)).is_some() {
+                format!("{target}: the operator does not read it; its condition Ready says why")
+            } else if operator.serves(namespace) {
                 format!("{target}: the configs of namespace {namespace} cannot be read; see /readyz of the operator")
             } else {
                 format!("{target}: the operator does not serve namespace {namespace}; start it with --namespace {namespace} too")

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// How often every config is reconciled without any event.
-const RESYNC: Duration = Duration::from_secs(300);
+pub(super) const RESYNC: Duration = Duration::from_secs(300);
 
 /// The oldest list of pods that is used at rest, where only the status shows it.
 const IDLE_PODS_AGE: Duration = Duration::from_secs(30);
@@ -30,6 +30,9 @@ const IDLE_PODS_AGE: Duration = Duration::from_secs(30);
 /// [`RunError`]. The caller retries after a back-off.
 pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>, RunError> {
     let mut triggered_at = operator.store.take_trigger(key);
+    if operator.store.withheld(key).is_some() {
+        return Box::pin(super::withheld::run(operator, key)).await;
+    }
     let Some(config) = operator
         .store
         .config(key)

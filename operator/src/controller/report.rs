@@ -9,7 +9,7 @@ use quorate_crds::{DistributedConfig, DistributedConfigStatus};
 use super::publish::Run;
 use crate::{
     Key, Operator,
-    api::{ApiError, depth_limited::DepthLimited},
+    api::ApiError,
     apply::{self, emit_events},
     observe::pods,
     status::{self, ConditionSet, StatusInputs},
@@ -131,8 +131,8 @@ pub(super) async fn write_status(
         ..(*newest).clone()
     };
     match apply::write_status(&operator.client, &config).await {
-        Ok(DepthLimited(written)) => {
-            if let Ok(mut written) = written {
+        Ok(written) => {
+            if let Ok(mut written) = written.parse() {
                 // The watch has the current managedFields.
                 written
                     .metadata

@@ -80,6 +80,7 @@ impl RunError {
                 Some(failed(Reason::LogNameTaken))
             }
             Self::Read(ReadError::Log(_)) | Self::Apply(_) => Some(failed(Reason::WriteDenied)),
+            Self::Read(ReadError::OverBudget(_)) => Some(failed(Reason::OverBudget)),
             Self::Bug => Some(failed(Reason::OperatorFailed)),
         }
     }

@@ -6,6 +6,7 @@
 //!
 //! Calls the API server.
 
+mod allowance;
 mod termination;
 
 use std::{
@@ -19,14 +20,8 @@ use k8s_openapi::api::{
     coordination::v1::Lease,
     core::v1::{Node, Pod},
 };
-use kube::{
-    Api, Client, ResourceExt,
-    runtime::{
-        WatchStreamExt,
-        watcher::{self, Event, watcher},
-    },
-};
-use quorate_client::error_chain;
+use kube::{Api, Client, ResourceExt, api::ListParams, runtime::watcher::Event};
+use quorate_client::{Raw, error_chain, watch};
 use quorate_coordination::{
     KubeNamespace, KubeState, Lock, LockState, Session,
     lock::{Claim, DEFAULT_TTL, LockError},
@@ -35,13 +30,17 @@ use quorate_crds::names;
 use quorate_telemetry::Category;
 use tokio::{sync::mpsc, task::JoinSet};
 
+use self::allowance::Allowance;
 use crate::{
     Key, Operator,
     api::{call, found, in_scope, scopes},
 };
 
-/// The most pod events that wait to be handled.
-const POD_BUFFER: usize = 256;
+/// The most pod events that wait to be handled. A pod may take megabytes.
+const POD_BUFFER: usize = 2;
+
+/// The longest delay before a broken watch is retried.
+const LONGEST_DELAY: Duration = Duration::from_secs(15);
 
 /// The most claims that are released at the same time.
 const MAX_CONCURRENT: usize = 16;
@@ -63,10 +62,12 @@ pub async fn run(client: &Client, operator: &Arc<Operator>) {
         );
         return std::future::pending().await;
     };
-    let config = watcher::Config::default().labels(names::LOCK_GRANTED);
+    let granted = ListParams::default().labels(names::LOCK_GRANTED);
     let leases = scopes(&operator.namespaces).into_iter().map(|scope| {
         let leases: Api<Lease> = in_scope(client.clone(), scope);
-        watcher(leases, config.clone()).default_backoff().boxed()
+        watch(leases, granted.clone(), LONGEST_DELAY)
+            .map(move |event| (scope, event))
+            .boxed()
     });
     let mut leases = futures::stream::select_all(leases);
     let (pod_events, mut pods) = mpsc::channel(POD_BUFFER);
@@ -74,6 +75,7 @@ pub async fn run(client: &Client, operator: &Arc<Operator>) {
         client: client.clone(),
         operator,
         session,
+        allowance: Allowance::default(),
         claims: BTreeMap::new(),
         watches: HashMap::new(),
         pod_events,
@@ -81,10 +83,8 @@ pub async fn run(client: &Client, operator: &Arc<Operator>) {
     };
     loop {
         tokio::select! {
-            Some(event) = leases.next() => match event {
-                Ok(Event::Apply(lease) | Event::InitApply(lease)) => reclaimer.lease_changed(&lease).await,
-                Ok(Event::Delete(lease)) => reclaimer.lease_deleted(&Key::of(&lease)),
-                Ok(Event::Init | Event::InitDone) => {}
+            Some((scope, event)) = leases.next() => match event {
+                Ok(event) => reclaimer.lease_event(scope, event).await,
                 Err(error) => {
                     operator.metrics.error(Category::ApiWatch);
                     let error = error_chain(&error);
@@ -101,6 +101,7 @@ struct LeaseReclaimer<'a> {
     client: Client,
     operator: &'a Arc<Operator>,
     session: Session,
+    allowance: Allowance,
     /// The claims that name their process, by Lease.
     claims: BTreeMap<Key, Vec<Claim>>,
     /// The watches on pods, by namespace.
@@ -110,6 +111,28 @@ struct LeaseReclaimer<'a> {
 }
 
 impl LeaseReclaimer<'_> {
+    async fn lease_event(&mut self, scope: Option<&str>, event: Event<Raw<Lease>>) {
+        let gone = match event {
+            Event::Apply(raw) | Event::InitApply(raw) => {
+                let key = Key::from(raw.identity());
+                if self.allowance.admit(&key, raw.weight())
+                    && let Ok(lease) = raw.parse()
+                {
+                    return self.lease_changed(&lease).await;
+                }
+                vec![key]
+            }
+            Event::Delete(raw) => vec![Key::from(raw.identity())],
+            // The list brings back those that still exist.
+            Event::Init => self.allowance.release_all(scope),
+            Event::InitDone => return,
+        };
+        for key in &gone {
+            self.allowance.release(key);
+            self.lease_deleted(key);
+        }
+    }
+
     /// Handles a changed Lease. Checks the pods of new claims, since their processes may have ended
     /// already.
     async fn lease_changed(&mut self, lease: &Lease) {
@@ -301,12 +324,14 @@ impl EndedClaim {
 /// Forwards the pods of a namespace until the receiver is dropped.
 async fn watch_pods(client: Client, namespace: String, pod_events: mpsc::Sender<Pod>) {
     let pods: Api<Pod> = Api::namespaced(client, &namespace);
-    let mut events = std::pin::pin!(watcher(pods, watcher::Config::default()).default_backoff());
+    let mut events = watch(pods, ListParams::default(), LONGEST_DELAY);
     while let Some(event) = events.next().await {
         match event {
             // A deleted pod carries its last status.
             Ok(Event::Apply(pod) | Event::InitApply(pod) | Event::Delete(pod)) => {
-                if pod_events.send(pod).await.is_err() {
+                if let Ok(pod) = pod.parse()
+                    && pod_events.send(pod).await.is_err()
+                {
                     return;
                 }
             }

@@ -3,7 +3,7 @@
 use kube::{Client, ResourceExt};
 use quorate_crds::{DistributedConfig, head::Head};
 
-use super::{ReadError, pods};
+use super::{ReadError, logs, pods};
 use crate::{
     Key, revisions,
     store::{HeadSnapshot, ObservedHead, Store},
@@ -34,7 +34,7 @@ pub async fn read_head(
     let (head, candidate, listed) = futures::join!(
         revisions::head::observe(client, config),
         revisions::candidate::observe(client, config),
-        revisions::log::list(client, config)
+        logs::read(client, store, config)
     );
     let candidate = candidate?;
     let (mut log, mut highest) = listed?;

@@ -2,7 +2,9 @@
 //!
 //! Calls the API server.
 
+pub mod configs;
 mod head;
+pub mod logs;
 pub mod pods;
 mod sources;
 mod volumes;
@@ -26,6 +28,9 @@ pub enum ReadError {
         /// The API server's error.
         error: ApiError,
     },
+    /// The sources are too large.
+    #[error("the ConfigMaps and Secrets that this config refers to have more than {} KiB together: refer to fewer or smaller ones, or raise the operator's --namespace-budget-mib", .0 >> 10)]
+    OverBudget(usize),
     /// The head, the candidate or the log could not be read.
     #[error(transparent)]
     Head(#[from] ApiError),

@@ -7,7 +7,7 @@ use k8s_openapi::{api::core::v1::PodCondition, apimachinery::pkg::apis::meta::v1
 use kube::{
     Api, Client, ResourceExt,
     api::{ApiResource, ListParams, Object},
-    core::{DeserializeGuard, Selector},
+    core::Selector,
 };
 use quorate_crds::{
     ActiveRollout, ConfigReplica, DistributedConfig, RolloutControl, RolloutMode, names,
@@ -95,7 +95,9 @@ pub fn rollout_inputs(
         published_is_assessed: false,
     };
     let published_is_assessed = match snapshot.assessment() {
-        Some(Assessment::Good) => is_good(config, snapshot, &inputs),
+        Some(Assessment::Good) => {
+            !store.pods_are_outdated(&key) && is_good(config, snapshot, &inputs)
+        }
         Some(Assessment::Unreported(at)) => {
             at.elapsed() < UNREPORTED_AGE && store.replicas(&key).is_empty()
         }
@@ -178,28 +180,24 @@ pub async fn list_replicas(
 ) -> Result<(), ApiError> {
     let key = Key::of(config);
     // An unreadable ConfigReplica is skipped, so that it does not hide the others.
-    let replicas: Api<DeserializeGuard<ConfigReplica>> =
-        Api::namespaced(client.clone(), &key.namespace);
+    let replicas: Api<ConfigReplica> = Api::namespaced(client.clone(), &key.namespace);
     let listing = store.begin_listing(&key);
     let params = ListParams::default().labels(&format!("{}={}", names::LABEL_CONFIG, key.name));
-    let listed = call(
-        || format!("list the ConfigReplicas of {key}"),
-        replicas.list(&params),
-    )
-    .await?;
-    let readable = listed
-        .items
-        .iter()
-        .filter_map(|guard| guard.0.as_ref().ok());
-    let replicas = readable
-        .map(parse_replica)
-        .filter(|(of, _)| *of == key)
-        .map(|(_, replica)| replica);
-    listing.finish(replicas.collect());
+    let mut reports = Vec::new();
+    let listed = quorate_client::list(&replicas, &params, |raw| {
+        if let Ok((of, report)) = raw.parse().map(|object| parse_replica(&object))
+            && of == key
+        {
+            reports.push(report);
+        }
+    });
+    call(|| format!("list the ConfigReplicas of {key}"), listed).await?;
+    listing.finish(reports);
     Ok(())
 }
 
-/// Lists the pods of the config's selector, unless the last list is younger than `age`.
+/// Lists the pods of the config's selector, unless the last list is younger than `age`. During
+/// the pause after a list, it schedules a run for its end instead, unless `age` is zero.
 ///
 /// # Errors
 /// Those of the API server.
@@ -209,14 +207,15 @@ pub async fn refresh_pods(
     config: &DistributedConfig,
     age: Duration,
 ) -> Result<(), ApiError> {
-    let is_recent = store
-        .pods_age(&Key::of(config))
-        .is_some_and(|listed| listed < age);
-    if is_recent {
-        Ok(())
-    } else {
-        list_pods(client, store, config).await
+    let key = Key::of(config);
+    if store.pods_age(&key).is_some_and(|listed| listed < age) {
+        return Ok(());
     }
+    if let Some(pause) = store.pods_pause(&key).filter(|_| !age.is_zero()) {
+        store.queue.add_after(key, pause);
+        return Ok(());
+    }
+    list_pods(client, store, config).await
 }
 
 async fn list_pods(
@@ -232,17 +231,23 @@ async fn list_pods(
     let pods: Api<PodObject> = Api::namespaced_with(client.clone(), &key.namespace, &resource);
     let params = ListParams::default().labels(&labels(selector));
     let began = Instant::now();
-    let listed = call(|| format!("list the pods of {key}"), pods.list(&params)).await?;
-    let (head, living) = (
-        names::head_name(&key.name),
-        listed.items.iter().filter(|pod| living_pod(pod).is_some()),
-    );
-    let volume_pods = living
-        .filter(|pod| pod.spec.mount(&head))
-        .map(VolumePod::of)
-        .collect();
-    let pods = listed.items.iter().filter_map(living_pod).collect();
-    store.pods_listed(&key, began, (pods, volume_pods));
+    let head = names::head_name(&key.name);
+    let (mut living, mut volume_pods) = (Vec::new(), Vec::new());
+    let listed = quorate_client::list(&pods, &params, |raw| {
+        // An unreadable pod exists all the same, and counts as not ready.
+        let object = raw.parse().unwrap_or_else(|_| PodObject {
+            types: None,
+            metadata: raw.identity().clone(),
+            spec: Volumes::default(),
+            status: None,
+        });
+        if let Some(pod) = living_pod(&object) {
+            living.push(pod);
+            volume_pods.extend(object.spec.mount(&head).then(|| VolumePod::of(&object)));
+        }
+    });
+    call(|| format!("list the pods of {key}"), listed).await?;
+    store.pods_listed(&key, began, (living, volume_pods));
     Ok(())
 }
 

@@ -11,12 +11,12 @@ use quorate_resolve::{Keys, SourceKind, SourceRef, references, required};
 use super::ReadError;
 use crate::{
     Key, Operator,
-    api::{ApiError, call, depth_limited::DepthLimited, found},
-    store::{SourceChange, SourceContent, SourceSnapshot},
+    api::{ApiError, call, found, get_raw},
+    store::{MAX_RUNS_OF_NAMESPACE, SourceChange, SourceContent, SourceSnapshot, key_of},
 };
 
 /// The most sources of a config that are fetched at the same time.
-const FETCHES: usize = 8;
+const FETCHES: usize = 4;
 
 /// Gathers all sources of a config, from the cache where possible. Follows references until there
 /// are no new ones.
@@ -60,7 +60,7 @@ pub async fn read_sources(
                 .configs
                 .insert(target, found.flatten().map(Arc::new));
         }
-        let fetched: Vec<(SourceRef, SourceContent)> = stream::iter(unfetched.contents)
+        let mut fetched = stream::iter(unfetched.contents)
             .map(|(source, epoch)| async move {
                 match fetch(client, &source).await {
                     Ok(content) => {
@@ -73,11 +73,15 @@ pub async fn read_sources(
                     }),
                 }
             })
-            .buffer_unordered(FETCHES)
-            .try_collect()
-            .await?;
-        for (source, content) in &fetched {
-            content.add_to(source, &mut sources);
+            .buffer_unordered(FETCHES);
+        let limit = store.budget() / MAX_RUNS_OF_NAMESPACE;
+        while sources.bytes <= limit
+            && let Some((source, content)) = fetched.try_next().await?
+        {
+            content.add_to(&source, &mut sources);
+        }
+        if sources.bytes > limit {
+            return Err(ReadError::OverBudget(limit));
         }
     }
 }
@@ -88,14 +92,13 @@ async fn read_unlisted_config(
     operator: &Operator,
     target: &SourceRef,
 ) -> Result<Option<Option<DistributedConfig>>, ApiError> {
-    if !operator.serves(&target.namespace) {
+    if !operator.serves(&target.namespace) || operator.store.withheld(&key_of(target)).is_some() {
         return Ok(None);
     }
-    let configs: Api<DepthLimited> = Api::namespaced(operator.client.clone(), &target.namespace);
-    match found(call(|| format!("get {target}"), configs.get(&target.name)).await) {
+    let key = key_of(target);
+    match found(call(|| format!("get {target}"), get_raw(&operator.client, &key)).await) {
         Ok(None) => Ok(Some(None)),
-        Ok(Some(DepthLimited(Ok(config)))) => Ok(Some(Some(config))),
-        Ok(Some(DepthLimited(Err(_)))) => Ok(None),
+        Ok(Some(raw)) => Ok(raw.parse().ok().map(Some)),
         Err(error) if error.is_rejection() => Ok(None),
         Err(error) => Err(error),
     }

@@ -9,43 +9,34 @@ use std::{
     time::Duration,
 };
 
-use futures::{Stream, StreamExt, future::join_all};
+use futures::{StreamExt, TryStreamExt, future::join_all, stream::BoxStream};
 use http::Request;
-use k8s_openapi::{
-    api::core::v1::{ConfigMap, Secret},
-    apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry,
-};
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{
-    Api, Client, Resource, ResourceExt,
+    Client, Resource, ResourceExt,
+    api::ListParams,
     client::Body,
-    core::{DeserializeGuard, PartialObjectMeta},
-    runtime::{
-        WatchStreamExt,
-        utils::Backoff,
-        watcher::{self, Event, watcher},
-    },
+    core::{NamespaceResourceScope, PartialObjectMeta, PartialObjectMetaExt},
+    runtime::watcher::{self, Event},
 };
-use quorate_crds::{Acceptor, ConfigReplica, names};
+use quorate_client::Raw;
+use quorate_crds::{Acceptor, ConfigReplica, DistributedConfig, names};
 use quorate_resolve::{SourceKind, SourceRef};
 use quorate_telemetry::Category;
-use tokio::time::Instant;
 
+use super::configs;
 use crate::{
     Key, Operator,
-    api::{depth_limited::DepthLimited, describe, in_scope, scopes},
+    api::{describe, in_scope, scopes},
     store::ReplicaReport,
 };
-
-/// The API server ends a watch after this time, in seconds. It bounds how long a connection that a
-/// load balancer dropped goes unnoticed.
-const WATCH_SECONDS: u32 = 180;
 
 /// The lists that a decision requires: configs, ConfigMaps, Secrets and ConfigReplicas.
 const FIRST_LISTINGS: usize = 4;
 
-/// The first and the longest delay before a broken watch is retried. The default of kube goes up to
-/// 30 s, which would make a new installation look broken.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+/// The longest delay before a broken watch is retried. More would make a new installation look
+/// broken.
+const LONGEST_DELAY: Duration = Duration::from_secs(5);
 
 /// The names of the watches in `/readyz`, for these namespaces (none is all).
 #[must_use]
@@ -97,10 +88,6 @@ pub async fn run(operator: Arc<Operator>) {
     .await;
 }
 
-fn config() -> watcher::Config {
-    watcher::Config::default().timeout(WATCH_SECONDS)
-}
-
 /// A watch on one kind, in one namespace or (`None`) all.
 struct Watch<'a> {
     operator: &'a Arc<Operator>,
@@ -117,12 +104,33 @@ impl<'a> Watch<'a> {
         }
     }
 
-    fn api<K: Resource<Scope = kube::core::NamespaceResourceScope, DynamicType = ()>>(
-        &self,
-    ) -> Api<K> {
-        in_scope(client_for_watch(self.operator, &self.name), self.namespace)
+    fn events<K>(&self, params: ListParams) -> Events<Raw<K>>
+    where
+        K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + 'static,
+    {
+        let api = in_scope(client_for_watch(self.operator, &self.name), self.namespace);
+        quorate_client::watch(api, params, LONGEST_DELAY)
+    }
+
+    /// The events with names and versions only. The other metadata may be large or unreadable.
+    fn identities<K>(&self, params: ListParams) -> Events<PartialObjectMeta<K>>
+    where
+        K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + 'static,
+    {
+        let identity =
+            |raw: Raw<PartialObjectMeta<K>>| raw.identity().clone().into_response_partial();
+        let events = self.events(params).map_ok(move |event| match event {
+            Event::Init => Event::Init,
+            Event::InitApply(raw) => Event::InitApply(identity(raw)),
+            Event::InitDone => Event::InitDone,
+            Event::Apply(raw) => Event::Apply(identity(raw)),
+            Event::Delete(raw) => Event::Delete(identity(raw)),
+        });
+        events.boxed()
     }
 }
+
+type Events<K> = BoxStream<'static, watcher::Result<Event<K>>>;
 
 /// A client that marks the watch as up when the API server accepts it. A resumed watch may bring no
 /// event for a long time.
@@ -163,14 +171,12 @@ fn mark_up(operator: &Operator, watch: &str) {
 /// In the latter case, runs report what they cannot read.
 async fn consume<K>(
     watch: &Watch<'_>,
-    events: impl Stream<Item = watcher::Result<Event<K>>>,
+    mut events: Events<K>,
     mut handle: impl FnMut(Event<K>),
     on_first_list: impl Fn(),
 ) {
     let (operator, watch) = (watch.operator, watch.name.as_str());
     let first = Once::new();
-    let backoff = quorate_client::Backoff::new(BACKOFF.0, BACKOFF.1, watch);
-    let mut events = std::pin::pin!(events.backoff(SteadyBackoff::new(backoff)));
     while let Some(event) = events.next().await {
         match event {
             Ok(event) => {
@@ -194,43 +200,6 @@ async fn consume<K>(
                     tracing::warn!(watch, reason, "interrupted; retrying");
                 }
             }
-        }
-    }
-}
-
-/// A back-off that is only reset after a time without errors. The watcher announces each list
-/// before it sends the request, which would reset the delay between lists that all fail.
-struct SteadyBackoff<B> {
-    inner: B,
-    last_error: Option<Instant>,
-}
-
-impl<B> SteadyBackoff<B> {
-    fn new(inner: B) -> Self {
-        Self {
-            inner,
-            last_error: None,
-        }
-    }
-}
-
-impl<B: Backoff> Iterator for SteadyBackoff<B> {
-    type Item = Duration;
-
-    fn next(&mut self) -> Option<Duration> {
-        self.last_error = Some(Instant::now());
-        self.inner.next()
-    }
-}
-
-impl<B: Backoff> Backoff for SteadyBackoff<B> {
-    fn reset(&mut self) {
-        // Longer than the longest delay, so that a list that fails after it is one more failure.
-        if self
-            .last_error
-            .is_none_or(|at| at.elapsed() > 2 * BACKOFF.1)
-        {
-            self.inner.reset();
         }
     }
 }
@@ -259,74 +228,34 @@ fn describe_error(error: &watcher::Error) -> String {
 async fn configs(operator: &Arc<Operator>, namespace: Option<&str>, on_first_list: &impl Fn()) {
     let store = &operator.store;
     let mut listed = HashSet::new();
-    let apply = |object: DepthLimited| match object.0 {
-        Ok(mut config) => {
-            keep_newest_entry(&mut config.metadata.managed_fields);
-            store.config_applied(config);
-        }
-        Err(invalid) => {
-            operator.metrics.error(Category::Content);
-            let object = format!(
-                "{}/{}",
-                invalid.metadata.namespace.as_deref().unwrap_or_default(),
-                invalid.metadata.name.as_deref().unwrap_or_default()
-            );
-            tracing::error!(
-                config = object,
-                error = invalid.error,
-                "a config cannot be parsed; its head stays unchanged"
-            );
-        }
-    };
     let watch = Watch::new(operator, "DistributedConfigs", namespace);
-    let events = watcher(watch.api::<DepthLimited>(), config());
-    let handle = |event| match event {
+    let events = watch.events(ListParams::default());
+    let handle = |event: Event<Raw<DistributedConfig>>| match event {
         Event::Init => listed.clear(),
         Event::InitApply(object) => {
-            listed.insert(Key::of(&object));
-            apply(object);
+            listed.insert(Key::from(object.identity()));
+            configs::record(operator, &object);
         }
         Event::InitDone => {
             store.configs_listed(namespace, &listed);
             listed = HashSet::new();
         }
-        Event::Apply(object) => apply(object),
-        Event::Delete(object) => store.config_deleted(&Key::of(&object)),
+        Event::Apply(object) => configs::record(operator, &object),
+        Event::Delete(object) => store.config_deleted(&Key::from(object.identity())),
     };
     consume(&watch, events, handle, on_first_list).await;
-}
-
-/// Keeps only the last change, which is all that is reported.
-fn keep_newest_entry(entries: &mut Option<Vec<ManagedFieldsEntry>>) {
-    let own = entries
-        .take()
-        .unwrap_or_default()
-        .into_iter()
-        .filter(|e| e.subresource.as_deref() != Some("status"));
-    let newest = own.max_by_key(|entry| entry.time.as_ref().map(|time| time.0));
-    *entries = newest.map(|entry| {
-        vec![ManagedFieldsEntry {
-            fields_v1: None,
-            ..entry
-        }]
-    });
 }
 
 async fn replicas(operator: &Arc<Operator>, namespace: Option<&str>, on_first_list: &impl Fn()) {
     let store = &operator.store;
     let mut listed = HashSet::new();
     let watch = Watch::new(operator, "ConfigReplicas", namespace);
-    let events = watcher(watch.api::<DeserializeGuard<ConfigReplica>>(), config());
-    let read = |guard: DeserializeGuard<ConfigReplica>| match guard.0 {
+    let events = watch.events(ListParams::default());
+    let read = |raw: Raw<ConfigReplica>| match raw.parse() {
         Ok(object) => Some(parse_replica(&object)),
-        Err(invalid) => {
+        Err(error) => {
             operator.metrics.error(Category::Content);
-            let object = invalid.metadata.name.unwrap_or_default();
-            tracing::error!(
-                replica = object,
-                error = invalid.error,
-                "a ConfigReplica cannot be parsed and is ignored"
-            );
+            tracing::error!(%error, "a ConfigReplica is ignored");
             None
         }
     };
@@ -381,7 +310,7 @@ pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
 
 async fn config_maps(operator: &Arc<Operator>, namespace: Option<&str>, on_first_list: &impl Fn()) {
     let watch = Watch::new(operator, "ConfigMaps", namespace);
-    let events = watcher(watch.api::<PartialObjectMeta<ConfigMap>>(), config());
+    let events = watch.identities::<ConfigMap>(ListParams::default());
     let mut sources = SourceListing::new(operator, SourceKind::ConfigMap, namespace);
     let handle = |event| sources.handle(&event);
     consume(&watch, events, handle, on_first_list).await;
@@ -390,9 +319,9 @@ async fn config_maps(operator: &Arc<Operator>, namespace: Option<&str>, on_first
 async fn secrets(operator: &Arc<Operator>, namespace: Option<&str>, on_first_list: &impl Fn()) {
     let store = &operator.store;
     // Log entries are read directly, and never change.
-    let config = config().fields(&format!("type!={}", names::REVISION_TYPE));
+    let params = ListParams::default().fields(&format!("type!={}", names::REVISION_TYPE));
     let watch = Watch::new(operator, "Secrets", namespace);
-    let events = watcher(watch.api::<PartialObjectMeta<Secret>>(), config);
+    let events = watch.identities(params);
     let mut sources = SourceListing::new(operator, SourceKind::Secret, namespace);
     let mut heads = HashSet::new();
     let handle = |event: Event<PartialObjectMeta<Secret>>| {
@@ -420,7 +349,7 @@ async fn secrets(operator: &Arc<Operator>, namespace: Option<&str>, on_first_lis
 /// decided.
 async fn acceptors(operator: &Arc<Operator>, namespace: Option<&str>) {
     let watch = Watch::new(operator, "Acceptors", namespace);
-    let events = watcher(watch.api::<PartialObjectMeta<Acceptor>>(), config());
+    let events = watch.identities::<Acceptor>(ListParams::default());
     let handle = |event| {
         if let Event::Apply(acceptor) = event {
             operator.store.agreement_changed(&acceptor);

@@ -1,5 +1,7 @@
 //! The revision log: an immutable Secret for each published revision.
 
+use std::collections::HashMap;
+
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api, Client, ResourceExt,
@@ -14,6 +16,9 @@ use crate::{
     api::{ApiError, call, found},
     store::{Log, LogEntry},
 };
+
+/// A longer annotation is not the operator's, and is not kept in memory.
+const MAX_TEXT_BYTES: usize = 1024;
 
 /// Why a log entry could not be written.
 #[derive(Debug, thiserror::Error)]
@@ -35,35 +40,71 @@ pub enum LogError {
 /// # Errors
 /// Those of the API server.
 pub async fn list(client: &Client, config: &DistributedConfig) -> Result<(Log, i64), ApiError> {
-    let key = Key::of(config);
-    let secrets: Api<Secret> = Api::namespaced(client.clone(), &key.namespace);
+    let namespace = config.namespace().unwrap_or_default();
+    let mut logs = list_many(client, &namespace, &[config]).await?;
+    Ok(logs.pop().unwrap_or_default())
+}
+
+/// Does what [`list`] does for several configs of a namespace, by one list.
+///
+/// # Errors
+/// Those of the API server.
+pub async fn list_many(
+    client: &Client,
+    namespace: &str,
+    configs: &[&DistributedConfig],
+) -> Result<Vec<(Log, i64)>, ApiError> {
+    let secrets: Api<PartialObjectMeta<Secret>> = Api::namespaced(client.clone(), namespace);
+    let mut labels = format!("{}={}", names::LABEL_KIND, names::KIND_REVISION);
+    let mut name = format!("list the logs of namespace {namespace}");
+    if let [config] = configs {
+        labels += &format!(",{}={}", names::LABEL_CONFIG, config.name_any());
+        name = format!("list the log of {}", Key::of(*config));
+    }
     let params = ListParams::default()
         .fields(&format!("type={}", names::REVISION_TYPE))
-        .labels(&format!(
-            "{}={},{}={}",
-            names::LABEL_CONFIG,
-            key.name,
-            names::LABEL_KIND,
-            names::KIND_REVISION
-        ));
-    let listed = call(
-        || format!("list the log of {key}"),
-        secrets.list_metadata(&params),
-    )
-    .await?;
-    let mut log = Log::new();
-    let mut highest = 0;
-    for (revision, entry, own) in listed
-        .items
+        .labels(&labels);
+    let places: HashMap<String, usize> = configs
         .iter()
-        .filter_map(|meta| entry_of(meta, config))
-    {
-        highest = highest.max(revision);
-        if own {
-            log.insert(revision, entry);
+        .map(|config| config.name_any())
+        .zip(0..)
+        .collect();
+    let mut logs = vec![(Log::new(), 0); configs.len()];
+    let listed = quorate_client::list(&secrets, &params, |raw| {
+        if let Ok(meta) = raw.parse()
+            && let Some(config) = meta.labels().get(names::LABEL_CONFIG)
+            && let Some(&place) = places.get(config)
+            && let Some((revision, entry, own)) = entry_of(&meta, configs[place])
+        {
+            let (log, highest) = &mut logs[place];
+            *highest = revision.max(*highest);
+            if own {
+                log.insert(revision, entry);
+            }
         }
-    }
-    Ok((log, highest))
+    });
+    call(|| name, listed).await?;
+    Ok(logs)
+}
+
+/// Reads the uid of the Secret that has the name of a revision's entry.
+///
+/// # Errors
+/// Those of the API server.
+pub async fn uid(
+    client: &Client,
+    config: &DistributedConfig,
+    revision: i64,
+) -> Result<Option<String>, ApiError> {
+    let Key { namespace, name } = Key::of(config);
+    let name = names::revision_name(&name, revision);
+    let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
+    let entry = call(
+        || format!("get Secret {namespace}/{name}"),
+        secrets.get_metadata(&name),
+    )
+    .await;
+    Ok(found(entry)?.and_then(|entry| entry.uid()))
 }
 
 fn entry_of(
@@ -72,13 +113,19 @@ fn entry_of(
 ) -> Option<(i64, LogEntry, bool)> {
     let annotations = meta.annotations();
     let revision_in = |name: &str| annotations.get(name)?.parse().ok();
+    let text = |name: &str| {
+        annotations
+            .get(name)
+            .filter(|text| text.len() <= MAX_TEXT_BYTES)
+            .cloned()
+    };
     let entry = LogEntry {
-        hash: annotations.get(names::HASH)?.clone(),
-        inputs: annotations.get(names::INPUTS).cloned(),
+        hash: text(names::HASH)?,
+        inputs: text(names::INPUTS),
         time: annotations.get(names::DECIDED_AT)?.parse().ok()?,
         restored: revision_in(names::RESTORED),
         last_good: revision_in(names::LAST_GOOD),
-        changed_by: annotations.get(names::CHANGED_BY).cloned(),
+        changed_by: text(names::CHANGED_BY),
         uid: meta.uid()?,
     };
     Some((revision_in(names::REVISION)?, entry, is_owned(meta, config)))

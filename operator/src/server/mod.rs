@@ -45,12 +45,14 @@ async fn readyz(State(operator): State<Arc<Operator>>) -> (StatusCode, String) {
 async fn metrics(
     State(operator): State<Arc<Operator>>,
 ) -> ([(&'static str, &'static str); 1], String) {
+    let withheld = operator.store.all_withheld().into_iter();
     operator.metrics.configs.set(
         operator
             .store
             .configs()
             .iter()
-            .map(|config| Readiness::of(config)),
+            .map(|config| Readiness::of(config))
+            .chain(withheld.map(Readiness::withheld)),
     );
     // A standby's queue is full of configs that only the leader works on.
     let depth = match operator.metrics.leader.get() {

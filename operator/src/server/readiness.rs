@@ -10,7 +10,7 @@ use prometheus_client::{
 };
 use quorate_crds::DistributedConfig;
 
-use crate::Key;
+use crate::{Key, Reason};
 
 /// A config's condition Ready.
 #[derive(Clone, Debug)]
@@ -26,6 +26,18 @@ struct State {
 }
 
 impl Readiness {
+    /// The condition of a config that the operator does not hold.
+    #[must_use]
+    pub fn withheld((config, reason): (Key, Reason)) -> Self {
+        Self {
+            config,
+            state: State {
+                ready: "False".to_owned(),
+                reason: reason.to_string(),
+            },
+        }
+    }
+
     /// Reads the condition from a config's status.
     #[must_use]
     pub fn of(config: &DistributedConfig) -> Self {

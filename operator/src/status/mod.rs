@@ -5,6 +5,7 @@
 mod conditions;
 mod events;
 mod pods;
+mod withheld;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};
@@ -28,6 +29,7 @@ pub use conditions::{ConditionSet, conditions, run_failed};
 pub use events::{
     access_warning, condition_warning, publication_events, rollout_events, volume_refresh_warning,
 };
+pub use withheld::withheld;
 
 /// The limit for a condition's message, in bytes.
 const MAX_MESSAGE_BYTES: usize = 8 * 1024;

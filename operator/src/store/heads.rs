@@ -1,17 +1,22 @@
 //! Caches heads, candidates and revision logs, as last read or written.
 
-use std::collections::{BTreeSet, HashSet};
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
+};
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, core::PartialObjectMeta};
-use quorate_crds::names;
+use quorate_crds::{DistributedConfig, names};
 
-use super::{HeadSnapshot, Inner, Store};
+use super::{HeadSnapshot, Inner, Log, Store};
 use crate::Key;
 
 pub(super) struct HeadSlot {
     epoch: u64,
     snapshot: Option<HeadSnapshot>,
+    /// The log and its highest revision from another config's list, for the next read of the head.
+    log: Option<(Log, i64)>,
     /// The versions in events that arrived during a write; `None` between writes.
     writing: Option<Vec<String>>,
 }
@@ -21,6 +26,7 @@ impl HeadSlot {
         Self {
             epoch,
             snapshot: None,
+            log: None,
             writing: None,
         }
     }
@@ -110,8 +116,44 @@ impl Store {
     pub fn cache_head(&self, key: &Key, epoch: u64, snapshot: HeadSnapshot) {
         let mut inner = self.lock();
         if let Some(slot) = inner.head_slot(key).filter(|slot| slot.epoch == epoch) {
-            slot.snapshot = Some(snapshot);
+            (slot.snapshot, slot.log) = (Some(snapshot), None);
         }
+    }
+
+    /// The configs of a namespace that are about to list their logs, with the epochs to cache them
+    /// under.
+    #[must_use]
+    pub fn awaiting_logs(&self, namespace: &str) -> Vec<(Arc<DistributedConfig>, u64)> {
+        let mut inner = self.lock();
+        let epoch = inner.tick();
+        let awaiting = self
+            .queue
+            .backlog(namespace)
+            .into_iter()
+            .filter_map(|name| {
+                let namespace = namespace.to_owned();
+                let entry = inner.entries.get_mut(&Key { namespace, name })?;
+                let config = entry.config.clone()?;
+                let slot = entry.head.get_or_insert_with(|| HeadSlot::new(epoch));
+                (slot.snapshot.is_none() && slot.log.is_none()).then_some((config, slot.epoch))
+            });
+        awaiting.collect()
+    }
+
+    /// Caches a listed log, unless the head was read or has changed meanwhile.
+    pub fn cache_log(&self, key: &Key, epoch: u64, log: (Log, i64)) {
+        if let Some(slot) = self.lock().head_slot(key)
+            && slot.epoch == epoch
+            && slot.snapshot.is_none()
+        {
+            slot.log = Some(log);
+        }
+    }
+
+    /// Takes that log.
+    #[must_use]
+    pub fn take_log(&self, key: &Key) -> Option<(Log, i64)> {
+        self.lock().head_slot(key)?.log.take()
     }
 
     /// Caches the log and the assessment that a list by quorum showed.
@@ -152,7 +194,7 @@ impl Store {
                 .as_ref()
                 .is_some_and(|snapshot| snapshot.has_version(version))
         });
-        slot.epoch = epoch;
+        (slot.epoch, slot.log) = (epoch, None);
         slot.snapshot = snapshot.filter(|_| !foreign);
         if foreign {
             self.trigger(&mut inner, BTreeSet::from([key.clone()]));

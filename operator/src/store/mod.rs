@@ -12,12 +12,14 @@
 //! Does not call the API server.
 
 mod access;
+mod budget;
 mod heads;
 mod pods;
 mod replicas;
 mod rollout;
 mod snapshot;
 mod sources;
+mod turns;
 pub mod volume_pods;
 mod work_queue;
 
@@ -34,6 +36,7 @@ use quorate_resolve::{SourceKind, SourceRef};
 use tokio::time::Instant;
 
 use self::{
+    budget::Budgets,
     heads::HeadSlot,
     replicas::{ActiveListings, PodListing},
     sources::ContentSlot,
@@ -41,6 +44,7 @@ use self::{
 use crate::Key;
 
 pub use access::{AccessStatus, CachedAccess};
+pub use budget::{DEFAULT_BUDGET_MIB, Withheld, WithheldReason};
 pub use pods::{Pod, ReplicaReport};
 pub use replicas::ReplicaListing;
 pub use rollout::{GateState, StepState};
@@ -49,8 +53,9 @@ pub use snapshot::{
     Version,
 };
 pub use sources::{SourceChange, SourceContent, SourceSnapshot, Unfetched};
+pub use turns::Turns;
 pub use volume_pods::VolumePod;
-pub use work_queue::WorkQueue;
+pub use work_queue::{MAX_RUNS_OF_NAMESPACE, Priority, WorkQueue};
 
 /// The shortest interval between two writes of a config's status.
 const STATUS_INTERVAL: Duration = Duration::from_millis(250);
@@ -60,6 +65,12 @@ const STATUS_INTERVAL: Duration = Duration::from_millis(250);
 pub struct Store {
     /// The work queue.
     pub queue: WorkQueue,
+    /// The turns to resolve layers, which may take a thread and tens of megabytes for a second.
+    pub resolutions: Turns,
+    /// The turns to list logs.
+    pub log_lists: Turns,
+    /// The turns to assess published revisions in the background.
+    pub assessments: Turns,
     term: OnceLock<u64>,
     inner: Mutex<Inner>,
 }
@@ -73,6 +84,7 @@ struct Inner {
     referrers: HashMap<SourceRef, BTreeSet<Key>>,
     contents: HashMap<SourceRef, ContentSlot>,
     content_bytes: usize,
+    budgets: Budgets,
     /// A counter for epochs and cache uses.
     ticks: u64,
 }
@@ -82,6 +94,9 @@ struct Inner {
 #[derive(Default)]
 struct ConfigEntry {
     config: Option<Arc<DistributedConfig>>,
+    /// What `config` costs of the namespace's budget.
+    weight: usize,
+    withheld: Option<Box<Withheld>>,
     references: BTreeSet<SourceRef>,
     head: Option<HeadSlot>,
     /// The reports of its pods, by pod uid.
@@ -128,6 +143,9 @@ impl Store {
         let (key, config) = (Key::of(&config), Arc::new(config));
         let mut inner = self.lock();
         let entry = inner.entry(&key);
+        if entry.withheld.is_some() {
+            return;
+        }
         let control =
             |config: &DistributedConfig| RolloutControl::from_annotations(config.annotations());
         match entry.config.replace(Arc::clone(&config)) {
@@ -139,6 +157,15 @@ impl Store {
             Some(_) => {}
             // The cached head is that of an earlier config of this name.
             None => entry.head = None,
+        }
+        // A change from before the start is still a change.
+        let observed = config
+            .status
+            .as_ref()
+            .and_then(|status| status.observed_generation);
+        if observed != config.metadata.generation {
+            self.queue
+                .schedule(key.clone(), Duration::ZERO, Priority::Change);
         }
         let mut due = inner.referrers_of(&key);
         due.insert(key);
@@ -170,6 +197,8 @@ impl Store {
     /// Removes a config. Triggers the configs that refer to it.
     pub fn config_deleted(&self, key: &Key) {
         let mut inner = self.lock();
+        self.queue.cancel(key);
+        self.charge(&mut inner, key, (0, None));
         inner.set_references(key, BTreeSet::new());
         let entry = inner.entry(key);
         *entry = ConfigEntry {
@@ -207,7 +236,7 @@ impl Store {
             let known = inner
                 .entries
                 .iter()
-                .filter(|(_, entry)| entry.config.is_some())
+                .filter(|(_, entry)| entry.config.is_some() || entry.withheld.is_some())
                 .map(|(key, _)| key);
             known
                 .filter(|key| in_scope(key) && !listed.contains(key))
@@ -321,6 +350,12 @@ impl Inner {
         self.entries.get(key)?.config.as_ref()
     }
 
+    fn is_withheld(&self, key: &Key) -> bool {
+        self.entries
+            .get(key)
+            .is_some_and(|entry| entry.withheld.is_some())
+    }
+
     /// The entry of a config, which is created if there is none.
     fn entry(&mut self, key: &Key) -> &mut ConfigEntry {
         self.entries.entry(key.clone()).or_default()
@@ -336,6 +371,7 @@ impl Inner {
     fn drop_if_unused(&mut self, key: &Key) {
         let is_unused = |entry: &ConfigEntry| {
             entry.config.is_none()
+                && entry.withheld.is_none()
                 && entry.references.is_empty()
                 && entry.replicas.is_empty()
                 && entry.listings.is_empty()
@@ -354,7 +390,7 @@ fn config_ref(key: &Key) -> SourceRef {
     }
 }
 
-fn key_of(config: &SourceRef) -> Key {
+pub(crate) fn key_of(config: &SourceRef) -> Key {
     Key {
         namespace: config.namespace.clone(),
         name: config.name.clone(),

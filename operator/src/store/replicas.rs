@@ -13,6 +13,10 @@ use crate::Key;
 /// The delay of a run that pod reports trigger, so that one run covers the reports of many pods.
 const REPORT_BATCH_DELAY: Duration = Duration::from_millis(20);
 
+/// The pause after a list of pods, before new pods cause another: at least, and for each listed
+/// pod.
+const POD_LIST_PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(1));
+
 /// The last list of a config's pods.
 #[derive(Default)]
 pub(super) struct PodListing {
@@ -20,6 +24,8 @@ pub(super) struct PodListing {
     at: Option<Instant>,
     /// The last pod that reported and is not on the list, and when it reported.
     unlisted: Option<(String, Instant)>,
+    /// When the pause after the list ends.
+    pause_end: Option<Instant>,
     pods: Vec<Pod>,
     /// The pods that mount the head as a plain volume.
     volume_pods: Vec<VolumePod>,
@@ -201,6 +207,21 @@ impl Store {
         Some(inner.entries.get(key)?.pods.at?.elapsed())
     }
 
+    /// The rest of the pause after that list, if there is one.
+    #[must_use]
+    pub fn pods_pause(&self, key: &Key) -> Option<Duration> {
+        let end = self.lock().entries.get(key)?.pods.pause_end?;
+        Some(end - Instant::now()).filter(|rest| !rest.is_zero())
+    }
+
+    /// Whether a pod has reported that is not on that list.
+    #[must_use]
+    pub fn pods_are_outdated(&self, key: &Key) -> bool {
+        let inner = self.lock();
+        let listed = inner.entries.get(key).map(|entry| &entry.pods);
+        listed.is_some_and(|listed| listed.pause_end.is_some() && listed.at.is_none())
+    }
+
     /// Records a list of the config's pods, and of those that mount its head. `began` is the time
     /// before the request.
     pub fn pods_listed(
@@ -222,7 +243,9 @@ impl Store {
             .unlisted
             .take()
             .filter(|(uid, at)| *at >= began && pods.iter().all(|pod| pod.uid != *uid));
+        let pause = POD_LIST_PAUSE.1 * u32::try_from(pods.len()).unwrap_or(u32::MAX);
         *listed = PodListing {
+            pause_end: Some(Instant::now() + pause.max(POD_LIST_PAUSE.0)),
             at: unlisted.is_none().then_some(began),
             unlisted,
             pods,

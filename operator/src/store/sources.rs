@@ -16,11 +16,16 @@ use crate::Key;
 /// needed.
 pub(super) const CONTENT_BUDGET: usize = 8 * 1024 * 1024;
 
+/// What a key costs beside its name and its bytes. An object may have 100,000 empty ones.
+const KEY_OVERHEAD: usize = 64;
+
 /// The objects that a config refers to, as read for one run.
 #[derive(Clone, Debug, Default)]
 pub struct SourceSnapshot {
     /// Their content.
     pub content: Sources,
+    /// The size of the ConfigMaps and Secrets among them.
+    pub bytes: usize,
     /// The uids of the Secrets among them.
     pub secret_uids: BTreeMap<SourceRef, String>,
 }
@@ -30,7 +35,7 @@ pub struct SourceSnapshot {
 pub struct Unfetched {
     /// ConfigMaps and Secrets, with the epochs to cache them under.
     pub contents: Vec<(SourceRef, u64)>,
-    /// Configs in namespaces whose configs are not listed.
+    /// Configs in namespaces whose configs are not listed, and withheld ones.
     pub configs: Vec<SourceRef>,
 }
 
@@ -58,6 +63,7 @@ pub struct SourceContent {
 impl SourceContent {
     /// Adds the object to the snapshot of a run.
     pub fn add_to(&self, source: &SourceRef, snapshot: &mut SourceSnapshot) {
+        snapshot.bytes += self.bytes();
         let keys = self.keys.clone();
         snapshot.content.keys.insert(source.clone(), keys);
         if let (SourceKind::Secret, Some(uid)) = (source.kind, &self.uid) {
@@ -68,7 +74,8 @@ impl SourceContent {
     /// The size of its keys and their bytes.
     fn bytes(&self) -> usize {
         let keys = self.keys.iter().flat_map(|keys| &keys.0);
-        keys.map(|(name, value)| name.len() + value.len()).sum()
+        keys.map(|(name, value)| KEY_OVERHEAD + name.len() + value.len())
+            .sum()
     }
 }
 
@@ -166,7 +173,7 @@ impl Store {
             if source.kind == SourceKind::DistributedConfig {
                 let key = key_of(source);
                 match inner.config(&key).cloned() {
-                    None if !inner.is_listed(&key.namespace) => {
+                    None if !inner.is_listed(&key.namespace) || inner.is_withheld(&key) => {
                         unfetched.configs.push(source.clone());
                     }
                     known => drop(snapshot.content.configs.insert(source.clone(), known)),

@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use kube::ResourceExt;
 use quorate_crds::names;
 
+/// A longer annotation is not the operator's, and is not kept in memory.
+const MAX_ANNOTATION_BYTES: usize = 8 * 1024;
+
 /// A pod that mounts a config's head as a plain volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VolumePod {
@@ -29,6 +32,7 @@ impl VolumePod {
             notified_revisions: pod
                 .annotations()
                 .get(names::REVISION)
+                .filter(|text| text.len() <= MAX_ANNOTATION_BYTES)
                 .map(|text| decode(text))
                 .unwrap_or_default(),
         }

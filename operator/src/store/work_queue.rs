@@ -3,9 +3,12 @@
 //!
 //! A config that becomes due during its run runs again afterwards. So no change is missed, and a
 //! burst of changes costs one run.
+//!
+//! Changes run before routine work, and namespaces take turns. No namespace can take all slots, and
+//! a run that waits for a slow call gives its slot to the next one (ADR 044).
 
 use std::{
-    collections::{BTreeSet, HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     time::Duration,
 };
 
@@ -13,6 +16,28 @@ use parking_lot::Mutex;
 use tokio::{sync::Notify, time::Instant};
 
 use crate::Key;
+
+/// The most runs at a time that are younger than [`SLOT_TIME`].
+const SLOTS: usize = 8;
+/// How long a run keeps its slot.
+const SLOT_TIME: Duration = Duration::from_millis(20);
+/// The most runs of a namespace at a time, with or without a slot.
+pub const MAX_RUNS_OF_NAMESPACE: usize = 4;
+/// From this many runs on, only namespaces without a run start one.
+const CROWDED: usize = 16;
+/// The most runs at a time. Each holds its inputs in memory.
+const MAX_RUNS: usize = 64;
+/// After this many changes in a row, routine work has a turn.
+const MAX_CHANGES_IN_A_ROW: usize = 16;
+
+/// Why a config is due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Priority {
+    /// Somebody changed something, and waits for the result.
+    Change,
+    /// The first run after a start, a periodic run, or a retry.
+    Routine,
+}
 
 /// The work queue.
 #[derive(Default)]
@@ -23,33 +48,58 @@ pub struct WorkQueue {
 
 #[derive(Default)]
 struct Inner {
-    by_time: BTreeSet<(Instant, Key)>,
-    due: HashMap<Key, Instant>,
-    running: HashSet<Key>,
+    /// By namespace.
+    lanes: BTreeMap<String, Lane>,
     /// The namespaces whose configs may run; `None` is all.
     open: HashSet<Option<String>>,
+    /// Whether anybody takes configs from the queue. A standby does not.
+    is_served: bool,
+    started_runs: u64,
+    changes_in_a_row: usize,
+}
+
+/// The configs of a namespace, by name.
+#[derive(Default)]
+struct Lane {
+    /// One for each [`Priority`].
+    timetables: [Timetable; 2],
+    /// When each run began.
+    running: HashMap<String, Instant>,
+    /// The number of the namespace's last run among all runs.
+    last_run: u64,
+}
+
+/// When configs are due.
+#[derive(Default)]
+struct Timetable {
+    by_time: BTreeSet<(Instant, String)>,
+    by_name: HashMap<String, Instant>,
 }
 
 impl WorkQueue {
-    /// Makes a config due now.
+    /// Makes a config due now, after an event.
     pub fn add(&self, key: Key) {
         self.add_after(key, Duration::ZERO);
     }
 
-    /// Makes a config due after a delay, unless it is due earlier.
+    /// Makes a config due after an event and a delay. Events before the namespace can run are
+    /// routine: the first lists bring one for every object.
     pub fn add_after(&self, key: Key, delay: Duration) {
-        let at = Instant::now() + delay;
-        let mut inner = self.inner.lock();
-        match inner.due.get(&key).copied() {
-            Some(earlier) if earlier <= at => return,
-            Some(later) => {
-                inner.by_time.remove(&(later, key.clone()));
-            }
-            None => {}
-        }
-        inner.due.insert(key.clone(), at);
-        inner.by_time.insert((at, key));
+        let inner = self.inner.lock();
+        let priority = if inner.is_served && inner.is_open(&key.namespace) {
+            Priority::Change
+        } else {
+            Priority::Routine
+        };
         drop(inner);
+        self.schedule(key, delay, priority);
+    }
+
+    /// Makes a config due after a delay, unless it runs before.
+    pub fn schedule(&self, key: Key, delay: Duration, priority: Priority) {
+        let mut inner = self.inner.lock();
+        let lane = inner.lanes.entry(key.namespace).or_default();
+        lane.timetables[priority as usize].insert(key.name, Instant::now() + delay);
         self.changed.notify_one();
     }
 
@@ -60,31 +110,25 @@ impl WorkQueue {
         self.changed.notify_one();
     }
 
-    /// Waits for the next due config, and marks it as running. Must not be called concurrently.
+    /// Waits until a config is due and may run, and marks it as running. Must not be called
+    /// concurrently.
     pub async fn next(&self) -> Key {
         loop {
             let changed = self.changed.notified();
-            let now = Instant::now();
-            let wait = {
-                let mut inner = self.inner.lock();
-                let may_run = |(_, key): &&(Instant, Key)| {
-                    !inner.running.contains(key) && inner.is_open(&key.namespace)
-                };
-                let first = inner.by_time.iter().find(may_run).cloned();
-                match first {
-                    Some((at, key)) if at <= now => {
-                        inner.by_time.remove(&(at, key.clone()));
-                        inner.due.remove(&key);
-                        inner.running.insert(key.clone());
+            let retry_at = {
+                let (mut inner, now) = (self.inner.lock(), Instant::now());
+                inner.is_served = true;
+                match inner.choose(now) {
+                    Ok((key, priority)) => {
+                        inner.start(&key, priority, now);
                         return key;
                     }
-                    Some((at, _)) => at - now,
-                    None => Duration::from_secs(3600),
+                    Err(retry_at) => retry_at,
                 }
             };
             tokio::select! {
                 () = changed => {}
-                () = tokio::time::sleep(wait) => {}
+                () = tokio::time::sleep_until(retry_at) => {}
             }
         }
     }
@@ -92,17 +136,42 @@ impl WorkQueue {
     /// Returns how many configs are due and wait for a run.
     #[must_use]
     pub fn depth(&self) -> usize {
-        let (inner, now) = (self.inner.lock(), Instant::now());
-        inner
-            .by_time
-            .iter()
-            .take_while(|(at, _)| *at <= now)
-            .count()
+        let inner = self.inner.lock();
+        inner.lanes.values().map(|lane| lane.due().len()).sum()
+    }
+
+    /// Returns the names of a namespace's configs that are due or running.
+    #[must_use]
+    pub fn backlog(&self, namespace: &str) -> BTreeSet<String> {
+        let inner = self.inner.lock();
+        let lane = inner.lanes.get(namespace).into_iter();
+        lane.flat_map(|lane| lane.running.keys().chain(lane.due()))
+            .cloned()
+            .collect()
     }
 
     /// Ends a config's run.
     pub fn done(&self, key: &Key) {
-        self.inner.lock().running.remove(key);
+        self.release(key, |lane| {
+            lane.running.remove(&key.name);
+        });
+    }
+
+    /// Forgets a deleted config on a standby, where no run would ever take it from the queue.
+    pub fn cancel(&self, key: &Key) {
+        if !self.inner.lock().is_served {
+            self.release(key, |lane| lane.unschedule(&key.name));
+        }
+    }
+
+    fn release(&self, key: &Key, change: impl FnOnce(&mut Lane)) {
+        let mut inner = self.inner.lock();
+        if let Some(lane) = inner.lanes.get_mut(&key.namespace) {
+            change(lane);
+            if lane.running.is_empty() && lane.timetables.iter().all(|t| t.by_name.is_empty()) {
+                inner.lanes.remove(&key.namespace);
+            }
+        }
         self.changed.notify_one();
     }
 }
@@ -112,6 +181,85 @@ impl Inner {
         self.open
             .iter()
             .any(|scope| scope.as_deref().is_none_or(|open| open == namespace))
+    }
+
+    /// Returns the config to run now, or the time when there may be one.
+    fn choose(&self, now: Instant) -> Result<(Key, Priority), Instant> {
+        let never = now + Duration::from_secs(3600);
+        let runs = self.lanes.values().flat_map(|lane| lane.running.values());
+        let mut slot_ends: Vec<Instant> = runs.map(|began| *began + SLOT_TIME).collect();
+        let runs_of_namespace = match slot_ends.len() {
+            ..CROWDED => MAX_RUNS_OF_NAMESPACE,
+            CROWDED..MAX_RUNS => 1,
+            _ => return Err(never),
+        };
+        slot_ends.retain(|end| *end > now);
+        if slot_ends.len() >= SLOTS {
+            return Err(slot_ends.into_iter().fold(never, Instant::min));
+        }
+        let mut priorities = [Priority::Change, Priority::Routine];
+        if self.changes_in_a_row >= MAX_CHANGES_IN_A_ROW {
+            priorities.reverse();
+        }
+        let mut retry_at = never;
+        for priority in priorities {
+            let due = self.lanes.iter().filter_map(|(namespace, lane)| {
+                if lane.running.len() >= runs_of_namespace || !self.is_open(namespace) {
+                    return None;
+                }
+                let mut by_time = lane.timetables[priority as usize].by_time.iter();
+                let (at, name) = by_time.find(|(_, name)| !lane.running.contains_key(name))?;
+                retry_at = retry_at.min(*at);
+                (*at <= now).then_some((lane.running.len(), lane.last_run, at, namespace, name))
+            });
+            if let Some((.., namespace, name)) = due.min() {
+                let (namespace, name) = (namespace.clone(), name.clone());
+                return Ok((Key { namespace, name }, priority));
+            }
+        }
+        Err(retry_at)
+    }
+
+    fn start(&mut self, key: &Key, priority: Priority, now: Instant) {
+        self.started_runs += 1;
+        self.changes_in_a_row = match priority {
+            Priority::Change => self.changes_in_a_row + 1,
+            Priority::Routine => 0,
+        };
+        let lane = self.lanes.entry(key.namespace.clone()).or_default();
+        lane.unschedule(&key.name);
+        lane.running.insert(key.name.clone(), now);
+        lane.last_run = self.started_runs;
+    }
+}
+
+impl Lane {
+    fn due(&self) -> HashSet<&String> {
+        let now = Instant::now();
+        let timetables = self.timetables.iter();
+        let due = timetables.flat_map(|t| t.by_time.iter().take_while(|(at, _)| *at <= now));
+        due.map(|(_, name)| name).collect()
+    }
+
+    fn unschedule(&mut self, name: &str) {
+        for timetable in &mut self.timetables {
+            timetable.remove(name);
+        }
+    }
+}
+
+impl Timetable {
+    /// Keeps the earlier of two times.
+    fn insert(&mut self, name: String, at: Instant) {
+        let at = self.remove(&name).map_or(at, |other| other.min(at));
+        self.by_name.insert(name.clone(), at);
+        self.by_time.insert((at, name));
+    }
+
+    fn remove(&mut self, name: &str) -> Option<Instant> {
+        let (name, at) = self.by_name.remove_entry(name)?;
+        self.by_time.remove(&(at, name));
+        Some(at)
     }
 }
 
@@ -154,6 +302,44 @@ mod tests {
         assert_eq!(queue.next().await, key("a"));
         queue.done(&key("a"));
         assert!(nothing_due(&queue).await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn changes_come_first_and_starve_nothing() {
+        let queue = WorkQueue::default();
+        queue.open(None);
+        for name in ["a", "b", "c", "z"] {
+            queue.add(key(name));
+        }
+        let mut order = String::new();
+        for _ in 0..20 {
+            let next = queue.next().await;
+            queue.add(key("z"));
+            queue.done(&next);
+            order += &next.name;
+        }
+        assert_eq!(order, "azzzzzzzzzzzzzzzzbzz");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn runs_that_never_end_are_bounded() {
+        for (namespaces, expected) in [(1, 4), (3, 12), (10, 16), (40, 40), (100, 64)] {
+            let queue = WorkQueue::default();
+            queue.open(None);
+            for number in 0..500 {
+                let (namespace, name) = ((number % namespaces).to_string(), number.to_string());
+                queue.add(Key { namespace, name });
+            }
+            let (start, mut runs) = (Instant::now(), 0);
+            while tokio::time::timeout(SLOT_TIME * 2, queue.next())
+                .await
+                .is_ok()
+            {
+                assert_eq!(start.elapsed(), SLOT_TIME * (runs / 8));
+                runs += 1;
+            }
+            assert_eq!(runs, expected);
+        }
     }
 
     #[tokio::test(start_paused = true)]

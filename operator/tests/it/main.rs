@@ -5,6 +5,7 @@ mod pods;
 mod restart;
 mod rollout_simulation;
 mod support;
+mod tenants;
 mod upgrades;
 mod watches;
 mod writes;

@@ -1,0 +1,71 @@
+//! Takes configs into the store, as far as they are readable and within their namespace's budget.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
+use kube::{Api, api::ListParams};
+use quorate_client::{MAX_OBJECT_WEIGHT, Raw, list};
+use quorate_crds::DistributedConfig;
+use quorate_telemetry::Category;
+
+use crate::{
+    Key, Operator,
+    api::{ApiError, call},
+    store::{Withheld, WithheldReason},
+};
+
+/// Records a created or changed config. One that there is no room for is not even parsed.
+pub fn record(operator: &Operator, raw: &Raw<DistributedConfig>) {
+    let (store, identity, weight) = (&operator.store, raw.identity(), raw.weight());
+    let config = if weight > MAX_OBJECT_WEIGHT {
+        Err(WithheldReason::TooLarge)
+    } else if store.has_room(identity, weight) {
+        raw.parse().map_err(|_| WithheldReason::Unreadable)
+    } else {
+        Err(WithheldReason::OverBudget(weight))
+    };
+    match config {
+        Ok(mut config) => {
+            keep_newest_entry(&mut config.metadata.managed_fields);
+            store.admit(&Key::from(identity), weight);
+            store.config_applied(config);
+        }
+        Err(reason) => {
+            operator.metrics.error(Category::Content);
+            store.withhold(Withheld {
+                identity: identity.clone(),
+                reason,
+            });
+        }
+    }
+}
+
+/// Reads a config by quorum, without parsing it.
+///
+/// # Errors
+/// Those of the API server. A missing config is no error.
+pub async fn read(
+    operator: &Operator,
+    key: &Key,
+) -> Result<Option<Raw<DistributedConfig>>, ApiError> {
+    let configs = Api::namespaced(operator.client.clone(), &key.namespace);
+    let by_name = ListParams::default().fields(&format!("metadata.name={}", key.name));
+    let mut found = None;
+    let listed = list(&configs, &by_name, |config| found = Some(config));
+    call(|| format!("get DistributedConfig {key}"), listed).await?;
+    Ok(found)
+}
+
+/// Keeps only the last change, which is all that is reported.
+fn keep_newest_entry(entries: &mut Option<Vec<ManagedFieldsEntry>>) {
+    let own = entries
+        .take()
+        .unwrap_or_default()
+        .into_iter()
+        .filter(|e| e.subresource.as_deref() != Some("status"));
+    let newest = own.max_by_key(|entry| entry.time.as_ref().map(|time| time.0));
+    *entries = newest.map(|entry| {
+        vec![ManagedFieldsEntry {
+            fields_v1: None,
+            ..entry
+        }]
+    });
+}

@@ -1,0 +1,72 @@
+//! Reads logs with few lists. For each list, the API server goes through all Secrets of the
+//! namespace, so a list for each config would be quadratic.
+
+use std::collections::BTreeSet;
+
+use futures::future::try_join_all;
+use kube::Client;
+use quorate_crds::DistributedConfig;
+
+use crate::{
+    Key,
+    api::ApiError,
+    revisions::log,
+    store::{HeadSnapshot, Log, ObservedHead, Store},
+};
+
+/// From this many configs that wait for their logs, one list serves them all.
+const SHARED_FROM: usize = 8;
+
+/// Lists the log of a config whose head is not cached, and the highest revision in it.
+pub(super) async fn read(
+    client: &Client,
+    store: &Store,
+    config: &DistributedConfig,
+) -> Result<(Log, i64), ApiError> {
+    let key = Key::of(config);
+    let turn = store.log_lists.take(&key.namespace).await;
+    if let Some(listed) = store.take_log(&key) {
+        return Ok(listed);
+    }
+    let waiting = store.awaiting_logs(&key.namespace);
+    if waiting.len() >= SHARED_FROM {
+        let configs: Vec<_> = waiting.iter().map(|(config, _)| &**config).collect();
+        let logs = log::list_many(client, &key.namespace, &configs).await?;
+        for ((config, epoch), listed) in waiting.iter().zip(logs) {
+            store.cache_log(&Key::of(&**config), *epoch, listed);
+        }
+    }
+    drop(turn);
+    match store.take_log(&key) {
+        Some(listed) => Ok(listed),
+        None => log::list(client, config).await,
+    }
+}
+
+/// Confirms by quorum the entries that decisions rely on: the published, the last good and the
+/// pinned revision. Lists the log only if one of them is not as the snapshot has it.
+///
+/// # Errors
+/// Those of the API server.
+pub async fn confirm(
+    client: &Client,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+) -> Result<(Log, i64), ApiError> {
+    if let ObservedHead::Owned(published) = &snapshot.observed {
+        let relied_on = [
+            Some(published.head.revision),
+            published.head.last_good,
+            config.spec.pin.as_ref().map(|pin| pin.revision),
+        ];
+        let relied_on: BTreeSet<i64> = relied_on.into_iter().flatten().collect();
+        let checks = relied_on.into_iter().map(|revision| async move {
+            let uid = log::uid(client, config, revision).await?;
+            Ok::<_, ApiError>(uid.as_ref() == snapshot.log.get(&revision).map(|entry| &entry.uid))
+        });
+        if !try_join_all(checks).await?.contains(&false) {
+            return Ok((snapshot.log.clone(), snapshot.highest));
+        }
+    }
+    log::list(client, config).await
+}
