@@ -37,7 +37,7 @@ MEASURED := -p quorate-operator -p quorate-sidecar -p quorate-bench -p quorate-h
 
 .PHONY: help tools restored demo demo-stop test test-pure test-cluster test-node readers images bench \
   bench-resolve soak repeat chart-check manifest crds cluster lint docs book deny \
-  advisories build-test
+  advisories build-test soak-tenant
 
 help: ## lists the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -98,8 +98,12 @@ bench: tools restored $(if $(PART),,bench-resolve) ## measures latency, memory a
 bench-resolve: ## measures resolving 10, 1,000 and 100,000 keys
 	$(CARGO) bench -p quorate-resolve
 
-soak: build-test ## runs property tests and tests with faults a hundred times as long; QUORATE_SEED= repeats a run
-	@tests/soak.sh
+soak: $(if $(PART),soak-$(PART),build-test) ## runs property tests and tests with faults a hundred times as long; QUORATE_SEED= repeats a run; PART=tenant runs a hostile tenant beside a good one instead, for QUORATE_SOAK=600 seconds
+	@$(if $(PART),:,tests/soak.sh)
+
+soak-tenant: tools restored
+	@$(TOGETHER) '$(KUBE) && $(HELM_PROGRAM)' '$(CARGO) build --release $(MEASURED)'
+	@QUORATE_SEED=$${QUORATE_SEED:-$$RANDOM} target/release/bench tenant
 
 chart-check: build-test ## tests the chart: lint, every value toggle on a real API server, install, upgrade, uninstall
 	@$(RUN) --package quorate-tests --filter chart:: $(MESSAGES)

@@ -96,8 +96,8 @@ impl Server {
         }
     }
 
-    /// Keeps every connection that has a complete request. If all have one, responds to those beyond
-    /// the limit with 503 and this body.
+    /// Keeps every connection that has a complete request. If all have one, responds to those
+    /// beyond the limit with 503 and this body.
     #[must_use]
     pub fn with_refusal(self, media_type: &'static str, body: String) -> Self {
         Self {

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod agreement;
+mod bounds;
 mod chart;
 mod coordination_counter;
 mod coordination_crowd;

@@ -38,8 +38,8 @@ impl Schedule {
         self.jitter.watch_seconds()
     }
 
-    /// Returns the delay after a session. The first one is within `read_interval`, so that the delay
-    /// alone does not make the files stale.
+    /// Returns the delay after a session. The first one is within `read_interval`, so that the
+    /// delay alone does not make the files stale.
     pub fn delay(
         &mut self,
         end: SessionEnd,

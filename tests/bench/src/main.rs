@@ -16,6 +16,7 @@ mod queue;
 mod quorum;
 mod results;
 mod rollout;
+mod tenant;
 mod timed;
 
 use std::{
@@ -55,13 +56,17 @@ const BESIDE: &str = "BESIDE";
 
 #[tokio::main]
 async fn main() -> Result<()> {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    // It stores no results, so it may be tried with any build.
+    if args == ["tenant"] {
+        return Box::pin(tenant::run()).await;
+    }
     // Only release builds are measured. The programs that this one starts are built together with
     // it.
     ensure!(
         images::own_profile() == images::SHIPPED,
         "this is a debug build: run make bench"
     );
-    let args: Vec<String> = std::env::args().skip(1).collect();
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => measure(&PARTS).await,
         [part] if PARTS.contains(&part) => measure(&[part]).await,

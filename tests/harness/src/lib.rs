@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod crash;
 pub mod faults;
 pub mod files;
+pub mod flood;
 pub mod helm;
 pub mod images;
 pub mod installation;

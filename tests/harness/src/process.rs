@@ -155,10 +155,18 @@ impl Process {
     /// Returns the resident memory in MiB (`VmRSS`).
     #[must_use]
     pub fn resident_mib(&self) -> Option<f64> {
+        self.mib("VmRSS:")
+    }
+
+    /// Returns the highest resident memory so far, in MiB (`VmHWM`).
+    #[must_use]
+    pub fn peak_mib(&self) -> Option<f64> {
+        self.mib("VmHWM:")
+    }
+
+    fn mib(&self, field: &str) -> Option<f64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid())).ok()?;
-        let line = status
-            .lines()
-            .find_map(|line| line.strip_prefix("VmRSS:"))?;
+        let line = status.lines().find_map(|line| line.strip_prefix(field))?;
         line.split_whitespace()
             .next()?
             .parse::<f64>()

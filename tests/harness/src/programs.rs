@@ -103,6 +103,22 @@ async fn start(name: &str, kubeconfig: &Path, arguments: &[&str], log: &Path) ->
 }
 
 impl Program {
+    /// Waits until a sidecar serves its local API, and returns the address.
+    ///
+    /// # Errors
+    /// When it does not.
+    pub async fn api_address(&self) -> Result<String> {
+        wait_for("the local API", || async {
+            let output = self.process.output();
+            let rest = output
+                .split_once(" api=")
+                .and_then(|(_, rest)| rest.split_once('\n'));
+            rest.map(|(address, _)| address.trim().to_owned())
+                .ok_or_else(|| output.clone())
+        })
+        .await
+    }
+
     /// Sends a GET request. Returns the status and the body.
     ///
     /// # Errors
@@ -135,7 +151,7 @@ pub async fn http_get(address: &str, path: &str) -> Result<(u16, String)> {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let mut stream = tokio::net::TcpStream::connect(address).await?;
     stream
-        .write_all(format!("GET {path} HTTP/1.0\r\nhost: x\r\n\r\n").as_bytes())
+        .write_all(format!("GET {path} HTTP/1.0\r\nhost: localhost\r\n\r\n").as_bytes())
         .await?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await?;
