@@ -89,6 +89,7 @@ spec:
                 description: |-
                   The uids of the register's acceptors in this epoch, by cluster name. Replies of other
                   acceptors do not count.
+                maxProperties: 256
                 type: object
               promised:
                 description: 'The promise: nothing below this ballot is accepted.'

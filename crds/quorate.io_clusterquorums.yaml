@@ -115,9 +115,11 @@ spec:
                     lastTransitionTime:
                       description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
+                      pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                     message:
                       description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      maxLength: 32768
                       type: string
                     observedGeneration:
                       description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
@@ -125,12 +127,15 @@ spec:
                       type: integer
                     reason:
                       description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      maxLength: 32768
                       type: string
                     status:
                       description: status of the condition, one of True, False, Unknown.
+                      maxLength: 32768
                       type: string
                     type:
                       description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      maxLength: 32768
                       type: string
                   required:
                   - lastTransitionTime
@@ -139,6 +144,7 @@ spec:
                   - status
                   - type
                   type: object
+                maxItems: 256
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
@@ -150,12 +156,15 @@ spec:
                   properties:
                     clusterUID:
                       description: 'The cluster''s identity: the uid of its namespace kube-system.'
+                      maxLength: 32768
                       type: string
                     message:
                       description: The problem, and what to do about it.
+                      maxLength: 32768
                       type: string
                     name:
                       description: The member's name.
+                      maxLength: 32768
                       type: string
                     ready:
                       description: Whether the cluster is reachable and usable.
@@ -167,9 +176,11 @@ spec:
                     since:
                       description: When the member became ready or stopped being ready.
                       format: date-time
+                      pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                     version:
                       description: The cluster's Kubernetes version.
+                      maxLength: 32768
                       type: string
                   required:
                   - name
@@ -186,6 +197,7 @@ spec:
                 type: integer
               summary:
                 description: The number of ready members and of all members, such as 2/3.
+                maxLength: 32768
                 type: string
             type: object
         required:

@@ -106,6 +106,7 @@ spec:
               since:
                 description: The time when the state began, by the pod's clock.
                 format: date-time
+                pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               state:
                 description: The state of `revision` in this pod.

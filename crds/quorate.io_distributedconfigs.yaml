@@ -596,24 +596,31 @@ spec:
                       properties:
                         key:
                           description: key is the label key that the selector applies to.
+                          maxLength: 32768
                           type: string
                         operator:
                           description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
+                          maxLength: 32768
                           type: string
                         values:
                           description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                           items:
+                            maxLength: 32768
                             type: string
+                          maxItems: 256
                           type: array
                       required:
                       - key
                       - operator
                       type: object
+                    maxItems: 256
                     type: array
                   matchLabels:
                     additionalProperties:
+                      maxLength: 32768
                       type: string
                     description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                    maxProperties: 256
                     type: object
                 type: object
               sharedWith:
@@ -683,9 +690,11 @@ spec:
                     type: integer
                   clusterQuorum:
                     description: The ClusterQuorum.
+                    maxLength: 32768
                     type: string
                   hash:
                     description: The hash of the content.
+                    maxLength: 32768
                     type: string
                   lamport:
                     description: The Lamport stamp of the decision.
@@ -693,6 +702,7 @@ spec:
                     type: integer
                   origin:
                     description: The member whose layers have this content.
+                    maxLength: 32768
                     type: string
                   revision:
                     description: The number of the decision. The same number has the same content in all clusters.
@@ -716,12 +726,15 @@ spec:
                   bakingSince:
                     description: The time when all canary pods had the candidate, and the step's bake time began.
                     format: date-time
+                    pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                     type: string
                   hash:
                     description: The hash of its content.
+                    maxLength: 32768
                     type: string
                   message:
                     description: What the rollout is waiting for.
+                    maxLength: 32768
                     type: string
                   rejected:
                     description: How many pods rejected it.
@@ -734,6 +747,7 @@ spec:
                   since:
                     description: When the step or the vote began.
                     format: date-time
+                    pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                     type: string
                   step:
                     description: The current step of a Canary, from 1.
@@ -756,6 +770,7 @@ spec:
                     type: integer
                   uid:
                     description: The uid of the Secret that holds the content. Votes refer to it.
+                    maxLength: 32768
                     type: string
                 required:
                 - accepted
@@ -779,9 +794,11 @@ spec:
                     lastTransitionTime:
                       description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
+                      pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                     message:
                       description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      maxLength: 32768
                       type: string
                     observedGeneration:
                       description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
@@ -789,12 +806,15 @@ spec:
                       type: integer
                     reason:
                       description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      maxLength: 32768
                       type: string
                     status:
                       description: status of the condition, one of True, False, Unknown.
+                      maxLength: 32768
                       type: string
                     type:
                       description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      maxLength: 32768
                       type: string
                   required:
                   - lastTransitionTime
@@ -803,12 +823,14 @@ spec:
                   - status
                   - type
                   type: object
+                maxItems: 256
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
               hash:
                 description: The SHA-256 hash of that revision's files (sha256:…). Equal content has an equal hash.
+                maxLength: 32768
                 type: string
               history:
                 description: The published revisions that are kept, newest first.
@@ -817,9 +839,11 @@ spec:
                   properties:
                     changedBy:
                       description: The author of the change, from metadata.managedFields of the changed object.
+                      maxLength: 32768
                       type: string
                     hash:
                       description: The hash of its content.
+                      maxLength: 32768
                       type: string
                     restored:
                       description: The older revision whose content was restored by a rollback.
@@ -832,6 +856,7 @@ spec:
                     time:
                       description: The time of the decision.
                       format: date-time
+                      pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                   required:
                   - hash
@@ -892,6 +917,7 @@ spec:
                     description: |-
                       The pods that applied the revision, of all: 97/100. Pods with a plain volume are added:
                       97/100 (3 delivered).
+                    maxLength: 32768
                     type: string
                 required:
                 - applied

@@ -113,6 +113,7 @@ spec:
                   at:
                     description: The time of the write by the writer's clock.
                     format: date-time
+                    pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                     type: string
                   by:
                     description: The writer's name, which is the pod's name.
