@@ -107,7 +107,7 @@ async fn unreadable_metadata_stops_no_other_object() {
         let output = plugin.args(["-n", &env.namespace]).output().unwrap();
         [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap())
     };
-    let sent = plugin(&["queue", "send", "web", "hello"]);
+    plugin(&["queue", "send", "web", "hello"]);
     // No rule of a CRD can see this field.
     let patch = json!([{"op": "add", "path": "/metadata/managedFields/0/time", "value": LAST_SECOND},
         {"op": "add", "path": "/metadata/labels", "value": {"a": "b"}}]);
@@ -128,23 +128,20 @@ async fn unreadable_metadata_stops_no_other_object() {
 
     let _operator = operator(&env, &[]).await;
     env.reason("web", "Published").await;
-    env.reason("odd", "Unreadable").await;
+    // By kubectl, since the harness cannot read these lists either.
+    let until = |object: &str, condition: &str| {
+        let condition = format!("--for=jsonpath={condition}");
+        env.kubectl(&["wait", object, &condition, "--timeout=60s"])
+            .unwrap();
+    };
+    until("dcfg/odd", "{.status.conditions[0].reason}=Unreadable");
     let [table, notes] = plugin(&["status"]);
     assert!(
         table.contains("web") && notes.contains("/odd has a value"),
         "{table}{notes}"
     );
-    for (kind, field) in [
-        ("distributedqueue", "counts"),
-        ("clusterquorum", "conditions"),
-    ] {
-        let is_served = |object: &Value| !object["status"][field].is_null();
-        let what = format!("status.{field}, after {sent:?}");
-        cluster
-            .until((kind, &env.namespace, "web"), &what, is_served)
-            .await
-            .unwrap();
-    }
+    until("distributedqueue/web", "{.status.counts.ready}=1");
+    until("clusterquorum/web", "{.status.conditions[0].type}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

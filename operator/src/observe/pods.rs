@@ -164,7 +164,7 @@ pub async fn list(
 ) -> Result<(), ApiError> {
     futures::try_join!(
         list_replicas(client, store, config),
-        list_pods(client, store, config)
+        Box::pin(list_pods(client, store, config))
     )?;
     Ok(())
 }
