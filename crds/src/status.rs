@@ -17,7 +17,8 @@ pub struct DistributedConfigStatus {
 
     /// Ready: the latest content is published. Reconciling: the operator is working on it, or waits
     /// for the API server. Stalled: a person must act; the last good revision stays. AccessGranted,
-    /// with spec.access: the listed accounts may read the config.
+    /// with spec.access: the listed accounts may read the config. Archived, only while False:
+    /// the published revision could not be added to the history.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,

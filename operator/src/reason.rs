@@ -35,6 +35,10 @@ pub enum Reason {
     CandidateNameTaken,
     /// Another object has the name of a log entry.
     LogNameTaken,
+    /// New content waits until the last good content is in the log.
+    AwaitingArchive,
+    /// Requests to the API server fail, or get no response.
+    RequestFailed,
     /// The API server denies a read.
     ReadDenied,
     /// The API server denies a write.
@@ -80,6 +84,8 @@ impl Reason {
             Self::HeadNameTaken => "HeadNameTaken",
             Self::CandidateNameTaken => "CandidateNameTaken",
             Self::LogNameTaken => "LogNameTaken",
+            Self::AwaitingArchive => "AwaitingArchive",
+            Self::RequestFailed => "RequestFailed",
             Self::ReadDenied => "ReadDenied",
             Self::WriteDenied => "WriteDenied",
             Self::OverBudget => "OverBudget",

@@ -2,10 +2,9 @@
 //!
 //! Calls the API server.
 
+mod archive;
 mod cas;
 mod report;
-
-use std::collections::btree_map::Entry;
 
 use kube::{Client, ResourceExt};
 use quorate_crds::{DistributedConfig, head::Head};
@@ -16,13 +15,14 @@ use crate::{
     api::ApiError,
     decide::{
         Action, ApplyOutcome, BlockReason, Desired, NextHead, NoOpReason, RestoreReason,
-        prunable_revisions,
+        good_revisions, prunable_revisions,
         rollout::{RolloutInputs, inputs::encode_voters},
     },
-    revisions::{self, log::LogError},
+    revisions,
     store::{HeadSnapshot, ObservedCandidate, ObservedHead, Store, Version},
 };
 
+pub use archive::archive_published;
 pub use report::{emit_events, write_status};
 
 /// Why an action failed.
@@ -34,9 +34,6 @@ pub enum ApplyError {
     /// The candidate or a log entry could not be read.
     #[error(transparent)]
     Read(ApiError),
-    /// The log entry could not be written.
-    #[error(transparent)]
-    Log(#[from] LogError),
     /// The API server failed or rejected the write.
     #[error(transparent)]
     Api(#[from] ApiError),
@@ -156,6 +153,7 @@ impl Applier<'_> {
         NextHead {
             spec: &self.config.spec,
             before,
+            log: &snapshot.log,
             highest: snapshot.highest,
             inputs: self.inputs,
         }
@@ -163,7 +161,7 @@ impl Applier<'_> {
         .ok_or(ApplyError::Conflict)
     }
 
-    /// The content to restore and its revision: the given one, or without a valid head the newest
+    /// The content to restore and its revision: the pinned one, or else the newest suitable one
     /// that verifies.
     async fn restorable(
         &self,
@@ -172,7 +170,8 @@ impl Applier<'_> {
         reason: &RestoreReason,
     ) -> Result<Option<(i64, Head)>, ApplyError> {
         let revisions: Vec<i64> = match reason {
-            RestoreReason::Pinned | RestoreReason::Rejected(_) => vec![newest],
+            RestoreReason::Pinned => vec![newest],
+            RestoreReason::Rejected(_) => good_revisions(newest, &snapshot.log).collect(),
             RestoreReason::InvalidLayers(_) | RestoreReason::HeadLost => snapshot
                 .log
                 .range(..=newest)
@@ -286,15 +285,8 @@ impl Applier<'_> {
         }
         head_written();
         snapshot.highest = snapshot.highest.max(head.revision);
-        if let Entry::Vacant(slot) = snapshot.log.entry(head.revision) {
-            match revisions::log::append(self.client, self.config, &head).await {
-                Ok(entry) => slot.insert(entry),
-                Err(error) => {
-                    // The next run finds the head without a log entry, and writes the entry first.
-                    self.store.end_write(&key, None);
-                    return Err(error.into());
-                }
-            };
+        if snapshot.unarchived().is_some() {
+            archive::append(self.client, self.config, &head, &mut snapshot).await;
         }
         self.store.end_write(&key, Some(snapshot.clone()));
         Ok(snapshot)

@@ -10,7 +10,7 @@ use quorate_telemetry::Category;
 use super::{RunError, evaluate::decide_run};
 use crate::{
     Key, Operator, agreement,
-    apply::{Applier, emit_events},
+    apply::{Applier, archive_published, emit_events},
     decide::{Action, ApplyOutcome, Desired, RestoreReason, inputs_hash, rollout::Progress},
     observe::{self, ReadError},
     revisions, status,
@@ -38,6 +38,7 @@ pub(super) async fn publish(
         observe::read_head(client, store, config)
     );
     let ((sources, unknown), mut snapshot) = (sources?, snapshot?);
+    Box::pin(archive_published(operator, config, &mut snapshot)).await?;
     // These events come before the next step, which may replace the state they are derived from.
     emit_events(
         operator,

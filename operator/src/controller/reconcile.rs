@@ -24,6 +24,9 @@ pub(super) const RESYNC: Duration = Duration::from_secs(300);
 /// The oldest list of pods that is used at rest, where only the status shows it.
 const IDLE_PODS_AGE: Duration = Duration::from_secs(30);
 
+/// How often a log entry that could not be written is tried again.
+const ARCHIVE_RETRY: Duration = Duration::from_secs(10);
+
 /// Reconciles a config once. Returns when the next run is due.
 ///
 /// # Errors
@@ -152,8 +155,19 @@ fn next_run(config: &DistributedConfig, run: &Run) -> Duration {
         .map(Duration::from_secs);
     let next_listing = run.snapshot.active_rollout().map(|_| PODS_AGE);
     let next_agreement = config.spec.agreement.as_ref().map(|_| agreement::RESYNC);
-    [next_step, next_evaluation, next_listing, next_agreement]
-        .into_iter()
-        .flatten()
-        .fold(RESYNC, Duration::min)
+    let next_archiving = run.snapshot.unarchived().map(|_| match run.outcome {
+        // A first failure is most often the only one.
+        ApplyOutcome::Published { .. } => Duration::from_secs(1),
+        _ => ARCHIVE_RETRY,
+    });
+    [
+        next_step,
+        next_archiving,
+        next_evaluation,
+        next_listing,
+        next_agreement,
+    ]
+    .into_iter()
+    .flatten()
+    .fold(RESYNC, Duration::min)
 }

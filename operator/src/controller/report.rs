@@ -65,7 +65,10 @@ impl Report<'_> {
         let warning = status::condition_warning(config, self.conditions, self.snapshot(), now);
         let access = self.access;
         let access = access.and_then(|access| status::access_warning(config, access, now));
-        warning.into_iter().chain(access)
+        let archive = self
+            .snapshot()
+            .and_then(|snapshot| status::archive_warning(config, snapshot, now));
+        warning.into_iter().chain(access).chain(archive)
     }
 
     /// The status to write, or `None` if it is unchanged.

@@ -10,7 +10,6 @@ use crate::{
     api::ApiError,
     apply::ApplyError,
     observe::ReadError,
-    revisions::log::LogError,
     status::{self, ConditionSet},
 };
 
@@ -23,7 +22,7 @@ pub enum RunError {
     /// The ClusterQuorum did not decide.
     #[error(transparent)]
     Agreement(#[from] AgreementError),
-    /// Head, candidate or log could not be written.
+    /// Head or candidate could not be written.
     #[error(transparent)]
     Apply(#[from] ApplyError),
     /// Events or status could not be written.
@@ -75,11 +74,7 @@ impl RunError {
             Self::Read(ReadError::Head(_)) | Self::Apply(ApplyError::Read(_)) => {
                 Some(failed(Reason::ReadDenied))
             }
-            Self::Read(ReadError::Log(LogError::Taken { .. }))
-            | Self::Apply(ApplyError::Log(LogError::Taken { .. })) => {
-                Some(failed(Reason::LogNameTaken))
-            }
-            Self::Read(ReadError::Log(_)) | Self::Apply(_) => Some(failed(Reason::WriteDenied)),
+            Self::Apply(_) => Some(failed(Reason::WriteDenied)),
             Self::Read(ReadError::OverBudget(_)) => Some(failed(Reason::OverBudget)),
             Self::Bug => Some(failed(Reason::OperatorFailed)),
         }
@@ -88,17 +83,9 @@ impl RunError {
     /// The API server's error behind this one.
     fn api(&self) -> Option<&ApiError> {
         match self {
-            Self::Read(
-                ReadError::Source { error, .. }
-                | ReadError::Head(error)
-                | ReadError::Log(LogError::Api(error)),
-            )
+            Self::Read(ReadError::Source { error, .. } | ReadError::Head(error))
             | Self::Agreement(AgreementError::Api(error))
-            | Self::Apply(
-                ApplyError::Read(error)
-                | ApplyError::Api(error)
-                | ApplyError::Log(LogError::Api(error)),
-            )
+            | Self::Apply(ApplyError::Read(error) | ApplyError::Api(error))
             | Self::Report(error) => Some(error),
             _ => None,
         }

@@ -5,6 +5,7 @@
 //!
 //! Does not call the API server.
 
+mod archive;
 mod inputs_hash;
 mod next_head;
 pub mod rollout;
@@ -20,6 +21,7 @@ use quorate_crds::{
 use self::rollout::RolloutOutcome;
 use crate::store::{Log, LogEntry, ObservedCandidate, ObservedHead, PublishedHead};
 
+pub use archive::good_revisions;
 pub use inputs_hash::inputs_hash;
 pub use next_head::{NextHead, prunable_revisions};
 pub use types::*;
@@ -54,7 +56,7 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
     }
     let problems = rollout_of(spec).problems(spec.selector.is_some());
     let problems: Vec<String> = problems.iter().map(ToString::to_string).collect();
-    let decision = match (published, active, &spec.pin) {
+    let mut decision = match (published, active, &spec.pin) {
         // A pin or contradictory rules end the active rollout before anything else.
         (_, Some((published, active)), pin) if pin.is_some() || !problems.is_empty() => {
             supersede(&published.head, active).into()
@@ -78,6 +80,9 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
             action: Action::Relist,
             ..decision
         };
+    }
+    if let Some(published) = published {
+        decision.action = archive::guard(context, &published.head, decision.action);
     }
     match published {
         Some(published) if matches!(decision.action, Action::NoOp(_) | Action::Block(_)) => {
@@ -426,9 +431,10 @@ fn roll_back(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     let DecisionInput {
         spec, log, inputs, ..
     } = context;
-    // The newest good revision, if its content differs from the published one.
+    // The newest archived good revision, if its content differs from the published one.
     let last_good = head
         .last_good
+        .and_then(|good| good_revisions(good, log).next())
         .filter(|good| log.get(good).is_some_and(|entry| entry.hash != head.hash));
     let rollout = rollout_of(spec);
     let reason = match rollout.strategy {

@@ -7,6 +7,7 @@ use quorate_crds::{
 
 use super::{
     Action, RestoreReason,
+    archive::archived_as,
     rollout::{self, RolloutInputs},
     rollout_of,
 };
@@ -19,6 +20,8 @@ pub struct NextHead<'a> {
     pub spec: &'a DistributedConfigSpec,
     /// The head before. If it was lost, the last log entry.
     pub before: Option<&'a Head>,
+    /// The revision log.
+    pub log: &'a Log,
     /// The highest known revision.
     pub highest: i64,
     /// The inputs that the decision was based on.
@@ -109,11 +112,11 @@ impl NextHead<'_> {
         head
     }
 
-    /// The newest revision before the next one that is good to roll back to.
+    /// The newest archived revision before the next one that is good to roll back to.
     fn last_good(&self) -> Option<i64> {
         let before = self.before?;
         if rollout::immediate::is_good(&rollout_of(self.spec), before, self.inputs) {
-            Some(before.revision)
+            archived_as(before, self.log).or(before.last_good)
         } else {
             before.last_good
         }
@@ -148,5 +151,7 @@ pub fn prunable_revisions(
     let removable = log.keys().copied().filter(|revision| {
         revision != current && Some(*revision) != *last_good && Some(*revision) != pinned
     });
-    removable.take(log.len().saturating_sub(limit)).collect()
+    // A published revision without an entry counts too, which makes room for it under a quota.
+    let revisions = log.len() + usize::from(!log.contains_key(current));
+    removable.take(revisions.saturating_sub(limit)).collect()
 }

@@ -494,6 +494,7 @@ fn new_inputs_with_the_same_files_keep_the_revision() {
         NextHead {
             spec: &spec(None, false),
             before: Some(&published),
+            log: &log(&[1]),
             highest: 1,
             inputs: &inputs(),
         }

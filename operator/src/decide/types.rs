@@ -185,6 +185,8 @@ pub enum BlockReason {
     },
     /// The head of a deleted config of this name still exists. Garbage collection will remove it.
     AwaitingPredecessor,
+    /// The content of this revision, the last good one, is not in the log.
+    AwaitingArchive(i64),
     /// The content of the layers was rolled back, and no retry was requested.
     RolledBack(RolledBack),
     /// Pods reject the published revision, for these reasons, and there is no good revision to roll

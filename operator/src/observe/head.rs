@@ -1,7 +1,7 @@
 //! Reads a config's head, candidate and log.
 
 use kube::{Client, ResourceExt};
-use quorate_crds::{DistributedConfig, head::Head};
+use quorate_crds::DistributedConfig;
 
 use super::{ReadError, logs, pods};
 use crate::{
@@ -14,9 +14,6 @@ use crate::{
 const MAX_REPORTED_LEAD: i64 = 1_000_000;
 
 /// A config's head, candidate and log, from the cache if possible.
-///
-/// If the published revision has no log entry, because an operator exited in between, the entry is
-/// written now, before the head can change.
 ///
 /// # Errors
 /// [`ReadError`].
@@ -37,26 +34,12 @@ pub async fn read_head(
         logs::read(client, store, config)
     );
     let candidate = candidate?;
-    let (mut log, mut highest) = listed?;
-    let (observed, bundle) = head?;
-    if let (ObservedHead::Owned(published), Some(bundle)) = (&observed, bundle) {
-        let revision = published.head.revision;
+    let (log, mut highest) = listed?;
+    let (observed, _) = head?;
+    if let ObservedHead::Owned(published) = &observed {
         highest = highest
-            .max(revision)
+            .max(published.head.revision)
             .max(published.head.rollout_state.highest);
-        if log
-            .get(&revision)
-            .is_none_or(|entry| entry.hash != published.head.hash)
-        {
-            let whole = Head {
-                bundle,
-                ..published.head.clone()
-            };
-            log.insert(
-                revision,
-                revisions::log::append(client, config, &whole).await?,
-            );
-        }
     }
     highest = highest.max(highest_in_status(config));
     if !matches!(observed, ObservedHead::Owned(_)) {
@@ -69,6 +52,7 @@ pub async fn read_head(
         candidate,
         log,
         highest,
+        archive_failure: None,
         assessment: None,
     };
     store.cache_head(&key, epoch, snapshot.clone());

@@ -12,7 +12,7 @@ pub mod watches;
 
 use quorate_resolve::SourceRef;
 
-use crate::{api::ApiError, revisions::log::LogError};
+use crate::api::ApiError;
 
 pub use head::read_head;
 pub use sources::read_sources;
@@ -34,7 +34,4 @@ pub enum ReadError {
     /// The head, the candidate or the log could not be read.
     #[error(transparent)]
     Head(#[from] ApiError),
-    /// A missing log entry could not be written.
-    #[error(transparent)]
-    Log(#[from] LogError),
 }

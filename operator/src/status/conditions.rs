@@ -140,6 +140,12 @@ fn blocked(reason: &BlockReason, revision: i64, current_state: &str) -> Conditio
                 "{description} has the name of this config's {object} and is not overwritten: rename or delete it"
             ),
         ),
+        BlockReason::AwaitingArchive(good) => reconciling(
+            Reason::AwaitingArchive,
+            format!(
+                "{current_state}: new content waits, since the last good revision {good} is not in the log and could not be restored; the condition Archived has the cause"
+            ),
+        ),
         BlockReason::AwaitingPredecessor => reconciling(
             Reason::AwaitingPredecessor,
             "the published Secret of a deleted config of this name still exists; waiting for its garbage collection".into(),

@@ -1,7 +1,5 @@
 //! Builds the events of a config.
 
-use std::ops::Bound;
-
 use jiff::Timestamp;
 use k8s_openapi::{api::events::v1::Event, apimachinery::pkg::apis::meta::v1::MicroTime};
 use kube::{Resource, ResourceExt, api::ObjectMeta};
@@ -15,7 +13,7 @@ use crate::{
     Reason,
     api::ApiError,
     decide::{ApplyOutcome, rollout_of},
-    store::{AccessStatus, HeadSnapshot, LogEntry, ObservedHead, PublishedHead},
+    store::{AccessStatus, HeadSnapshot, ObservedHead, PublishedHead},
 };
 
 /// The limit for an event's note, in bytes (events.k8s.io/v1 allows 1 kB).
@@ -39,29 +37,33 @@ pub fn publication_events(
         .and_then(|status| status.revision)
         .unwrap_or_default();
     let published_revision = snapshot.published();
-    let published = |(revision, entry): (&i64, &LogEntry)| {
-        let mut note = format!("revision {revision} is published ({})", entry.hash);
-        if let Some(restored) = entry.restored {
+    let published = |(revision, hash, restored): (i64, &String, Option<i64>)| {
+        let mut note = format!("revision {revision} is published ({hash})");
+        if let Some(restored) = restored {
             note += &format!(", with the content of revision {restored}");
         }
         if let Some(ApplyOutcome::Published {
             repaired: Some(reason),
             ..
         }) = outcome
-            && published_revision == Some(*revision)
+            && published_revision == Some(revision)
         {
             note += &format!("; it replaces a published Secret that somebody modified: {reason}");
         }
-        let reason = if entry.restored.is_some() {
+        let reason = if restored.is_some() {
             "Restored"
         } else {
             "Published"
         };
-        Draft::normal(*revision, reason, &note).build(config, now)
+        Draft::normal(revision, reason, &note).build(config, now)
     };
+    let unarchived = snapshot.unarchived();
     snapshot
         .log
-        .range((Bound::Excluded(reported), Bound::Unbounded))
+        .iter()
+        .map(|(revision, entry)| (*revision, &entry.hash, entry.restored))
+        .chain(unarchived.map(|head| (head.revision, &head.hash, head.restored)))
+        .filter(|(revision, ..)| *revision > reported)
         .map(published)
         .collect()
 }
@@ -225,6 +227,17 @@ pub fn access_warning(
             .of_step(&step)
             .build(config, now),
     )
+}
+
+/// The warning that the published revision is not in the log, once for each revision and reason.
+#[must_use]
+pub fn archive_warning(
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+    now: Timestamp,
+) -> Option<Event> {
+    let (revision, failure) = (snapshot.published()?, snapshot.archive_failure.as_ref()?);
+    Some(Draft::warning(revision, failure.reason.as_str(), &failure.message).build(config, now))
 }
 
 /// The warning that pods without a sidecar could not be annotated.

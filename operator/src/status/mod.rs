@@ -27,7 +27,8 @@ use crate::{
 
 pub use conditions::{ConditionSet, conditions, run_failed};
 pub use events::{
-    access_warning, condition_warning, publication_events, rollout_events, volume_refresh_warning,
+    access_warning, archive_warning, condition_warning, publication_events, rollout_events,
+    volume_refresh_warning,
 };
 pub use withheld::withheld;
 
@@ -36,6 +37,9 @@ const MAX_MESSAGE_BYTES: usize = 8 * 1024;
 
 /// The type of the condition about `spec.access`.
 const ACCESS_CONDITION: &str = "AccessGranted";
+
+/// The type of the condition that exists while the published revision is not in the log.
+const ARCHIVE_CONDITION: &str = "Archived";
 
 /// The limit for history entries in a status.
 const MAX_HISTORY: usize = 100;
@@ -207,7 +211,21 @@ fn condition_list(config: &DistributedConfig, inputs: &StatusInputs<'_>) -> Vec<
             &access.message,
         )
     });
-    of_run.into_iter().chain(of_access).collect()
+    // What a failed run could not find out stays as it was.
+    let kept = |type_: &str| {
+        let old = old.filter(|_| inputs.snapshot.is_none())?;
+        old.iter().find(|c| c.type_ == type_).cloned()
+    };
+    let of_archive = inputs
+        .snapshot
+        .and_then(|snapshot| snapshot.archive_failure.as_ref())
+        .map(|failure| condition(ARCHIVE_CONDITION, false, failure.reason, &failure.message))
+        .or_else(|| kept(ARCHIVE_CONDITION));
+    of_run
+        .into_iter()
+        .chain(of_access)
+        .chain(of_archive)
+        .collect()
 }
 
 fn truncated(text: &str, bytes: usize) -> String {
@@ -335,6 +353,7 @@ mod tests {
                 provenance: [0; 32],
             }),
             log: revisions.map(entry).collect(),
+            archive_failure: None,
             assessment: None,
         }
     }

@@ -156,6 +156,17 @@ impl Store {
         self.lock().head_slot(key)?.log.take()
     }
 
+    /// Changes the cached head during a run, unless an event has dropped it meanwhile.
+    pub fn amend_head(&self, key: &Key, amend: impl FnOnce(&mut HeadSnapshot)) {
+        if let Some(known) = self
+            .lock()
+            .head_slot(key)
+            .and_then(|slot| slot.snapshot.as_mut())
+        {
+            amend(known);
+        }
+    }
+
     /// Caches the log and the assessment that a list by quorum showed.
     pub fn keep_assessment(&self, key: &Key, snapshot: &HeadSnapshot) {
         let mut inner = self.lock();

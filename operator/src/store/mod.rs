@@ -49,8 +49,8 @@ pub use pods::{Pod, ReplicaReport};
 pub use replicas::ReplicaListing;
 pub use rollout::{GateState, StepState};
 pub use snapshot::{
-    Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead, PublishedHead,
-    Version,
+    ArchiveFailure, Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead,
+    PublishedHead, Version,
 };
 pub use sources::{SourceChange, SourceContent, SourceSnapshot, Unfetched};
 pub use turns::Turns;

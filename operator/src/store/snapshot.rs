@@ -6,6 +6,8 @@ use jiff::Timestamp;
 use quorate_crds::{ActiveRollout, head::Head, names};
 use tokio::time::Instant;
 
+use crate::Reason;
+
 /// A config's head, candidate and log, as last read or written.
 #[derive(Clone, Debug)]
 pub struct HeadSnapshot {
@@ -17,10 +19,21 @@ pub struct HeadSnapshot {
     pub candidate: ObservedCandidate,
     /// The revision log.
     pub log: Log,
+    /// Why the log entry of the published revision could not be written.
+    pub archive_failure: Option<ArchiveFailure>,
     /// The highest known revision.
     pub highest: i64,
     /// The published revision, and its assessment.
     pub assessment: Option<(i64, Assessment)>,
+}
+
+/// Why a log entry could not be written: the content of the condition Archived.
+#[derive(Clone, Debug)]
+pub struct ArchiveFailure {
+    /// The condition's reason.
+    pub reason: Reason,
+    /// The condition's message.
+    pub message: String,
 }
 
 /// What a list by quorum showed about the published revision.
@@ -48,6 +61,18 @@ impl HeadSnapshot {
             ObservedHead::Owned(published) => Some(published.head.revision),
             _ => None,
         }
+    }
+
+    /// The published head, if the log lacks its entry.
+    #[must_use]
+    pub fn unarchived(&self) -> Option<&Head> {
+        let ObservedHead::Owned(PublishedHead { head, .. }) = &self.observed else {
+            return None;
+        };
+        let entry = self.log.get(&head.revision);
+        entry
+            .is_none_or(|entry| entry.hash != head.hash)
+            .then_some(head)
     }
 
     /// The active rollout.

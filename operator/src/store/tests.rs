@@ -34,6 +34,7 @@ fn snapshot(resource_version: &str) -> HeadSnapshot {
         candidate,
         log: Log::new(),
         highest: 1,
+        archive_failure: None,
         assessment: None,
     }
 }

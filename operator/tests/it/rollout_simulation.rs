@@ -732,6 +732,11 @@ impl Simulation {
                 let next = NextHead {
                     spec: &self.spec,
                     before: before.as_ref(),
+                    log: &self
+                        .log
+                        .iter()
+                        .map(|(revision, (entry, _))| (*revision, entry.clone()))
+                        .collect(),
                     highest: highest.max(known),
                     inputs: &inputs,
                 };

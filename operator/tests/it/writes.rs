@@ -227,19 +227,10 @@ async fn an_existing_log_entry_is_compared_not_replaced() {
     server.edit(&entry, |entry| {
         entry["metadata"]["ownerReferences"] = json!([]);
     });
-    let error = run(&server.operator(&[]), &key())
-        .await
-        .unwrap_err()
-        .to_string();
+    run(&server.operator(&[]), &key()).await.unwrap();
     assert_eq!(
-        error,
-        "Secret shop/web.quorate-r1 is not the log entry of this revision: delete or rename it"
-    );
-    let (ready, reason, message) = ready(&server);
-    assert_eq!((ready.as_str(), reason.as_str()), ("False", "LogNameTaken"));
-    assert!(
-        message.starts_with("revision 1 stays published: "),
-        "{message}"
+        status(&server)["conditions"][3]["message"],
+        "revision 1 is not in the log: Secret shop/web.quorate-r1 is not the log entry of this revision: delete or rename it; retrying"
     );
 }
 

@@ -1,5 +1,7 @@
 //! The operator with a fake API server, which can fail at a chosen write.
 
+pub mod shop;
+
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use http::Method;
