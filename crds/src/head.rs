@@ -18,7 +18,7 @@ use kube::{Resource, ResourceExt, api::ObjectMeta};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
 
-use crate::{DistributedConfig, Freshness, RolloutState, freshness_text, names};
+use crate::{Cause, DistributedConfig, Freshness, RolloutState, freshness_text, names};
 
 /// The limit for the data of a Secret (kube-apiserver's `MaxSecretSize`).
 pub const MAX_BYTES: usize = 1024 * 1024;
@@ -175,6 +175,8 @@ pub struct Head {
     pub rollout_state: RolloutState,
     /// How fresh a pod's copy must be.
     pub freshness: Freshness,
+    /// The versions that the last writer had read; empty if unknown. Only heads have one.
+    pub cause: Cause,
     /// The files.
     pub bundle: Bundle,
 }
@@ -250,6 +252,7 @@ impl Head {
                     .unwrap_or_default()
             },
             freshness: previous.map(|p| p.freshness.clone()).unwrap_or_default(),
+            cause: Cause::default(),
             bundle,
         }
     }
@@ -263,6 +266,7 @@ impl Head {
                 names::ROLLOUT.to_owned(),
                 serde_json::to_string(&self.rollout_state).unwrap_or_default(),
             ),
+            (names::CAUSE.to_owned(), self.cause.to_text()),
             (names::FRESHNESS.to_owned(), freshness_text(&self.freshness)),
             (names::LAMPORT.to_owned(), self.lamport.to_string()),
         ]);
@@ -463,6 +467,8 @@ impl Head {
             term: number(secret, names::FENCING_TOKEN)?.unwrap_or_default(),
             rollout_state: json(secret, names::ROLLOUT)?,
             freshness: json(secret, names::FRESHNESS)?,
+            // Without a cause, the next writer reads by quorum.
+            cause: json(secret, names::CAUSE).unwrap_or_default(),
             bundle: Bundle {
                 files,
                 provenance: data

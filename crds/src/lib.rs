@@ -7,6 +7,7 @@
 mod acceptor;
 mod agreement;
 mod bounds;
+mod cause;
 mod cluster_quorum;
 mod config;
 mod counter;
@@ -25,6 +26,7 @@ mod yaml;
 
 pub use acceptor::*;
 pub use agreement::*;
+pub use cause::{Cause, ObjectVersion};
 pub use cluster_quorum::*;
 pub use config::*;
 pub use counter::*;

@@ -60,6 +60,8 @@ pub const FENCING_TOKEN: &str = "quorate.io/fencing-token";
 pub const LAMPORT: &str = "quorate.io/lamport";
 /// Annotation on the head: the rollout state as JSON ([`crate::RolloutState`]).
 pub const ROLLOUT: &str = "quorate.io/rollout";
+/// Annotation on the head: the versions that its last writer had read, as JSON ([`crate::Cause`]).
+pub const CAUSE: &str = "quorate.io/cause";
 /// Annotation on the head: spec.freshness as JSON.
 pub const FRESHNESS: &str = "quorate.io/freshness";
 /// Annotation on the candidate: the pods that were ready when it was created.

@@ -23,5 +23,6 @@ mod quorum;
 mod quorum_chaos;
 mod rollouts;
 mod scenarios;
+mod stale_leader;
 mod undumpable;
 mod upgrades;

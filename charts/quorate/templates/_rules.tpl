@@ -4,6 +4,10 @@
 - apiGroups: [quorate.io]
   resources: [distributedconfigs, configreplicas]
   verbs: [list, watch]
+# Reads a config by quorum when its watch may lag.
+- apiGroups: [quorate.io]
+  resources: [distributedconfigs]
+  verbs: [get]
 # Writes the status of configs, but not their spec.
 - apiGroups: [quorate.io]
   resources: [distributedconfigs/status]

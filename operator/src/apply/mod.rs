@@ -122,7 +122,8 @@ impl Applier<'_> {
                 }
             }
         };
-        let head = self.next_head(&snapshot, &action, source).await?;
+        let mut head = self.next_head(&snapshot, &action, source).await?;
+        head.cause = snapshot.view.clone();
         let snapshot = if matches!(action, Action::UpdateRollout(_)) {
             self.update_rollout(snapshot, head).await?
         } else {

@@ -12,7 +12,7 @@ use crate::{
     Key, Operator, agreement,
     apply::{Applier, archive_published, emit_events},
     decide::{Action, ApplyOutcome, Desired, RestoreReason, inputs_hash, rollout::Progress},
-    observe::{self, ReadError},
+    observe::{self, ReadError, View},
     revisions, status,
     store::{HeadSnapshot, ObservedHead, key_of},
 };
@@ -26,18 +26,21 @@ pub(super) struct Run {
 }
 
 /// Reads, resolves, decides and applies. Takes `triggered_at` when the written head contains the
-/// change.
+/// change. Returns `None` if the next step is due at once.
 pub(super) async fn publish(
     operator: &Arc<Operator>,
     config: &Arc<DistributedConfig>,
     triggered_at: &mut Option<tokio::time::Instant>,
-) -> Result<Run, RunError> {
+) -> Result<Option<Run>, RunError> {
     let (client, store) = (&operator.client, &operator.store);
-    let (sources, snapshot) = futures::join!(
-        observe::read_sources(operator, config),
-        observe::read_head(client, store, config)
-    );
-    let ((sources, unknown), mut snapshot) = (sources?, snapshot?);
+    let Some(View {
+        sources,
+        unknown,
+        mut snapshot,
+    }) = observe::read_view(operator, config).await?
+    else {
+        return Ok(None);
+    };
     Box::pin(archive_published(operator, config, &mut snapshot)).await?;
     // These events come before the next step, which may replace the state they are derived from.
     emit_events(
@@ -101,12 +104,13 @@ pub(super) async fn publish(
     if let Some(rollout_end) = rollout_end {
         operator.metrics.rollout(rollout_end);
     }
-    Ok(Run {
+    let is_over = !matches!(outcome, ApplyOutcome::Continue);
+    Ok(is_over.then_some(Run {
         snapshot,
         outcome,
         progress: decision.progress,
         problems: decision.problems,
-    })
+    }))
 }
 
 /// Replaces the desired files by the published ones if these have the same values, but no hash of

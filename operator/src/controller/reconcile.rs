@@ -46,16 +46,13 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
         return Ok(None);
     };
     let result = Box::pin(publish(operator, &config, &mut triggered_at)).await;
-    let is_over = result
-        .as_ref()
-        .is_ok_and(|run| !matches!(run.outcome, ApplyOutcome::Continue));
+    let is_over = matches!(result, Ok(Some(_)));
     if let Some(triggered_at) = triggered_at.filter(|_| !is_over) {
         operator.store.restore_trigger(key, triggered_at);
     }
-    // The next step is due at once.
-    if result.is_ok() && !is_over {
+    let Some(result) = result.transpose() else {
         return Ok(Some(Duration::ZERO));
-    }
+    };
     // Access comes after the head, since pods wait for that. It is also updated after a failure,
     // since invalid layers must not delay a revocation.
     let (access, next_access_check) = access::reconcile(operator, &config).await;

@@ -1,14 +1,13 @@
 //! Takes configs into the store, as far as they are readable and within their namespace's budget.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
-use kube::{Api, api::ListParams};
-use quorate_client::{MAX_OBJECT_WEIGHT, Raw, list};
+use quorate_client::{MAX_OBJECT_WEIGHT, Raw};
 use quorate_crds::DistributedConfig;
 use quorate_telemetry::Category;
 
 use crate::{
     Key, Operator,
-    api::{ApiError, call},
+    api::{ApiError, call, found, get_raw},
     store::{Withheld, WithheldReason},
 };
 
@@ -46,12 +45,8 @@ pub async fn read(
     operator: &Operator,
     key: &Key,
 ) -> Result<Option<Raw<DistributedConfig>>, ApiError> {
-    let configs = Api::namespaced(operator.client.clone(), &key.namespace);
-    let by_name = ListParams::default().fields(&format!("metadata.name={}", key.name));
-    let mut found = None;
-    let listed = list(&configs, &by_name, |config| found = Some(config));
-    call(|| format!("get DistributedConfig {key}"), listed).await?;
-    Ok(found)
+    let read = get_raw(&operator.client, key);
+    found(call(|| format!("get DistributedConfig {key}"), read).await)
 }
 
 /// Keeps only the last change, which is all that is reported.

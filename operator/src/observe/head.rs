@@ -1,7 +1,7 @@
 //! Reads a config's head, candidate and log.
 
 use kube::{Client, ResourceExt};
-use quorate_crds::DistributedConfig;
+use quorate_crds::{Cause, DistributedConfig};
 
 use super::{ReadError, logs, pods};
 use crate::{
@@ -46,9 +46,17 @@ pub async fn read_head(
         pods::list_replicas(client, store, config).await?;
         highest = highest_reported(store, &key, highest);
     }
+    let view = match &observed {
+        // A proposal to other clusters may be newer than the head.
+        ObservedHead::Owned(published) if config.spec.agreement.is_none() => {
+            published.head.cause.clone()
+        }
+        _ => Cause::default(),
+    };
     let snapshot = HeadSnapshot {
         config_uid,
         observed,
+        view,
         candidate,
         log,
         highest,

@@ -7,6 +7,7 @@ mod head;
 pub mod logs;
 pub mod pods;
 mod sources;
+mod view;
 mod volumes;
 pub mod watches;
 
@@ -14,8 +15,7 @@ use quorate_resolve::SourceRef;
 
 use crate::api::ApiError;
 
-pub use head::read_head;
-pub use sources::read_sources;
+pub use view::{View, read_config, read_view};
 
 /// Why the inputs of a run could not be read.
 #[derive(Debug, thiserror::Error)]

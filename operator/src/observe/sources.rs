@@ -18,16 +18,25 @@ use crate::{
 /// The most sources of a config that are fetched at the same time.
 const FETCHES: usize = 4;
 
-/// Gathers all sources of a config, from the cache where possible. Follows references until there
-/// are no new ones.
+/// Where sources are read from.
+#[derive(Clone, Copy)]
+pub(super) enum Consistency {
+    /// From the cache where possible, which is as recent as the watches.
+    Cached,
+    /// By quorum.
+    Quorum,
+}
+
+/// Gathers all sources of a config. Follows references until there are no new ones.
 ///
 /// Also returns the configs that the operator cannot read, so that they may or may not exist.
 ///
 /// # Errors
 /// Those of the API server. A missing source is no error.
-pub async fn read_sources(
+pub(super) async fn read_sources(
     operator: &Operator,
     config: &DistributedConfig,
+    consistency: Consistency,
 ) -> Result<(SourceSnapshot, BTreeSet<SourceRef>), ReadError> {
     let (client, store, key) = (&operator.client, &operator.store, Key::of(config));
     let (mut sources, mut unknown_configs) = (SourceSnapshot::default(), BTreeSet::new());
@@ -37,7 +46,10 @@ pub async fn read_sources(
         if needed.is_empty() {
             return Ok((sources, unknown_configs));
         }
-        let unfetched = store.fill(&needed, &mut sources);
+        let unfetched = match consistency {
+            Consistency::Cached => store.fill(&needed, &mut sources),
+            Consistency::Quorum => store.bypass_cache(&needed),
+        };
         let read: Vec<_> = stream::iter(unfetched.configs)
             .map(|target| async move {
                 match read_unlisted_config(operator, &target).await {
@@ -86,7 +98,7 @@ pub async fn read_sources(
     }
 }
 
-/// Reads a config whose namespace is not listed yet, so that no namespace waits for another.
+/// Reads a config by quorum, so that no run waits for the watch or the list of its namespace.
 /// Returns `None` if the operator may not read it, and `Some(None)` if it does not exist.
 async fn read_unlisted_config(
     operator: &Operator,

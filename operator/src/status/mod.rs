@@ -353,6 +353,7 @@ mod tests {
                 provenance: [0; 32],
             }),
             log: revisions.map(entry).collect(),
+            view: quorate_crds::Cause::default(),
             archive_failure: None,
             assessment: None,
         }

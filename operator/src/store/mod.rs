@@ -146,12 +146,8 @@ impl Store {
         if entry.withheld.is_some() {
             return;
         }
-        let control =
-            |config: &DistributedConfig| RolloutControl::from_annotations(config.annotations());
         match entry.config.replace(Arc::clone(&config)) {
-            Some(known)
-                if has_same_spec(&known, &config) && control(&known) == control(&config) =>
-            {
+            Some(known) if has_same_intent(&known, &config) => {
                 return;
             }
             Some(_) => {}
@@ -402,6 +398,13 @@ pub(crate) fn has_same_spec(a: &DistributedConfig, b: &DistributedConfig) -> boo
     a.metadata.uid == b.metadata.uid
         && a.metadata.generation == b.metadata.generation
         && a.metadata.deletion_timestamp == b.metadata.deletion_timestamp
+}
+
+/// Whether two versions of a config have the same spec and the same rollout commands.
+pub(crate) fn has_same_intent(a: &DistributedConfig, b: &DistributedConfig) -> bool {
+    let control =
+        |config: &DistributedConfig| RolloutControl::from_annotations(config.annotations());
+    has_same_spec(a, b) && control(a) == control(b)
 }
 
 /// Whether `config` has a higher resourceVersion than `than`.

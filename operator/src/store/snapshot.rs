@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use quorate_crds::{ActiveRollout, head::Head, names};
+use quorate_crds::{ActiveRollout, Cause, head::Head, names};
 use tokio::time::Instant;
 
 use crate::Reason;
@@ -15,6 +15,8 @@ pub struct HeadSnapshot {
     pub config_uid: String,
     /// The head.
     pub observed: ObservedHead,
+    /// The oldest view that a run may act on: that of the last run, or else the head's cause.
+    pub view: Cause,
     /// The candidate.
     pub candidate: ObservedCandidate,
     /// The revision log.

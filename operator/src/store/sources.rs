@@ -7,9 +7,10 @@ use std::{
 
 use jiff::Timestamp;
 use kube::ResourceExt;
+use quorate_crds::{Cause, DistributedConfig, ObjectVersion};
 use quorate_resolve::{Keys, SourceKind, SourceRef, Sources};
 
-use super::{Inner, Store, key_of};
+use super::{Inner, Store, config_ref, key_of};
 use crate::Key;
 
 /// The limit for cached ConfigMaps and Secrets, in bytes. Beyond it, content is fetched again when
@@ -28,6 +29,34 @@ pub struct SourceSnapshot {
     pub bytes: usize,
     /// The uids of the Secrets among them.
     pub secret_uids: BTreeMap<SourceRef, String>,
+    /// The versions of the ConfigMaps and Secrets.
+    versions: BTreeMap<SourceRef, ObjectVersion>,
+}
+
+impl SourceSnapshot {
+    /// The versions of a config and of these sources.
+    #[must_use]
+    pub fn view(&self, config: &DistributedConfig) -> Cause {
+        let version = |config: &DistributedConfig, resource_version| {
+            let metadata = &config.metadata;
+            ObjectVersion::new(
+                metadata.uid.as_deref(),
+                metadata.generation,
+                resource_version,
+            )
+        };
+        // Rollout commands are annotations, which do not change the generation.
+        let own = version(config, config.metadata.resource_version.as_deref());
+        let taken_in = self.content.configs.iter().map(|(source, config)| {
+            let version = config.as_ref().map(|config| version(config, None));
+            (source.clone(), version.unwrap_or_default())
+        });
+        taken_in
+            .chain(self.versions.clone())
+            .chain([(config_ref(&Key::of(config)), own)])
+            .map(|(source, version)| (source.to_string(), version))
+            .collect()
+    }
 }
 
 /// The sources that are not cached.
@@ -66,6 +95,9 @@ impl SourceContent {
         snapshot.bytes += self.bytes();
         let keys = self.keys.clone();
         snapshot.content.keys.insert(source.clone(), keys);
+        let version =
+            ObjectVersion::new(self.uid.as_deref(), None, self.resource_version.as_deref());
+        snapshot.versions.insert(source.clone(), version);
         if let (SourceKind::Secret, Some(uid)) = (source.kind, &self.uid) {
             snapshot.secret_uids.insert(source.clone(), uid.clone());
         }
@@ -191,6 +223,21 @@ impl Store {
             match &content.known {
                 Some(known) => known.add_to(source, snapshot),
                 None => unfetched.contents.push((source.clone(), content.epoch)),
+            }
+        }
+        unfetched
+    }
+
+    /// Returns all of these sources as unfetched, whatever is cached.
+    pub fn bypass_cache(&self, needed: &BTreeSet<SourceRef>) -> Unfetched {
+        let inner = self.lock();
+        let mut unfetched = Unfetched::default();
+        for source in needed.iter().cloned() {
+            if source.kind == SourceKind::DistributedConfig {
+                unfetched.configs.push(source);
+            } else {
+                let epoch = inner.contents.get(&source).map_or(0, |slot| slot.epoch);
+                unfetched.contents.push((source, epoch));
             }
         }
         unfetched

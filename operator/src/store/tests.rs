@@ -34,6 +34,7 @@ fn snapshot(resource_version: &str) -> HeadSnapshot {
         candidate,
         log: Log::new(),
         highest: 1,
+        view: quorate_crds::Cause::default(),
         archive_failure: None,
         assessment: None,
     }

@@ -5,6 +5,7 @@ mod archive;
 mod pods;
 mod restart;
 mod rollout_simulation;
+mod stale_views;
 mod support;
 mod tenants;
 mod upgrades;

@@ -26,6 +26,7 @@ use tempfile::TempDir;
 
 use crate::{
     certificates::Authority,
+    lag::Lag,
     machine::Machine,
     node::{self, Node},
     objects::Objects,
@@ -165,7 +166,7 @@ impl Cluster {
         };
         cluster.start_etcd(&options)?;
         for index in 0..options.api_servers {
-            cluster.start_api_server(index)?;
+            cluster.start_api_server(index, &cluster.etcd_urls.join(","))?;
         }
         for index in 0..options.api_servers {
             cluster.ready(index).await?;
@@ -344,6 +345,18 @@ impl Cluster {
         .await
     }
 
+    /// Adds an API server whose watch cache of a resource, such as `secrets`, can be held back.
+    ///
+    /// # Errors
+    /// When it does not become ready.
+    pub async fn add_lagging_api_server(&mut self, resource: &str) -> Result<Lag> {
+        let lag = Lag::start(&self.etcd_urls[0], resource).await?;
+        let index = self.api_servers.len();
+        self.start_api_server(index, &lag.url)?;
+        self.ready(index).await?;
+        Ok(lag)
+    }
+
     /// Kills an API server. [`Cluster::restart_api_server`] restarts it on the same port.
     pub fn kill_api_server(&mut self, index: usize) {
         self.api_servers[index].kill();
@@ -403,12 +416,12 @@ impl Cluster {
         Ok(())
     }
 
-    fn start_api_server(&mut self, index: usize) -> Result<()> {
+    fn start_api_server(&mut self, index: usize, etcd: &str) -> Result<()> {
         let port = ports::reserve(1)?[0];
         let file = |name: &str| self.folder().join(name).display().to_string();
         let address = self.address();
         let mut arguments = vec![
-            format!("--etcd-servers={}", self.etcd_urls.join(",")),
+            format!("--etcd-servers={etcd}"),
             format!("--secure-port={port}"),
             format!("--bind-address={address}"),
             format!("--advertise-address={address}"),

@@ -12,6 +12,7 @@ pub mod flood;
 pub mod helm;
 pub mod images;
 pub mod installation;
+pub mod lag;
 pub mod machine;
 pub mod members;
 pub mod names;
