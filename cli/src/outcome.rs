@@ -23,7 +23,7 @@ impl ConfigOutcome {
         let Some(status) = &config.status else {
             return Self::InProgress;
         };
-        if status.observed_generation < config.metadata.generation || status.candidate.is_some() {
+        if status.reported_generation() < config.metadata.generation || status.candidate.is_some() {
             return Self::InProgress;
         }
         if condition_is_true(status, "Stalled")

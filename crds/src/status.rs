@@ -11,14 +11,15 @@ use crate::{AgreementStatus, Strategy};
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DistributedConfigStatus {
-    /// The metadata.generation that this status describes.
+    /// The metadata.generation that this status describes. A failed run changes only the
+    /// conditions, which name their own generation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Ready: the latest content is published. Reconciling: the operator is working on it, or waits
-    /// for the API server. Stalled: a person must act; the last good revision stays. AccessGranted,
-    /// with spec.access: the listed accounts may read the config. Archived, only while False:
-    /// the published revision could not be added to the history.
+    /// Ready: the latest content is published; Unknown while runs fail. Reconciling: the operator
+    /// is working on it, or waits for the API server. Stalled: a person must act; the last good
+    /// revision stays. AccessGranted, with spec.access: the listed accounts may read the config.
+    /// Archived, only while False: the published revision could not be added to the history.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -60,6 +61,16 @@ pub struct DistributedConfigStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["revision"]))]
     pub history: Vec<HistoryEntry>,
+}
+
+impl DistributedConfigStatus {
+    /// Returns the newest generation that the operator has reported on, if only by a failure.
+    #[must_use]
+    pub fn reported_generation(&self) -> Option<i64> {
+        let mut conditions = self.conditions.iter();
+        let failure = conditions.find(|c| c.type_ == "Ready" && c.status == "Unknown");
+        failure.map_or(self.observed_generation, |c| c.observed_generation)
+    }
 }
 
 /// The state of the rollout. RolledBack: pods or gates rejected the last content, and the last good

@@ -39,6 +39,8 @@ pub enum Reason {
     AwaitingArchive,
     /// Requests to the API server fail, or get no response.
     RequestFailed,
+    /// A run has not finished in time.
+    RunOverdue,
     /// The API server denies a read.
     ReadDenied,
     /// The API server denies a write.
@@ -66,6 +68,12 @@ pub enum Reason {
 }
 
 impl Reason {
+    /// Whether the failure most often passes by itself.
+    #[must_use]
+    pub const fn is_transient(self) -> bool {
+        matches!(self, Self::RequestFailed | Self::RunOverdue)
+    }
+
     /// The reason as the API writes it.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -86,6 +94,7 @@ impl Reason {
             Self::LogNameTaken => "LogNameTaken",
             Self::AwaitingArchive => "AwaitingArchive",
             Self::RequestFailed => "RequestFailed",
+            Self::RunOverdue => "RunOverdue",
             Self::ReadDenied => "ReadDenied",
             Self::WriteDenied => "WriteDenied",
             Self::OverBudget => "OverBudget",

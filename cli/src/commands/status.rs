@@ -80,7 +80,7 @@ impl StatusView {
             name: config.name_any(),
             outcome: ConfigOutcome::of(config),
             observed: config.status.is_some()
-                && status.observed_generation >= config.metadata.generation,
+                && status.reported_generation() >= config.metadata.generation,
             ready: ready.map_or("Unknown".into(), |condition| condition.status.clone()),
             reason: ready
                 .map(|condition| condition.reason.clone())

@@ -3,6 +3,7 @@
 //! Calls the API server, mostly through the other modules.
 
 mod evaluate;
+mod failure;
 pub mod leader;
 mod publish;
 pub mod reconcile;

@@ -7,7 +7,7 @@ use quorate_crds::{ConfigRef, DistributedConfig};
 use quorate_resolve::{Problem, ProblemKind, Problems, SourceRef, has_same_values};
 use quorate_telemetry::Category;
 
-use super::{RunError, evaluate::decide_run};
+use super::{RunError, evaluate::decide_run, failure::Attempt};
 use crate::{
     Key, Operator, agreement,
     apply::{Applier, archive_published, emit_events},
@@ -30,6 +30,7 @@ pub(super) struct Run {
 pub(super) async fn publish(
     operator: &Arc<Operator>,
     config: &Arc<DistributedConfig>,
+    attempt: &Attempt<'_>,
     triggered_at: &mut Option<tokio::time::Instant>,
 ) -> Result<Option<Run>, RunError> {
     let (client, store) = (&operator.client, &operator.store);
@@ -41,6 +42,7 @@ pub(super) async fn publish(
     else {
         return Ok(None);
     };
+    attempt.step("writing the log and events");
     Box::pin(archive_published(operator, config, &mut snapshot)).await?;
     // These events come before the next step, which may replace the state they are derived from.
     emit_events(
@@ -50,6 +52,7 @@ pub(super) async fn publish(
     )
     .await
     .map_err(RunError::Report)?;
+    attempt.step("resolving the layers");
     let desired = if let Some(problems) = unknown_configs(operator, config, &unknown) {
         Err(problems)
     } else {
@@ -73,7 +76,9 @@ pub(super) async fn publish(
         ObservedHead::Owned(published) => Some(published.head.hash.as_str()),
         _ => None,
     };
+    attempt.step("agreeing with the other clusters");
     let desired = agreement::agree(operator, config, desired, published).await?;
+    attempt.step("listing pods and their reports");
     let (decision, inputs) = decide_run(operator, config, &mut snapshot, &desired).await?;
     let publishes = matches!(
         decision.action,
@@ -91,6 +96,7 @@ pub(super) async fn publish(
         }
     };
     let rollout_end = rollout_end(&snapshot, &decision.action);
+    attempt.step("writing the config's Secrets");
     let applier = Applier {
         client,
         store,

@@ -1,12 +1,14 @@
 //! One run for one config: read its inputs, resolve the layers, decide, apply, and report.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
+use futures::FutureExt;
 use quorate_crds::DistributedConfig;
 
 use super::{
     RunError,
     evaluate::{PODS_AGE, assess_at_rest},
+    failure::Attempt,
     publish::{Run, publish},
     report::{Report, refresh_volumes, write_status},
 };
@@ -15,7 +17,7 @@ use crate::{
     decide::{ApplyOutcome, BlockReason, RestoreReason},
     observe::{ReadError, pods},
     status,
-    store::{AccessStatus, has_same_spec},
+    store::{AccessStatus, STATUS_INTERVAL, has_same_spec, shows_failure},
 };
 
 /// How often every config is reconciled without any event.
@@ -32,8 +34,8 @@ const ARCHIVE_RETRY: Duration = Duration::from_secs(10);
 /// # Errors
 /// [`RunError`]. The caller retries after a back-off.
 pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>, RunError> {
-    let mut triggered_at = operator.store.take_trigger(key);
     if operator.store.withheld(key).is_some() {
+        operator.store.take_trigger(key);
         return Box::pin(super::withheld::run(operator, key)).await;
     }
     let Some(config) = operator
@@ -45,48 +47,75 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
         operator.store.set_references(key, BTreeSet::new());
         return Ok(None);
     };
-    let result = Box::pin(publish(operator, &config, &mut triggered_at)).await;
+    let (attempt, mut access) = (Attempt::begin(operator, &config), None);
+    let steps = Box::pin(take_steps(operator, &config, &attempt, &mut access));
+    let result = tokio::select! {
+        biased;
+        result = AssertUnwindSafe(steps).catch_unwind() => result.unwrap_or(Err(RunError::Bug)),
+        never = attempt.watchdog() => match never {},
+    };
+    let (run, mut next) = match result {
+        Ok(Some(reported)) => reported,
+        Ok(None) => return Ok(Some(Duration::ZERO)),
+        Err(error) => {
+            attempt.failed(&error, access.as_ref()).await;
+            return Err(error);
+        }
+    };
+    let store = &operator.store;
+    if let Some(newest) = store
+        .config(key)
+        .filter(|newest| has_same_spec(newest, &config))
+    {
+        // The watchdog's write may have overtaken the run's.
+        if shows_failure(&newest) && store.failures(key).is_none() {
+            next = next.min(STATUS_INTERVAL);
+        }
+        // Pruning comes after the events, which are derived from the log.
+        apply::prune(&operator.client, store, &config, &run.snapshot).await;
+    }
+    assess_at_rest(operator, &config, &run.snapshot);
+    Ok(Some(next))
+}
+
+/// Publishes, updates `access`, and reports. Returns the result and the time until the next run, or
+/// `None` if the next step is due at once.
+async fn take_steps(
+    operator: &Arc<Operator>,
+    config: &Arc<DistributedConfig>,
+    attempt: &Attempt<'_>,
+    access: &mut Option<AccessStatus>,
+) -> Result<Option<(Run, Duration)>, RunError> {
+    let key = Key::of(&**config);
+    let mut triggered_at = operator.store.take_trigger(&key);
+    let result = Box::pin(publish(operator, config, attempt, &mut triggered_at)).await;
     let is_over = matches!(result, Ok(Some(_)));
     if let Some(triggered_at) = triggered_at.filter(|_| !is_over) {
-        operator.store.restore_trigger(key, triggered_at);
+        operator.store.restore_trigger(&key, triggered_at);
     }
     let Some(result) = result.transpose() else {
-        return Ok(Some(Duration::ZERO));
+        return Ok(None);
     };
     // Access comes after the head, since pods wait for that. It is also updated after a failure,
     // since invalid layers must not delay a revocation.
-    let (access, next_access_check) = access::reconcile(operator, &config).await;
-    let access = access.as_ref();
-    match result {
-        Ok(run) => Ok([
-            finish(operator, &config, run, access).await?,
-            next_access_check,
-        ]
+    attempt.step("applying spec.access");
+    let next_access_check;
+    (*access, next_access_check) = access::reconcile(operator, config).await;
+    let run = result?;
+    attempt.step("counting pods, and writing events and status");
+    let next = finish(operator, config, &run, access.as_ref()).await?;
+    let next = next
         .into_iter()
-        .flatten()
-        .min()),
-        Err(error) => {
-            let conditions = error.conditions(&config);
-            let report = conditions.as_ref().map(|conditions| Report {
-                run: None,
-                access,
-                conditions,
-            });
-            if let Some(report) = report
-                && let Err(status_error) = write_status(operator, &config, report).await
-            {
-                tracing::warn!(config = %key, error = %status_error, "a failed run could not be reported in the status");
-            }
-            Err(error)
-        }
-    }
+        .chain(next_access_check)
+        .fold(next_run(config, &run), Duration::min);
+    Ok(Some((run, next)))
 }
 
-/// Reports the result of a run without further steps. Returns when the next run is due.
+/// Reports the result of a run without further steps. Returns when the rest of the report is due.
 async fn finish(
     operator: &Arc<Operator>,
     config: &Arc<DistributedConfig>,
-    run: Run,
+    run: &Run,
     access: Option<&AccessStatus>,
 ) -> Result<Option<Duration>, RunError> {
     let (client, store, key) = (&operator.client, &operator.store, Key::of(&**config));
@@ -114,25 +143,18 @@ async fn finish(
         run.problems.as_ref(),
     );
     let report = Report {
-        run: Some(&run),
+        run: Some(run),
         access,
         conditions: &conditions,
     };
     let wait = write_status(operator, config, report)
         .await
         .map_err(RunError::Report)?;
-    // Pruning comes after the events, which are derived from the log.
-    if store
-        .config(&key)
-        .is_some_and(|newest| has_same_spec(&newest, config))
-    {
-        apply::prune(client, store, config, &run.snapshot).await;
+    // A write that has to wait may be the one that fails each time.
+    if wait.is_none() {
+        store.run_completed(&key);
     }
-    assess_at_rest(operator, config, &run.snapshot);
-    Ok([wait, next_volume_refresh, Some(next_run(config, &run))]
-        .into_iter()
-        .flatten()
-        .min())
+    Ok(wait.into_iter().chain(next_volume_refresh).min())
 }
 
 /// The time until the next run, as far as it depends on the result of this one.

@@ -11,11 +11,14 @@ use crate::{
     Key, Operator,
     api::ApiError,
     apply::{self, emit_events},
-    observe::pods,
+    observe::{pods, read_config},
     status::{self, ConditionSet, StatusInputs},
-    store::{AccessStatus, HeadSnapshot, has_same_spec},
+    store::{AccessStatus, HeadSnapshot, STATUS_INTERVAL, has_same_spec},
     volume_refresh,
 };
+
+/// How long the warning about a failed run may delay its status.
+const WARNING_LIMIT: Duration = Duration::from_secs(1);
 
 /// Annotates pods without a sidecar. Warns once for each revision if the API server rejects it.
 pub(super) async fn refresh_volumes(
@@ -116,7 +119,13 @@ pub(super) async fn write_status(
     if is_current {
         events.extend(report.warnings(&newest, now));
     }
-    emit_events(operator, config, events).await?;
+    let emitted = emit_events(operator, config, events);
+    if report.run.is_some() {
+        emitted.await?;
+    } else {
+        // Events may be what fails, and this status shows no new revision.
+        let _ = tokio::time::timeout(WARNING_LIMIT, emitted).await;
+    }
     if !is_current {
         return Ok(None);
     }
@@ -135,6 +144,7 @@ pub(super) async fn write_status(
     };
     match apply::write_status(&operator.client, &config).await {
         Ok(written) => {
+            operator.store.status_attempted(&key, false);
             if let Ok(mut written) = written.parse() {
                 // The watch has the current managedFields.
                 written
@@ -145,9 +155,13 @@ pub(super) async fn write_status(
             }
             Ok(None)
         }
-        // The config has changed or was deleted.
+        // The config has changed or was deleted, which a lagging watch may not show for long.
         Err(error) if matches!(error.code(), Some(404 | 409)) => {
-            Ok(Some(Duration::from_millis(100)))
+            let current = Box::pin(read_config(operator, &key)).await?;
+            // A user who changes the spec in quick succession must not delay its status.
+            let is_same = current.is_some_and(|current| has_same_spec(&current, &config));
+            operator.store.status_attempted(&key, is_same);
+            Ok(Some(STATUS_INTERVAL))
         }
         Err(error) => Err(error),
     }

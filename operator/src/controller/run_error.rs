@@ -28,6 +28,9 @@ pub enum RunError {
     /// Events or status could not be written.
     #[error(transparent)]
     Report(ApiError),
+    /// The run is still at this step.
+    #[error("{0} takes too long: check the API server and its admission webhooks")]
+    Overdue(&'static str),
     /// The operator panicked.
     #[error("the operator panicked (this is a bug; its log has the location)")]
     Bug,
@@ -54,30 +57,26 @@ impl RunError {
         }
     }
 
-    /// The conditions that report the error, or `None` if it may be temporary.
-    pub(super) fn conditions(&self, config: &DistributedConfig) -> Option<ConditionSet> {
-        let is_final = self.api().is_none_or(ApiError::is_rejection);
-        let failed = |reason| status::run_failed(config, reason, None, self);
-        match self {
-            // The loss of a majority is reported even if it may be temporary.
+    /// The conditions that report the error.
+    pub(super) fn conditions(&self, config: &DistributedConfig) -> ConditionSet {
+        let reason = match self {
+            _ if self.api().is_some_and(|error| !error.is_rejection()) => Reason::RequestFailed,
             Self::Agreement(
                 AgreementError::NoMajority { .. } | AgreementError::Open(OpenError::Unknown { .. }),
-            ) => Some(failed(Reason::QuorumLost)),
-            Self::Agreement(AgreementError::Api(_)) if !is_final => None,
-            Self::Agreement(_) => Some(failed(Reason::AgreementFailed)),
-            Self::Apply(ApplyError::Conflict) | Self::Report(_) => None,
-            _ if !is_final => None,
-            Self::Read(ReadError::Source { source_ref, .. }) => {
-                let (reason, source) = (Reason::ReadDenied, Some(source_ref));
-                Some(status::run_failed(config, reason, source, self))
-            }
-            Self::Read(ReadError::Head(_)) | Self::Apply(ApplyError::Read(_)) => {
-                Some(failed(Reason::ReadDenied))
-            }
-            Self::Apply(_) => Some(failed(Reason::WriteDenied)),
-            Self::Read(ReadError::OverBudget(_)) => Some(failed(Reason::OverBudget)),
-            Self::Bug => Some(failed(Reason::OperatorFailed)),
-        }
+            ) => Reason::QuorumLost,
+            Self::Agreement(_) => Reason::AgreementFailed,
+            Self::Apply(ApplyError::Conflict) | Self::Report(_) => Reason::RequestFailed,
+            Self::Read(ReadError::OverBudget(_)) => Reason::OverBudget,
+            Self::Read(_) | Self::Apply(ApplyError::Read(_)) => Reason::ReadDenied,
+            Self::Apply(_) => Reason::WriteDenied,
+            Self::Overdue(_) => Reason::RunOverdue,
+            Self::Bug => Reason::OperatorFailed,
+        };
+        let source = match self {
+            Self::Read(ReadError::Source { source_ref, .. }) => Some(source_ref),
+            _ => None,
+        };
+        status::run_failed(config, reason, source, self)
     }
 
     /// The API server's error behind this one.

@@ -13,8 +13,8 @@ use crate::{
 /// The content of the conditions Ready, Reconciling and Stalled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConditionSet {
-    /// The status of the condition Ready.
-    pub ready: bool,
+    /// The status of the condition Ready; `None` is Unknown, after a failed run.
+    pub ready: Option<bool>,
     /// The status of Reconciling: the operator continues by itself.
     pub reconciling: bool,
     /// The status of Stalled: a person has to act.
@@ -56,7 +56,7 @@ pub fn conditions(
         ),
         ApplyOutcome::NoOp(NoOpReason::Pinned(pin)) => pinned(revision, *pin),
         ApplyOutcome::NoOp(NoOpReason::Suspended) => ConditionSet {
-            ready: head.is_some(),
+            ready: Some(head.is_some()),
             ..ready(
                 Reason::Suspended,
                 format!("spec.suspend is true: {current_state}"),
@@ -211,7 +211,7 @@ pub(super) fn invalid(problems: &Problems, current_state: &str) -> ConditionSet 
         .all(|problem| problem.kind == ProblemKind::SourceMissing);
     let first = problems.0.first();
     ConditionSet {
-        ready: false,
+        ready: Some(false),
         reconciling: waits,
         stalled: !waits,
         reason: Reason::Invalid(first.map_or(ProblemKind::Omitted, |problem| problem.kind)),
@@ -223,7 +223,7 @@ pub(super) fn invalid(problems: &Problems, current_state: &str) -> ConditionSet 
 /// The conditions if everything is as desired.
 fn ready(reason: Reason, message: String) -> ConditionSet {
     ConditionSet {
-        ready: true,
+        ready: Some(true),
         reconciling: false,
         stalled: false,
         reason,
@@ -234,7 +234,7 @@ fn ready(reason: Reason, message: String) -> ConditionSet {
 /// The conditions while the operator continues by itself.
 fn reconciling(reason: Reason, message: String) -> ConditionSet {
     ConditionSet {
-        ready: false,
+        ready: Some(false),
         reconciling: true,
         stalled: false,
         reason,
@@ -245,7 +245,7 @@ fn reconciling(reason: Reason, message: String) -> ConditionSet {
 /// The conditions if a person has to act.
 pub(super) fn stalled(reason: Reason, message: String) -> ConditionSet {
     ConditionSet {
-        ready: false,
+        ready: Some(false),
         reconciling: false,
         stalled: true,
         reason,
@@ -253,7 +253,7 @@ pub(super) fn stalled(reason: Reason, message: String) -> ConditionSet {
     }
 }
 
-/// The conditions after a run that failed because the API server rejected a read or write.
+/// The conditions after a failed run.
 #[must_use]
 pub fn run_failed(
     config: &DistributedConfig,
@@ -267,7 +267,10 @@ pub fn run_failed(
         .map(|source| referring_items(config, source))
         .unwrap_or_default();
     let message = format!("{current_state}: {location}{error}; retrying");
-    reconciling(reason, message)
+    ConditionSet {
+        ready: None,
+        ..reconciling(reason, message)
+    }
 }
 
 /// The layers and files of this config that refer to a source, as the prefix of a message: `layer
@@ -304,15 +307,16 @@ fn referring_items(config: &DistributedConfig, source: &SourceRef) -> String {
     }
 }
 
-/// The phase that summarizes the conditions.
-pub(super) fn phase(conditions: &ConditionSet) -> Phase {
-    match conditions.reason {
+/// The phase that summarizes the conditions; `None` while it is not known.
+pub(super) fn phase(conditions: &ConditionSet) -> Option<Phase> {
+    Some(match conditions.reason {
         Reason::Published => Phase::Published,
         Reason::Pinned => Phase::Pinned,
         Reason::Suspended => Phase::Suspended,
         Reason::RolloutProgressing => Phase::Progressing,
         Reason::RolloutPaused => Phase::Paused,
         Reason::RolledBack => Phase::RolledBack,
+        reason if reason.is_transient() => return None,
         _ => Phase::Failed,
-    }
+    })
 }

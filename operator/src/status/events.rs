@@ -179,9 +179,9 @@ pub fn condition_warning(
             before.is_some_and(|c| c.message == message),
         )
     };
-    let emitted = same && before.is_some_and(|c| c.status == "False" && c.reason == reason);
+    let emitted = same && before.is_some_and(|c| c.status != "True" && c.reason == reason);
     // A rollback has an event of its own, and an active rollout requires no attention.
-    if conditions.ready
+    if conditions.ready == Some(true)
         || emitted
         || matches!(
             conditions.reason,

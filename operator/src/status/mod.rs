@@ -116,8 +116,12 @@ pub fn new_status(
 ) -> Option<DistributedConfigStatus> {
     let old = config.status.clone().unwrap_or_default();
     let mut status = DistributedConfigStatus {
-        observed_generation: config.metadata.generation,
-        phase: Some(phase(inputs.conditions)),
+        // After a failed run, revision and pods still describe an earlier generation.
+        observed_generation: match inputs.conditions.ready {
+            Some(_) => config.metadata.generation,
+            None => old.observed_generation,
+        },
+        phase: phase(inputs.conditions),
         // After a restart, the previous status is more useful than none.
         agreement: inputs.agreement.clone().or(old
             .agreement
@@ -172,8 +176,12 @@ fn history(config: &DistributedConfig, snapshot: &HeadSnapshot) -> Vec<HistoryEn
 /// The conditions as the API stores them. Each keeps its transition time until its status changes.
 fn condition_list(config: &DistributedConfig, inputs: &StatusInputs<'_>) -> Vec<Condition> {
     let old = config.status.as_ref().map(|status| &status.conditions);
-    let condition = |type_: &str, holds: bool, reason: Reason, message: &str| {
-        let status = if holds { "True" } else { "False" };
+    let condition = |type_: &str, holds: Option<bool>, reason: Reason, message: &str| {
+        let status = match holds {
+            Some(true) => "True",
+            Some(false) => "False",
+            None => "Unknown",
+        };
         let before = old
             .into_iter()
             .flatten()
@@ -198,15 +206,15 @@ fn condition_list(config: &DistributedConfig, inputs: &StatusInputs<'_>) -> Vec<
         message,
     } = inputs.conditions;
     let of_run = [
-        ("Ready", ready),
-        ("Reconciling", reconciling),
-        ("Stalled", stalled),
+        ("Ready", *ready),
+        ("Reconciling", Some(*reconciling)),
+        ("Stalled", Some(*stalled)),
     ];
-    let of_run = of_run.map(|(type_, holds)| condition(type_, *holds, *reason, message));
+    let of_run = of_run.map(|(type_, holds)| condition(type_, holds, *reason, message));
     let of_access = inputs.access.map(|access| {
         condition(
             ACCESS_CONDITION,
-            access.granted,
+            Some(access.granted),
             access.reason,
             &access.message,
         )
@@ -216,10 +224,18 @@ fn condition_list(config: &DistributedConfig, inputs: &StatusInputs<'_>) -> Vec<
         let old = old.filter(|_| inputs.snapshot.is_none())?;
         old.iter().find(|c| c.type_ == type_).cloned()
     };
+    let of_access = of_access.or_else(|| config.spec.access.as_ref().and(kept(ACCESS_CONDITION)));
     let of_archive = inputs
         .snapshot
         .and_then(|snapshot| snapshot.archive_failure.as_ref())
-        .map(|failure| condition(ARCHIVE_CONDITION, false, failure.reason, &failure.message))
+        .map(|failure| {
+            condition(
+                ARCHIVE_CONDITION,
+                Some(false),
+                failure.reason,
+                &failure.message,
+            )
+        })
         .or_else(|| kept(ARCHIVE_CONDITION));
     of_run
         .into_iter()

@@ -13,6 +13,7 @@
 
 mod access;
 mod budget;
+mod failures;
 mod heads;
 mod pods;
 mod replicas;
@@ -37,6 +38,7 @@ use tokio::time::Instant;
 
 use self::{
     budget::Budgets,
+    failures::StatusPace,
     heads::HeadSlot,
     replicas::{ActiveListings, PodListing},
     sources::ContentSlot,
@@ -45,6 +47,7 @@ use crate::Key;
 
 pub use access::{AccessStatus, CachedAccess};
 pub use budget::{DEFAULT_BUDGET_MIB, Withheld, WithheldReason};
+pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
 pub use pods::{Pod, ReplicaReport};
 pub use replicas::ReplicaListing;
 pub use rollout::{GateState, StepState};
@@ -56,9 +59,6 @@ pub use sources::{SourceChange, SourceContent, SourceSnapshot, Unfetched};
 pub use turns::Turns;
 pub use volume_pods::VolumePod;
 pub use work_queue::{MAX_RUNS_OF_NAMESPACE, Priority, WorkQueue};
-
-/// The shortest interval between two writes of a config's status.
-const STATUS_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Everything that the operator knows between runs.
 #[derive(Default)]
@@ -107,7 +107,8 @@ struct ConfigEntry {
     emitted_events: BTreeSet<String>,
     access: Option<(CachedAccess, Instant)>,
     triggered_at: Option<Instant>,
-    status_written_at: Option<Instant>,
+    status_pace: StatusPace,
+    failures: Option<Failures>,
 }
 
 impl Store {
@@ -148,6 +149,10 @@ impl Store {
         }
         match entry.config.replace(Arc::clone(&config)) {
             Some(known) if has_same_intent(&known, &config) => {
+                // The report of a failure may land after a later run has succeeded.
+                if entry.failures.is_none() && shows_failure(&config) && !shows_failure(&known) {
+                    self.queue.add(key);
+                }
                 return;
             }
             Some(_) => {}
@@ -298,23 +303,6 @@ impl Store {
         }
     }
 
-    /// How long to wait before the config's status may be written. Zero permits one write now.
-    #[must_use]
-    pub fn status_wait(&self, key: &Key) -> Duration {
-        let (mut inner, now) = (self.lock(), Instant::now());
-        let Some(entry) = inner.entries.get_mut(key) else {
-            return Duration::ZERO;
-        };
-        let last = entry.status_written_at;
-        let wait = last.map_or(Duration::ZERO, |last| {
-            STATUS_INTERVAL.saturating_sub(now - last)
-        });
-        if wait.is_zero() {
-            entry.status_written_at = Some(now);
-        }
-        wait
-    }
-
     fn trigger(&self, inner: &mut Inner, due: BTreeSet<Key>) {
         let now = Instant::now();
         for key in due {
@@ -355,6 +343,13 @@ impl Inner {
     /// The entry of a config, which is created if there is none.
     fn entry(&mut self, key: &Key) -> &mut ConfigEntry {
         self.entries.entry(key.clone()).or_default()
+    }
+
+    /// The entry of a config that exists. A run may outlive its config, and must leave nothing.
+    fn live_entry(&mut self, key: &Key) -> Option<&mut ConfigEntry> {
+        self.entries
+            .get_mut(key)
+            .filter(|entry| entry.config.is_some())
     }
 
     /// The configs that refer to a config.

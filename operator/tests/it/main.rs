@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod archive;
+mod failing_runs;
 mod pods;
 mod restart;
 mod rollout_simulation;

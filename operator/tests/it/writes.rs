@@ -273,7 +273,7 @@ async fn a_forbidden_read_names_the_layer_and_revision() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(run(&operator, &key()).await.is_err());
     let (ready, reason, message) = ready(&server);
-    assert_eq!((ready.as_str(), reason.as_str()), ("False", "ReadDenied"));
+    assert_eq!((ready.as_str(), reason.as_str()), ("Unknown", "ReadDenied"));
     assert!(
         message
             .starts_with("revision 1 stays published: layer region: get ConfigMap shop/region: "),

@@ -107,8 +107,8 @@ impl<'a> TestEnv<'a> {
     /// message.
     pub async fn reason(&self, name: &str, reason: &str) -> String {
         let is_so = |config: &Value| {
-            let is_current =
-                config["status"]["observedGeneration"] == config["metadata"]["generation"];
+            let is_current = condition(config, "Ready")["observedGeneration"]
+                == config["metadata"]["generation"];
             is_current && condition(config, "Ready")["reason"] == reason
         };
         let config = self
