@@ -33,7 +33,7 @@ pub async fn emit_events(
             }
             written => written?,
         }
-        operator.store.record_emitted(&key, name);
+        operator.store.record_emitted(&key, &name);
     }
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! One run for one config: read its inputs, resolve the layers, decide, apply, and report.
 
-use std::{collections::BTreeSet, panic::AssertUnwindSafe, sync::Arc, time::Duration};
+use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use quorate_crds::DistributedConfig;
@@ -43,8 +43,6 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
         .config(key)
         .filter(|c| c.metadata.deletion_timestamp.is_none())
     else {
-        // A run that began before the deletion may have recorded them again.
-        operator.store.set_references(key, BTreeSet::new());
         return Ok(None);
     };
     let (attempt, mut access) = (Attempt::begin(operator, &config), None);

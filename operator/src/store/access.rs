@@ -38,7 +38,7 @@ impl Store {
 
     /// Caches the access of a config.
     pub fn cache_access(&self, key: &Key, known: CachedAccess) {
-        if let Some(entry) = self.lock().entries.get_mut(key) {
+        if let Some(entry) = self.lock().live_entry(key) {
             entry.access = Some((known, Instant::now()));
         }
     }

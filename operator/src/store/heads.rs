@@ -105,7 +105,7 @@ impl Store {
     pub fn head(&self, key: &Key) -> (u64, Option<HeadSnapshot>) {
         let mut inner = self.lock();
         let epoch = inner.tick();
-        let Some(entry) = inner.entries.get_mut(key) else {
+        let Some(entry) = inner.live_entry(key) else {
             return (epoch, None);
         };
         let slot = entry.head.get_or_insert_with(|| HeadSlot::new(epoch));
@@ -183,7 +183,7 @@ impl Store {
     pub fn begin_write(&self, key: &Key) {
         let mut inner = self.lock();
         let epoch = inner.tick();
-        if let Some(entry) = inner.entries.get_mut(key) {
+        if let Some(entry) = inner.live_entry(key) {
             let slot = entry.head.get_or_insert_with(|| HeadSlot::new(epoch));
             slot.writing = Some(Vec::new());
         }

@@ -25,7 +25,8 @@ pub mod volume_pods;
 mod work_queue;
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -59,6 +60,9 @@ pub use sources::{SourceChange, SourceContent, SourceSnapshot, Unfetched};
 pub use turns::Turns;
 pub use volume_pods::VolumePod;
 pub use work_queue::{MAX_RUNS_OF_NAMESPACE, Priority, WorkQueue};
+
+/// How many events are remembered for each config. A status that shows an event ends the need.
+const REMEMBERED_EVENTS: usize = 16;
 
 /// Everything that the operator knows between runs.
 #[derive(Default)]
@@ -104,7 +108,8 @@ struct ConfigEntry {
     listings: ActiveListings,
     pods: PodListing,
     step_state: Option<StepState>,
-    emitted_events: BTreeSet<String>,
+    /// The hashes of the names of the last events, newest first.
+    emitted_events: VecDeque<u64>,
     access: Option<(CachedAccess, Instant)>,
     triggered_at: Option<Instant>,
     status_pace: StatusPace,
@@ -273,20 +278,16 @@ impl Store {
     pub fn was_emitted(&self, key: &Key, event: &str) -> bool {
         let inner = self.lock();
         let entry = inner.entries.get(key);
-        entry.is_some_and(|entry| entry.emitted_events.contains(event))
+        entry.is_some_and(|entry| entry.emitted_events.contains(&event_id(event)))
     }
 
     /// Records that the event was emitted.
-    pub fn record_emitted(&self, key: &Key, event: String) {
-        let mut inner = self.lock();
-        let Some(entry) = inner.entries.get_mut(key) else {
-            return;
-        };
-        // Forgetting an event costs one call, since emitting it again does not duplicate it.
-        if entry.emitted_events.len() >= 64 {
-            entry.emitted_events.clear();
+    pub fn record_emitted(&self, key: &Key, event: &str) {
+        if let Some(entry) = self.lock().live_entry(key) {
+            // Forgetting an event costs one call, since emitting it again does not duplicate it.
+            entry.emitted_events.truncate(REMEMBERED_EVENTS - 1);
+            entry.emitted_events.push_front(event_id(event));
         }
-        entry.emitted_events.insert(event);
     }
 
     /// Takes the time of the change that triggered this run; `None` for a periodic run.
@@ -296,9 +297,7 @@ impl Store {
 
     /// Puts the time back after a run that did not publish the change.
     pub fn restore_trigger(&self, key: &Key, triggered_at: Instant) {
-        if let Some(entry) = self.lock().entries.get_mut(key)
-            && entry.config.is_some()
-        {
+        if let Some(entry) = self.lock().live_entry(key) {
             entry.triggered_at = Some(triggered_at);
         }
     }
@@ -371,6 +370,10 @@ impl Inner {
             self.entries.remove(key);
         }
     }
+}
+
+fn event_id(name: &str) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(name)
 }
 
 fn config_ref(key: &Key) -> SourceRef {

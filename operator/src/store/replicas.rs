@@ -231,7 +231,7 @@ impl Store {
         (pods, volume_pods): (Vec<Pod>, Vec<VolumePod>),
     ) {
         let mut inner = self.lock();
-        let Some(entry) = inner.entries.get_mut(key) else {
+        let Some(entry) = inner.live_entry(key) else {
             return;
         };
         let listed = &mut entry.pods;

@@ -39,7 +39,7 @@ impl Store {
 
     /// Records the state of the current step.
     pub fn keep_step_state(&self, key: &Key, step_state: StepState) {
-        if let Some(entry) = self.lock().entries.get_mut(key) {
+        if let Some(entry) = self.lock().live_entry(key) {
             entry.step_state = Some(step_state);
         }
     }

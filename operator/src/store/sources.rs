@@ -192,8 +192,9 @@ impl Store {
     /// missed.
     pub fn set_references(&self, key: &Key, references: BTreeSet<SourceRef>) {
         let mut inner = self.lock();
-        inner.set_references(key, references);
-        inner.drop_if_unused(key);
+        if inner.live_entry(key).is_some() {
+            inner.set_references(key, references);
+        }
     }
 
     /// Adds the cached sources to the snapshot, and returns the others.
@@ -210,6 +211,11 @@ impl Store {
                     }
                     known => drop(snapshot.content.configs.insert(source.clone(), known)),
                 }
+                continue;
+            }
+            // The config of this run was deleted, so nothing would ever remove a cache entry.
+            if !inner.referrers.contains_key(source) {
+                unfetched.contents.push((source.clone(), now));
                 continue;
             }
             let content = inner

@@ -116,7 +116,7 @@ fn is_known(store: &Store, source: &SourceRef) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_source_is_refetched_only_for_a_new_version() {
-    let (store, map) = (store(), source("map"));
+    let (store, map) = (with_config().await, source("map"));
     store.set_references(&key("a"), BTreeSet::from([map.clone()]));
     fetched(&store, &map, "1");
     store.source_changed(&map, Some("1"));
@@ -127,7 +127,7 @@ async fn a_source_is_refetched_only_for_a_new_version() {
 
 #[tokio::test(start_paused = true)]
 async fn a_response_older_than_an_event_is_not_cached() {
-    let (store, map) = (store(), source("map"));
+    let (store, map) = (with_config().await, source("map"));
     store.set_references(&key("a"), BTreeSet::from([map.clone()]));
     let unfetched = store.fill(
         &BTreeSet::from([map.clone()]),
@@ -141,7 +141,7 @@ async fn a_response_older_than_an_event_is_not_cached() {
 
 #[tokio::test(start_paused = true)]
 async fn unreferenced_sources_are_dropped() {
-    let (store, map) = (store(), source("map"));
+    let (store, map) = (with_config().await, source("map"));
     store.set_references(&key("a"), BTreeSet::from([map.clone()]));
     fetched(&store, &map, "1");
     store.set_references(&key("a"), BTreeSet::new());
@@ -244,7 +244,7 @@ async fn a_status_response_replaces_no_newer_config() {
 
 #[tokio::test]
 async fn the_source_cache_stays_within_its_budget() {
-    let store = store();
+    let store = with_config().await;
     let maps: BTreeSet<_> = (0..30).map(|n| source(&n.to_string())).collect();
     store.set_references(&key("a"), maps.clone());
     for (map, epoch) in store.fill(&maps, &mut SourceSnapshot::default()).contents {
@@ -277,6 +277,52 @@ fn report(pod: &str, lamport: i64) -> ReplicaReport {
         lamport,
         created_at: Timestamp::UNIX_EPOCH,
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_outlives_its_config_leaves_nothing() {
+    for is_deleted in [false, true] {
+        let (store, key, map) = (with_config().await, key("a"), source("map"));
+        store.replica_reported(&key, report("p", 1));
+        if is_deleted {
+            store.config_deleted(&key);
+        }
+        store.set_references(&key, BTreeSet::from([map.clone()]));
+        fetched(&store, &map, "1");
+        store.cache_head(&key, store.head(&key).0, snapshot("5"));
+        let pod = Pod {
+            uid: "p".into(),
+            name: "p".into(),
+            ready: true,
+            terminating: false,
+        };
+        store.pods_listed(&key, Instant::now(), (vec![pod], Vec::new()));
+        store.keep_step_state(&key, StepState::default());
+        store.record_emitted(&key, "e");
+        store.run_failed(&key, Instant::now());
+        let has_content = !store.lock().contents.is_empty();
+        let kept = [
+            has_content,
+            store.is_referenced(&map),
+            store.head(&key).1.is_some(),
+            !store.pods(&key).is_empty(),
+            store.step_state(&key).is_some(),
+            store.was_emitted(&key, "e"),
+        ];
+        assert_eq!(kept, [!is_deleted; 6]);
+        store.replica_deleted(&key, "p");
+        assert_eq!(store.lock().entries.is_empty(), is_deleted);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_last_events_are_remembered() {
+    let store = with_config().await;
+    for event in 0..100 {
+        store.record_emitted(&key("a"), &event.to_string());
+    }
+    let known = (0..100).filter(|event: &usize| store.was_emitted(&key("a"), &event.to_string()));
+    assert!(known.eq(100 - REMEMBERED_EVENTS..100));
 }
 
 /// Whether a run is due once reports are batched.
