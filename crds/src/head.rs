@@ -16,9 +16,12 @@ use k8s_openapi::{
 };
 use kube::{Resource, ResourceExt, api::ObjectMeta};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
 
-use crate::{Cause, DistributedConfig, Freshness, RolloutState, freshness_text, names};
+use crate::{
+    Cause, DistributedConfig, Freshness, RolloutState, freshness_text, names, unknown_field,
+};
 
 /// The limit for the data of a Secret (kube-apiserver's `MaxSecretSize`).
 pub const MAX_BYTES: usize = 1024 * 1024;
@@ -177,6 +180,9 @@ pub struct Head {
     pub freshness: Freshness,
     /// The versions that the last writer had read; empty if unknown. Only heads have one.
     pub cause: Cause,
+    /// What only a newer version knows of the Secret. The files are valid nonetheless, so pods
+    /// follow them. An operator must not write it.
+    pub unknown: Option<String>,
     /// The files.
     pub bundle: Bundle,
 }
@@ -253,6 +259,7 @@ impl Head {
             },
             freshness: previous.map(|p| p.freshness.clone()).unwrap_or_default(),
             cause: Cause::default(),
+            unknown: None,
             bundle,
         }
     }
@@ -430,6 +437,10 @@ impl Head {
             });
         }
         let manifest: Manifest = serde_json::from_slice(stored).map_err(|_| HeadError::Manifest)?;
+        let mut unknown = serde_json::from_slice(stored)
+            .ok()
+            .and_then(|stored| unknown_field(stored, &manifest))
+            .map(|field| format!("the field {field} in {}", names::MANIFEST_KEY));
         let mut files = BTreeMap::new();
         for entry in manifest.files {
             let fault = |reason| HeadError::File {
@@ -465,10 +476,11 @@ impl Head {
             changed_by: secret.annotations().get(names::CHANGED_BY).cloned(),
             lamport: number(secret, names::LAMPORT)?.unwrap_or_default(),
             term: number(secret, names::FENCING_TOKEN)?.unwrap_or_default(),
-            rollout_state: json(secret, names::ROLLOUT)?,
-            freshness: json(secret, names::FRESHNESS)?,
+            rollout_state: json(secret, names::ROLLOUT, &mut unknown)?,
+            freshness: json(secret, names::FRESHNESS, &mut unknown)?,
+            unknown,
             // Without a cause, the next writer reads by quorum.
-            cause: json(secret, names::CAUSE).unwrap_or_default(),
+            cause: json(secret, names::CAUSE, &mut None).unwrap_or_default(),
             bundle: Bundle {
                 files,
                 provenance: data
@@ -498,15 +510,28 @@ fn number<N: FromStr>(secret: &Secret, name: &'static str) -> Result<Option<N>, 
         .transpose()
 }
 
-fn json<T: Default + DeserializeOwned>(
+/// Reads an annotation with a JSON object, and notes in `unknown` what this version does not know
+/// of it. With an unknown value, it returns the default.
+fn json<T: Default + Serialize + DeserializeOwned>(
     secret: &Secret,
     name: &'static str,
+    unknown: &mut Option<String>,
 ) -> Result<T, HeadError> {
-    let text = secret.annotations().get(name);
-    text.map_or_else(
-        || Ok(T::default()),
-        |text| serde_json::from_str(text).map_err(|_| HeadError::Annotation(name)),
-    )
+    let Some(text) = secret.annotations().get(name) else {
+        return Ok(T::default());
+    };
+    let stored = serde_json::from_str::<&RawValue>(text).ok();
+    let stored = stored
+        .filter(|stored| stored.get().starts_with('{'))
+        .ok_or(HeadError::Annotation(name))?;
+    let Ok(parsed) = serde_json::from_str(text) else {
+        *unknown = Some(format!("a value in annotation {name}"));
+        return Ok(T::default());
+    };
+    if let Some(field) = unknown_field(stored, &parsed) {
+        *unknown = Some(format!("the field {field} in annotation {name}"));
+    }
+    Ok(parsed)
 }
 
 /// Truncates to the precision that is stored, so that a time read back is equal.

@@ -98,6 +98,10 @@ pub enum ReplicaState {
     Stale,
     /// The config's head is gone. The pod keeps its files.
     Orphaned,
+    /// A state that only a newer version knows. It is no vote, and is never written.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 impl ConfigReplica {

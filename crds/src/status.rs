@@ -35,10 +35,12 @@ pub struct DistributedConfigStatus {
 
     /// The state of the rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::skew::if_known")]
     pub phase: Option<Phase>,
 
     /// The proposed revision, while a rollout is active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::skew::if_known")]
     pub candidate: Option<CandidateStatus>,
 
     /// The last revision that was rolled back. Its content is not proposed again automatically.

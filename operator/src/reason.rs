@@ -41,6 +41,8 @@ pub enum Reason {
     RequestFailed,
     /// A run has not finished in time.
     RunOverdue,
+    /// The config or one of its Secrets has a field or value that this version does not know.
+    Unsupported,
     /// The API server denies a read.
     ReadDenied,
     /// The API server denies a write.
@@ -95,6 +97,7 @@ impl Reason {
             Self::AwaitingArchive => "AwaitingArchive",
             Self::RequestFailed => "RequestFailed",
             Self::RunOverdue => "RunOverdue",
+            Self::Unsupported => "Unsupported",
             Self::ReadDenied => "ReadDenied",
             Self::WriteDenied => "WriteDenied",
             Self::OverBudget => "OverBudget",

@@ -201,7 +201,7 @@ const fn attention_order(state: ReplicaState) -> u8 {
     match state {
         ReplicaState::Rejected => 0,
         ReplicaState::Stale => 1,
-        ReplicaState::Orphaned => 2,
+        ReplicaState::Orphaned | ReplicaState::Unknown => 2,
         ReplicaState::Staged => 3,
         ReplicaState::Applied => 4,
     }
@@ -501,7 +501,7 @@ fn pods_text(style: Style, pods: &[PodStatus], now: Timestamp) -> String {
         .map(|pod| {
             let tone = match pod.state {
                 ReplicaState::Applied => Tone::Good,
-                ReplicaState::Staged => Tone::Busy,
+                ReplicaState::Staged | ReplicaState::Unknown => Tone::Busy,
                 ReplicaState::Rejected | ReplicaState::Stale | ReplicaState::Orphaned => Tone::Bad,
             };
             vec![

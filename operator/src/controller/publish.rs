@@ -3,7 +3,8 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use jiff::Timestamp;
-use quorate_crds::{ConfigRef, DistributedConfig};
+use kube::ResourceExt;
+use quorate_crds::{ConfigRef, DistributedConfig, head::Head, names};
 use quorate_resolve::{Problem, ProblemKind, Problems, SourceRef, has_same_values};
 use quorate_telemetry::Category;
 
@@ -14,7 +15,7 @@ use crate::{
     decide::{Action, ApplyOutcome, Desired, RestoreReason, inputs_hash, rollout::Progress},
     observe::{self, ReadError, View},
     revisions, status,
-    store::{HeadSnapshot, ObservedHead, key_of},
+    store::{HeadSnapshot, ObservedCandidate, ObservedHead, key_of},
 };
 
 /// The result of a run.
@@ -42,6 +43,7 @@ pub(super) async fn publish(
     else {
         return Ok(None);
     };
+    ensure_supported(&config.name_any(), &snapshot)?;
     attempt.step("writing the log and events");
     Box::pin(archive_published(operator, config, &mut snapshot)).await?;
     // These events come before the next step, which may replace the state they are derived from.
@@ -119,6 +121,21 @@ pub(super) async fn publish(
     }))
 }
 
+/// Ends the run if a write could drop or contradict what a newer version has stored.
+fn ensure_supported(config: &str, snapshot: &HeadSnapshot) -> Result<(), RunError> {
+    let check = |name, head: &Head| match head.unknown.clone() {
+        Some(unknown) => Err(RunError::Unsupported { name, unknown }),
+        None => Ok(()),
+    };
+    if let ObservedHead::Owned(published) = &snapshot.observed {
+        check(names::head_name(config), &published.head)?;
+    }
+    if let ObservedCandidate::Owned { head, .. } = &snapshot.candidate {
+        check(names::candidate_name(config), head)?;
+    }
+    Ok(())
+}
+
 /// Replaces the desired files by the published ones if these have the same values, but no hash of
 /// their inputs: builds before ADR 024 wrote none. So the hash is added, and no file changes.
 async fn with_published_files(
@@ -155,7 +172,8 @@ fn unknown_configs(
         .iter()
         .map(|target| {
             let namespace = &target.namespace;
-            let reason = if operator.store.withheld(&key_of(target)).is_some() {
+            let is_withheld = operator.store.withheld(&key_of(target)).is_some();
+            let reason = if is_withheld {
                 format!("{target}: the operator does not read it; its condition Ready says why")
             } else if operator.serves(namespace) {
                 format!("{target}: the configs of namespace {namespace} cannot be read; see /readyz of the operator")
@@ -167,7 +185,8 @@ fn unknown_configs(
                 let named = |r: &ConfigRef| r.name == target.name && r.namespace.as_ref().or(own) == Some(namespace);
                 layer.config_ref.as_ref().is_some_and(named)
             });
-            let problem = Problem::new(ProblemKind::SourceMissing, reason);
+            let kind = if is_withheld { ProblemKind::SourceInvalid } else { ProblemKind::SourceMissing };
+            let problem = Problem::new(kind, reason);
             match layer {
                 Some(layer) => problem.layer(&layer.name),
                 None => problem,

@@ -28,6 +28,16 @@ pub enum RunError {
     /// Events or status could not be written.
     #[error(transparent)]
     Report(ApiError),
+    /// A newer version has written the head or the candidate.
+    #[error(
+        "Secret {name} has {unknown}, which this operator does not know: upgrade the operator, or delete the Secret to have it made again"
+    )]
+    Unsupported {
+        /// The Secret's name.
+        name: String,
+        /// The field or value.
+        unknown: String,
+    },
     /// The run is still at this step.
     #[error("{0} takes too long: check the API server and its admission webhooks")]
     Overdue(&'static str),
@@ -69,6 +79,7 @@ impl RunError {
             Self::Read(ReadError::OverBudget(_)) => Reason::OverBudget,
             Self::Read(_) | Self::Apply(ApplyError::Read(_)) => Reason::ReadDenied,
             Self::Apply(_) => Reason::WriteDenied,
+            Self::Unsupported { .. } => Reason::Unsupported,
             Self::Overdue(_) => Reason::RunOverdue,
             Self::Bug => Reason::OperatorFailed,
         };

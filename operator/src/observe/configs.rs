@@ -1,9 +1,11 @@
 //! Takes configs into the store, as far as they are readable and within their namespace's budget.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
-use quorate_client::{MAX_OBJECT_WEIGHT, Raw};
-use quorate_crds::DistributedConfig;
+use quorate_client::{MAX_OBJECT_WEIGHT, Raw, Unreadable};
+use quorate_crds::{DistributedConfig, DistributedConfigSpec, unknown_field};
 use quorate_telemetry::Category;
+use serde::Deserialize;
+use serde_json::value::RawValue;
 
 use crate::{
     Key, Operator,
@@ -17,7 +19,7 @@ pub fn record(operator: &Operator, raw: &Raw<DistributedConfig>) {
     let config = if weight > MAX_OBJECT_WEIGHT {
         Err(WithheldReason::TooLarge)
     } else if store.has_room(identity, weight) {
-        raw.parse().map_err(|_| WithheldReason::Unreadable)
+        parse(raw)
     } else {
         Err(WithheldReason::OverBudget(weight))
     };
@@ -35,6 +37,30 @@ pub fn record(operator: &Operator, raw: &Raw<DistributedConfig>) {
             });
         }
     }
+}
+
+/// Parses a config, unless that would lose a part of its spec.
+pub(super) fn parse(raw: &Raw<DistributedConfig>) -> Result<DistributedConfig, WithheldReason> {
+    #[derive(Deserialize)]
+    struct Stored<'a> {
+        #[serde(borrow)]
+        spec: &'a RawValue,
+    }
+    let Stored { spec } =
+        serde_json::from_str(raw.json()).map_err(|_| WithheldReason::Unreadable)?;
+    let unknown = match raw.parse() {
+        Ok(config) => match unknown_field(spec, &config.spec) {
+            Some(field) => format!("the field spec{field}"),
+            None => return Ok(config),
+        },
+        Err(Unreadable::TooLarge(_)) => return Err(WithheldReason::TooLarge),
+        Err(Unreadable::Malformed(_)) => match DistributedConfigSpec::deserialize(spec) {
+            // Who reads the status can read the quoted value too.
+            Err(error) => format!("a value in the spec ({:.200})", error.to_string()),
+            Ok(_) => return Err(WithheldReason::Unreadable),
+        },
+    };
+    Err(WithheldReason::Unsupported(unknown))
 }
 
 /// Reads a config by quorum, without parsing it.

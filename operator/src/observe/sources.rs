@@ -8,10 +8,10 @@ use kube::{Api, Client, ResourceExt};
 use quorate_crds::DistributedConfig;
 use quorate_resolve::{Keys, SourceKind, SourceRef, references, required};
 
-use super::ReadError;
+use super::{ReadError, configs};
 use crate::{
     Key, Operator,
-    api::{ApiError, call, found, get_raw},
+    api::{ApiError, call, found},
     store::{MAX_RUNS_OF_NAMESPACE, SourceChange, SourceContent, SourceSnapshot, key_of},
 };
 
@@ -107,10 +107,9 @@ async fn read_unlisted_config(
     if !operator.serves(&target.namespace) || operator.store.withheld(&key_of(target)).is_some() {
         return Ok(None);
     }
-    let key = key_of(target);
-    match found(call(|| format!("get {target}"), get_raw(&operator.client, &key)).await) {
+    match configs::read(operator, &key_of(target)).await {
         Ok(None) => Ok(Some(None)),
-        Ok(Some(raw)) => Ok(raw.parse().ok().map(Some)),
+        Ok(Some(raw)) => Ok(configs::parse(&raw).ok().map(Some)),
         Err(error) if error.is_rejection() => Ok(None),
         Err(error) => Err(error),
     }

@@ -85,7 +85,7 @@ pub async fn read_config(
         .config(key)
         .is_some_and(|known| Arc::ptr_eq(&known, &before))
     {
-        return Ok(read.and_then(|raw| raw.parse().ok()).map(Arc::new));
+        return Ok(read.and_then(|raw| configs::parse(&raw).ok()).map(Arc::new));
     }
     match read {
         Some(raw) => configs::record(operator, &raw),

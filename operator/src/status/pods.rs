@@ -42,6 +42,14 @@ pub(super) fn pod_counts(
     if delivered > 0 {
         summary += &format!(" ({delivered} delivered)");
     }
+    let is_unknown = |state| state == ReplicaState::Unknown;
+    let unknown = inputs
+        .reporting()
+        .filter(|(_, replica)| is_unknown(replica.state))
+        .count();
+    if unknown > 0 {
+        summary += &format!(" ({unknown} in an unknown state)");
+    }
     let counts = PodCounts {
         desired,
         applied,

@@ -20,7 +20,10 @@ pub fn withheld(
     budget: usize,
     now: Timestamp,
 ) -> Option<Value> {
-    let problem = match withheld.reason {
+    let problem = match &withheld.reason {
+        WithheldReason::Unsupported(unknown) => {
+            format!("this operator does not know {unknown}: upgrade the operator, or remove it")
+        }
         WithheldReason::OverBudget(_) => format!(
             "the configs of this namespace would take more than {} MiB of the operator's memory: \
              delete or shrink some, or raise its --namespace-budget-mib",
@@ -37,13 +40,15 @@ pub fn withheld(
     };
     let (old, generation) = (Value::Object(old), withheld.identity.generation);
     let mut conditions = old["conditions"].as_array().cloned().unwrap_or_default();
+    // A newer operator may have published this generation, or may still do so.
+    let is_unknown = matches!(withheld.reason, WithheldReason::Unsupported(_));
     for (type_, value) in [
-        ("Ready", "False"),
+        ("Ready", if is_unknown { "Unknown" } else { "False" }),
         ("Reconciling", "False"),
         ("Stalled", "True"),
     ] {
         let mut new = json!({
-            "type": type_, "status": value, "reason": Reason::from(withheld.reason).as_str(),
+            "type": type_, "status": value, "reason": Reason::from(&withheld.reason).as_str(),
             "message": format!("{problem}; what is published stays"),
             "observedGeneration": generation, "lastTransitionTime": whole_seconds(now).to_string(),
         });
@@ -58,7 +63,9 @@ pub fn withheld(
     }
     let mut status = old.clone();
     status["conditions"] = conditions.into();
-    status["observedGeneration"] = generation.into();
+    if !is_unknown {
+        status["observedGeneration"] = generation.into();
+    }
     status["phase"] = json!(Phase::Failed);
     (status != old).then_some(status)
 }

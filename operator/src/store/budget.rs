@@ -22,7 +22,7 @@ pub struct Withheld {
 }
 
 /// Why the operator does not hold a config.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WithheldReason {
     /// The namespace's budget has no room for this weight.
     OverBudget(usize),
@@ -30,13 +30,16 @@ pub enum WithheldReason {
     TooLarge,
     /// The config cannot be parsed.
     Unreadable,
+    /// The spec has this field or value, which only a newer version knows.
+    Unsupported(String),
 }
 
-impl From<WithheldReason> for Reason {
-    fn from(reason: WithheldReason) -> Self {
+impl From<&WithheldReason> for Reason {
+    fn from(reason: &WithheldReason) -> Self {
         match reason {
             WithheldReason::OverBudget(_) | WithheldReason::TooLarge => Self::OverBudget,
             WithheldReason::Unreadable => Self::Unreadable,
+            WithheldReason::Unsupported(_) => Self::Unsupported,
         }
     }
 }
@@ -109,7 +112,7 @@ impl Store {
         (entry.config, entry.head) = (None, None);
         let is_known = entry.withheld.as_ref().is_some_and(|known| {
             is_same_spec(&known.identity, &withheld.identity)
-                && Reason::from(known.reason) == withheld.reason.into()
+                && Reason::from(&known.reason) == Reason::from(&withheld.reason)
         });
         self.charge(&mut inner, &key, (0, Some(withheld)));
         if !is_known {
@@ -131,7 +134,9 @@ impl Store {
         let inner = self.lock();
         let entries = inner.entries.iter();
         entries
-            .filter_map(|(key, entry)| Some((key.clone(), entry.withheld.as_ref()?.reason.into())))
+            .filter_map(|(key, entry)| {
+                Some((key.clone(), Reason::from(&entry.withheld.as_ref()?.reason)))
+            })
             .collect()
     }
 

@@ -61,7 +61,10 @@ impl ReplicaReport {
         match self.state {
             ReplicaState::Orphaned => true,
             ReplicaState::Stale => self.revision == self.running_revision,
-            ReplicaState::Staged | ReplicaState::Applied | ReplicaState::Rejected => false,
+            ReplicaState::Staged
+            | ReplicaState::Applied
+            | ReplicaState::Rejected
+            | ReplicaState::Unknown => false,
         }
     }
 }

@@ -3,6 +3,7 @@
 
 mod archive;
 mod failing_runs;
+mod newer_versions;
 mod pods;
 mod restart;
 mod rollout_simulation;

@@ -253,7 +253,7 @@ async fn unreadable_objects_stop_no_other() {
             reason(&server, "shop/web", "Published").await;
         }
         assert_eq!(stored(&server, "shop/web")["status"]["pods"]["desired"], 1);
-        reason(&server, "shop/odd", "Unreadable").await;
+        reason(&server, "shop/odd", "Unsupported").await;
         let status = stored(&server, "shop/deep")["status"].to_string();
         assert!(status.contains("it is nested deeper"), "{status}");
     })

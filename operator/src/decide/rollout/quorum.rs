@@ -34,7 +34,8 @@ impl<'a> Votes<'a> {
             match report.map(|report| (report.state, report)) {
                 Some((ReplicaState::Staged | ReplicaState::Applied, _)) => votes.accepted += 1,
                 Some((ReplicaState::Rejected, report)) => votes.rejections.push(report),
-                Some((ReplicaState::Stale | ReplicaState::Orphaned, _)) | None => {
+                Some((ReplicaState::Stale | ReplicaState::Orphaned | ReplicaState::Unknown, _))
+                | None => {
                     votes.silent.push(&pod.name);
                 }
             }
