@@ -23,6 +23,7 @@ mod quorum;
 mod quorum_chaos;
 mod rollouts;
 mod scenarios;
+mod skew;
 mod stale_leader;
 mod undumpable;
 mod upgrades;

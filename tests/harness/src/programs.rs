@@ -55,7 +55,7 @@ pub fn path_of(name: &str) -> Result<PathBuf> {
 /// # Errors
 /// When the operator does not start.
 pub async fn operator(kubeconfig: &Path, arguments: &[&str], log: &Path) -> Result<Program> {
-    start("quorate-operator", kubeconfig, arguments, log).await
+    start(&path_of("quorate-operator")?, kubeconfig, arguments, log).await
 }
 
 /// Starts a sidecar and waits until it listens.
@@ -63,10 +63,19 @@ pub async fn operator(kubeconfig: &Path, arguments: &[&str], log: &Path) -> Resu
 /// # Errors
 /// When the sidecar does not start.
 pub async fn sidecar(kubeconfig: &Path, arguments: &[&str], log: &Path) -> Result<Program> {
-    start("quorate-sidecar", kubeconfig, arguments, log).await
+    start(&path_of("quorate-sidecar")?, kubeconfig, arguments, log).await
 }
 
-async fn start(name: &str, kubeconfig: &Path, arguments: &[&str], log: &Path) -> Result<Program> {
+/// Starts an operator or a sidecar of any build, and waits until it listens.
+///
+/// # Errors
+/// When the program does not start.
+pub async fn start(
+    program: &Path,
+    kubeconfig: &Path,
+    arguments: &[&str],
+    log: &Path,
+) -> Result<Program> {
     // Removes the log of an earlier run.
     let _ = std::fs::remove_file(log);
     let mut args: Vec<String> = arguments.iter().map(|arg| (*arg).to_owned()).collect();
@@ -76,8 +85,8 @@ async fn start(name: &str, kubeconfig: &Path, arguments: &[&str], log: &Path) ->
         // The gates and clusters of tests are on this machine.
         ("QUORATE_ALLOWED_DESTINATIONS", "127.0.0.1".to_owned()),
     ];
-    let mut process = Process::start(&path_of(name)?, &args, &environment, log)?;
-    let address = wait_for(&format!("{name} to listen"), || {
+    let mut process = Process::start(program, &args, &environment, log)?;
+    let address = wait_for(&format!("{} to listen", program.display()), || {
         // In this order, so that the output of an ended program is complete.
         let (ended, output) = (process.ended(), process.output());
         async move {
