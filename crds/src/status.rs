@@ -150,7 +150,7 @@ pub struct CandidateStatus {
 #[serde(rename_all = "camelCase")]
 pub struct PodCounts {
     /// How many pods read this config: those that spec.selector matches, or without a selector,
-    /// those that report.
+    /// those that report. Pods that have ended do not count.
     pub desired: i32,
     /// How many pods have applied the published revision.
     pub applied: i32,

@@ -7,7 +7,7 @@ use k8s_openapi::{api::core::v1::PodCondition, apimachinery::pkg::apis::meta::v1
 use kube::{
     Api, Client, ResourceExt,
     api::{ApiResource, ListParams, Object},
-    core::Selector,
+    core::{PartialObjectMeta, Selector},
 };
 use quorate_crds::{
     ActiveRollout, ConfigReplica, DistributedConfig, RolloutControl, RolloutMode, names,
@@ -24,8 +24,7 @@ use crate::{
         rollout_of,
     },
     store::{
-        Assessment, HeadSnapshot, ObservedCandidate, ObservedHead, Pod, ReplicaReport, StepState,
-        Store, VolumePod,
+        Assessment, HeadSnapshot, ObservedCandidate, ObservedHead, Pod, StepState, Store, VolumePod,
     },
 };
 
@@ -52,18 +51,10 @@ pub fn rollout_inputs(
 ) -> RolloutInputs {
     let key = Key::of(config);
     let mut replicas = store.replicas(&key);
-    let pods = if config.spec.selector.is_some() {
-        store.pods(&key)
-    } else {
-        // Without a selector, only pods that report are known.
-        let pod = |r: &ReplicaReport| Pod {
-            uid: r.pod_uid.clone(),
-            name: r.pod.clone(),
-            ready: true,
-            terminating: false,
-        };
-        replicas.values().map(pod).collect()
-    };
+    let mut pods = store.pods(&key);
+    if config.spec.selector.is_none() {
+        pods.retain(|pod| replicas.contains_key(&pod.uid));
+    }
     let living: BTreeSet<&String> = pods.iter().map(|pod| &pod.uid).collect();
     replicas.retain(|uid, _| living.contains(uid));
     let volume_pods = store.volume_pods(&key).into_iter();
@@ -162,6 +153,10 @@ pub async fn list(
     store: &Store,
     config: &DistributedConfig,
 ) -> Result<(), ApiError> {
+    if config.spec.selector.is_none() {
+        list_replicas(client, store, config).await?;
+        return list_reporting_pods(client, store, &Key::of(config)).await;
+    }
     futures::try_join!(
         list_replicas(client, store, config),
         Box::pin(list_pods(client, store, config))
@@ -196,7 +191,7 @@ pub async fn list_replicas(
     Ok(())
 }
 
-/// Lists the pods of the config's selector, unless the last list is younger than `age`. During
+/// Lists the config's pods, unless the last list is younger than `age`. During
 /// the pause after a list, it schedules a run for its end instead, unless `age` is zero.
 ///
 /// # Errors
@@ -223,10 +218,10 @@ async fn list_pods(
     store: &Store,
     config: &DistributedConfig,
 ) -> Result<(), ApiError> {
-    let Some(selector) = &config.spec.selector else {
-        return Ok(());
-    };
     let key = Key::of(config);
+    let Some(selector) = &config.spec.selector else {
+        return list_reporting_pods(client, store, &key).await;
+    };
     let resource = ApiResource::erase::<k8s_openapi::api::core::v1::Pod>(&());
     let pods: Api<PodObject> = Api::namespaced_with(client.clone(), &key.namespace, &resource);
     let params = ListParams::default().labels(&labels(selector));
@@ -248,6 +243,36 @@ async fn list_pods(
     });
     call(|| format!("list the pods of {key}"), listed).await?;
     store.pods_listed(&key, began, (living, volume_pods));
+    Ok(())
+}
+
+/// Lists the pods of a config without a selector: those that report and have not ended. The report
+/// of a finished Job stays until its pod is deleted.
+async fn list_reporting_pods(client: &Client, store: &Store, key: &Key) -> Result<(), ApiError> {
+    let (began, reports) = (Instant::now(), store.replicas(key));
+    if reports.is_empty() {
+        return Ok(());
+    }
+    let pods: Api<PartialObjectMeta<k8s_openapi::api::core::v1::Pod>> =
+        Api::namespaced(client.clone(), &key.namespace);
+    let params = ListParams::default().fields("status.phase!=Succeeded,status.phase!=Failed");
+    let mut living = Vec::new();
+    let listed = quorate_client::list(&pods, &params, |raw| {
+        let report = raw.identity().uid.as_ref().and_then(|uid| reports.get(uid));
+        living.extend(report.map(|report| {
+            Pod {
+                uid: report.pod_uid.clone(),
+                name: report.pod.clone(),
+                // Only strategies with a selector ask for it.
+                ready: true,
+                terminating: raw
+                    .parse()
+                    .is_ok_and(|pod| pod.metadata.deletion_timestamp.is_some()),
+            }
+        }));
+    });
+    call(|| format!("list the pods of {key}"), listed).await?;
+    store.pods_listed(key, began, (living, Vec::new()));
     Ok(())
 }
 

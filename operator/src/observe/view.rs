@@ -66,7 +66,8 @@ pub async fn read_view(
     }))
 }
 
-/// Reads a config by quorum, and records it ahead of the watch. Returns `None` if it is gone or withheld.
+/// Reads a config by quorum, and records it ahead of the watch. Returns `None` if it is gone or
+/// withheld.
 ///
 /// # Errors
 /// Those of the API server.

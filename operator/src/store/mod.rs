@@ -160,6 +160,9 @@ impl Store {
                 }
                 return;
             }
+            Some(known) if known.spec.selector != config.spec.selector => {
+                entry.pods = PodListing::default();
+            }
             Some(_) => {}
             // The cached head is that of an earlier config of this name.
             None => entry.head = None,

@@ -12,4 +12,5 @@ mod support;
 mod tenants;
 mod upgrades;
 mod watches;
+mod who_counts;
 mod writes;

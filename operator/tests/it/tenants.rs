@@ -158,7 +158,7 @@ async fn configs_beyond_the_budget_wait_for_room() {
         reason(&server, "shop/b", "Published").await;
         // The optional layer is not dropped.
         assert!(
-            reason(&server, "t0/user", "SourceMissing")
+            reason(&server, "t0/user", "SourceInvalid")
                 .await
                 .contains("does not read it")
         );

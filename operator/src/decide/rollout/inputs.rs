@@ -10,7 +10,7 @@ use crate::store::{GateState, Pod, ReplicaReport};
 /// Everything that a rollout decision depends on, except the spec and the stored objects.
 #[derive(Clone, Debug)]
 pub struct RolloutInputs {
-    /// The pods that match the selector. Without a selector: the pods that report.
+    /// The living pods that match the selector. Without a selector: those that report.
     pub pods: Vec<Pod>,
     /// The reports of these pods, by pod uid.
     pub replicas: BTreeMap<String, ReplicaReport>,
