@@ -207,6 +207,13 @@ impl Store {
     pub fn config_deleted(&self, key: &Key) {
         let mut inner = self.lock();
         self.queue.cancel(key);
+        // A last run closes the register, which the store does not hold.
+        if inner
+            .config(key)
+            .is_some_and(|config| config.spec.agreement.is_some())
+        {
+            self.queue.add(key.clone());
+        }
         self.charge(&mut inner, key, (0, None));
         inner.set_references(key, BTreeSet::new());
         let entry = inner.entry(key);

@@ -325,6 +325,17 @@ async fn only_the_last_events_are_remembered() {
     assert!(known.eq(100 - REMEMBERED_EVENTS..100));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_deleted_config_with_a_register_runs_once_more() {
+    for agreement in ["null", r#"{"clusterQuorumRef": {"name": "q"}}"#] {
+        let (store, mut config) = (store(), config("a", "1"));
+        config.spec.agreement = serde_json::from_str(agreement).unwrap();
+        store.config_applied(config);
+        store.config_deleted(&key("a"));
+        assert_eq!(is_due(&store).await, agreement != "null");
+    }
+}
+
 /// Whether a run is due once reports are batched.
 async fn is_due_soon(store: &Store) -> bool {
     tokio::time::sleep(Duration::from_millis(30)).await;
