@@ -11,7 +11,7 @@ jobs:
     timeout-minutes: 90
     steps:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
-      with: {persist-credentials: false}
+      with: {persist-credentials: false, fetch-depth: 0} # for the commit in tests/skew-base
     - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
       with: {go-version: "1.26", cache-dependency-path: tests/cluster/go.sum}
     # rust-toolchain.toml names the version; rustup comes with the runner.
