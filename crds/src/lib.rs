@@ -6,6 +6,8 @@
 
 mod acceptor;
 mod agreement;
+mod bounds;
+mod cause;
 mod cluster_quorum;
 mod config;
 mod counter;
@@ -18,12 +20,14 @@ mod reference;
 mod replica;
 mod rollout;
 mod rollout_state;
+mod skew;
 mod span;
 mod status;
 mod yaml;
 
 pub use acceptor::*;
 pub use agreement::*;
+pub use cause::{Cause, ObjectVersion};
 pub use cluster_quorum::*;
 pub use config::*;
 pub use counter::*;
@@ -34,6 +38,7 @@ pub use reference::api_reference;
 pub use replica::*;
 pub use rollout::*;
 pub use rollout_state::*;
+pub use skew::unknown_field;
 pub use span::{ParseSpanError, Span};
 pub use status::*;
 pub use yaml::{crd_documents, crds};

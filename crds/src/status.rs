@@ -11,13 +11,15 @@ use crate::{AgreementStatus, Strategy};
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DistributedConfigStatus {
-    /// The metadata.generation that this status describes.
+    /// The metadata.generation that this status describes. A failed run changes only the
+    /// conditions, which name their own generation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Ready: the latest content is published. Reconciling: the operator is working on it, or waits
-    /// for the API server. Stalled: a person must act; the last good revision stays. AccessGranted,
-    /// with spec.access: the listed accounts may read the config.
+    /// Ready: the latest content is published; Unknown while runs fail. Reconciling: the operator
+    /// is working on it, or waits for the API server. Stalled: a person must act; the last good
+    /// revision stays. AccessGranted, with spec.access: the listed accounts may read the config.
+    /// Archived, only while False: the published revision could not be added to the history.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -33,10 +35,12 @@ pub struct DistributedConfigStatus {
 
     /// The state of the rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::skew::if_known")]
     pub phase: Option<Phase>,
 
     /// The proposed revision, while a rollout is active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::skew::if_known")]
     pub candidate: Option<CandidateStatus>,
 
     /// The last revision that was rolled back. Its content is not proposed again automatically.
@@ -59,6 +63,16 @@ pub struct DistributedConfigStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["revision"]))]
     pub history: Vec<HistoryEntry>,
+}
+
+impl DistributedConfigStatus {
+    /// Returns the newest generation that the operator has reported on, if only by a failure.
+    #[must_use]
+    pub fn reported_generation(&self) -> Option<i64> {
+        let mut conditions = self.conditions.iter();
+        let failure = conditions.find(|c| c.type_ == "Ready" && c.status == "Unknown");
+        failure.map_or(self.observed_generation, |c| c.observed_generation)
+    }
 }
 
 /// The state of the rollout. RolledBack: pods or gates rejected the last content, and the last good
@@ -136,7 +150,7 @@ pub struct CandidateStatus {
 #[serde(rename_all = "camelCase")]
 pub struct PodCounts {
     /// How many pods read this config: those that spec.selector matches, or without a selector,
-    /// those that report.
+    /// those that report. Pods that have ended do not count.
     pub desired: i32,
     /// How many pods have applied the published revision.
     pub applied: i32,

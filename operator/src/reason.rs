@@ -35,10 +35,22 @@ pub enum Reason {
     CandidateNameTaken,
     /// Another object has the name of a log entry.
     LogNameTaken,
+    /// New content waits until the last good content is in the log.
+    AwaitingArchive,
+    /// Requests to the API server fail, or get no response.
+    RequestFailed,
+    /// A run has not finished in time.
+    RunOverdue,
+    /// The config or one of its Secrets has a field or value that this version does not know.
+    Unsupported,
     /// The API server denies a read.
     ReadDenied,
     /// The API server denies a write.
     WriteDenied,
+    /// The config or its sources exceed the namespace's share of the operator's memory.
+    OverBudget,
+    /// The config cannot be parsed.
+    Unreadable,
     /// A majority of the clusters did not respond.
     QuorumLost,
     /// The clusters cannot decide.
@@ -58,6 +70,12 @@ pub enum Reason {
 }
 
 impl Reason {
+    /// Whether the failure most often passes by itself.
+    #[must_use]
+    pub const fn is_transient(self) -> bool {
+        matches!(self, Self::RequestFailed | Self::RunOverdue)
+    }
+
     /// The reason as the API writes it.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -76,8 +94,14 @@ impl Reason {
             Self::HeadNameTaken => "HeadNameTaken",
             Self::CandidateNameTaken => "CandidateNameTaken",
             Self::LogNameTaken => "LogNameTaken",
+            Self::AwaitingArchive => "AwaitingArchive",
+            Self::RequestFailed => "RequestFailed",
+            Self::RunOverdue => "RunOverdue",
+            Self::Unsupported => "Unsupported",
             Self::ReadDenied => "ReadDenied",
             Self::WriteDenied => "WriteDenied",
+            Self::OverBudget => "OverBudget",
+            Self::Unreadable => "Unreadable",
             Self::QuorumLost => "QuorumLost",
             Self::AgreementFailed => "AgreementFailed",
             Self::OperatorFailed => "OperatorFailed",

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod agreement;
+mod bounds;
 mod chart;
 mod coordination_counter;
 mod coordination_crowd;
@@ -22,5 +23,7 @@ mod quorum;
 mod quorum_chaos;
 mod rollouts;
 mod scenarios;
+mod skew;
+mod stale_leader;
 mod undumpable;
 mod upgrades;

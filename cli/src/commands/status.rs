@@ -9,7 +9,7 @@ use quorate_crds::{
 use serde::Serialize;
 
 use crate::{
-    cluster::{Cluster, call},
+    cluster::{Cluster, list_readable},
     exit::{Exit, Result},
     format::{Cell, Fields, Style, Tone, age, count, printable, short_hash, table},
     options,
@@ -80,7 +80,7 @@ impl StatusView {
             name: config.name_any(),
             outcome: ConfigOutcome::of(config),
             observed: config.status.is_some()
-                && status.observed_generation >= config.metadata.generation,
+                && status.reported_generation() >= config.metadata.generation,
             ready: ready.map_or("Unknown".into(), |condition| condition.status.clone()),
             reason: ready
                 .map(|condition| condition.reason.clone())
@@ -201,7 +201,7 @@ const fn attention_order(state: ReplicaState) -> u8 {
     match state {
         ReplicaState::Rejected => 0,
         ReplicaState::Stale => 1,
-        ReplicaState::Orphaned => 2,
+        ReplicaState::Orphaned | ReplicaState::Unknown => 2,
         ReplicaState::Staged => 3,
         ReplicaState::Applied => 4,
     }
@@ -245,12 +245,8 @@ async fn list(cluster: &Cluster, printer: Printer, namespaces: bool) -> Result {
     } else {
         cluster.configs()
     };
-    let listed = call(
-        "list DistributedConfigs",
-        configs.list(&ListParams::default()),
-    )
-    .await?;
-    let statuses: Vec<StatusView> = listed.items.iter().map(StatusView::of).collect();
+    let listed = list_readable(&configs, &ListParams::default()).await?;
+    let statuses: Vec<StatusView> = listed.iter().map(StatusView::of).collect();
     if statuses.is_empty() {
         let scope = if namespaces {
             "any namespace"
@@ -282,8 +278,8 @@ pub async fn head_annotations(cluster: &Cluster, name: &str) -> HeadAnnotations 
 async fn replicas(cluster: &Cluster, name: &str) -> Vec<ConfigReplica> {
     let of_config = ListParams::default().labels(&format!("{}={name}", names::LABEL_CONFIG));
     let replicas = cluster.replicas();
-    match call("list ConfigReplicas", replicas.list(&of_config)).await {
-        Ok(listed) => listed.items,
+    match list_readable(&replicas, &of_config).await {
+        Ok(listed) => listed,
         Err(error) => {
             note(&format!("pods are not shown: {error}"));
             Vec::new()
@@ -505,7 +501,7 @@ fn pods_text(style: Style, pods: &[PodStatus], now: Timestamp) -> String {
         .map(|pod| {
             let tone = match pod.state {
                 ReplicaState::Applied => Tone::Good,
-                ReplicaState::Staged => Tone::Busy,
+                ReplicaState::Staged | ReplicaState::Unknown => Tone::Busy,
                 ReplicaState::Rejected | ReplicaState::Stale | ReplicaState::Orphaned => Tone::Bad,
             };
             vec![

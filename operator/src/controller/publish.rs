@@ -3,18 +3,19 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use jiff::Timestamp;
-use quorate_crds::{ConfigRef, DistributedConfig};
+use kube::ResourceExt;
+use quorate_crds::{ConfigRef, DistributedConfig, head::Head, names};
 use quorate_resolve::{Problem, ProblemKind, Problems, SourceRef, has_same_values};
 use quorate_telemetry::Category;
 
-use super::{RunError, evaluate::decide_run};
+use super::{RunError, evaluate::decide_run, failure::Attempt};
 use crate::{
-    Operator, agreement,
-    apply::{Applier, emit_events},
+    Key, Operator, agreement,
+    apply::{Applier, archive_published, emit_events},
     decide::{Action, ApplyOutcome, Desired, RestoreReason, inputs_hash, rollout::Progress},
-    observe::{self, ReadError},
+    observe::{self, ReadError, View},
     revisions, status,
-    store::{HeadSnapshot, ObservedHead},
+    store::{HeadSnapshot, ObservedCandidate, ObservedHead, key_of},
 };
 
 /// The result of a run.
@@ -26,18 +27,25 @@ pub(super) struct Run {
 }
 
 /// Reads, resolves, decides and applies. Takes `triggered_at` when the written head contains the
-/// change.
+/// change. Returns `None` if the next step is due at once.
 pub(super) async fn publish(
     operator: &Arc<Operator>,
     config: &Arc<DistributedConfig>,
+    attempt: &Attempt<'_>,
     triggered_at: &mut Option<tokio::time::Instant>,
-) -> Result<Run, RunError> {
+) -> Result<Option<Run>, RunError> {
     let (client, store) = (&operator.client, &operator.store);
-    let (sources, snapshot) = futures::join!(
-        observe::read_sources(operator, config),
-        observe::read_head(client, store, config)
-    );
-    let ((sources, unknown), mut snapshot) = (sources?, snapshot?);
+    let Some(View {
+        sources,
+        unknown,
+        mut snapshot,
+    }) = observe::read_view(operator, config).await?
+    else {
+        return Ok(None);
+    };
+    ensure_supported(&config.name_any(), &snapshot)?;
+    attempt.step("writing the log and events");
+    Box::pin(archive_published(operator, config, &mut snapshot)).await?;
     // These events come before the next step, which may replace the state they are derived from.
     emit_events(
         operator,
@@ -46,11 +54,13 @@ pub(super) async fn publish(
     )
     .await
     .map_err(RunError::Report)?;
+    attempt.step("resolving the layers");
     let desired = if let Some(problems) = unknown_configs(operator, config, &unknown) {
         Err(problems)
     } else {
         // Large layers take a while to resolve, so this must not block the thread that serves the
         // watches.
+        let _turn = store.resolutions.take(&Key::of(&**config).namespace).await;
         let config = Arc::clone(config);
         tokio::task::spawn_blocking(move || {
             let bundle = quorate_resolve::resolve(&config, &sources.content)?;
@@ -68,7 +78,9 @@ pub(super) async fn publish(
         ObservedHead::Owned(published) => Some(published.head.hash.as_str()),
         _ => None,
     };
+    attempt.step("agreeing with the other clusters");
     let desired = agreement::agree(operator, config, desired, published).await?;
+    attempt.step("listing pods and their reports");
     let (decision, inputs) = decide_run(operator, config, &mut snapshot, &desired).await?;
     let publishes = matches!(
         decision.action,
@@ -86,6 +98,7 @@ pub(super) async fn publish(
         }
     };
     let rollout_end = rollout_end(&snapshot, &decision.action);
+    attempt.step("writing the config's Secrets");
     let applier = Applier {
         client,
         store,
@@ -99,12 +112,28 @@ pub(super) async fn publish(
     if let Some(rollout_end) = rollout_end {
         operator.metrics.rollout(rollout_end);
     }
-    Ok(Run {
+    let is_over = !matches!(outcome, ApplyOutcome::Continue);
+    Ok(is_over.then_some(Run {
         snapshot,
         outcome,
         progress: decision.progress,
         problems: decision.problems,
-    })
+    }))
+}
+
+/// Ends the run if a write could drop or contradict what a newer version has stored.
+fn ensure_supported(config: &str, snapshot: &HeadSnapshot) -> Result<(), RunError> {
+    let check = |name, head: &Head| match head.unknown.clone() {
+        Some(unknown) => Err(RunError::Unsupported { name, unknown }),
+        None => Ok(()),
+    };
+    if let ObservedHead::Owned(published) = &snapshot.observed {
+        check(names::head_name(config), &published.head)?;
+    }
+    if let ObservedCandidate::Owned { head, .. } = &snapshot.candidate {
+        check(names::candidate_name(config), head)?;
+    }
+    Ok(())
 }
 
 /// Replaces the desired files by the published ones if these have the same values, but no hash of
@@ -143,7 +172,10 @@ fn unknown_configs(
         .iter()
         .map(|target| {
             let namespace = &target.namespace;
-            let reason = if operator.serves(namespace) {
+            let is_withheld = operator.store.withheld(&key_of(target)).is_some();
+            let reason = if is_withheld {
+                format!("{target}: the operator does not read it; its condition Ready says why")
+            } else if operator.serves(namespace) {
                 format!("{target}: the configs of namespace {namespace} cannot be read; see /readyz of the operator")
             } else {
                 format!("{target}: the operator does not serve namespace {namespace}; start it with --namespace {namespace} too")
@@ -153,7 +185,8 @@ fn unknown_configs(
                 let named = |r: &ConfigRef| r.name == target.name && r.namespace.as_ref().or(own) == Some(namespace);
                 layer.config_ref.as_ref().is_some_and(named)
             });
-            let problem = Problem::new(ProblemKind::SourceMissing, reason);
+            let kind = if is_withheld { ProblemKind::SourceInvalid } else { ProblemKind::SourceMissing };
+            let problem = Problem::new(kind, reason);
             match layer {
                 Some(layer) => problem.layer(&layer.name),
                 None => problem,

@@ -1,12 +1,14 @@
 //! One run for one config: read its inputs, resolve the layers, decide, apply, and report.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
+use futures::FutureExt;
 use quorate_crds::DistributedConfig;
 
 use super::{
     RunError,
     evaluate::{PODS_AGE, assess_at_rest},
+    failure::Attempt,
     publish::{Run, publish},
     report::{Report, refresh_volumes, write_status},
 };
@@ -15,75 +17,103 @@ use crate::{
     decide::{ApplyOutcome, BlockReason, RestoreReason},
     observe::{ReadError, pods},
     status,
-    store::{AccessStatus, has_same_spec},
+    store::{AccessStatus, STATUS_INTERVAL, has_same_spec, shows_failure},
 };
 
 /// How often every config is reconciled without any event.
-const RESYNC: Duration = Duration::from_secs(300);
+pub(super) const RESYNC: Duration = Duration::from_secs(300);
 
 /// The oldest list of pods that is used at rest, where only the status shows it.
 const IDLE_PODS_AGE: Duration = Duration::from_secs(30);
+
+/// How often a log entry that could not be written is tried again.
+const ARCHIVE_RETRY: Duration = Duration::from_secs(10);
 
 /// Reconciles a config once. Returns when the next run is due.
 ///
 /// # Errors
 /// [`RunError`]. The caller retries after a back-off.
 pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>, RunError> {
-    let mut triggered_at = operator.store.take_trigger(key);
+    if operator.store.withheld(key).is_some() {
+        operator.store.take_trigger(key);
+        return Box::pin(super::withheld::run(operator, key)).await;
+    }
     let Some(config) = operator
         .store
         .config(key)
         .filter(|c| c.metadata.deletion_timestamp.is_none())
     else {
-        // A run that began before the deletion may have recorded them again.
-        operator.store.set_references(key, BTreeSet::new());
         return Ok(None);
     };
-    let result = Box::pin(publish(operator, &config, &mut triggered_at)).await;
-    let is_over = result
-        .as_ref()
-        .is_ok_and(|run| !matches!(run.outcome, ApplyOutcome::Continue));
-    if let Some(triggered_at) = triggered_at.filter(|_| !is_over) {
-        operator.store.restore_trigger(key, triggered_at);
-    }
-    // The next step is due at once.
-    if result.is_ok() && !is_over {
-        return Ok(Some(Duration::ZERO));
-    }
-    // Access comes after the head, since pods wait for that. It is also updated after a failure,
-    // since invalid layers must not delay a revocation.
-    let (access, next_access_check) = access::reconcile(operator, &config).await;
-    let access = access.as_ref();
-    match result {
-        Ok(run) => Ok([
-            finish(operator, &config, run, access).await?,
-            next_access_check,
-        ]
-        .into_iter()
-        .flatten()
-        .min()),
+    let (attempt, mut access) = (Attempt::begin(operator, &config), None);
+    let steps = Box::pin(take_steps(operator, &config, &attempt, &mut access));
+    let result = tokio::select! {
+        biased;
+        result = AssertUnwindSafe(steps).catch_unwind() => result.unwrap_or(Err(RunError::Bug)),
+        never = attempt.watchdog() => match never {},
+    };
+    let (run, mut next) = match result {
+        Ok(Some(reported)) => reported,
+        Ok(None) => return Ok(Some(Duration::ZERO)),
         Err(error) => {
-            let conditions = error.conditions(&config);
-            let report = conditions.as_ref().map(|conditions| Report {
-                run: None,
-                access,
-                conditions,
-            });
-            if let Some(report) = report
-                && let Err(status_error) = write_status(operator, &config, report).await
-            {
-                tracing::warn!(config = %key, error = %status_error, "a failed run could not be reported in the status");
-            }
-            Err(error)
+            attempt.failed(&error, access.as_ref()).await;
+            return Err(error);
         }
+    };
+    let store = &operator.store;
+    if let Some(newest) = store
+        .config(key)
+        .filter(|newest| has_same_spec(newest, &config))
+    {
+        // The watchdog's write may have overtaken the run's.
+        if shows_failure(&newest) && store.failures(key).is_none() {
+            next = next.min(STATUS_INTERVAL);
+        }
+        // Pruning comes after the events, which are derived from the log.
+        apply::prune(&operator.client, store, &config, &run.snapshot).await;
     }
+    assess_at_rest(operator, &config, &run.snapshot);
+    Ok(Some(next))
 }
 
-/// Reports the result of a run without further steps. Returns when the next run is due.
+/// Publishes, updates `access`, and reports. Returns the result and the time until the next run, or
+/// `None` if the next step is due at once.
+async fn take_steps(
+    operator: &Arc<Operator>,
+    config: &Arc<DistributedConfig>,
+    attempt: &Attempt<'_>,
+    access: &mut Option<AccessStatus>,
+) -> Result<Option<(Run, Duration)>, RunError> {
+    let key = Key::of(&**config);
+    let mut triggered_at = operator.store.take_trigger(&key);
+    let result = Box::pin(publish(operator, config, attempt, &mut triggered_at)).await;
+    let is_over = matches!(result, Ok(Some(_)));
+    if let Some(triggered_at) = triggered_at.filter(|_| !is_over) {
+        operator.store.restore_trigger(&key, triggered_at);
+    }
+    let Some(result) = result.transpose() else {
+        return Ok(None);
+    };
+    // Access comes after the head, since pods wait for that. It is also updated after a failure,
+    // since invalid layers must not delay a revocation.
+    attempt.step("applying spec.access");
+    let next_access_check;
+    (*access, next_access_check) = access::reconcile(operator, config).await;
+    let run = result?;
+    attempt.step("counting pods, and writing events and status");
+    let next = finish(operator, config, &run, access.as_ref()).await?;
+    let next = next
+        .into_iter()
+        .chain(next_access_check)
+        .fold(next_run(config, &run), Duration::min);
+    Ok(Some((run, next)))
+}
+
+/// Reports the result of a run without further steps. Returns when the rest of the report is due.
 async fn finish(
     operator: &Arc<Operator>,
     config: &Arc<DistributedConfig>,
-    run: Run,
+    run: &Run,
     access: Option<&AccessStatus>,
 ) -> Result<Option<Duration>, RunError> {
     let (client, store, key) = (&operator.client, &operator.store, Key::of(&**config));
@@ -111,25 +141,18 @@ async fn finish(
         run.problems.as_ref(),
     );
     let report = Report {
-        run: Some(&run),
+        run: Some(run),
         access,
         conditions: &conditions,
     };
     let wait = write_status(operator, config, report)
         .await
         .map_err(RunError::Report)?;
-    // Pruning comes after the events, which are derived from the log.
-    if store
-        .config(&key)
-        .is_some_and(|newest| has_same_spec(&newest, config))
-    {
-        apply::prune(client, store, config, &run.snapshot).await;
+    // A write that has to wait may be the one that fails each time.
+    if wait.is_none() {
+        store.run_completed(&key);
     }
-    assess_at_rest(operator, config, &run.snapshot);
-    Ok([wait, next_volume_refresh, Some(next_run(config, &run))]
-        .into_iter()
-        .flatten()
-        .min())
+    Ok(wait.into_iter().chain(next_volume_refresh).min())
 }
 
 /// The time until the next run, as far as it depends on the result of this one.
@@ -149,8 +172,19 @@ fn next_run(config: &DistributedConfig, run: &Run) -> Duration {
         .map(Duration::from_secs);
     let next_listing = run.snapshot.active_rollout().map(|_| PODS_AGE);
     let next_agreement = config.spec.agreement.as_ref().map(|_| agreement::RESYNC);
-    [next_step, next_evaluation, next_listing, next_agreement]
-        .into_iter()
-        .flatten()
-        .fold(RESYNC, Duration::min)
+    let next_archiving = run.snapshot.unarchived().map(|_| match run.outcome {
+        // A first failure is most often the only one.
+        ApplyOutcome::Published { .. } => Duration::from_secs(1),
+        _ => ARCHIVE_RETRY,
+    });
+    [
+        next_step,
+        next_archiving,
+        next_evaluation,
+        next_listing,
+        next_agreement,
+    ]
+    .into_iter()
+    .flatten()
+    .fold(RESYNC, Duration::min)
 }

@@ -10,7 +10,6 @@ use crate::{
     api::ApiError,
     apply::ApplyError,
     observe::ReadError,
-    revisions::log::LogError,
     status::{self, ConditionSet},
 };
 
@@ -23,12 +22,25 @@ pub enum RunError {
     /// The ClusterQuorum did not decide.
     #[error(transparent)]
     Agreement(#[from] AgreementError),
-    /// Head, candidate or log could not be written.
+    /// Head or candidate could not be written.
     #[error(transparent)]
     Apply(#[from] ApplyError),
     /// Events or status could not be written.
     #[error(transparent)]
     Report(ApiError),
+    /// A newer version has written the head or the candidate.
+    #[error(
+        "Secret {name} has {unknown}, which this operator does not know: upgrade the operator, or delete the Secret to have it made again"
+    )]
+    Unsupported {
+        /// The Secret's name.
+        name: String,
+        /// The field or value.
+        unknown: String,
+    },
+    /// The run is still at this step.
+    #[error("{0} takes too long: check the API server and its admission webhooks")]
+    Overdue(&'static str),
     /// The operator panicked.
     #[error("the operator panicked (this is a bug; its log has the location)")]
     Bug,
@@ -55,49 +67,35 @@ impl RunError {
         }
     }
 
-    /// The conditions that report the error, or `None` if it may be temporary.
-    pub(super) fn conditions(&self, config: &DistributedConfig) -> Option<ConditionSet> {
-        let is_final = self.api().is_none_or(ApiError::is_rejection);
-        let failed = |reason| status::run_failed(config, reason, None, self);
-        match self {
-            // The loss of a majority is reported even if it may be temporary.
+    /// The conditions that report the error.
+    pub(super) fn conditions(&self, config: &DistributedConfig) -> ConditionSet {
+        let reason = match self {
+            _ if self.api().is_some_and(|error| !error.is_rejection()) => Reason::RequestFailed,
             Self::Agreement(
                 AgreementError::NoMajority { .. } | AgreementError::Open(OpenError::Unknown { .. }),
-            ) => Some(failed(Reason::QuorumLost)),
-            Self::Agreement(AgreementError::Api(_)) if !is_final => None,
-            Self::Agreement(_) => Some(failed(Reason::AgreementFailed)),
-            Self::Apply(ApplyError::Conflict) | Self::Report(_) => None,
-            _ if !is_final => None,
-            Self::Read(ReadError::Source { source_ref, .. }) => {
-                let (reason, source) = (Reason::ReadDenied, Some(source_ref));
-                Some(status::run_failed(config, reason, source, self))
-            }
-            Self::Read(ReadError::Head(_)) | Self::Apply(ApplyError::Read(_)) => {
-                Some(failed(Reason::ReadDenied))
-            }
-            Self::Read(ReadError::Log(LogError::Taken { .. }))
-            | Self::Apply(ApplyError::Log(LogError::Taken { .. })) => {
-                Some(failed(Reason::LogNameTaken))
-            }
-            Self::Read(ReadError::Log(_)) | Self::Apply(_) => Some(failed(Reason::WriteDenied)),
-            Self::Bug => Some(failed(Reason::OperatorFailed)),
-        }
+            ) => Reason::QuorumLost,
+            Self::Agreement(_) => Reason::AgreementFailed,
+            Self::Apply(ApplyError::Conflict) | Self::Report(_) => Reason::RequestFailed,
+            Self::Read(ReadError::OverBudget(_)) => Reason::OverBudget,
+            Self::Read(_) | Self::Apply(ApplyError::Read(_)) => Reason::ReadDenied,
+            Self::Apply(_) => Reason::WriteDenied,
+            Self::Unsupported { .. } => Reason::Unsupported,
+            Self::Overdue(_) => Reason::RunOverdue,
+            Self::Bug => Reason::OperatorFailed,
+        };
+        let source = match self {
+            Self::Read(ReadError::Source { source_ref, .. }) => Some(source_ref),
+            _ => None,
+        };
+        status::run_failed(config, reason, source, self)
     }
 
     /// The API server's error behind this one.
     fn api(&self) -> Option<&ApiError> {
         match self {
-            Self::Read(
-                ReadError::Source { error, .. }
-                | ReadError::Head(error)
-                | ReadError::Log(LogError::Api(error)),
-            )
+            Self::Read(ReadError::Source { error, .. } | ReadError::Head(error))
             | Self::Agreement(AgreementError::Api(error))
-            | Self::Apply(
-                ApplyError::Read(error)
-                | ApplyError::Api(error)
-                | ApplyError::Log(LogError::Api(error)),
-            )
+            | Self::Apply(ApplyError::Read(error) | ApplyError::Api(error))
             | Self::Report(error) => Some(error),
             _ => None,
         }

@@ -1,9 +1,9 @@
 //! Reads a config's head, candidate and log.
 
 use kube::{Client, ResourceExt};
-use quorate_crds::{DistributedConfig, head::Head};
+use quorate_crds::{Cause, DistributedConfig};
 
-use super::{ReadError, pods};
+use super::{ReadError, logs, pods};
 use crate::{
     Key, revisions,
     store::{HeadSnapshot, ObservedHead, Store},
@@ -14,9 +14,6 @@ use crate::{
 const MAX_REPORTED_LEAD: i64 = 1_000_000;
 
 /// A config's head, candidate and log, from the cache if possible.
-///
-/// If the published revision has no log entry, because an operator exited in between, the entry is
-/// written now, before the head can change.
 ///
 /// # Errors
 /// [`ReadError`].
@@ -34,41 +31,36 @@ pub async fn read_head(
     let (head, candidate, listed) = futures::join!(
         revisions::head::observe(client, config),
         revisions::candidate::observe(client, config),
-        revisions::log::list(client, config)
+        logs::read(client, store, config)
     );
     let candidate = candidate?;
-    let (mut log, mut highest) = listed?;
-    let (observed, bundle) = head?;
-    if let (ObservedHead::Owned(published), Some(bundle)) = (&observed, bundle) {
-        let revision = published.head.revision;
+    let (log, mut highest) = listed?;
+    let (observed, _) = head?;
+    if let ObservedHead::Owned(published) = &observed {
         highest = highest
-            .max(revision)
+            .max(published.head.revision)
             .max(published.head.rollout_state.highest);
-        if log
-            .get(&revision)
-            .is_none_or(|entry| entry.hash != published.head.hash)
-        {
-            let whole = Head {
-                bundle,
-                ..published.head.clone()
-            };
-            log.insert(
-                revision,
-                revisions::log::append(client, config, &whole).await?,
-            );
-        }
     }
     highest = highest.max(highest_in_status(config));
     if !matches!(observed, ObservedHead::Owned(_)) {
         pods::list_replicas(client, store, config).await?;
         highest = highest_reported(store, &key, highest);
     }
+    let view = match &observed {
+        // A proposal to other clusters may be newer than the head.
+        ObservedHead::Owned(published) if config.spec.agreement.is_none() => {
+            published.head.cause.clone()
+        }
+        _ => Cause::default(),
+    };
     let snapshot = HeadSnapshot {
         config_uid,
         observed,
+        view,
         candidate,
         log,
         highest,
+        archive_failure: None,
         assessment: None,
     };
     store.cache_head(&key, epoch, snapshot.clone());

@@ -2,18 +2,20 @@
 //!
 //! Calls the API server.
 
+pub mod configs;
 mod head;
+pub mod logs;
 pub mod pods;
 mod sources;
+mod view;
 mod volumes;
 pub mod watches;
 
 use quorate_resolve::SourceRef;
 
-use crate::{api::ApiError, revisions::log::LogError};
+use crate::api::ApiError;
 
-pub use head::read_head;
-pub use sources::read_sources;
+pub use view::{View, read_config, read_view};
 
 /// Why the inputs of a run could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -26,10 +28,10 @@ pub enum ReadError {
         /// The API server's error.
         error: ApiError,
     },
+    /// The sources are too large.
+    #[error("the ConfigMaps and Secrets that this config refers to have more than {} KiB together: refer to fewer or smaller ones, or raise the operator's --namespace-budget-mib", .0 >> 10)]
+    OverBudget(usize),
     /// The head, the candidate or the log could not be read.
     #[error(transparent)]
     Head(#[from] ApiError),
-    /// A missing log entry could not be written.
-    #[error(transparent)]
-    Log(#[from] LogError),
 }

@@ -7,7 +7,7 @@ use k8s_openapi::{api::core::v1::PodCondition, apimachinery::pkg::apis::meta::v1
 use kube::{
     Api, Client, ResourceExt,
     api::{ApiResource, ListParams, Object},
-    core::{DeserializeGuard, Selector},
+    core::{PartialObjectMeta, Selector},
 };
 use quorate_crds::{
     ActiveRollout, ConfigReplica, DistributedConfig, RolloutControl, RolloutMode, names,
@@ -24,8 +24,7 @@ use crate::{
         rollout_of,
     },
     store::{
-        Assessment, HeadSnapshot, ObservedCandidate, ObservedHead, Pod, ReplicaReport, StepState,
-        Store, VolumePod,
+        Assessment, HeadSnapshot, ObservedCandidate, ObservedHead, Pod, StepState, Store, VolumePod,
     },
 };
 
@@ -52,18 +51,10 @@ pub fn rollout_inputs(
 ) -> RolloutInputs {
     let key = Key::of(config);
     let mut replicas = store.replicas(&key);
-    let pods = if config.spec.selector.is_some() {
-        store.pods(&key)
-    } else {
-        // Without a selector, only pods that report are known.
-        let pod = |r: &ReplicaReport| Pod {
-            uid: r.pod_uid.clone(),
-            name: r.pod.clone(),
-            ready: true,
-            terminating: false,
-        };
-        replicas.values().map(pod).collect()
-    };
+    let mut pods = store.pods(&key);
+    if config.spec.selector.is_none() {
+        pods.retain(|pod| replicas.contains_key(&pod.uid));
+    }
     let living: BTreeSet<&String> = pods.iter().map(|pod| &pod.uid).collect();
     replicas.retain(|uid, _| living.contains(uid));
     let volume_pods = store.volume_pods(&key).into_iter();
@@ -95,7 +86,9 @@ pub fn rollout_inputs(
         published_is_assessed: false,
     };
     let published_is_assessed = match snapshot.assessment() {
-        Some(Assessment::Good) => is_good(config, snapshot, &inputs),
+        Some(Assessment::Good) => {
+            !store.pods_are_outdated(&key) && is_good(config, snapshot, &inputs)
+        }
         Some(Assessment::Unreported(at)) => {
             at.elapsed() < UNREPORTED_AGE && store.replicas(&key).is_empty()
         }
@@ -160,9 +153,13 @@ pub async fn list(
     store: &Store,
     config: &DistributedConfig,
 ) -> Result<(), ApiError> {
+    if config.spec.selector.is_none() {
+        list_replicas(client, store, config).await?;
+        return list_reporting_pods(client, store, &Key::of(config)).await;
+    }
     futures::try_join!(
         list_replicas(client, store, config),
-        list_pods(client, store, config)
+        Box::pin(list_pods(client, store, config))
     )?;
     Ok(())
 }
@@ -178,28 +175,24 @@ pub async fn list_replicas(
 ) -> Result<(), ApiError> {
     let key = Key::of(config);
     // An unreadable ConfigReplica is skipped, so that it does not hide the others.
-    let replicas: Api<DeserializeGuard<ConfigReplica>> =
-        Api::namespaced(client.clone(), &key.namespace);
+    let replicas: Api<ConfigReplica> = Api::namespaced(client.clone(), &key.namespace);
     let listing = store.begin_listing(&key);
     let params = ListParams::default().labels(&format!("{}={}", names::LABEL_CONFIG, key.name));
-    let listed = call(
-        || format!("list the ConfigReplicas of {key}"),
-        replicas.list(&params),
-    )
-    .await?;
-    let readable = listed
-        .items
-        .iter()
-        .filter_map(|guard| guard.0.as_ref().ok());
-    let replicas = readable
-        .map(parse_replica)
-        .filter(|(of, _)| *of == key)
-        .map(|(_, replica)| replica);
-    listing.finish(replicas.collect());
+    let mut reports = Vec::new();
+    let listed = quorate_client::list(&replicas, &params, |raw| {
+        if let Ok((of, report)) = raw.parse().map(|object| parse_replica(&object))
+            && of == key
+        {
+            reports.push(report);
+        }
+    });
+    call(|| format!("list the ConfigReplicas of {key}"), listed).await?;
+    listing.finish(reports);
     Ok(())
 }
 
-/// Lists the pods of the config's selector, unless the last list is younger than `age`.
+/// Lists the config's pods, unless the last list is younger than `age`. During
+/// the pause after a list, it schedules a run for its end instead, unless `age` is zero.
 ///
 /// # Errors
 /// Those of the API server.
@@ -209,14 +202,15 @@ pub async fn refresh_pods(
     config: &DistributedConfig,
     age: Duration,
 ) -> Result<(), ApiError> {
-    let is_recent = store
-        .pods_age(&Key::of(config))
-        .is_some_and(|listed| listed < age);
-    if is_recent {
-        Ok(())
-    } else {
-        list_pods(client, store, config).await
+    let key = Key::of(config);
+    if store.pods_age(&key).is_some_and(|listed| listed < age) {
+        return Ok(());
     }
+    if let Some(pause) = store.pods_pause(&key).filter(|_| !age.is_zero()) {
+        store.queue.add_after(key, pause);
+        return Ok(());
+    }
+    list_pods(client, store, config).await
 }
 
 async fn list_pods(
@@ -224,25 +218,61 @@ async fn list_pods(
     store: &Store,
     config: &DistributedConfig,
 ) -> Result<(), ApiError> {
-    let Some(selector) = &config.spec.selector else {
-        return Ok(());
-    };
     let key = Key::of(config);
+    let Some(selector) = &config.spec.selector else {
+        return list_reporting_pods(client, store, &key).await;
+    };
     let resource = ApiResource::erase::<k8s_openapi::api::core::v1::Pod>(&());
     let pods: Api<PodObject> = Api::namespaced_with(client.clone(), &key.namespace, &resource);
     let params = ListParams::default().labels(&labels(selector));
     let began = Instant::now();
-    let listed = call(|| format!("list the pods of {key}"), pods.list(&params)).await?;
-    let (head, living) = (
-        names::head_name(&key.name),
-        listed.items.iter().filter(|pod| living_pod(pod).is_some()),
-    );
-    let volume_pods = living
-        .filter(|pod| pod.spec.mount(&head))
-        .map(VolumePod::of)
-        .collect();
-    let pods = listed.items.iter().filter_map(living_pod).collect();
-    store.pods_listed(&key, began, (pods, volume_pods));
+    let head = names::head_name(&key.name);
+    let (mut living, mut volume_pods) = (Vec::new(), Vec::new());
+    let listed = quorate_client::list(&pods, &params, |raw| {
+        // An unreadable pod exists all the same, and counts as not ready.
+        let object = raw.parse().unwrap_or_else(|_| PodObject {
+            types: None,
+            metadata: raw.identity().clone(),
+            spec: Volumes::default(),
+            status: None,
+        });
+        if let Some(pod) = living_pod(&object) {
+            living.push(pod);
+            volume_pods.extend(object.spec.mount(&head).then(|| VolumePod::of(&object)));
+        }
+    });
+    call(|| format!("list the pods of {key}"), listed).await?;
+    store.pods_listed(&key, began, (living, volume_pods));
+    Ok(())
+}
+
+/// Lists the pods of a config without a selector: those that report and have not ended. The report
+/// of a finished Job stays until its pod is deleted.
+async fn list_reporting_pods(client: &Client, store: &Store, key: &Key) -> Result<(), ApiError> {
+    let (began, reports) = (Instant::now(), store.replicas(key));
+    if reports.is_empty() {
+        return Ok(());
+    }
+    let pods: Api<PartialObjectMeta<k8s_openapi::api::core::v1::Pod>> =
+        Api::namespaced(client.clone(), &key.namespace);
+    let params = ListParams::default().fields("status.phase!=Succeeded,status.phase!=Failed");
+    let mut living = Vec::new();
+    let listed = quorate_client::list(&pods, &params, |raw| {
+        let report = raw.identity().uid.as_ref().and_then(|uid| reports.get(uid));
+        living.extend(report.map(|report| {
+            Pod {
+                uid: report.pod_uid.clone(),
+                name: report.pod.clone(),
+                // Only strategies with a selector ask for it.
+                ready: true,
+                terminating: raw
+                    .parse()
+                    .is_ok_and(|pod| pod.metadata.deletion_timestamp.is_some()),
+            }
+        }));
+    });
+    call(|| format!("list the pods of {key}"), listed).await?;
+    store.pods_listed(key, began, (living, Vec::new()));
     Ok(())
 }
 

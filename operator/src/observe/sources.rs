@@ -8,26 +8,35 @@ use kube::{Api, Client, ResourceExt};
 use quorate_crds::DistributedConfig;
 use quorate_resolve::{Keys, SourceKind, SourceRef, references, required};
 
-use super::ReadError;
+use super::{ReadError, configs};
 use crate::{
     Key, Operator,
-    api::{ApiError, call, depth_limited::DepthLimited, found},
-    store::{SourceChange, SourceContent, SourceSnapshot},
+    api::{ApiError, call, found},
+    store::{MAX_RUNS_OF_NAMESPACE, SourceChange, SourceContent, SourceSnapshot, key_of},
 };
 
 /// The most sources of a config that are fetched at the same time.
-const FETCHES: usize = 8;
+const FETCHES: usize = 4;
 
-/// Gathers all sources of a config, from the cache where possible. Follows references until there
-/// are no new ones.
+/// Where sources are read from.
+#[derive(Clone, Copy)]
+pub(super) enum Consistency {
+    /// From the cache where possible, which is as recent as the watches.
+    Cached,
+    /// By quorum.
+    Quorum,
+}
+
+/// Gathers all sources of a config. Follows references until there are no new ones.
 ///
 /// Also returns the configs that the operator cannot read, so that they may or may not exist.
 ///
 /// # Errors
 /// Those of the API server. A missing source is no error.
-pub async fn read_sources(
+pub(super) async fn read_sources(
     operator: &Operator,
     config: &DistributedConfig,
+    consistency: Consistency,
 ) -> Result<(SourceSnapshot, BTreeSet<SourceRef>), ReadError> {
     let (client, store, key) = (&operator.client, &operator.store, Key::of(config));
     let (mut sources, mut unknown_configs) = (SourceSnapshot::default(), BTreeSet::new());
@@ -37,7 +46,10 @@ pub async fn read_sources(
         if needed.is_empty() {
             return Ok((sources, unknown_configs));
         }
-        let unfetched = store.fill(&needed, &mut sources);
+        let unfetched = match consistency {
+            Consistency::Cached => store.fill(&needed, &mut sources),
+            Consistency::Quorum => store.bypass_cache(&needed),
+        };
         let read: Vec<_> = stream::iter(unfetched.configs)
             .map(|target| async move {
                 match read_unlisted_config(operator, &target).await {
@@ -60,7 +72,7 @@ pub async fn read_sources(
                 .configs
                 .insert(target, found.flatten().map(Arc::new));
         }
-        let fetched: Vec<(SourceRef, SourceContent)> = stream::iter(unfetched.contents)
+        let mut fetched = stream::iter(unfetched.contents)
             .map(|(source, epoch)| async move {
                 match fetch(client, &source).await {
                     Ok(content) => {
@@ -73,29 +85,31 @@ pub async fn read_sources(
                     }),
                 }
             })
-            .buffer_unordered(FETCHES)
-            .try_collect()
-            .await?;
-        for (source, content) in &fetched {
-            content.add_to(source, &mut sources);
+            .buffer_unordered(FETCHES);
+        let limit = store.budget() / MAX_RUNS_OF_NAMESPACE;
+        while sources.bytes <= limit
+            && let Some((source, content)) = fetched.try_next().await?
+        {
+            content.add_to(&source, &mut sources);
+        }
+        if sources.bytes > limit {
+            return Err(ReadError::OverBudget(limit));
         }
     }
 }
 
-/// Reads a config whose namespace is not listed yet, so that no namespace waits for another.
+/// Reads a config by quorum, so that no run waits for the watch or the list of its namespace.
 /// Returns `None` if the operator may not read it, and `Some(None)` if it does not exist.
 async fn read_unlisted_config(
     operator: &Operator,
     target: &SourceRef,
 ) -> Result<Option<Option<DistributedConfig>>, ApiError> {
-    if !operator.serves(&target.namespace) {
+    if !operator.serves(&target.namespace) || operator.store.withheld(&key_of(target)).is_some() {
         return Ok(None);
     }
-    let configs: Api<DepthLimited> = Api::namespaced(operator.client.clone(), &target.namespace);
-    match found(call(|| format!("get {target}"), configs.get(&target.name)).await) {
+    match configs::read(operator, &key_of(target)).await {
         Ok(None) => Ok(Some(None)),
-        Ok(Some(DepthLimited(Ok(config)))) => Ok(Some(Some(config))),
-        Ok(Some(DepthLimited(Err(_)))) => Ok(None),
+        Ok(Some(raw)) => Ok(configs::parse(&raw).ok().map(Some)),
         Err(error) if error.is_rejection() => Ok(None),
         Err(error) => Err(error),
     }

@@ -12,17 +12,21 @@
 //! Does not call the API server.
 
 mod access;
+mod budget;
+mod failures;
 mod heads;
 mod pods;
 mod replicas;
 mod rollout;
 mod snapshot;
 mod sources;
+mod turns;
 pub mod volume_pods;
 mod work_queue;
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -34,6 +38,8 @@ use quorate_resolve::{SourceKind, SourceRef};
 use tokio::time::Instant;
 
 use self::{
+    budget::Budgets,
+    failures::StatusPace,
     heads::HeadSlot,
     replicas::{ActiveListings, PodListing},
     sources::ContentSlot,
@@ -41,25 +47,34 @@ use self::{
 use crate::Key;
 
 pub use access::{AccessStatus, CachedAccess};
+pub use budget::{DEFAULT_BUDGET_MIB, Withheld, WithheldReason};
+pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
 pub use pods::{Pod, ReplicaReport};
 pub use replicas::ReplicaListing;
 pub use rollout::{GateState, StepState};
 pub use snapshot::{
-    Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead, PublishedHead,
-    Version,
+    ArchiveFailure, Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead,
+    PublishedHead, Version,
 };
 pub use sources::{SourceChange, SourceContent, SourceSnapshot, Unfetched};
+pub use turns::Turns;
 pub use volume_pods::VolumePod;
-pub use work_queue::WorkQueue;
+pub use work_queue::{MAX_RUNS_OF_NAMESPACE, Priority, WorkQueue};
 
-/// The shortest interval between two writes of a config's status.
-const STATUS_INTERVAL: Duration = Duration::from_millis(250);
+/// How many events are remembered for each config. A status that shows an event ends the need.
+const REMEMBERED_EVENTS: usize = 16;
 
 /// Everything that the operator knows between runs.
 #[derive(Default)]
 pub struct Store {
     /// The work queue.
     pub queue: WorkQueue,
+    /// The turns to resolve layers, which may take a thread and tens of megabytes for a second.
+    pub resolutions: Turns,
+    /// The turns to list logs.
+    pub log_lists: Turns,
+    /// The turns to assess published revisions in the background.
+    pub assessments: Turns,
     term: OnceLock<u64>,
     inner: Mutex<Inner>,
 }
@@ -73,6 +88,7 @@ struct Inner {
     referrers: HashMap<SourceRef, BTreeSet<Key>>,
     contents: HashMap<SourceRef, ContentSlot>,
     content_bytes: usize,
+    budgets: Budgets,
     /// A counter for epochs and cache uses.
     ticks: u64,
 }
@@ -82,6 +98,9 @@ struct Inner {
 #[derive(Default)]
 struct ConfigEntry {
     config: Option<Arc<DistributedConfig>>,
+    /// What `config` costs of the namespace's budget.
+    weight: usize,
+    withheld: Option<Box<Withheld>>,
     references: BTreeSet<SourceRef>,
     head: Option<HeadSlot>,
     /// The reports of its pods, by pod uid.
@@ -89,10 +108,12 @@ struct ConfigEntry {
     listings: ActiveListings,
     pods: PodListing,
     step_state: Option<StepState>,
-    emitted_events: BTreeSet<String>,
+    /// The hashes of the names of the last events, newest first.
+    emitted_events: VecDeque<u64>,
     access: Option<(CachedAccess, Instant)>,
     triggered_at: Option<Instant>,
-    status_written_at: Option<Instant>,
+    status_pace: StatusPace,
+    failures: Option<Failures>,
 }
 
 impl Store {
@@ -128,17 +149,32 @@ impl Store {
         let (key, config) = (Key::of(&config), Arc::new(config));
         let mut inner = self.lock();
         let entry = inner.entry(&key);
-        let control =
-            |config: &DistributedConfig| RolloutControl::from_annotations(config.annotations());
+        if entry.withheld.is_some() {
+            return;
+        }
         match entry.config.replace(Arc::clone(&config)) {
-            Some(known)
-                if has_same_spec(&known, &config) && control(&known) == control(&config) =>
-            {
+            Some(known) if has_same_intent(&known, &config) => {
+                // The report of a failure may land after a later run has succeeded.
+                if entry.failures.is_none() && shows_failure(&config) && !shows_failure(&known) {
+                    self.queue.add(key);
+                }
                 return;
+            }
+            Some(known) if known.spec.selector != config.spec.selector => {
+                entry.pods = PodListing::default();
             }
             Some(_) => {}
             // The cached head is that of an earlier config of this name.
             None => entry.head = None,
+        }
+        // A change from before the start is still a change.
+        let observed = config
+            .status
+            .as_ref()
+            .and_then(|status| status.observed_generation);
+        if observed != config.metadata.generation {
+            self.queue
+                .schedule(key.clone(), Duration::ZERO, Priority::Change);
         }
         let mut due = inner.referrers_of(&key);
         due.insert(key);
@@ -170,6 +206,15 @@ impl Store {
     /// Removes a config. Triggers the configs that refer to it.
     pub fn config_deleted(&self, key: &Key) {
         let mut inner = self.lock();
+        self.queue.cancel(key);
+        // A last run closes the register, which the store does not hold.
+        if inner
+            .config(key)
+            .is_some_and(|config| config.spec.agreement.is_some())
+        {
+            self.queue.add(key.clone());
+        }
+        self.charge(&mut inner, key, (0, None));
         inner.set_references(key, BTreeSet::new());
         let entry = inner.entry(key);
         *entry = ConfigEntry {
@@ -207,7 +252,7 @@ impl Store {
             let known = inner
                 .entries
                 .iter()
-                .filter(|(_, entry)| entry.config.is_some())
+                .filter(|(_, entry)| entry.config.is_some() || entry.withheld.is_some())
                 .map(|(key, _)| key);
             known
                 .filter(|key| in_scope(key) && !listed.contains(key))
@@ -243,20 +288,16 @@ impl Store {
     pub fn was_emitted(&self, key: &Key, event: &str) -> bool {
         let inner = self.lock();
         let entry = inner.entries.get(key);
-        entry.is_some_and(|entry| entry.emitted_events.contains(event))
+        entry.is_some_and(|entry| entry.emitted_events.contains(&event_id(event)))
     }
 
     /// Records that the event was emitted.
-    pub fn record_emitted(&self, key: &Key, event: String) {
-        let mut inner = self.lock();
-        let Some(entry) = inner.entries.get_mut(key) else {
-            return;
-        };
-        // Forgetting an event costs one call, since emitting it again does not duplicate it.
-        if entry.emitted_events.len() >= 64 {
-            entry.emitted_events.clear();
+    pub fn record_emitted(&self, key: &Key, event: &str) {
+        if let Some(entry) = self.lock().live_entry(key) {
+            // Forgetting an event costs one call, since emitting it again does not duplicate it.
+            entry.emitted_events.truncate(REMEMBERED_EVENTS - 1);
+            entry.emitted_events.push_front(event_id(event));
         }
-        entry.emitted_events.insert(event);
     }
 
     /// Takes the time of the change that triggered this run; `None` for a periodic run.
@@ -266,28 +307,9 @@ impl Store {
 
     /// Puts the time back after a run that did not publish the change.
     pub fn restore_trigger(&self, key: &Key, triggered_at: Instant) {
-        if let Some(entry) = self.lock().entries.get_mut(key)
-            && entry.config.is_some()
-        {
+        if let Some(entry) = self.lock().live_entry(key) {
             entry.triggered_at = Some(triggered_at);
         }
-    }
-
-    /// How long to wait before the config's status may be written. Zero permits one write now.
-    #[must_use]
-    pub fn status_wait(&self, key: &Key) -> Duration {
-        let (mut inner, now) = (self.lock(), Instant::now());
-        let Some(entry) = inner.entries.get_mut(key) else {
-            return Duration::ZERO;
-        };
-        let last = entry.status_written_at;
-        let wait = last.map_or(Duration::ZERO, |last| {
-            STATUS_INTERVAL.saturating_sub(now - last)
-        });
-        if wait.is_zero() {
-            entry.status_written_at = Some(now);
-        }
-        wait
     }
 
     fn trigger(&self, inner: &mut Inner, due: BTreeSet<Key>) {
@@ -321,9 +343,22 @@ impl Inner {
         self.entries.get(key)?.config.as_ref()
     }
 
+    fn is_withheld(&self, key: &Key) -> bool {
+        self.entries
+            .get(key)
+            .is_some_and(|entry| entry.withheld.is_some())
+    }
+
     /// The entry of a config, which is created if there is none.
     fn entry(&mut self, key: &Key) -> &mut ConfigEntry {
         self.entries.entry(key.clone()).or_default()
+    }
+
+    /// The entry of a config that exists. A run may outlive its config, and must leave nothing.
+    fn live_entry(&mut self, key: &Key) -> Option<&mut ConfigEntry> {
+        self.entries
+            .get_mut(key)
+            .filter(|entry| entry.config.is_some())
     }
 
     /// The configs that refer to a config.
@@ -336,6 +371,7 @@ impl Inner {
     fn drop_if_unused(&mut self, key: &Key) {
         let is_unused = |entry: &ConfigEntry| {
             entry.config.is_none()
+                && entry.withheld.is_none()
                 && entry.references.is_empty()
                 && entry.replicas.is_empty()
                 && entry.listings.is_empty()
@@ -346,6 +382,10 @@ impl Inner {
     }
 }
 
+fn event_id(name: &str) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(name)
+}
+
 fn config_ref(key: &Key) -> SourceRef {
     SourceRef {
         kind: SourceKind::DistributedConfig,
@@ -354,7 +394,7 @@ fn config_ref(key: &Key) -> SourceRef {
     }
 }
 
-fn key_of(config: &SourceRef) -> Key {
+pub(crate) fn key_of(config: &SourceRef) -> Key {
     Key {
         namespace: config.namespace.clone(),
         name: config.name.clone(),
@@ -366,6 +406,13 @@ pub(crate) fn has_same_spec(a: &DistributedConfig, b: &DistributedConfig) -> boo
     a.metadata.uid == b.metadata.uid
         && a.metadata.generation == b.metadata.generation
         && a.metadata.deletion_timestamp == b.metadata.deletion_timestamp
+}
+
+/// Whether two versions of a config have the same spec and the same rollout commands.
+pub(crate) fn has_same_intent(a: &DistributedConfig, b: &DistributedConfig) -> bool {
+    let control =
+        |config: &DistributedConfig| RolloutControl::from_annotations(config.annotations());
+    has_same_spec(a, b) && control(a) == control(b)
 }
 
 /// Whether `config` has a higher resourceVersion than `than`.

@@ -7,22 +7,56 @@ use std::{
 
 use jiff::Timestamp;
 use kube::ResourceExt;
+use quorate_crds::{Cause, DistributedConfig, ObjectVersion};
 use quorate_resolve::{Keys, SourceKind, SourceRef, Sources};
 
-use super::{Inner, Store, key_of};
+use super::{Inner, Store, config_ref, key_of};
 use crate::Key;
 
 /// The limit for cached ConfigMaps and Secrets, in bytes. Beyond it, content is fetched again when
 /// needed.
 pub(super) const CONTENT_BUDGET: usize = 8 * 1024 * 1024;
 
+/// What a key costs beside its name and its bytes. An object may have 100,000 empty ones.
+const KEY_OVERHEAD: usize = 64;
+
 /// The objects that a config refers to, as read for one run.
 #[derive(Clone, Debug, Default)]
 pub struct SourceSnapshot {
     /// Their content.
     pub content: Sources,
+    /// The size of the ConfigMaps and Secrets among them.
+    pub bytes: usize,
     /// The uids of the Secrets among them.
     pub secret_uids: BTreeMap<SourceRef, String>,
+    /// The versions of the ConfigMaps and Secrets.
+    versions: BTreeMap<SourceRef, ObjectVersion>,
+}
+
+impl SourceSnapshot {
+    /// The versions of a config and of these sources.
+    #[must_use]
+    pub fn view(&self, config: &DistributedConfig) -> Cause {
+        let version = |config: &DistributedConfig, resource_version| {
+            let metadata = &config.metadata;
+            ObjectVersion::new(
+                metadata.uid.as_deref(),
+                metadata.generation,
+                resource_version,
+            )
+        };
+        // Rollout commands are annotations, which do not change the generation.
+        let own = version(config, config.metadata.resource_version.as_deref());
+        let taken_in = self.content.configs.iter().map(|(source, config)| {
+            let version = config.as_ref().map(|config| version(config, None));
+            (source.clone(), version.unwrap_or_default())
+        });
+        taken_in
+            .chain(self.versions.clone())
+            .chain([(config_ref(&Key::of(config)), own)])
+            .map(|(source, version)| (source.to_string(), version))
+            .collect()
+    }
 }
 
 /// The sources that are not cached.
@@ -30,7 +64,7 @@ pub struct SourceSnapshot {
 pub struct Unfetched {
     /// ConfigMaps and Secrets, with the epochs to cache them under.
     pub contents: Vec<(SourceRef, u64)>,
-    /// Configs in namespaces whose configs are not listed.
+    /// Configs in namespaces whose configs are not listed, and withheld ones.
     pub configs: Vec<SourceRef>,
 }
 
@@ -58,8 +92,12 @@ pub struct SourceContent {
 impl SourceContent {
     /// Adds the object to the snapshot of a run.
     pub fn add_to(&self, source: &SourceRef, snapshot: &mut SourceSnapshot) {
+        snapshot.bytes += self.bytes();
         let keys = self.keys.clone();
         snapshot.content.keys.insert(source.clone(), keys);
+        let version =
+            ObjectVersion::new(self.uid.as_deref(), None, self.resource_version.as_deref());
+        snapshot.versions.insert(source.clone(), version);
         if let (SourceKind::Secret, Some(uid)) = (source.kind, &self.uid) {
             snapshot.secret_uids.insert(source.clone(), uid.clone());
         }
@@ -68,7 +106,8 @@ impl SourceContent {
     /// The size of its keys and their bytes.
     fn bytes(&self) -> usize {
         let keys = self.keys.iter().flat_map(|keys| &keys.0);
-        keys.map(|(name, value)| name.len() + value.len()).sum()
+        keys.map(|(name, value)| KEY_OVERHEAD + name.len() + value.len())
+            .sum()
     }
 }
 
@@ -153,8 +192,9 @@ impl Store {
     /// missed.
     pub fn set_references(&self, key: &Key, references: BTreeSet<SourceRef>) {
         let mut inner = self.lock();
-        inner.set_references(key, references);
-        inner.drop_if_unused(key);
+        if inner.live_entry(key).is_some() {
+            inner.set_references(key, references);
+        }
     }
 
     /// Adds the cached sources to the snapshot, and returns the others.
@@ -166,11 +206,16 @@ impl Store {
             if source.kind == SourceKind::DistributedConfig {
                 let key = key_of(source);
                 match inner.config(&key).cloned() {
-                    None if !inner.is_listed(&key.namespace) => {
+                    None if !inner.is_listed(&key.namespace) || inner.is_withheld(&key) => {
                         unfetched.configs.push(source.clone());
                     }
                     known => drop(snapshot.content.configs.insert(source.clone(), known)),
                 }
+                continue;
+            }
+            // The config of this run was deleted, so nothing would ever remove a cache entry.
+            if !inner.referrers.contains_key(source) {
+                unfetched.contents.push((source.clone(), now));
                 continue;
             }
             let content = inner
@@ -184,6 +229,21 @@ impl Store {
             match &content.known {
                 Some(known) => known.add_to(source, snapshot),
                 None => unfetched.contents.push((source.clone(), content.epoch)),
+            }
+        }
+        unfetched
+    }
+
+    /// Returns all of these sources as unfetched, whatever is cached.
+    pub fn bypass_cache(&self, needed: &BTreeSet<SourceRef>) -> Unfetched {
+        let inner = self.lock();
+        let mut unfetched = Unfetched::default();
+        for source in needed.iter().cloned() {
+            if source.kind == SourceKind::DistributedConfig {
+                unfetched.configs.push(source);
+            } else {
+                let epoch = inner.contents.get(&source).map_or(0, |slot| slot.epoch);
+                unfetched.contents.push((source, epoch));
             }
         }
         unfetched

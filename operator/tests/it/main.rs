@@ -1,10 +1,16 @@
 //! The integration tests of this crate, in one program that is linked once.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
+mod archive;
+mod failing_runs;
+mod newer_versions;
 mod pods;
 mod restart;
 mod rollout_simulation;
+mod stale_views;
 mod support;
+mod tenants;
 mod upgrades;
 mod watches;
+mod who_counts;
 mod writes;

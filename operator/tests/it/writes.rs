@@ -227,19 +227,10 @@ async fn an_existing_log_entry_is_compared_not_replaced() {
     server.edit(&entry, |entry| {
         entry["metadata"]["ownerReferences"] = json!([]);
     });
-    let error = run(&server.operator(&[]), &key())
-        .await
-        .unwrap_err()
-        .to_string();
+    run(&server.operator(&[]), &key()).await.unwrap();
     assert_eq!(
-        error,
-        "Secret shop/web.quorate-r1 is not the log entry of this revision: delete or rename it"
-    );
-    let (ready, reason, message) = ready(&server);
-    assert_eq!((ready.as_str(), reason.as_str()), ("False", "LogNameTaken"));
-    assert!(
-        message.starts_with("revision 1 stays published: "),
-        "{message}"
+        status(&server)["conditions"][3]["message"],
+        "revision 1 is not in the log: Secret shop/web.quorate-r1 is not the log entry of this revision: delete or rename it; retrying"
     );
 }
 
@@ -282,7 +273,7 @@ async fn a_forbidden_read_names_the_layer_and_revision() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(run(&operator, &key()).await.is_err());
     let (ready, reason, message) = ready(&server);
-    assert_eq!((ready.as_str(), reason.as_str()), ("False", "ReadDenied"));
+    assert_eq!((ready.as_str(), reason.as_str()), ("Unknown", "ReadDenied"));
     assert!(
         message
             .starts_with("revision 1 stays published: layer region: get ConfigMap shop/region: "),

@@ -55,7 +55,7 @@ pub fn path_of(name: &str) -> Result<PathBuf> {
 /// # Errors
 /// When the operator does not start.
 pub async fn operator(kubeconfig: &Path, arguments: &[&str], log: &Path) -> Result<Program> {
-    start("quorate-operator", kubeconfig, arguments, log).await
+    start(&path_of("quorate-operator")?, kubeconfig, arguments, log).await
 }
 
 /// Starts a sidecar and waits until it listens.
@@ -63,10 +63,19 @@ pub async fn operator(kubeconfig: &Path, arguments: &[&str], log: &Path) -> Resu
 /// # Errors
 /// When the sidecar does not start.
 pub async fn sidecar(kubeconfig: &Path, arguments: &[&str], log: &Path) -> Result<Program> {
-    start("quorate-sidecar", kubeconfig, arguments, log).await
+    start(&path_of("quorate-sidecar")?, kubeconfig, arguments, log).await
 }
 
-async fn start(name: &str, kubeconfig: &Path, arguments: &[&str], log: &Path) -> Result<Program> {
+/// Starts an operator or a sidecar of any build, and waits until it listens.
+///
+/// # Errors
+/// When the program does not start.
+pub async fn start(
+    program: &Path,
+    kubeconfig: &Path,
+    arguments: &[&str],
+    log: &Path,
+) -> Result<Program> {
     // Removes the log of an earlier run.
     let _ = std::fs::remove_file(log);
     let mut args: Vec<String> = arguments.iter().map(|arg| (*arg).to_owned()).collect();
@@ -76,8 +85,8 @@ async fn start(name: &str, kubeconfig: &Path, arguments: &[&str], log: &Path) ->
         // The gates and clusters of tests are on this machine.
         ("QUORATE_ALLOWED_DESTINATIONS", "127.0.0.1".to_owned()),
     ];
-    let mut process = Process::start(&path_of(name)?, &args, &environment, log)?;
-    let address = wait_for(&format!("{name} to listen"), || {
+    let mut process = Process::start(program, &args, &environment, log)?;
+    let address = wait_for(&format!("{} to listen", program.display()), || {
         // In this order, so that the output of an ended program is complete.
         let (ended, output) = (process.ended(), process.output());
         async move {
@@ -103,6 +112,22 @@ async fn start(name: &str, kubeconfig: &Path, arguments: &[&str], log: &Path) ->
 }
 
 impl Program {
+    /// Waits until a sidecar serves its local API, and returns the address.
+    ///
+    /// # Errors
+    /// When it does not.
+    pub async fn api_address(&self) -> Result<String> {
+        wait_for("the local API", || async {
+            let output = self.process.output();
+            let rest = output
+                .split_once(" api=")
+                .and_then(|(_, rest)| rest.split_once('\n'));
+            rest.map(|(address, _)| address.trim().to_owned())
+                .ok_or_else(|| output.clone())
+        })
+        .await
+    }
+
     /// Sends a GET request. Returns the status and the body.
     ///
     /// # Errors
@@ -135,7 +160,7 @@ pub async fn http_get(address: &str, path: &str) -> Result<(u16, String)> {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let mut stream = tokio::net::TcpStream::connect(address).await?;
     stream
-        .write_all(format!("GET {path} HTTP/1.0\r\nhost: x\r\n\r\n").as_bytes())
+        .write_all(format!("GET {path} HTTP/1.0\r\nhost: localhost\r\n\r\n").as_bytes())
         .await?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await?;

@@ -1,0 +1,92 @@
+//! Takes configs into the store, as far as they are readable and within their namespace's budget.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
+use quorate_client::{MAX_OBJECT_WEIGHT, Raw, Unreadable};
+use quorate_crds::{DistributedConfig, DistributedConfigSpec, unknown_field};
+use quorate_telemetry::Category;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use crate::{
+    Key, Operator,
+    api::{ApiError, call, found, get_raw},
+    store::{Withheld, WithheldReason},
+};
+
+/// Records a created or changed config. One that there is no room for is not even parsed.
+pub fn record(operator: &Operator, raw: &Raw<DistributedConfig>) {
+    let (store, identity, weight) = (&operator.store, raw.identity(), raw.weight());
+    let config = if weight > MAX_OBJECT_WEIGHT {
+        Err(WithheldReason::TooLarge)
+    } else if store.has_room(identity, weight) {
+        parse(raw)
+    } else {
+        Err(WithheldReason::OverBudget(weight))
+    };
+    match config {
+        Ok(mut config) => {
+            keep_newest_entry(&mut config.metadata.managed_fields);
+            store.admit(&Key::from(identity), weight);
+            store.config_applied(config);
+        }
+        Err(reason) => {
+            operator.metrics.error(Category::Content);
+            store.withhold(Withheld {
+                identity: identity.clone(),
+                reason,
+            });
+        }
+    }
+}
+
+/// Parses a config, unless that would lose a part of its spec.
+pub(super) fn parse(raw: &Raw<DistributedConfig>) -> Result<DistributedConfig, WithheldReason> {
+    #[derive(Deserialize)]
+    struct Stored<'a> {
+        #[serde(borrow)]
+        spec: &'a RawValue,
+    }
+    let Stored { spec } =
+        serde_json::from_str(raw.json()).map_err(|_| WithheldReason::Unreadable)?;
+    let unknown = match raw.parse() {
+        Ok(config) => match unknown_field(spec, &config.spec) {
+            Some(field) => format!("the field spec{field}"),
+            None => return Ok(config),
+        },
+        Err(Unreadable::TooLarge(_)) => return Err(WithheldReason::TooLarge),
+        Err(Unreadable::Malformed(_)) => match DistributedConfigSpec::deserialize(spec) {
+            // Who reads the status can read the quoted value too.
+            Err(error) => format!("a value in the spec ({:.200})", error.to_string()),
+            Ok(_) => return Err(WithheldReason::Unreadable),
+        },
+    };
+    Err(WithheldReason::Unsupported(unknown))
+}
+
+/// Reads a config by quorum, without parsing it.
+///
+/// # Errors
+/// Those of the API server. A missing config is no error.
+pub async fn read(
+    operator: &Operator,
+    key: &Key,
+) -> Result<Option<Raw<DistributedConfig>>, ApiError> {
+    let read = get_raw(&operator.client, key);
+    found(call(|| format!("get DistributedConfig {key}"), read).await)
+}
+
+/// Keeps only the last change, which is all that is reported.
+fn keep_newest_entry(entries: &mut Option<Vec<ManagedFieldsEntry>>) {
+    let own = entries
+        .take()
+        .unwrap_or_default()
+        .into_iter()
+        .filter(|e| e.subresource.as_deref() != Some("status"));
+    let newest = own.max_by_key(|entry| entry.time.as_ref().map(|time| time.0));
+    *entries = newest.map(|entry| {
+        vec![ManagedFieldsEntry {
+            fields_v1: None,
+            ..entry
+        }]
+    });
+}
