@@ -1,4 +1,4 @@
-//! Model checks the quorum register with the acceptors' own code: three acceptors, two proposers,
+//! Model checks the quorum register with its own acceptors and proposers: three and two of them,
 //! and messages that are lost, duplicated and reordered. `make soak` searches deeper.
 //!
 //! A sent message stays available: it may arrive at any time, never, or repeatedly. This also
@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::search::{search, soak_depth};
-use quorate_coordination::quorum::{Accepted, AcceptorState, Ballot};
+use quorate_coordination::quorum::{Accepted, AcceptorState, Ballot, Prepared, Proposer};
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
 const ACCEPTORS: usize = 3;
@@ -35,32 +35,23 @@ type List = Vec<u8>;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Message {
     Prepare(Ballot),
-    Promised(Ballot, usize, Option<(Ballot, List)>),
+    Promised(Ballot, usize, Option<Accepted<List>>),
     Accept(Ballot, List),
     Accepted(Ballot, usize),
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-enum Phase {
-    #[default]
-    Idle,
-    Preparing(Ballot, BTreeMap<usize, Option<(Ballot, List)>>),
-    Accepting(Ballot, List, BTreeSet<usize>),
-    /// The value is chosen, and the next ballot is promised.
-    Steady(Ballot, List),
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Proposer {
+/// A proposer, and how often it has begun a write with and without a prepare.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Client {
     starts: u8,
     steady: u8,
-    phase: Phase,
+    proposer: Proposer<List>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct System {
     acceptors: Vec<AcceptorState<List>>,
-    proposers: Vec<Proposer>,
+    clients: Vec<Client>,
     sent: BTreeSet<Message>,
     /// Everything that was ever accepted, and by which acceptor.
     accepted: BTreeSet<(Ballot, List, usize)>,
@@ -109,10 +100,7 @@ impl Quorum {
         let answer = match message {
             Message::Prepare(ballot) => {
                 let next = state.prepare(ballot).ok()?.unwrap_or(state);
-                let had = next
-                    .accepted
-                    .clone()
-                    .map(|Accepted { ballot, value }| (ballot, value));
+                let had = next.accepted.clone();
                 system.acceptors[to] = next;
                 Message::Promised(ballot.clone(), to, had)
             }
@@ -129,58 +117,35 @@ impl Quorum {
         system.sent.insert(answer);
         Some(())
     }
-
-    fn answer(&self, system: &mut System, message: &Message) -> Option<()> {
-        let majority = if self.variant == Variant::AnyMajority {
-            1
-        } else {
-            MAJORITY
-        };
-        let (Message::Promised(ballot, ..) | Message::Accepted(ballot, _)) = message else {
-            return None;
-        };
-        let number = proposer(ballot);
-        let mut phase = system.proposers[number].phase.clone();
-        match (&mut phase, message) {
-            (Phase::Preparing(own, promises), Message::Promised(_, from, had)) if own == ballot => {
-                if promises.insert(*from, had.clone()).is_some() {
-                    return None;
-                }
-                if promises.len() >= majority {
-                    let (latest, mut list) = promises
-                        .values()
-                        .flatten()
-                        .max()
-                        .cloned()
-                        .unwrap_or_default();
-                    // Each round may have one value only.
-                    phase = if latest.round >= own.round {
-                        Phase::Idle
-                    } else {
-                        list.push(u8::try_from(number).unwrap());
-                        system
-                            .sent
-                            .insert(Message::Accept(own.clone(), list.clone()));
-                        Phase::Accepting(own.clone(), list, BTreeSet::new())
-                    };
-                }
-            }
-            (Phase::Accepting(own, list, accepts), Message::Accepted(_, from)) if own == ballot => {
-                if !accepts.insert(*from) {
-                    return None;
-                }
-                if accepts.len() >= majority {
-                    phase = Phase::Steady(own.clone(), list.clone());
-                }
-            }
-            _ => return None,
-        }
-        system.proposers[number].phase = phase;
-        Some(())
-    }
 }
 
 impl System {
+    fn answer(&mut self, message: Message) {
+        match message {
+            Message::Promised(ballot, from, had) => {
+                let own = &mut self.clients[proposer(&ballot)].proposer;
+                if let Some(Prepared::After(latest)) = own.promised(&ballot, from, had) {
+                    self.append(
+                        ballot,
+                        latest.map(|latest| latest.value).unwrap_or_default(),
+                    );
+                }
+            }
+            Message::Accepted(ballot, from) => {
+                self.clients[proposer(&ballot)]
+                    .proposer
+                    .accepted(&ballot, from);
+            }
+            Message::Prepare(_) | Message::Accept(..) => {}
+        }
+    }
+
+    /// Proposes a list, with the ballot's proposer appended.
+    fn append(&mut self, ballot: Ballot, mut list: List) {
+        list.push(u8::try_from(proposer(&ballot)).unwrap());
+        self.sent.insert(Message::Accept(ballot, list));
+    }
+
     /// Returns the values that a majority accepted, in the order of their ballots.
     fn chosen(&self) -> BTreeMap<&Ballot, &List> {
         let by_many = |ballot: &Ballot| {
@@ -198,10 +163,14 @@ impl System {
     }
 
     fn agrees(&self) -> bool {
-        let chosen: Vec<_> = self.chosen().into_iter().collect();
-        chosen
-            .windows(2)
-            .all(|pair| pair[1].1.starts_with(pair[0].1) && pair[0].0.round < pair[1].0.round)
+        let chosen = self.chosen();
+        let mut confirmed = self.clients.iter().filter_map(|own| own.proposer.leads());
+        let are_chosen = confirmed.all(|ballot| chosen.contains_key(ballot));
+        let chosen: Vec<_> = chosen.into_iter().collect();
+        are_chosen
+            && chosen
+                .windows(2)
+                .all(|pair| pair[1].1.starts_with(pair[0].1) && pair[0].0.round < pair[1].0.round)
     }
 }
 
@@ -210,9 +179,19 @@ impl Model for Quorum {
     type Action = Action;
 
     fn init_states(&self) -> Vec<System> {
+        let members = if self.variant == Variant::AnyMajority {
+            1
+        } else {
+            ACCEPTORS
+        };
+        let client = |number: usize| Client {
+            starts: 0,
+            steady: 0,
+            proposer: Proposer::new(number.to_string(), members),
+        };
         vec![System {
             acceptors: vec![AcceptorState::default(); ACCEPTORS],
-            proposers: vec![Proposer::default(); PROPOSERS],
+            clients: (0..PROPOSERS).map(client).collect(),
             sent: BTreeSet::new(),
             accepted: BTreeSet::new(),
             forgot: false,
@@ -220,12 +199,12 @@ impl Model for Quorum {
     }
 
     fn actions(&self, system: &System, actions: &mut Vec<Action>) {
-        for (number, proposer) in system.proposers.iter().enumerate() {
-            if proposer.starts < self.starts[number] && !matches!(proposer.phase, Phase::Steady(..))
-            {
+        for (number, client) in system.clients.iter().enumerate() {
+            let leads = client.proposer.leads().is_some();
+            if client.starts < self.starts[number] && !leads {
                 actions.push(Action::Start(number));
             }
-            if proposer.steady < self.steady && matches!(proposer.phase, Phase::Steady(..)) {
+            if client.steady < self.steady && leads {
                 actions.push(Action::Next(number));
             }
         }
@@ -249,29 +228,22 @@ impl Model for Quorum {
         let mut next = system.clone();
         match action {
             Action::Start(number) => {
-                let own = &mut next.proposers[number];
-                own.starts += 1;
+                let own = &mut next.clients[number];
                 // The rounds of the two proposers are equal or differ, so each may or may not know
                 // of the other's.
-                let ballot = Ballot {
-                    round: 2 * u64::from(own.starts) - 1,
-                    proposer: number.to_string(),
-                };
-                own.phase = Phase::Preparing(ballot.clone(), BTreeMap::new());
-                next.sent.insert(Message::Prepare(ballot));
+                own.proposer.observe(2 * u64::from(own.starts));
+                own.starts += 1;
+                next.sent.insert(Message::Prepare(own.proposer.prepare()));
             }
             Action::Next(number) => {
-                let own = &mut next.proposers[number];
+                let own = &mut next.clients[number];
                 own.steady += 1;
-                let Phase::Steady(ballot, mut list) = own.phase.clone() else {
-                    return None;
-                };
-                list.push(u8::try_from(number).unwrap());
-                own.phase = Phase::Accepting(ballot.next(), list.clone(), BTreeSet::new());
-                next.sent.insert(Message::Accept(ballot.next(), list));
+                let base = own.proposer.leads()?.clone();
+                let ballot = own.proposer.resume(&base)?;
+                next.append(ballot, system.chosen().remove(&base)?.clone());
             }
             Action::Arrive(message, to) => self.arrive(&mut next, &message, to)?,
-            Action::Answer(message) => self.answer(&mut next, &message)?,
+            Action::Answer(message) => next.answer(message),
             Action::Forget(acceptor) => {
                 next.acceptors[acceptor] = AcceptorState::default();
                 next.forgot = true;

@@ -1,6 +1,6 @@
-//! Model checks a change of members with the acceptors' own code: three acceptors are replaced by
-//! one of them and two new ones, while two proposers append to the value. `make soak` searches
-//! deeper.
+//! Model checks a change of members with the register's own acceptors and proposers: three
+//! acceptors are replaced by one of them and two new ones, while two proposers append to the value.
+//! `make soak` searches deeper.
 //!
 //! A sent request stays available: it may arrive at any time, never, or repeatedly, and its reply
 //! may be lost. A late reply needs no state of its own: it equals one in time to a slow proposer.
@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::search::{search, soak_depth};
 use quorate_coordination::quorum::{
-    Accepted, AcceptorState, Ballot, Chosen, Membership, NextEpoch,
+    Accepted, AcceptorState, Ballot, Chosen, Membership, NextEpoch, Prepared, Proposer,
 };
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
@@ -59,27 +59,20 @@ enum Message {
     Accept(Ballot, Value, State),
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-enum Phase {
-    #[default]
-    Idle,
-    Preparing(Ballot, BTreeMap<&'static str, Option<Accepted<Value>>>),
-    Accepting(Ballot, Value, BTreeSet<&'static str>),
-}
-
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Proposer {
+struct Client {
     round: u64,
     /// The latest known members, as the state of one of them.
     there: State,
     changed: bool,
-    phase: Phase,
+    /// The proposer of the write in progress.
+    proposer: Option<Proposer<Value>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct System {
     acceptors: BTreeMap<&'static str, State>,
-    proposers: Vec<Proposer>,
+    proposers: Vec<Client>,
     sent: BTreeSet<Message>,
     /// Everything that was ever accepted, by epoch and ballot, and by which acceptors.
     accepted: BTreeMap<(u64, Ballot), (Value, BTreeSet<&'static str>)>,
@@ -177,53 +170,42 @@ impl MemberChange {
         if begins.membership != own.there.membership {
             return;
         }
-        own.phase = match (own.phase.clone(), message) {
-            (Phase::Preparing(round, mut promises), Message::Prepare(..)) if round == *ballot => {
-                promises.insert(from, state.accepted);
-                if promises.len() < MAJORITY {
-                    Phase::Preparing(round, promises)
-                } else {
-                    let latest = promises
-                        .into_values()
-                        .flatten()
-                        .max_by(|one, other| one.ballot.cmp(&other.ballot));
-                    let latest = latest.or(self.nothing());
-                    let (phase, request) = self.proposed(&mut own, round, latest);
-                    system.sent.extend(request);
-                    phase
-                }
-            }
-            (Phase::Accepting(round, value, mut accepts), Message::Accept(..))
-                if round == *ballot =>
-            {
-                accepts.insert(from);
-                if accepts.len() < MAJORITY {
-                    Phase::Accepting(round, value, accepts)
-                } else {
-                    self.followed(&mut own, round, value)
-                }
-            }
-            (phase, _) => phase,
+        let Some(proposer) = &mut own.proposer else {
+            return;
         };
+        let member = usize::from(from.as_bytes()[0]);
+        match message {
+            Message::Prepare(..) => match proposer.promised(ballot, member, state.accepted) {
+                Some(Prepared::After(latest)) => {
+                    let latest = latest.unwrap_or_else(nothing);
+                    system
+                        .sent
+                        .extend(self.proposed(&mut own, ballot.clone(), latest));
+                }
+                Some(Prepared::RoundUsed) => own.proposer = None,
+                None => {}
+            },
+            Message::Accept(_, value, _) => {
+                if proposer.accepted(ballot, member) {
+                    self.followed(&mut own, ballot.clone(), value.clone());
+                }
+            }
+        }
         system.proposers[number] = own;
     }
 
     /// Lets a proposer that knows the latest value propose the next one. Returns its request.
     fn proposed(
         &self,
-        own: &mut Proposer,
+        own: &mut Client,
         round: Ballot,
-        latest: Option<Accepted<Value>>,
-    ) -> (Phase, Option<Message>) {
+        latest: Accepted<Value>,
+    ) -> Option<Message> {
         let number: u8 = round.proposer.parse().unwrap();
-        // Each round may have one value only.
-        let Some(Accepted { ballot, mut value }) =
-            latest.filter(|latest| latest.ballot.round < round.round)
-        else {
-            return (Phase::Idle, None);
-        };
+        let Accepted { ballot, mut value } = latest;
         if value.next.is_some() && self.variant == Variant::Early {
-            return (self.followed(own, round, value), None);
+            self.followed(own, round, value);
+            return None;
         }
         if value.next.is_none() && number == 0 && !own.changed {
             own.changed = true;
@@ -234,33 +216,18 @@ impl MemberChange {
         } else if value.next.is_none() {
             value.value.get_or_insert_default().push(number);
         }
-        let request = Message::Accept(round.clone(), value.clone(), own.there.clone());
-        let phase = Phase::Accepting(round, value, BTreeSet::new());
-        (phase, Some(request))
+        Some(Message::Accept(round, value, own.there.clone()))
     }
 
     /// Lets a proposer continue after a chosen value, in the next epoch if the value names one.
-    fn followed(&self, own: &mut Proposer, ballot: Ballot, chosen: Value) -> Phase {
-        if let Some(NextEpoch { membership, after }) = chosen.next {
-            let ballot = if self.variant == Variant::Higher {
-                ballot
-            } else {
-                after
-            };
-            let accepted = Accepted {
-                ballot,
-                value: Chosen {
-                    value: chosen.value,
-                    next: None,
-                },
-            };
-            own.there = State {
-                membership,
-                accepted: Some(accepted),
-                ..State::default()
-            };
+    fn followed(&self, own: &mut Client, ballot: Ballot, chosen: Value) {
+        own.proposer = None;
+        if let Some(mut next) = chosen.next {
+            if self.variant == Variant::Higher {
+                next.after = ballot;
+            }
+            own.there = next.first_state(chosen.value);
         }
-        Phase::Idle
     }
 
     /// Lets the first proposer change the members with the votes of a majority.
@@ -277,17 +244,16 @@ impl MemberChange {
         system.sent.clear();
         system
     }
+}
 
-    /// The value of a proposer that finds none. That happens only if new members start empty.
-    fn nothing(&self) -> Option<Accepted<Value>> {
-        let none = Accepted {
-            ballot: Ballot::default(),
-            value: Chosen {
-                value: None,
-                next: None,
-            },
-        };
-        Some(none).filter(|_| self.variant == Variant::Empty)
+/// The value of a proposer that finds none. That happens only if new members start empty.
+fn nothing() -> Accepted<Value> {
+    Accepted {
+        ballot: Ballot::default(),
+        value: Chosen {
+            value: None,
+            next: None,
+        },
     }
 }
 
@@ -334,11 +300,11 @@ impl Model for MemberChange {
             .accept(&ballot(1, 9), &first, &ballot(1, 9))
             .unwrap()
             .unwrap();
-        let proposer = Proposer {
+        let proposer = Client {
             round: 0,
             there: with_value.clone(),
             changed: false,
-            phase: Phase::Idle,
+            proposer: None,
         };
         let system = System {
             acceptors: BTreeMap::from([
@@ -387,9 +353,12 @@ impl Model for MemberChange {
             Action::Start(number, round) => {
                 let own = &mut next.proposers[number];
                 own.round = round;
-                own.phase = Phase::Preparing(ballot(round, number), BTreeMap::new());
+                let proposer = own
+                    .proposer
+                    .insert(Proposer::new(number.to_string(), BEFORE.len()));
+                proposer.observe(round - 1);
                 next.sent
-                    .insert(Message::Prepare(ballot(round, number), own.there.clone()));
+                    .insert(Message::Prepare(proposer.prepare(), own.there.clone()));
             }
             Action::Arrive(message, to, answered) => match self.arrive(&mut next, &message, to) {
                 Answer::Has(state) if answered => self.answered(&mut next, &message, (to, state)),
@@ -397,7 +366,7 @@ impl Model for MemberChange {
                     let (Message::Prepare(ballot, _) | Message::Accept(ballot, ..)) = &*message;
                     let own = &mut next.proposers[ballot.proposer.parse::<usize>().unwrap()];
                     if own.there.membership.epoch < moved.membership.epoch {
-                        (own.there, own.phase) = (moved, Phase::Idle);
+                        (own.there, own.proposer) = (moved, None);
                     }
                 }
                 _ => {}

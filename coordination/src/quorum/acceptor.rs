@@ -57,8 +57,13 @@ impl Membership {
     /// Returns the size of a majority.
     #[must_use]
     pub fn majority(&self) -> usize {
-        self.members.len() / 2 + 1
+        majority_of(self.members.len())
     }
+}
+
+/// Returns the size of a majority of this many members.
+pub const fn majority_of(members: usize) -> usize {
+    members / 2 + 1
 }
 
 /// Lists the names of the clusters, for messages.

@@ -37,7 +37,7 @@ pub enum AcceptorReply<S> {
     /// The member rejected the request.
     Refused(HigherPromise),
     /// The epoch has ended. This is the member's state in a later epoch.
-    Moved(AcceptorState<S>),
+    Moved(Box<AcceptorState<S>>),
     /// The member sent no reply, or an inconclusive one, for this reason.
     Silent(String),
 }
@@ -119,7 +119,7 @@ impl<S: Clone + PartialEq + Send + Sync + 'static, R: Register<State = AcceptorS
             }
             *highest = at.version.token();
             if at.state.membership.epoch > self.membership.epoch {
-                return Err(AcceptorReply::Moved(at.state));
+                return Err(AcceptorReply::Moved(at.state.into()));
             }
             if !at.state.is_member(&self.membership, &self.name) {
                 return Err(silent(RECREATED));

@@ -50,6 +50,22 @@ pub struct NextEpoch {
     pub after: Ballot,
 }
 
+impl NextEpoch {
+    /// Returns the state that this epoch's acceptors start with, if the register has this value.
+    #[must_use]
+    pub fn first_state<S>(self, value: Option<S>) -> AcceptorState<Chosen<S>> {
+        let accepted = value.is_some().then_some(Accepted {
+            ballot: self.after,
+            value: Chosen { value, next: None },
+        });
+        AcceptorState {
+            membership: self.membership,
+            accepted,
+            ..AcceptorState::default()
+        }
+    }
+}
+
 /// Access to the acceptors on all clusters.
 pub trait Transport<S: Value>: Send + Sync + 'static {
     /// An acceptor's register.
@@ -268,23 +284,10 @@ impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
                     state:
                         Chosen {
                             value,
-                            next: Some(NextEpoch { membership, after }),
+                            next: Some(next),
                         },
                     ..
-                }) => {
-                    let accepted = value.map(|value| Accepted {
-                        ballot: after,
-                        value: Chosen {
-                            value: Some(value),
-                            next: None,
-                        },
-                    });
-                    AcceptorState {
-                        membership,
-                        accepted,
-                        ..AcceptorState::default()
-                    }
-                }
+                }) => next.first_state(value),
                 Err(EpochError::Moved(there)) => *there,
                 Err(EpochError::Failed(failure)) => return Err(failure),
             };
