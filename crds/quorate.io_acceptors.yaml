@@ -81,6 +81,15 @@ spec:
                 format: int64
                 minimum: 0.0
                 type: integer
+              firstMembers:
+                additionalProperties:
+                  description: The uid of an Acceptor.
+                  maxLength: 64
+                  type: string
+                description: |-
+                  The uids of the acceptors that the register was created with, by cluster name. They tell it
+                  from other registers of the same name. In epoch 0, they reserve this acceptor for it.
+                type: object
               members:
                 additionalProperties:
                   description: The uid of an Acceptor.
@@ -124,6 +133,8 @@ spec:
               rule: self.epoch > oldSelf.epoch || !has(self.accepted) || (has(oldSelf.accepted) && self.accepted == oldSelf.accepted) || self.accepted.ballot.round > oldSelf.promised.round || (self.accepted.ballot.round == oldSelf.promised.round && self.accepted.ballot.proposer >= oldSelf.promised.proposer)
             - message: a ballot has only one value
               rule: self.epoch > oldSelf.epoch || !has(self.accepted) || !has(oldSelf.accepted) || self.accepted.ballot != oldSelf.accepted.ballot || self.accepted.value == oldSelf.accepted.value
+            - message: 'spec.firstMembers never changes in a member: an acceptor belongs to one register'
+              rule: oldSelf.epoch == 0 || (has(self.firstMembers) == has(oldSelf.firstMembers) && (!has(self.firstMembers) || self.firstMembers == oldSelf.firstMembers))
             - message: an acceptor with an epoch has members
               rule: self.epoch == 0 || has(self.members)
             - message: 'an acceptor without an epoch is empty: set spec.epoch and spec.members first'

@@ -38,6 +38,7 @@ pub const MAX_ACCEPTOR_VALUE: usize = 256 * 1024;
     validation = Rule::new("self.epoch > oldSelf.epoch || has(self.accepted) || !has(oldSelf.accepted)").message("spec.accepted is never removed"),
     validation = Rule::new("self.epoch > oldSelf.epoch || !has(self.accepted) || (has(oldSelf.accepted) && self.accepted == oldSelf.accepted) || self.accepted.ballot.round > oldSelf.promised.round || (self.accepted.ballot.round == oldSelf.promised.round && self.accepted.ballot.proposer >= oldSelf.promised.proposer)").message("nothing is accepted below spec.promised: another proposer came first"),
     validation = Rule::new("self.epoch > oldSelf.epoch || !has(self.accepted) || !has(oldSelf.accepted) || self.accepted.ballot != oldSelf.accepted.ballot || self.accepted.value == oldSelf.accepted.value").message("a ballot has only one value"),
+    validation = Rule::new("oldSelf.epoch == 0 || (has(self.firstMembers) == has(oldSelf.firstMembers) && (!has(self.firstMembers) || self.firstMembers == oldSelf.firstMembers))").message("spec.firstMembers never changes in a member: an acceptor belongs to one register"),
     validation = Rule::new("self.epoch == 0 || has(self.members)").message("an acceptor with an epoch has members"),
     validation = Rule::new("self.epoch > 0 || (!has(self.members) && !has(self.accepted))").message("an acceptor without an epoch is empty: set spec.epoch and spec.members first")
 )]
@@ -53,6 +54,12 @@ pub struct AcceptorSpec {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(length(max = 15))]
     pub members: BTreeMap<String, AcceptorUid>,
+
+    /// The uids of the acceptors that the register was created with, by cluster name. They tell it
+    /// from other registers of the same name. In epoch 0, they reserve this acceptor for it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(length(max = 15))]
+    pub first_members: BTreeMap<String, AcceptorUid>,
 
     /// The promise: nothing below this ballot is accepted.
     pub promised: AcceptorBallot,

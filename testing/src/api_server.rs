@@ -122,6 +122,11 @@ struct State {
 }
 
 impl ApiServer {
+    /// Numbers a new server among several, so that its versions and uids differ from theirs.
+    pub fn set_number(&self, number: u64) {
+        self.state().version = number * 1_000_000;
+    }
+
     /// Returns a client, whose default namespace is `shop`.
     pub fn client(&self) -> Client {
         let server = self.clone();

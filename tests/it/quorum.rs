@@ -229,7 +229,13 @@ async fn the_api_server_enforces_acceptor_promises() {
         members: others,
         promised: ballot(1, "a"),
         accepted: Some(accepted(1, "a", "9")),
+        ..AcceptorSpec::default()
     };
+    let of_another_register = AcceptorSpec {
+        first_members: moved.members.clone(),
+        ..moved.clone()
+    };
+    step(of_another_register, "spec.firstMembers never changes").await;
     step(
         AcceptorSpec {
             accepted: Some(accepted(2, "a", "9")),
@@ -412,6 +418,12 @@ async fn a_register_lost_everywhere_is_not_recreated() {
                 .unwrap();
         }
     };
+    let in_use = quorum(&clients, &session).forget("orders").await;
+    let message = in_use.unwrap_err().to_string();
+    assert!(
+        message.contains("asia has one: delete it there (kubectl delete acceptor orders)"),
+        "{message}"
+    );
     lose().await;
     // Acceptors that are created by hand do not replace the lost ones.
     for number in 0..NAMES.len() {
@@ -434,15 +446,6 @@ async fn a_register_lost_everywhere_is_not_recreated() {
             "{message}"
         );
         if made_again {
-            let message = quorum(&clients, &session)
-                .forget("orders")
-                .await
-                .unwrap_err()
-                .to_string();
-            assert!(
-                message.contains("asia has one: delete it there (kubectl delete acceptor orders)"),
-                "{message}"
-            );
             lose().await;
         }
     }
@@ -545,26 +548,11 @@ async fn members_change_while_clients_continue() {
         register(&clients, "orders").await.unwrap(),
     );
     assert_eq!(old.add(1).await.unwrap().after, 1);
-    let message = register(&clients[2..], "orders").await;
-    assert!(
-        message.is_ok(),
-        "asia alone knows nothing of it: another register of that name, until it is one of its members"
-    );
-    let message = changer
-        .reconfigure(&names(&["eu", "us", "asia"]))
-        .await
-        .unwrap_err()
-        .to_string();
-    assert!(
-        message.contains(
-            "asia: its acceptor default/orders belongs to another register, on asia: delete it there"
-        ),
-        "{message}"
-    );
+    // The client that knows all three has reserved the name in asia.
+    let second = register(&clients[2..], "orders").await;
+    let message = second.err().unwrap().to_string();
+    assert!(message.contains("is on the clusters eu, us"), "{message}");
     let asia = Api::<Acceptor>::default_namespaced(clients[2].1.clone());
-    asia.delete("orders", &DeleteParams::default())
-        .await
-        .unwrap();
 
     // A member is added.
     let membership = changer

@@ -20,7 +20,7 @@ use crate::{
 #[serde(rename_all = "camelCase")]
 struct RegisterView {
     name: String,
-    /// Rises by one with each change of members.
+    /// Rises by one with each change of members. It is 0 if the register is half-created.
     epoch: u64,
     /// The member clusters.
     members: Vec<String>,
@@ -101,6 +101,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, command: &options::Members
         options::Members::Forget(options) => forget(cluster, printer, &members, options).await,
         options::Members::Change(options) => {
             let there: Vec<String> = register_statuses
+                .filter(|register_status| register_status.membership.epoch > 0)
                 .map(|register_status| register_status.name)
                 .collect();
             // Checked first, since opening a missing register would create it.
@@ -146,7 +147,9 @@ fn table(registers: &[RegisterView], set: &str) -> String {
         matches_spec,
     } in registers
     {
-        let mark = if *matches_spec {
+        let mark = if *epoch == 0 {
+            " (half-created)"
+        } else if *matches_spec {
             ""
         } else {
             " (differs from the spec)"

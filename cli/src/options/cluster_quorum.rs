@@ -25,7 +25,7 @@ pub enum Members {
     /// To restore a member that has lost its data, run this command without editing the
     /// ClusterQuorum: it creates the acceptor again, which joins as a new member.
     Change(MembersChange),
-    /// Forget a register that has lost its acceptors in all clusters, and its state with them.
+    /// Forget a register that is half-created, or has lost its acceptors in all clusters.
     ///
     /// The ClusterQuorum keeps a registry of created registers, so that a register whose state is
     /// lost is never created again by mistake. After this command, its next client creates it

@@ -38,6 +38,14 @@ pub struct Accepted<S> {
     pub value: S,
 }
 
+/// The uids of acceptors by cluster name.
+pub type AcceptorUids = BTreeMap<String, String>;
+
+/// Lists the names of the clusters, for messages.
+pub fn cluster_names(uids: &AcceptorUids) -> String {
+    uids.keys().cloned().collect::<Vec<_>>().join(", ")
+}
+
 /// The members of a register during one epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Membership {
@@ -45,7 +53,10 @@ pub struct Membership {
     pub epoch: u64,
     /// The uids of the register's acceptors by cluster name. An acceptor that was deleted and
     /// created again has another uid and is no member.
-    pub members: BTreeMap<String, String>,
+    pub members: AcceptorUids,
+    /// The members of the first epoch. They tell the register from others of the same name.
+    #[serde(default)]
+    pub first: AcceptorUids,
 }
 
 impl Membership {
@@ -69,7 +80,7 @@ pub const fn majority_of(members: usize) -> usize {
 /// Lists the names of the clusters, for messages.
 impl fmt::Display for Membership {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.clusters().collect::<Vec<_>>().join(", "))
+        f.write_str(&cluster_names(&self.members))
     }
 }
 

@@ -17,7 +17,7 @@ use tokio::{
 
 use super::{
     acceptor::{Accepted, AcceptorState, Ballot, HigherPromise, Membership},
-    object::RECREATED,
+    object::{OTHER_REGISTER, RECREATED},
 };
 use crate::{Register, RegisterError, Version as _, Versioned};
 
@@ -100,6 +100,20 @@ impl<S: Clone + PartialEq + Send + Sync + 'static, R: Register<State = AcceptorS
         }
     }
 
+    /// Checks that an acceptor is this member, and has not left the epoch.
+    fn check_identity(&self, state: &AcceptorState<S>) -> Result<(), AcceptorReply<S>> {
+        let Membership { epoch, first, .. } = &state.membership;
+        let is_ours = *first == self.membership.first;
+        if is_ours && *epoch > self.membership.epoch {
+            return Err(AcceptorReply::Moved(state.clone().into()));
+        }
+        match state.is_member(&self.membership, &self.name) {
+            true if is_ours => Ok(()),
+            false if is_ours || first.is_empty() => Err(silent(RECREATED)),
+            _ => Err(silent(OTHER_REGISTER)),
+        }
+    }
+
     /// Reads the acceptor, and lets it join the epoch if it has not yet. An acceptor that belongs
     /// to another register, or that went back to an older version, does not count.
     async fn read(
@@ -118,12 +132,7 @@ impl<S: Clone + PartialEq + Send + Sync + 'static, R: Register<State = AcceptorS
                 ));
             }
             *highest = at.version.token();
-            if at.state.membership.epoch > self.membership.epoch {
-                return Err(AcceptorReply::Moved(at.state.into()));
-            }
-            if !at.state.is_member(&self.membership, &self.name) {
-                return Err(silent(RECREATED));
-            }
+            self.check_identity(&at.state)?;
             if at.state.membership == self.membership {
                 return Ok(at);
             }

@@ -20,11 +20,13 @@ mod catch_up;
 mod member;
 mod object;
 mod open;
+mod open_error;
 mod proposer;
 mod reconfigure;
 mod registry;
 mod round;
 mod status;
+mod survey;
 mod transport;
 
 use std::{fmt::Debug, sync::Arc, time::Duration};
@@ -35,10 +37,11 @@ use futures::{
 };
 use tokio::{sync::Mutex, time::sleep};
 
-pub use acceptor::{Accepted, AcceptorState, Ballot, HigherPromise, Membership};
+pub use acceptor::{Accepted, AcceptorState, AcceptorUids, Ballot, HigherPromise, Membership};
 pub use member::{AcceptorReply, Member};
 pub use object::InvalidAcceptor;
-pub use open::{KubeQuorum, OpenError, QuorumClient};
+pub use open::{KubeQuorum, QuorumClient};
+pub use open_error::OpenError;
 pub use proposer::{Prepared, Proposer};
 pub use reconfigure::{
     Chosen, JoinError, NextEpoch, ReconfigurableRegister, ReconfigureError, RegisterOptions,

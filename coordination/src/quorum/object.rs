@@ -1,13 +1,13 @@
 //! An acceptor's state in an Acceptor object. The CRD's validation rules reject what an acceptor
 //! must never do.
 
-use std::fmt::Debug;
+use std::{collections::BTreeMap, fmt::Debug};
 
 use kube::{ResourceExt, api::ObjectMeta};
 use quorate_crds::{AcceptedValue, Acceptor, AcceptorBallot, AcceptorSpec, AcceptorUid};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::acceptor::{Accepted, AcceptorState, Ballot, Membership};
+use super::acceptor::{Accepted, AcceptorState, AcceptorUids, Ballot, Membership};
 use crate::KubeState;
 
 /// The object does not hold the state of an acceptor of this register.
@@ -43,12 +43,7 @@ impl<S: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static> Ku
             ..
         } = object.spec.clone();
         let membership = membership_of(object)?;
-        if epoch > 0
-            && !membership
-                .members
-                .values()
-                .any(|uid| Some(uid) == object.uid().as_ref())
-        {
+        if epoch > 0 && name_in(&membership.members, object).is_none() {
             return Err(InvalidAcceptor::Recreated);
         }
         let text = accepted.as_ref().map(|accepted| accepted.value.clone());
@@ -77,17 +72,18 @@ impl<S: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static> Ku
                 .clone()
                 .unwrap_or_else(|| serde_json::to_string(&accepted.value).unwrap_or_default()),
         });
-        let Membership { epoch, members } = &self.membership;
+        let Membership {
+            epoch,
+            members,
+            first,
+        } = &self.membership;
         let epoch = i64::try_from(*epoch).unwrap_or(i64::MAX);
-        let members = members
-            .iter()
-            .map(|(cluster, uid)| (cluster.clone(), AcceptorUid(uid.clone())))
-            .collect();
         Acceptor {
             metadata,
             spec: AcceptorSpec {
                 epoch,
-                members,
+                members: to_uids(members),
+                first_members: to_uids(first),
                 promised: to_ballot(&self.promised),
                 accepted,
             },
@@ -98,6 +94,9 @@ impl<S: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static> Ku
 /// Describes an acceptor that is not the member recorded for its cluster.
 pub const RECREATED: &str = "it was deleted and created again without its data, so it no longer counts: the other members continue without it";
 
+/// Describes an acceptor whose first members are not those of the register.
+pub const OTHER_REGISTER: &str = "its acceptor does not belong to this register, only its name is the same: check its kubeconfig";
+
 /// Returns the members that an acceptor belongs to.
 ///
 /// # Errors
@@ -105,13 +104,47 @@ pub const RECREATED: &str = "it was deleted and created again without its data, 
 pub fn membership_of(object: &Acceptor) -> Result<Membership, InvalidAcceptor> {
     let epoch =
         u64::try_from(object.spec.epoch).map_err(|_| InvalidAcceptor::Negative("an epoch"))?;
-    let members = object
-        .spec
-        .members
-        .iter()
-        .map(|(cluster, uid)| (cluster.clone(), uid.0.clone()))
-        .collect();
-    Ok(Membership { epoch, members })
+    Ok(Membership {
+        epoch,
+        members: of_uids(&object.spec.members),
+        first: of_uids(&object.spec.first_members),
+    })
+}
+
+/// Returns the cluster name under which an acceptor is one of `uids`.
+pub fn name_in<'a>(uids: &'a AcceptorUids, acceptor: &Acceptor) -> Option<&'a str> {
+    let own = acceptor.metadata.uid.as_ref()?;
+    let (name, _) = uids.iter().find(|(_, uid)| *uid == own)?;
+    Some(name)
+}
+
+/// Returns why the acceptor found in `cluster` does not count as a member; `None` if it does.
+pub fn why_no_member(
+    membership: &Membership,
+    cluster: &str,
+    acceptor: &Acceptor,
+) -> Option<String> {
+    let first = of_uids(&acceptor.spec.first_members);
+    match name_in(&membership.members, acceptor) {
+        Some(name) if name != cluster => Some(format!(
+            "it has the acceptor of member {name}: check its kubeconfig"
+        )),
+        Some(_) if first == membership.first => None,
+        Some(_) if first.is_empty() => Some("its acceptor is not reserved".to_owned()),
+        None if first.is_empty() || first == membership.first => Some(RECREATED.to_owned()),
+        _ => Some(OTHER_REGISTER.to_owned()),
+    }
+}
+
+/// Returns the members of the register whose creation has reserved this acceptor and not reached it
+/// since.
+pub fn half_created(acceptor: &Acceptor) -> Option<Membership> {
+    let Membership { epoch, first, .. } = membership_of(acceptor).ok()?;
+    (epoch == 0 && name_in(&first, acceptor).is_some()).then(|| Membership {
+        epoch,
+        members: first.clone(),
+        first,
+    })
 }
 
 /// Returns the members that the acceptor in `cluster` belongs to; `None` if it is not one of them.
@@ -119,6 +152,18 @@ pub fn joined_membership(cluster: &str, acceptor: &Acceptor) -> Option<Membershi
     let membership = membership_of(acceptor).ok()?;
     (membership.epoch > 0 && membership.members.get(cluster) == acceptor.uid().as_ref())
         .then_some(membership)
+}
+
+pub fn of_uids(uids: &BTreeMap<String, AcceptorUid>) -> AcceptorUids {
+    uids.iter()
+        .map(|(cluster, uid)| (cluster.clone(), uid.0.clone()))
+        .collect()
+}
+
+pub fn to_uids(uids: &AcceptorUids) -> BTreeMap<String, AcceptorUid> {
+    uids.iter()
+        .map(|(cluster, uid)| (cluster.clone(), AcceptorUid(uid.clone())))
+        .collect()
 }
 
 fn of_ballot(ballot: AcceptorBallot) -> Result<Ballot, InvalidAcceptor> {

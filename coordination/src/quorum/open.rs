@@ -1,137 +1,35 @@
 //! Opens a register on several clusters, and creates it once if it does not exist.
 //!
+//! The creation is a two-phase commit. First *every* cluster reserves its acceptor for the uids of
+//! all, the register's **first members**. Then the acceptors enter epoch 1, and one that has proves
+//! the creation. An acceptor is reserved for one register only, so of two lists of clusters that
+//! overlap at all, at most one gets a register. Majorities would not do: two of `a, b, c` and two
+//! of `c, d, e` need not meet.
+//!
 //! A missing acceptor is not an empty one: its cluster may have lost it together with its promise
-//! and value. So first acceptors are created only if every cluster replies and none has an acceptor
-//! that knows its members. All acceptors then learn the uids of all. From then on, clients trust
-//! the uids that a majority names, and ignore acceptors with other uids.
-//!
-//! A register that lost a minority of its acceptors continues. One that lost a majority fails
-//! closed. One that lost all of them looks like one that never existed. Therefore the
-//! ClusterQuorum's registry records the uids first, and a recorded register is never created again.
-//!
-//! For later members, one acceptor's statement is enough: it learned of them only after a majority
-//! of the previous members had chosen them.
+//! and value. A register that lost a minority of its acceptors continues. One that lost a majority
+//! fails closed. One that lost all of them looks like one that never existed. Therefore the
+//! ClusterQuorum's registry records it between the two phases, and it is never created again.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt::Debug,
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use futures::{
     FutureExt,
-    future::{BoxFuture, join_all},
+    future::{BoxFuture, join_all, try_join_all},
 };
-use kube::{ResourceExt, api::PostParams};
-use quorate_crds::{Acceptor, AcceptorUid, names};
+use kube::ResourceExt;
+use quorate_crds::{Acceptor, names};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    AcceptorState, Chosen, KubeTransport, Membership, ReconfigurableRegister, RegisterOptions,
+    AcceptorState, Chosen, KubeTransport, OpenError, ReconfigurableRegister, RegisterOptions,
     Value,
-    object::{joined_membership, membership_of},
-    registry::{AcceptorUids, RegistryEntries},
+    acceptor::AcceptorUids,
+    registry::RegistryEntries,
+    survey::{FoundMember, Survey},
+    transport::Found,
 };
-use crate::{
-    KubeState, RegisterError, Session,
-    clusters::NamedClient,
-    kube_register::timed_call,
-    lock::{Invalid, object_name},
-};
-
-/// Reasons why a register cannot be opened.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum OpenError {
-    /// The name is invalid.
-    #[error("{0}")]
-    Invalid(#[from] Invalid),
-    /// The clusters are not named, or two have the same name.
-    #[error("register {register}: each of its clusters needs a unique name: {given}")]
-    Names {
-        /// Namespace and name.
-        register: String,
-        /// The names given.
-        given: String,
-    },
-    /// Too few clusters reply to find out the register's members.
-    #[error(
-        "register {register}: {known} of {members} clusters know it, and {needed} are needed: {why}"
-    )]
-    Unknown {
-        /// Namespace and name.
-        register: String,
-        /// The number of clusters that know it.
-        known: usize,
-        /// The number of clusters.
-        members: usize,
-        /// The number needed.
-        needed: usize,
-        /// The problem with each of the others.
-        why: String,
-    },
-    /// Two of the clusters are the same one.
-    #[error(
-        "register {register}: {one} and {other} are the same cluster, since they have the same acceptor: remove one of them, because they would fail together and yet count twice"
-    )]
-    Same {
-        /// Namespace and name.
-        register: String,
-        /// The first name of the cluster.
-        one: String,
-        /// Its second name.
-        other: String,
-    },
-    /// Too few of the register's clusters are known to the caller.
-    #[error(
-        "register {register} is on the clusters {actual}, and too few of them are among {given}: add them"
-    )]
-    Members {
-        /// Namespace and name.
-        register: String,
-        /// The register's clusters.
-        actual: String,
-        /// The clusters given.
-        given: String,
-    },
-    /// The register existed and has lost all its data.
-    #[error(
-        "register {register} existed, and all its acceptors are gone, with its data: to create it again, run kubectl quorate clusterquorum members forget {cluster_quorum} {name}"
-    )]
-    Lost {
-        /// Namespace and name.
-        register: String,
-        /// The name without the namespace.
-        name: String,
-        /// The ClusterQuorum.
-        cluster_quorum: String,
-    },
-    /// The name is reserved.
-    #[error(
-        "register {register}: names that begin with registry. or config-registry. are reserved: choose another one"
-    )]
-    Reserved {
-        /// Namespace and name.
-        register: String,
-    },
-    /// The ClusterQuorum's registry cannot be read or written.
-    #[error("registry {registry}, which records registers before they are created: {why}")]
-    Registry {
-        /// Namespace and name.
-        registry: String,
-        /// The reason.
-        why: String,
-    },
-    /// An acceptor has content that does not belong to such a register.
-    #[error("register {register}, in cluster {cluster}: {why}")]
-    Unreadable {
-        /// Namespace and name.
-        register: String,
-        /// The cluster.
-        cluster: String,
-        /// The problem.
-        why: String,
-    },
-}
+use crate::{KubeState, Session, clusters::NamedClient, lock::object_name};
 
 /// A register on Kubernetes clusters.
 pub type KubeQuorum<S> = ReconfigurableRegister<S, KubeTransport>;
@@ -184,11 +82,8 @@ impl QuorumClient<'_> {
     ) -> Result<KubeQuorum<S>, OpenError> {
         let opener = Opener::new(self, name, false);
         opener.check_names()?;
-        let found = opener.found().await;
-        opener.check_distinct(&found)?;
-        let member = opener
-            .known_member(&found)?
-            .ok_or_else(|| opener.unknown(&found))?;
+        let survey = opener.survey(opener.transport.get_all().await);
+        let member = survey.member()?.ok_or_else(|| survey.unknown(None))?;
         opener.opened(member, initial)
     }
 
@@ -219,9 +114,6 @@ struct Opener<'a> {
     is_recorded: bool,
 }
 
-/// The acceptor found in a cluster, or why it cannot be read.
-type Found = Result<Option<Acceptor>, RegisterError>;
-
 impl<'a> Opener<'a> {
     fn new(client: &'a QuorumClient<'a>, name: &'a str, is_recorded: bool) -> Self {
         Self {
@@ -248,7 +140,9 @@ impl<'a> Opener<'a> {
     /// Opens the register that this acceptor is a member of.
     fn opened<S: Value + Serialize + DeserializeOwned>(
         &self,
-        (cluster, acceptor): (String, Acceptor),
+        FoundMember {
+            cluster, acceptor, ..
+        }: FoundMember,
         initial: S,
     ) -> Result<KubeQuorum<S>, OpenError> {
         let state = AcceptorState::<Chosen<S>>::from_object(&acceptor);
@@ -284,73 +178,114 @@ impl<'a> Opener<'a> {
         })
     }
 
-    /// Returns an acceptor that is a member, and its cluster. Creates the register if necessary.
-    async fn member(&self) -> Result<(String, Acceptor), OpenError> {
-        let mut found = self.found().await;
-        for _ in 0..TRIES {
-            self.check_distinct(&found)?;
-            if let Some(member) = self.known_member(&found)? {
-                return Ok(member);
+    fn survey(&self, found: Found) -> Survey<'a> {
+        Survey {
+            namespace: self.client.namespace,
+            cluster_quorum: self.client.cluster_quorum,
+            name: self.name,
+            found,
+        }
+    }
+
+    /// Returns a member of the register. Creates the register if necessary.
+    async fn member(&self) -> Result<FoundMember, OpenError> {
+        for _ in 1..TRIES {
+            // The registry has made its own attempts. Other errors may come from reads of different
+            // moments in another client's creation.
+            if let done @ (Ok(_) | Err(OpenError::Registry { .. })) = self.attempt().await {
+                return done;
             }
-            let mut uids = None;
-            // No acceptor knows its members: the register was not created, is being created, or is
-            // lost.
-            if found.iter().all(|(_, found)| {
-                found
-                    .as_ref()
-                    .is_ok_and(|found| !has_membership(found.as_ref()))
-            }) {
-                uids = self.recorded().await?;
-                match &uids {
-                    None => self.create_missing(&mut found).await,
-                    Some(uids) if any_recorded(uids, &found) => {}
-                    Some(uids) => {
-                        // Acceptors exist before they are recorded, which may have happened since
-                        // the last read.
-                        found = self.found().await;
-                        if found.iter().all(|(_, found)| found.is_ok())
-                            && !any_recorded(uids, &found)
-                        {
-                            return Err(self.lost());
-                        }
-                    }
-                }
-            }
-            self.check_distinct(&found)?;
-            if uids.is_none()
-                && let Some(all) = uids_of_all(&found)
+        }
+        self.attempt().await
+    }
+
+    async fn attempt(&self) -> Result<FoundMember, OpenError> {
+        let survey = self.survey(self.transport.get_all().await);
+        if let Some(member) = survey.member()? {
+            self.reserve_others(&survey, &member).await;
+            return Ok(member);
+        }
+        survey.check_creatable()?;
+        // Boxed because the future is large, and rarely needed.
+        Box::pin(self.create(&survey)).await?;
+        let survey = self.survey(self.transport.get_all().await);
+        survey.member()?.ok_or_else(|| survey.unknown(None))
+    }
+
+    /// Reserves the name in the clusters that are not members yet, so that their clients do not
+    /// create a second register. The register works without them.
+    async fn reserve_others(&self, survey: &Survey<'_>, member: &FoundMember) {
+        let membership = &member.membership;
+        for (cluster, found) in &survey.found {
+            if matches!(found, Ok(None))
+                && !membership.members.contains_key(cluster)
+                && let Err(why) = Box::pin(self.transport.reserve_for(cluster, membership)).await
             {
-                uids = Some(self.record(all).await?);
+                tracing::debug!(register = self.name, cluster, "reserving its name: {why}");
             }
-            if let Some(uids) = uids {
-                self.assign_members(&uids, found).await;
-            }
-            found = self.found().await;
-        }
-        self.check_distinct(&found)?;
-        match self.known_member(&found)? {
-            Some(member) => Ok(member),
-            None => Err(self.unknown(&found)),
         }
     }
 
-    /// Returns the acceptors that the register was created with, if it is recorded.
-    async fn recorded(&self) -> Result<Option<AcceptorUids>, OpenError> {
-        if self.is_recorded {
-            self.client.acceptors_of(self.name).await
-        } else {
-            Ok(None)
+    /// Creates the register, or continues its creation. Other clients may do the same at this time.
+    async fn create(&self, survey: &Survey<'_>) -> Result<(), OpenError> {
+        if self.is_recorded
+            && let Some(recorded) = self.client.acceptors_of(self.name).await?
+            && recorded != survey.uids()
+        {
+            return Err(self.lost());
         }
+        let (first, reserved) = self.reserve_all().await?;
+        if self.is_recorded && self.client.record(self.name, first.clone()).await? != first {
+            return Err(self.lost());
+        }
+        // One commit is enough: the other acceptors join when a client reads them.
+        let commits = reserved
+            .into_iter()
+            .map(|(cluster, mut acceptor)| async move {
+                if acceptor.spec.epoch > 0 {
+                    return;
+                }
+                acceptor.spec.epoch = 1;
+                acceptor.spec.members = acceptor.spec.first_members.clone();
+                if let Err(why) = self.transport.update(&cluster, &acceptor).await {
+                    tracing::debug!(register = self.name, cluster, "entering epoch 1: {why}");
+                }
+            });
+        join_all(commits).await;
+        Ok(())
     }
 
-    /// Records the register with these acceptors. Returns the acceptors of an earlier record if
-    /// there is one.
-    async fn record(&self, uids: AcceptorUids) -> Result<AcceptorUids, OpenError> {
-        if self.is_recorded {
-            self.client.record(self.name, uids).await
-        } else {
-            Ok(uids)
+    /// Reserves an acceptor in every cluster. Returns their uids, and the acceptors by cluster.
+    async fn reserve_all(&self) -> Result<(AcceptorUids, Vec<(String, Acceptor)>), OpenError> {
+        let failed = |cluster: &str, why: String| OpenError::NotCreated {
+            register: self.register(),
+            cluster: cluster.to_owned(),
+            why,
+        };
+        let created = self.client.clusters.iter().map(|(cluster, _)| async move {
+            match self.transport.get_or_create(cluster).await {
+                Ok(acceptor) => Ok((cluster.clone(), acceptor)),
+                Err(why) => Err(failed(cluster, why.to_string())),
+            }
+        });
+        let mut acceptors = try_join_all(created).await?;
+        let found = acceptors
+            .iter()
+            .map(|(cluster, one)| (cluster.clone(), Ok(Some(one.clone()))));
+        let survey = self.survey(found.collect());
+        survey.check_distinct()?;
+        let first = survey.uids();
+        // All clients reserve in one order, so that two with different lists do not block each
+        // other: the first common acceptor decides.
+        acceptors.sort_by_key(|(_, acceptor)| acceptor.uid());
+        for (cluster, acceptor) in &mut acceptors {
+            let reserved = self
+                .transport
+                .reserve(cluster, acceptor.clone(), &first)
+                .await;
+            *acceptor = reserved.map_err(|why| failed(cluster, why.to_string()))?;
         }
+        Ok((first, acceptors))
     }
 
     fn lost(&self) -> OpenError {
@@ -360,172 +295,4 @@ impl<'a> Opener<'a> {
             cluster_quorum: self.client.cluster_quorum.to_owned(),
         }
     }
-
-    /// Checks that no two clusters have the same acceptor.
-    fn check_distinct(&self, found: &[(String, Found)]) -> Result<(), OpenError> {
-        let mut by_uid: BTreeMap<String, &str> = BTreeMap::new();
-        for (cluster, found) in found {
-            let Some(uid) = found.as_ref().ok().and_then(|found| found.as_ref()?.uid()) else {
-                continue;
-            };
-            if let Some(one) = by_uid.insert(uid, cluster) {
-                let (one, other) = (one.to_owned(), cluster.clone());
-                return Err(OpenError::Same {
-                    register: self.register(),
-                    one,
-                    other,
-                });
-            }
-        }
-        Ok(())
-    }
-
-    fn unknown(&self, found: &[(String, Found)]) -> OpenError {
-        let why = found.iter().filter_map(|(cluster, found)| match found {
-            Err(why) => Some(format!("{cluster}: {why}")),
-            Ok(None) => Some(format!("{cluster}: it has no acceptor, or has lost it")),
-            Ok(Some(acceptor)) if !has_membership(Some(acceptor)) => Some(format!(
-                "{cluster}: its acceptor does not know its members yet"
-            )),
-            Ok(Some(_)) => None,
-        });
-        let why: Vec<String> = why.collect();
-        let members = self.client.clusters.len();
-        OpenError::Unknown {
-            register: self.register(),
-            known: members - why.len(),
-            members,
-            needed: members / 2 + 1,
-            why: why.join("; "),
-        }
-    }
-
-    async fn found(&self) -> Vec<(String, Found)> {
-        let looks =
-            self.client.clusters.iter().map(|(cluster, _)| async {
-                (cluster.clone(), self.transport.found(cluster).await)
-            });
-        join_all(looks).await
-    }
-
-    /// Returns an acceptor of the latest known members, if their statement can be trusted.
-    fn known_member(
-        &self,
-        found: &[(String, Found)],
-    ) -> Result<Option<(String, Acceptor)>, OpenError> {
-        let mut votes: BTreeMap<Membership, (usize, (String, Acceptor))> = BTreeMap::new();
-        for (cluster, found) in found {
-            let Ok(Some(acceptor)) = found else { continue };
-            if let Some(membership) = joined_membership(cluster, acceptor) {
-                let votes_for = votes
-                    .entry(membership)
-                    .or_insert_with(|| (0, (cluster.clone(), acceptor.clone())));
-                votes_for.0 += 1;
-            }
-        }
-        let known_member = votes.into_iter().rev().find(|(membership, (count, _))| {
-            membership.epoch > 1 || *count >= membership.majority()
-        });
-        let Some((membership, (_, member))) = known_member else {
-            return Ok(None);
-        };
-        let known = membership
-            .clusters()
-            .filter(|cluster| self.transport.known().any(|known| known == *cluster))
-            .count();
-        if known >= membership.majority() {
-            return Ok(Some(member));
-        }
-        Err(OpenError::Members {
-            register: self.register(),
-            actual: membership.to_string(),
-            given: self.given(),
-        })
-    }
-
-    /// Creates the missing acceptors. Other clients may do the same at this time.
-    async fn create_missing(&self, found: &mut [(String, Found)]) {
-        let missing = found
-            .iter_mut()
-            .filter(|(_, found)| matches!(found, Ok(None)));
-        join_all(missing.map(|(cluster, found)| async {
-            *found = self.transport.create(cluster).await.map(Some);
-        }))
-        .await;
-    }
-
-    /// Writes the uids of all members to each acceptor that is one of them.
-    async fn assign_members(&self, uids: &AcceptorUids, found: Vec<(String, Found)>) {
-        let meant = found
-            .into_iter()
-            .filter(|(cluster, found)| is_recorded(uids, cluster, found));
-        let acceptors = meant.filter_map(|(cluster, found)| Some((cluster, found.ok()??)));
-        let assignments = acceptors
-            .filter(|(_, acceptor)| !has_membership(Some(acceptor)))
-            .map(|(cluster, mut acceptor)| async move {
-                acceptor.spec.epoch = 1;
-                acceptor.spec.members = uids
-                    .iter()
-                    .map(|(name, uid)| (name.clone(), AcceptorUid(uid.clone())))
-                    .collect();
-                // The update applies only to this uid and version.
-                let api = self.transport.api(&cluster);
-                let assigned = timed_call(
-                    self.client.limit,
-                    "update",
-                    api.replace(self.name, &PostParams::default(), &acceptor),
-                )
-                .await;
-                if let Err(why) = assigned {
-                    tracing::debug!(
-                        register = self.name,
-                        cluster,
-                        "writing its members to an acceptor: {why}"
-                    );
-                }
-            });
-        join_all(assignments).await;
-    }
-}
-
-/// Returns whether the acceptor found in this cluster is one of `uids`.
-fn is_recorded(uids: &AcceptorUids, cluster: &str, found: &Found) -> bool {
-    let uid = found.as_ref().ok().and_then(|found| found.as_ref()?.uid());
-    uid.is_some_and(|uid| uids.get(cluster) == Some(&uid))
-}
-
-fn any_recorded(uids: &AcceptorUids, found: &[(String, Found)]) -> bool {
-    found
-        .iter()
-        .any(|(cluster, found)| is_recorded(uids, cluster, found))
-}
-
-fn has_membership(found: Option<&Acceptor>) -> bool {
-    found.is_some_and(|acceptor| acceptor.spec.epoch > 0)
-}
-
-/// Returns the uids of all acceptors, if every cluster has one and none belongs to other members.
-fn uids_of_all(found: &[(String, Found)]) -> Option<AcceptorUids> {
-    let mut uids = AcceptorUids::new();
-    for (cluster, found) in found {
-        uids.insert(cluster.clone(), found.as_ref().ok()?.as_ref()?.uid()?);
-    }
-    let others = found.iter().any(|(_, found)| {
-        found.as_ref().is_ok_and(|found| {
-            let assigned = found
-                .as_ref()
-                .filter(|acceptor| has_membership(Some(acceptor)))
-                .map(membership_of);
-            assigned.is_some_and(|assigned| {
-                assigned.is_ok_and(|membership| {
-                    membership
-                        != Membership {
-                            epoch: 1,
-                            members: uids.clone(),
-                        }
-                })
-            })
-        })
-    });
-    (!others).then_some(uids)
 }

@@ -75,7 +75,7 @@ pub trait Transport<S: Value>: Send + Sync + 'static {
     /// unknown.
     fn acceptor(&self, cluster: &str) -> Self::Acceptor;
 
-    /// Returns the uid of an acceptor in `cluster` that can become a member, and creates the
+    /// Reserves the acceptor in `cluster` for this register, and returns its uid. Creates the
     /// acceptor if there is none. `present` are the current members.
     ///
     /// # Errors
@@ -105,15 +105,20 @@ pub enum JoinError {
     /// The acceptor was a member and lost its data.
     #[error("{RECREATED}; delete it there to let it join again")]
     Recreated,
-    /// The acceptor is a member of another register.
+    /// The acceptor has not kept its reservation.
     #[error(
-        "its acceptor {acceptor} belongs to another register, on {membership}: delete it there if that register is not used any more"
+        "its acceptor has no spec.firstMembers: install the CustomResourceDefinitions of this version there"
+    )]
+    NotReserved,
+    /// The acceptor belongs to another register.
+    #[error(
+        "its acceptor {acceptor} belongs to another register, created on {clusters}: delete it there if that register is not used any more"
     )]
     OtherRegister {
         /// Namespace and name.
         acceptor: String,
-        /// The members of the other register.
-        membership: Membership,
+        /// The first members of the other register.
+        clusters: String,
     },
 }
 
@@ -199,6 +204,7 @@ impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
         let to = Membership {
             epoch: from.epoch + 1,
             members: self.joinable(clusters, &from).await?,
+            first: from.first.clone(),
         };
         if to.members == from.members {
             return Ok(from);
@@ -239,9 +245,9 @@ impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
         present: &Membership,
     ) -> Result<BTreeMap<String, String>, ReconfigureError> {
         let asked = clusters.iter().map(|cluster| async move {
-            // It may take two calls: a read, and a create.
+            // It may take three calls: a read, a create and an update.
             let uid = self.transport.joinable(cluster, present);
-            let uid = tokio::time::timeout(self.options.limit * 2, uid).await;
+            let uid = tokio::time::timeout(self.options.limit * 3, uid).await;
             (cluster.clone(), uid.unwrap_or(Err(JoinError::Silent)))
         });
         let (mut members, mut unready) = (BTreeMap::new(), Vec::new());

@@ -2,16 +2,15 @@
 //! acceptors.
 //!
 //! If all clusters lost a register's acceptors, it looks like a register that never existed. So
-//! each register is recorded after its first acceptors are created and before they learn their
-//! members, and a recorded register is never created again. The registry is a register itself,
+//! each register is recorded after its first acceptors are reserved and before they enter their
+//! epoch, and a recorded register is never created again. The registry is a register itself,
 //! created together with the first one. It does not record later members; the acceptors know them.
 
 use std::collections::BTreeMap;
 
-use futures::future::join_all;
-use quorate_crds::{MAX_ACCEPTOR_VALUE, names};
+use quorate_crds::{Acceptor, MAX_ACCEPTOR_VALUE, names};
 
-use super::{KubeTransport, OpenError, QuorumClient};
+use super::{AcceptorUids, KubeTransport, OpenError, QuorumClient, object::half_created};
 use crate::Step;
 
 /// Each read or change of the registry has time for this many calls.
@@ -19,9 +18,7 @@ const CALLS: u32 = 6;
 /// The most bytes of the registry's entries, with room for the rest of an acceptor's value.
 const ROOM: usize = MAX_ACCEPTOR_VALUE - 4096;
 
-/// The uids of a register's first acceptors by cluster name.
-pub(super) type AcceptorUids = BTreeMap<String, String>;
-/// The registers by name.
+/// The first members of the registers, by name.
 pub(super) type RegistryEntries = BTreeMap<String, AcceptorUids>;
 
 /// Reasons why a register is not forgotten.
@@ -29,10 +26,18 @@ pub(super) type RegistryEntries = BTreeMap<String, AcceptorUids>;
 pub enum ForgetError {
     /// The register may still exist.
     #[error(
-        "nothing was changed: a register can be forgotten only when no cluster has an acceptor of it: {why}"
+        "nothing was changed: a register can be forgotten only when it is half-created, or when no cluster has an acceptor of it: {why}"
     )]
     StillExists {
         /// The clusters that may have one.
+        why: String,
+    },
+    /// An acceptor is still reserved.
+    #[error("the acceptor in {cluster} is still reserved, so run the command again: {why}")]
+    Reserved {
+        /// The cluster.
+        cluster: String,
+        /// Why it was not written.
         why: String,
     },
     /// The registry cannot be opened.
@@ -41,29 +46,47 @@ pub enum ForgetError {
 }
 
 impl QuorumClient<'_> {
-    /// Removes a register without acceptors from the registry, so that it can be created again.
-    /// Returns whether it was recorded.
+    /// Forgets a register that is half-created or has no acceptors, so that it can be created
+    /// again. Returns whether there was one.
     ///
     /// # Errors
     /// See [`ForgetError`].
     pub async fn forget(&self, register: &str) -> Result<bool, ForgetError> {
-        let transport = &KubeTransport::new(self, register);
-        let looks = self.clusters.iter().map(|(cluster, _)| async move {
-            match transport.found(cluster).await {
-                Ok(None) => None,
-                Ok(Some(_)) => Some(format!(
-                    "{cluster} has one: delete it there (kubectl delete acceptor {register})"
-                )),
-                Err(why) => Some(format!("{cluster}: {why}")),
+        let transport = KubeTransport::new(self, register);
+        let (mut reserved, mut there) = (Vec::new(), Vec::new());
+        for (cluster, found) in transport.get_all().await {
+            match found {
+                Ok(Some(acceptor)) if self.can_abandon(&acceptor) => {
+                    reserved.push((cluster, acceptor));
+                }
+                Ok(Some(Acceptor { spec, .. }))
+                    if spec.epoch > 0 || !spec.first_members.is_empty() =>
+                {
+                    there.push(format!(
+                        "{cluster} has one: delete it there (kubectl delete acceptor {register})"
+                    ));
+                }
+                Ok(_) => {}
+                Err(why) => there.push(format!("{cluster}: {why}")),
             }
-        });
-        let there: Vec<String> = join_all(looks).await.into_iter().flatten().collect();
+        }
         if !there.is_empty() {
             return Err(ForgetError::StillExists {
                 why: there.join("; "),
             });
         }
-        let mut was_there = false;
+        let mut was_there = !reserved.is_empty();
+        for (cluster, mut acceptor) in reserved {
+            // The update fails if the acceptor has entered its epoch since it was read.
+            acceptor.spec.first_members.clear();
+            if let Err(why) = transport.update(&cluster, &acceptor).await {
+                let why = why.to_string();
+                return Err(ForgetError::Reserved { cluster, why });
+            }
+        }
+        if names::is_registry(register) {
+            return Ok(was_there);
+        }
         let done = self.change_registry(register, |entries| {
             let mut next = entries.clone();
             if next.remove(register).is_none() {
@@ -74,6 +97,16 @@ impl QuorumClient<'_> {
         });
         done.await?;
         Ok(was_there)
+    }
+
+    /// Returns whether an acceptor is part of a half-created register that has no majority outside
+    /// these clusters. Such a majority could be using it.
+    fn can_abandon(&self, acceptor: &Acceptor) -> bool {
+        half_created(acceptor).is_some_and(|membership| {
+            let is_given = |cluster: &str| self.clusters.iter().any(|(name, _)| name == cluster);
+            let outside = membership.clusters().filter(|cluster| !is_given(cluster));
+            outside.count() < membership.majority()
+        })
     }
 
     /// Returns the acceptors that a register was created with; `None` if it is not recorded.

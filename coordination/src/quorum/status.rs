@@ -8,7 +8,7 @@ use quorate_crds::Acceptor;
 
 use super::{
     Membership,
-    object::{RECREATED, joined_membership},
+    object::{half_created, joined_membership, why_no_member},
 };
 use crate::kube_register::timed_call;
 
@@ -17,7 +17,7 @@ use crate::kube_register::timed_call;
 pub struct RegisterStatus {
     /// Its name.
     pub name: String,
-    /// The latest members known to these clusters.
+    /// The latest members known to these clusters. The epoch is 0 if the register is half-created.
     pub membership: Membership,
     /// The members that do not count at present: their clusters, and the reasons.
     pub lost: Vec<(String, String)>,
@@ -64,7 +64,7 @@ pub async fn list_registers(
 }
 
 /// Returns the status of one register from its acceptors by cluster; `None` if none of them is a
-/// member.
+/// member or about to be a first one.
 fn status_of(
     name: String,
     acceptors: &BTreeMap<String, Acceptor>,
@@ -73,15 +73,16 @@ fn status_of(
     let memberships = acceptors
         .iter()
         .filter_map(|(cluster, acceptor)| joined_membership(cluster, acceptor));
-    let membership = memberships.max()?;
-    let lost = membership.members.iter().filter_map(|(cluster, uid)| {
+    let membership = memberships
+        .chain(acceptors.values().filter_map(half_created))
+        .max()?;
+    let lost = membership.clusters().filter_map(|cluster| {
         let why = match (silent.get(cluster), acceptors.get(cluster)) {
-            (Some(why), _) => why.as_str(),
-            (None, None) => "it has no acceptor, or is an unknown cluster",
-            (None, Some(acceptor)) if acceptor.uid().as_ref() != Some(uid) => RECREATED,
-            (None, Some(_)) => return None,
+            (Some(why), _) => why.clone(),
+            (None, None) => "it has no acceptor, or is an unknown cluster".to_owned(),
+            (None, Some(acceptor)) => why_no_member(&membership, cluster, acceptor)?,
         };
-        Some((cluster.clone(), why.to_owned()))
+        Some((cluster.to_owned(), why))
     });
     let lost = lost.collect();
     Some(RegisterStatus {
@@ -93,7 +94,7 @@ fn status_of(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::object::RECREATED, *};
     use serde_json::json;
 
     fn acceptor(uid: &str, epoch: i64, members: &[(&str, &str)]) -> Acceptor {

@@ -2,20 +2,22 @@
 
 use std::{collections::BTreeMap, fmt::Debug, time::Duration};
 
-use kube::{
-    Api, Client, ResourceExt,
-    api::{ObjectMeta, PostParams},
-};
+use futures::future::join_all;
+use kube::{Api, Client, ResourceExt, api::PostParams};
 use quorate_crds::{Acceptor, AcceptorSpec};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     AcceptorState, Chosen, JoinError, Membership, QuorumClient, Transport, Value,
-    object::membership_of,
+    acceptor::{AcceptorUids, cluster_names},
+    object::{membership_of, name_in, to_uids},
 };
 use crate::{
     KubeNamespace, KubeRegister, RegisterError, clusters::failing_client, kube_register::timed_call,
 };
+
+/// The acceptor found in each cluster, or why it cannot be read.
+pub(super) type Found = Vec<(String, Result<Option<Acceptor>, RegisterError>)>;
 
 /// Access to the clusters that may have the register's acceptors.
 #[derive(Clone)]
@@ -41,11 +43,6 @@ impl KubeTransport {
         }
     }
 
-    /// Returns the names of the known clusters.
-    pub(super) fn known(&self) -> impl Iterator<Item = &str> {
-        self.clusters.keys().map(String::as_str)
-    }
-
     /// Returns the register's namespace in a cluster. If the cluster is unknown, every call fails
     /// with that reason.
     fn namespace(&self, cluster: &str) -> KubeNamespace {
@@ -55,26 +52,92 @@ impl KubeTransport {
         })
     }
 
-    pub(super) fn api(&self, cluster: &str) -> Api<Acceptor> {
+    fn api(&self, cluster: &str) -> Api<Acceptor> {
         self.namespace(cluster).api()
     }
 
-    pub(super) async fn found(&self, cluster: &str) -> Result<Option<Acceptor>, RegisterError> {
+    async fn get(&self, cluster: &str) -> Result<Option<Acceptor>, RegisterError> {
         timed_call(self.limit, "get", self.api(cluster).get_opt(&self.name)).await
     }
 
-    /// Creates an acceptor that belongs to no members yet.
-    pub(super) async fn create(&self, cluster: &str) -> Result<Acceptor, RegisterError> {
-        let metadata = ObjectMeta {
-            name: Some(self.name.clone()),
-            ..ObjectMeta::default()
-        };
-        let acceptor = Acceptor {
-            metadata,
-            spec: AcceptorSpec::default(),
-        };
+    /// Reads the acceptors of all known clusters.
+    pub(super) async fn get_all(&self) -> Found {
+        let clusters = self.clusters.keys();
+        join_all(clusters.map(|cluster| async { (cluster.clone(), self.get(cluster).await) })).await
+    }
+
+    /// Returns the acceptor of a cluster. Creates one that belongs to no register if there is none.
+    pub(super) async fn get_or_create(&self, cluster: &str) -> Result<Acceptor, RegisterError> {
+        if let Some(acceptor) = self.get(cluster).await? {
+            return Ok(acceptor);
+        }
+        let acceptor = Acceptor::new(&self.name, AcceptorSpec::default());
         let (api, params) = (self.api(cluster), PostParams::default());
-        timed_call(self.limit, "create", api.create(&params, &acceptor)).await
+        match timed_call(self.limit, "create", api.create(&params, &acceptor)).await {
+            Err(RegisterError::Conflict) => self.get(cluster).await?.ok_or(RegisterError::Conflict),
+            created => created,
+        }
+    }
+
+    /// Writes an acceptor, if it still has this uid and version.
+    pub(super) async fn update(
+        &self,
+        cluster: &str,
+        acceptor: &Acceptor,
+    ) -> Result<Acceptor, RegisterError> {
+        let (api, params) = (self.api(cluster), PostParams::default());
+        timed_call(
+            self.limit,
+            "update",
+            api.replace(&self.name, &params, acceptor),
+        )
+        .await
+    }
+
+    /// Reserves an acceptor for the register with these first members, unless another register has
+    /// it. Returns the reserved acceptor.
+    pub(super) async fn reserve(
+        &self,
+        cluster: &str,
+        mut acceptor: Acceptor,
+        first: &AcceptorUids,
+    ) -> Result<Acceptor, JoinError> {
+        if acceptor.spec.epoch == 0 && acceptor.spec.first_members.is_empty() {
+            acceptor.spec.first_members = to_uids(first);
+            acceptor = match self.update(cluster, &acceptor).await {
+                // Another client may have done the same.
+                Err(RegisterError::Conflict) => {
+                    let now = self.get(cluster).await?;
+                    now.filter(|now| now.uid() == acceptor.uid())
+                        .ok_or(RegisterError::Conflict)?
+                }
+                updated => updated?,
+            };
+        }
+        let own = membership_of(&acceptor)?;
+        if own.epoch > 0 && name_in(&own.members, &acceptor).is_none() {
+            Err(JoinError::Recreated)
+        } else if own.first == *first {
+            Ok(acceptor)
+        } else if own.first.is_empty() {
+            Err(JoinError::NotReserved)
+        } else {
+            Err(JoinError::OtherRegister {
+                acceptor: format!("{}/{}", self.namespace, self.name),
+                clusters: cluster_names(&own.first),
+            })
+        }
+    }
+
+    /// Reserves the acceptor of a cluster for an existing register, and returns its uid.
+    pub(super) async fn reserve_for(
+        &self,
+        cluster: &str,
+        register: &Membership,
+    ) -> Result<String, JoinError> {
+        let acceptor = self.get_or_create(cluster).await?;
+        let reserved = self.reserve(cluster, acceptor, &register.first).await?;
+        reserved.uid().ok_or(JoinError::NoUid)
     }
 }
 
@@ -87,29 +150,6 @@ impl<S: Value + Serialize + DeserializeOwned + Debug> Transport<S> for KubeTrans
     }
 
     async fn joinable(&self, cluster: &str, present: &Membership) -> Result<String, JoinError> {
-        let acceptor = match self.found(cluster).await? {
-            Some(acceptor) => acceptor,
-            None => self.create(cluster).await?,
-        };
-        let uid = acceptor.uid().ok_or(JoinError::NoUid)?;
-        let membership = membership_of(&acceptor)?;
-        if membership.epoch == 0 {
-            return Ok(uid);
-        }
-        if !membership.members.values().any(|member| *member == uid) {
-            return Err(JoinError::Recreated);
-        }
-        // It shared an epoch with a current member, or is one.
-        if membership
-            .members
-            .iter()
-            .any(|member| present.members.get(member.0) == Some(member.1))
-        {
-            return Ok(uid);
-        }
-        Err(JoinError::OtherRegister {
-            acceptor: format!("{}/{}", self.namespace, self.name),
-            membership,
-        })
+        self.reserve_for(cluster, present).await
     }
 }

@@ -61,6 +61,7 @@ fn membership(epoch: u64, clusters: &[&str]) -> Membership {
             .iter()
             .map(|name| ((*name).to_owned(), format!("uid of {name}")))
             .collect(),
+        ..Membership::default()
     }
 }
 
