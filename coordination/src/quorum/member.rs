@@ -12,7 +12,7 @@ use futures::{
 };
 use tokio::{
     sync::{Mutex, Semaphore},
-    time::timeout,
+    time::{sleep, timeout},
 };
 
 use super::{
@@ -25,6 +25,8 @@ use crate::{Register, RegisterError, Version as _, Versioned};
 const PENDING: usize = 4;
 /// The most attempts of a step that conflicts with other writers.
 const TRIES: usize = 8;
+/// The wait before a member is watched again.
+const WATCH_PAUSE: Duration = Duration::from_secs(1);
 const BUSY: &str = "other writers keep changing it";
 
 /// A member's reply.
@@ -208,17 +210,62 @@ impl<S: Clone + PartialEq + Send + Sync + 'static, R: Register<State = AcceptorS
         .await
     }
 
-    /// Reports changes of the acceptor, as hints.
-    pub fn changes(&self) -> BoxStream<'static, ()> {
-        let from = self
+    /// Streams what the acceptor has accepted, now and after each change. A broken watch is opened
+    /// again.
+    ///
+    /// The stream waits for no lock of the member: it would block others while nobody polls it.
+    pub fn changes(self: &Arc<Self>) -> BoxStream<'static, AcceptorReply<S>> {
+        let cached = self
             .known
             .try_lock()
             .ok()
-            .and_then(|known| known.at.as_ref().map(|at| at.version.clone()));
-        match from {
-            Some(from) => self.register.watch(&from).map(|_| ()).boxed(),
-            None => stream::empty().boxed(),
+            .and_then(|known| known.at.clone());
+        let first = Arc::clone(self).watch_from(cached);
+        let later = stream::repeat(Arc::clone(self)).then(|member| async move {
+            sleep(WATCH_PAUSE).await;
+            member.watch_from(None).await
+        });
+        stream::once(first).chain(later).flatten().boxed()
+    }
+
+    /// Streams this state, or the current one, and those after it until the watch ends.
+    async fn watch_from(
+        self: Arc<Self>,
+        cached: Option<Versioned<AcceptorState<S>, R::Version>>,
+    ) -> BoxStream<'static, AcceptorReply<S>> {
+        let from = match cached {
+            Some(at) => at,
+            None => match timeout(self.limit, self.register.read()).await {
+                Ok(Ok(at)) => at,
+                _ => return stream::empty().boxed(),
+            },
+        };
+        let later = self
+            .register
+            .watch(&from.version)
+            .filter_map(std::future::ready);
+        stream::iter([from])
+            .chain(later)
+            .map(move |at| self.observe(at))
+            .boxed()
+    }
+
+    /// Returns what a watched state says, and caches it for the next step.
+    fn observe(&self, at: Versioned<AcceptorState<S>, R::Version>) -> AcceptorReply<S> {
+        if let Err(reply) = self.check_identity(&at.state) {
+            return reply;
         }
+        if at.state.membership != self.membership {
+            return silent("it has not joined these members");
+        }
+        let accepted = at.state.accepted.clone();
+        if let Ok(mut known) = self.known.try_lock()
+            && at.version.token() > known.highest
+        {
+            known.highest = at.version.token();
+            known.at = Some(at);
+        }
+        AcceptorReply::Has(accepted)
     }
 
     async fn step(

@@ -17,6 +17,7 @@
 
 mod acceptor;
 mod catch_up;
+mod learner;
 mod member;
 mod object;
 mod open;
@@ -31,10 +32,7 @@ mod transport;
 
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
-use futures::{
-    StreamExt,
-    stream::{self, BoxStream},
-};
+use futures::stream::BoxStream;
 use tokio::{sync::Mutex, time::sleep};
 
 pub use acceptor::{Accepted, AcceptorState, AcceptorUids, Ballot, HigherPromise, Membership};
@@ -308,10 +306,8 @@ impl<S: Value, R: Register<State = AcceptorState<S>>> Register for QuorumRegiste
         Ok(self.swap_epoch(base, next).await?)
     }
 
-    fn watch(&self, _: &Ballot) -> BoxStream<'static, Option<Versioned<S, Ballot>>> {
-        // A single member's state proves nothing, so each of its changes only triggers a read.
-        let hints = self.members.iter().map(|member| member.changes());
-        stream::select_all(hints).map(|()| None).boxed()
+    fn watch(&self, from: &Ballot) -> BoxStream<'static, Option<Versioned<S, Ballot>>> {
+        learner::watch(self.members.iter().map(Member::changes).collect(), from)
     }
 
     fn name(&self) -> String {

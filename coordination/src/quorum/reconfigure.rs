@@ -19,8 +19,8 @@
 use std::{collections::BTreeMap, future::Future, sync::Arc, time::Duration};
 
 use futures::{StreamExt, future::join_all, stream::BoxStream};
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
 use super::{
     Accepted, AcceptorState, Ballot, EpochError, InvalidAcceptor, Member, Membership,
@@ -159,7 +159,7 @@ pub struct ReconfigurableRegister<S: Value, L: Transport<S>> {
     transport: L,
     initial: S,
     options: RegisterOptions,
-    now: Mutex<Arc<Epoch<S, L>>>,
+    now: watch::Sender<Arc<Epoch<S, L>>>,
 }
 
 struct Epoch<S: Value, L: Transport<S>> {
@@ -179,7 +179,7 @@ impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
         initial: S,
         options: RegisterOptions,
     ) -> Self {
-        let now = Mutex::new(Arc::new(Epoch::new(&transport, state, &options)));
+        let now = watch::Sender::new(Arc::new(Epoch::new(&transport, state, &options)));
         Self {
             transport,
             initial,
@@ -305,14 +305,17 @@ impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
     }
 
     fn enter_epoch(&self, there: &AcceptorState<Chosen<S>>) {
-        let mut now = self.now.lock();
-        if now.membership.epoch < there.membership.epoch {
-            *now = Arc::new(Epoch::new(&self.transport, there, &self.options));
-        }
+        self.now.send_if_modified(|now| {
+            let is_later = now.membership.epoch < there.membership.epoch;
+            if is_later {
+                *now = Arc::new(Epoch::new(&self.transport, there, &self.options));
+            }
+            is_later
+        });
     }
 
     fn now(&self) -> Arc<Epoch<S, L>> {
-        Arc::clone(&self.now.lock())
+        Arc::clone(&self.now.borrow())
     }
 }
 
@@ -367,7 +370,15 @@ impl<S: Value, L: Transport<S>> Register for ReconfigurableRegister<S, L> {
     }
 
     fn watch(&self, from: &Ballot) -> BoxStream<'static, Option<Versioned<S, Ballot>>> {
-        self.now().register.watch(from).map(|_| None).boxed()
+        let mut epochs = self.now.subscribe();
+        let values = self.now().register.watch(from).map(|chosen| {
+            // Only a read leads from an epoch's last value to the next epoch.
+            let Versioned { state, version } = chosen.filter(|at| at.state.next.is_none())?;
+            state.value.map(|state| Versioned { state, version })
+        });
+        values
+            .take_until(async move { epochs.changed().await })
+            .boxed()
     }
 
     fn name(&self) -> String {

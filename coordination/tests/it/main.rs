@@ -9,5 +9,6 @@ mod queue;
 mod quorum;
 mod quorum_open;
 mod quorum_reconfigure;
+mod quorum_watch;
 mod redlock;
 mod support;

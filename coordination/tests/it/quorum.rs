@@ -25,12 +25,12 @@ use crate::support::{
 };
 
 /// The time limit of a call to a member.
-const CALL: Duration = Duration::from_millis(500);
+pub const CALL: Duration = Duration::from_millis(500);
 const LIMIT: Duration = Duration::from_secs(20);
 /// The time limit of a history.
 const PATIENCE: Duration = Duration::from_secs(3600);
 
-fn clusters<S: Clone + std::fmt::Debug + PartialEq + Send + Sync + 'static>(
+pub fn clusters<S: Clone + std::fmt::Debug + PartialEq + Send + Sync + 'static>(
     count: usize,
     seed: u64,
 ) -> Vec<Cluster<AcceptorState<S>>> {
@@ -40,7 +40,7 @@ fn clusters<S: Clone + std::fmt::Debug + PartialEq + Send + Sync + 'static>(
         .collect()
 }
 
-fn session(name: &str) -> Session {
+pub fn session(name: &str) -> Session {
     Session::with(
         name,
         Arc::new(Virtual::default()),

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use futures::{future::join_all, stream::BoxStream};
+use futures::{StreamExt, future::join_all, stream::BoxStream};
 use proptest::prelude::*;
 use quorate_coordination::{
     Counter, CounterState, Random, Register, RegisterError, Session, Versioned, Virtual,
@@ -194,6 +194,22 @@ async fn all_clients_follow_a_change_of_members() {
     assert_eq!(before.add(1).await.unwrap().after, 6);
     // A client that knows only the first members follows.
     assert_eq!(simulation.counter("late").add(1).await.unwrap().after, 7);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_ends_with_its_epoch() {
+    let simulation = Simulation::new(0, Wrong::Nothing);
+    let (waiter, writer) = (simulation.open("waiter"), simulation.open("writer"));
+    let mut at = waiter.read().await.unwrap();
+    for members in [["x", "y", "z"], ["x", "y", "a"]] {
+        let mut watch = waiter.watch(&at.version);
+        let written = writer.compare_and_swap(&at.version, &free()).await.unwrap();
+        assert_eq!(watch.next().await.unwrap().unwrap().version, written);
+        writer.reconfigure(&names(&members)).await.unwrap();
+        assert_eq!(watch.next().await, Some(None), "it asks for a read");
+        at = waiter.read().await.unwrap();
+        assert_eq!(tokio::time::timeout(CALL, watch.next()).await, Ok(None));
+    }
 }
 
 #[tokio::test(start_paused = true)]
