@@ -247,6 +247,7 @@ policies:
     - {apiGroups: [quorate.io], apiVersions: ["*"], resources: ["*"]}
   locks:
     # A Lease that is held as a lock cannot be deleted. Otherwise two clients could hold the lock.
+    # Nor can the Lease of a RedLock, which stores its last fencing token.
     enabled: true
   writers:
     # The annotation quorate.io/writer on locks, counters and queues must name the pod that writes,

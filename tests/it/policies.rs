@@ -1034,6 +1034,31 @@ async fn the_operator_changes_only_a_pods_annotation() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_lease_of_a_redlock_cannot_be_deleted() {
+    use quorate_coordination::{KubeNamespace, RedLock, Session, lock::LONGEST_TTL};
+    let cluster = &shared().await.cluster;
+    let env = TestEnv::new(cluster);
+    for namespace in [env.namespace.as_str(), UNSERVED] {
+        let member = KubeNamespace::new(cluster.client().await.unwrap(), namespace);
+        let (members, session) = (vec![("eu".to_owned(), member)], Session::new("a").unwrap());
+        let lock = RedLock::on_leases(members, "red", session, LONGEST_TTL).unwrap();
+        let create = || async { lock.create().await.map_err(|error| error.to_string()) };
+        wait_for("the Lease to be created", create).await.unwrap();
+    }
+    let delete = |namespace: &str, more: &[&str]| {
+        cluster.kubectl(&[&["-n", namespace, "delete", "lease", "red"], more].concat())
+    };
+    // The fixture has waited for policies that were applied after this one.
+    let message = assert_denied("locks", delete(&env.namespace, &[]));
+    assert!(
+        message.contains("Lease red stores the fencing token"),
+        "{message}"
+    );
+    delete(&env.namespace, &[&["--as=admin"], &RECOVERY[..]].concat()).unwrap();
+    delete(UNSERVED, &[]).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_held_lock_cannot_be_deleted() {
     let cluster = &shared().await.cluster;
     let env = TestEnv::new(cluster);

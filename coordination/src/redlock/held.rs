@@ -1,6 +1,12 @@
 //! A held RedLock.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use tokio::{runtime::Handle, time::timeout};
 
@@ -11,18 +17,18 @@ use crate::{
 };
 
 /// A claim that members may have granted. Dropping it releases the claim in the background, unless
-/// it was disarmed.
+/// it was released.
 pub(super) struct ClaimGuard<R: Register<State = MemberState>> {
     inner: Arc<Inner<R>>,
     claim: String,
-    armed: bool,
+    ended: Arc<AtomicBool>,
 }
 
 impl<R: Register<State = MemberState>> Drop for ClaimGuard<R> {
     fn drop(&mut self) {
         // Without a runtime, the process is ending, and the claim expires.
-        if let Ok(runtime) = Handle::try_current()
-            && self.armed
+        if !self.ended.swap(true, Ordering::SeqCst)
+            && let Ok(runtime) = Handle::try_current()
         {
             let (inner, claim) = (Arc::clone(&self.inner), std::mem::take(&mut self.claim));
             runtime.spawn(async move { inner.release(&claim).await });
@@ -32,17 +38,22 @@ impl<R: Register<State = MemberState>> Drop for ClaimGuard<R> {
 
 impl<R: Register<State = MemberState>> ClaimGuard<R> {
     /// Guards a claim from before its first request.
-    pub const fn new(inner: Arc<Inner<R>>, claim: String) -> Self {
+    pub fn new(inner: Arc<Inner<R>>, claim: String) -> Self {
         Self {
             inner,
             claim,
-            armed: true,
+            ended: Arc::default(),
         }
     }
 
+    /// Returns the flag that tells pending requests that the claim was released.
+    pub fn ended(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.ended)
+    }
+
     /// Releases the claim. Returns how many members held it.
-    pub async fn release(mut self) -> usize {
-        self.armed = false;
+    pub async fn release(self) -> usize {
+        self.ended.store(true, Ordering::SeqCst);
         self.inner.release(&self.claim).await
     }
 }
@@ -59,6 +70,7 @@ impl<R: Register<State = MemberState>> RedHeld<R> {
     pub(super) fn new(guard: ClaimGuard<R>, holder: Holder, token: u64, sent: Duration) -> Self {
         let lease = RedLease {
             inner: Arc::clone(&guard.inner),
+            ended: guard.ended(),
             holder,
             token,
         };
@@ -116,6 +128,7 @@ impl<R: Register<State = MemberState>> RedHeld<R> {
 /// A held claim, for its renewer.
 struct RedLease<R: Register<State = MemberState>> {
     inner: Arc<Inner<R>>,
+    ended: Arc<AtomicBool>,
     holder: Holder,
     token: u64,
 }
@@ -138,8 +151,8 @@ impl<R: Register<State = MemberState>> Renewable for RedLease<R> {
         };
         let sent = inner.session.clock.now();
         let round = inner.round(move |member| {
-            let holder = holder.clone();
-            async move { member.renew(&holder, token).await }
+            let (holder, ended) = (holder.clone(), Arc::clone(&self.ended));
+            async move { member.renew(&holder, token, &ended).await }
         });
         match timeout(limit, round).await {
             Ok(Ok(())) => Renewal::Done(sent),
@@ -153,6 +166,7 @@ impl<R: Register<State = MemberState>> Renewable for RedLease<R> {
 
     /// Lets members rejoin, so that the lock survives the loss of others.
     async fn maintain(&self) {
-        self.inner.rejoin_members().await;
+        // Without a majority, the next renewal reports the loss.
+        let _ = self.inner.rejoin_members().await;
     }
 }

@@ -1,6 +1,9 @@
 //! A member of a RedLock: a Lease on one API server, and its cached state.
 
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use tokio::{sync::Mutex, time::timeout};
 
@@ -108,9 +111,10 @@ impl<R: Register<State = MemberState>> CachedMember<R> {
         }
     }
 
-    /// Writes `next` if the member takes part; declines otherwise.
-    fn if_joined(&self, next: Option<MemberState>) -> Step<MemberState, bool> {
-        write_or_decline(next.filter(|_| self.absent.is_none()))
+    /// Writes `next` if the member takes part and the claim has not `ended`. Each request is a task
+    /// of its own, so a release may overtake a grant or a renewal.
+    fn if_wanted(&self, next: Option<MemberState>, ended: &AtomicBool) -> Step<MemberState, bool> {
+        write_or_decline(next.filter(|_| self.absent.is_none() && !ended.load(Ordering::SeqCst)))
     }
 }
 
@@ -151,7 +155,12 @@ impl<R: Register<State = MemberState>> Member<R> {
     }
 
     /// Grants the member to this holder if it is free.
-    pub async fn grant(&self, holder: &Holder, token: u64) -> Result<bool, MemberError> {
+    pub async fn grant(
+        &self,
+        holder: &Holder,
+        token: u64,
+        ended: &AtomicBool,
+    ) -> Result<bool, MemberError> {
         self.update(|known, state, now| {
             // The grant landed earlier, and its reply was lost.
             if state
@@ -161,15 +170,20 @@ impl<R: Register<State = MemberState>> Member<R> {
             {
                 return Step::Answer(true);
             }
-            known.if_joined(state.grant(holder, token, known.expired(state, now)))
+            known.if_wanted(state.grant(holder, token, known.expired(state, now)), ended)
         })
         .await
     }
 
     /// Renews the holder, or grants it the member again after the member was absent.
-    pub async fn renew(&self, holder: &Holder, token: u64) -> Result<bool, MemberError> {
+    pub async fn renew(
+        &self,
+        holder: &Holder,
+        token: u64,
+        ended: &AtomicBool,
+    ) -> Result<bool, MemberError> {
         self.update(|known, state, now| {
-            known.if_joined(state.renew(holder, token, known.expired(state, now)))
+            known.if_wanted(state.renew(holder, token, known.expired(state, now)), ended)
         })
         .await
     }
@@ -244,4 +258,27 @@ impl<R: Register<State = MemberState>> Member<R> {
 /// Writes `next` if there is one; declines otherwise.
 fn write_or_decline(next: Option<MemberState>) -> Step<MemberState, bool> {
     next.map_or(Step::Answer(false), |next| Step::Write(next, true))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SimRegister;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_after_its_release_is_declined() {
+        let ttl = Duration::from_secs(1);
+        let register = SimRegister::new(MemberState::default().join(0, ttl));
+        let member = Member::new("eu", register, Session::new("a").unwrap(), ttl);
+        let holder = Holder {
+            claim: "c".into(),
+            identity: "a".into(),
+            ttl,
+            renewals: 0,
+        };
+        for ended in [true, false] {
+            assert_eq!(member.grant(&holder, 1, &ended.into()).await, Ok(!ended));
+            assert_eq!(member.renew(&holder, 1, &ended.into()).await, Ok(!ended));
+        }
+    }
 }

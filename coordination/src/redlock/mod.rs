@@ -12,16 +12,18 @@
 //! consensus. `docs/quorum.md` compares the two.
 //!
 //! A missing Lease is not a free one: the member may have lost its data while somebody held it. It
-//! rejoins, with the majority's token, after the longest TTL ever granted.
+//! rejoins, with the majority's token, after the longest TTL ever granted. If no majority is left,
+//! the lock fails closed until [`RedLock::recover`].
 
 mod held;
 mod lease;
 mod member;
+mod rejoin;
 mod state;
 
 use std::{future::Future, sync::Arc, time::Duration};
 
-use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
+use futures::{StreamExt, stream::FuturesUnordered};
 use tokio::{
     task::JoinHandle,
     time::{Instant, sleep},
@@ -29,12 +31,13 @@ use tokio::{
 
 use crate::{
     KubeNamespace, KubeRegister, Register, Session,
-    lock::{Invalid, check_identity, check_ttl, object_name, observer_ttl},
+    lock::{Invalid, check_identity, check_ttl, object_name},
 };
 use held::ClaimGuard;
 pub use held::RedHeld;
 pub use lease::InvalidRedLease;
 use member::{Member, MemberError, MemberSnapshot, MemberStatus};
+use state::token_floor;
 pub use state::{Heartbeat, Holder, MemberState};
 
 /// The time limit of a call to a member. A grant needs prompt replies.
@@ -79,6 +82,24 @@ pub enum RedLockError {
         members: usize,
         /// The problem with each unavailable member.
         why: String,
+    },
+    /// The lock was not created, or has lost its data on so many members that no majority is left.
+    #[error(
+        "lock {lock}: its Lease is missing or older than before on {absent}, so its last token is unknown: create a new lock by RedLock::create, and continue a used one by RedLock::recover"
+    )]
+    Missing {
+        /// Namespace and name.
+        lock: String,
+        /// The members without a valid Lease.
+        absent: String,
+    },
+    /// No token is above this one.
+    #[error("lock {lock} cannot continue above token {token}: a token has at most 18 digits")]
+    Token {
+        /// Namespace and name.
+        lock: String,
+        /// The rejected token.
+        token: u64,
     },
     /// The lock exists already.
     #[error(
@@ -187,16 +208,6 @@ impl<R: Register<State = MemberState>> RedLock<R> {
         })))
     }
 
-    /// Initialises a new lock, so that its first grant need not wait for the TTL of a holder that
-    /// all members might have forgotten.
-    ///
-    /// # Errors
-    /// [`RedLockError::Exists`] if a member has the lock, and [`RedLockError::NoMajority`] unless
-    /// all members are reachable.
-    pub async fn create(&self) -> Result<(), RedLockError> {
-        self.0.create().await
-    }
-
     /// Acquires the lock if it is free.
     ///
     /// # Errors
@@ -217,7 +228,7 @@ impl<R: Register<State = MemberState>> RedLock<R> {
                 Ok(held) => return Ok(held),
                 Err(failure) => failure,
             };
-            inner.rejoin_members().await;
+            inner.rejoin_members().await?;
             let wait = inner.session.random.up_to(longest);
             if limit.is_some_and(|limit| began.elapsed() + wait >= limit) {
                 return Err(inner.error(&failure, began.elapsed()));
@@ -264,10 +275,10 @@ impl<R: Register<State = MemberState>> Inner<R> {
             renewals: 0,
         };
         let guard = ClaimGuard::new(Arc::clone(self), holder.claim.clone());
-        let (sent, asked) = (clock.now(), holder.clone());
+        let (sent, asked, ended) = (clock.now(), holder.clone(), guard.ended());
         let round = self.round(move |member| {
-            let holder = asked.clone();
-            async move { member.grant(&holder, token).await }
+            let (holder, ended) = (asked.clone(), Arc::clone(&ended));
+            async move { member.grant(&holder, token, &ended).await }
         });
         if let Err(failure) = round.await {
             guard.release().await;
@@ -295,8 +306,7 @@ impl<R: Register<State = MemberState>> Inner<R> {
             .await
     }
 
-    /// Reads members until a majority is free. Returns the highest token of those that take part,
-    /// plus one.
+    /// Reads members until a majority is free. Returns the token to request.
     async fn read_token(&self) -> Result<u64, RoundFailure> {
         let mut answers = self.ask_all(|member| async move { member.refresh().await });
         let (mut snapshots, mut failure) = (Vec::new(), RoundFailure::default());
@@ -327,91 +337,8 @@ impl<R: Register<State = MemberState>> Inner<R> {
             .filter(|snapshot| snapshot.status == MemberStatus::Free)
             .count();
         let highest = taking_part.iter().map(|snapshot| snapshot.token).max()?;
-        (free >= self.majority()).then(|| highest.saturating_add(1))
-    }
-
-    /// Lets members rejoin after they were absent for so long that no holder can still count on
-    /// them.
-    async fn rejoin_members(&self) {
-        let absent = |member: &Arc<Member<R>>| {
-            member
-                .cached_snapshot()
-                .is_some_and(|snapshot| matches!(snapshot.status, MemberStatus::Absent(_)))
-        };
-        if !self.members.iter().any(absent) {
-            return;
-        }
-        // Takes the time before the read, so that the read shows every earlier grant.
-        let now = self.session.clock.now();
-        let snapshots = self.snapshots().await;
-        let present = || {
-            snapshots
-                .iter()
-                .filter(|(_, snapshot)| !matches!(snapshot.status, MemberStatus::Absent(_)))
-        };
-        let never_granted = snapshots.len() == self.members.len()
-            && present().all(|(_, snapshot)| snapshot.token == 0);
-        if present().count() < self.majority() && !never_granted {
-            return;
-        }
-        let token = present()
-            .map(|(_, snapshot)| snapshot.token)
-            .max()
-            .unwrap_or_default();
-        let longest = present()
-            .map(|(_, snapshot)| snapshot.longest)
-            .max()
-            .unwrap_or_default()
-            .max(self.ttl);
-        let due = |snapshot: &MemberSnapshot| matches!(snapshot.status, MemberStatus::Absent(since) if since + observer_ttl(longest) <= now);
-        let joins = snapshots.iter().filter(|(_, snapshot)| due(snapshot));
-        join_all(joins.map(|(member, _)| self.join(member, token, longest))).await;
-    }
-
-    async fn create(&self) -> Result<(), RedLockError> {
-        let snapshots = self.snapshots().await;
-        if let Some((member, _)) = snapshots.iter().find(|(_, snapshot)| snapshot.token > 0) {
-            return Err(RedLockError::Exists {
-                lock: self.name.clone(),
-                member: member.name.clone(),
-            });
-        }
-        let joined = join_all(
-            snapshots
-                .iter()
-                .map(|(member, _)| self.join(member, 0, self.ttl)),
-        )
-        .await;
-        let (needed, members) = (self.members.len(), self.members.len());
-        if joined.into_iter().filter(|joined| *joined).count() == needed {
-            return Ok(());
-        }
-        let why = "all members must be reachable to create a lock".to_owned();
-        Err(RedLockError::NoMajority {
-            lock: self.name.clone(),
-            needed,
-            members,
-            why,
-        })
-    }
-
-    async fn join(&self, member: &Member<R>, token: u64, longest: Duration) -> bool {
-        match member.join(token, longest).await {
-            Ok(joined) => joined,
-            Err(why) => {
-                tracing::debug!(lock = self.name, member = member.name, "joining: {why}");
-                false
-            }
-        }
-    }
-
-    /// Reads all members, and returns those that reply.
-    async fn snapshots(&self) -> Vec<(Arc<Member<R>>, MemberSnapshot)> {
-        let refreshes = self
-            .members
-            .iter()
-            .map(|member| async move { Some((Arc::clone(member), member.refresh().await.ok()?)) });
-        join_all(refreshes).await.into_iter().flatten().collect()
+        let floor = token_floor(self.session.clock.wall());
+        (free >= self.majority()).then(|| highest.max(floor).saturating_add(1))
     }
 
     /// Asks all members at once, and waits until a majority agrees or no longer can.

@@ -7,6 +7,18 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+/// The highest token: the fencing policy accepts 18 digits.
+pub const HIGHEST_TOKEN: u64 = 999_999_999_999_999_999;
+
+/// Returns the number that a token requested at this time must exceed.
+///
+/// A member restored from a backup looks like one that missed the latest grants, so only the time
+/// can keep it from granting their tokens again. The floor moves in whole seconds: contenders then
+/// request the same token, and the winner can regain the members that a loser had.
+pub fn token_floor(now: Timestamp) -> u64 {
+    u64::try_from(now.as_second()).unwrap_or_default() * 1_000_000
+}
+
 /// A member's state. The default is a member without a Lease, which is not a free member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberState {

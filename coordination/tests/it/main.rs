@@ -11,4 +11,5 @@ mod quorum_open;
 mod quorum_reconfigure;
 mod quorum_watch;
 mod redlock;
+mod redlock_loss;
 mod support;

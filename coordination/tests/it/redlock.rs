@@ -20,12 +20,12 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::support::{cases, paused, simulation::Skewed};
 
-type Cluster = crate::support::clusters::Cluster<MemberState>;
-type Link = crate::support::clusters::Link<MemberState>;
+pub type Cluster = crate::support::clusters::Cluster<MemberState>;
+pub type Link = crate::support::clusters::Link<MemberState>;
 
-const TTL: Duration = Duration::from_secs(10);
+pub const TTL: Duration = Duration::from_secs(10);
 
-fn clusters(count: usize) -> Vec<Cluster> {
+pub fn clusters(count: usize) -> Vec<Cluster> {
     let random = Arc::new(Random::from_seed("clusters"));
     (0..count)
         .map(|_| Cluster::new(MemberState::default(), &random))
@@ -85,18 +85,6 @@ async fn redlock_has_one_holder_and_rising_tokens() {
     assert!(second > first && first > 0, "{first}, {second}");
     let error = b.create().await.err().unwrap().to_string();
     assert!(error.contains("exists already"), "{error}");
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_uncreated_redlock_waits_a_ttl_first() {
-    let clusters = clusters(3);
-    let began = Instant::now();
-    lock(&clusters, "a").acquire(None).await.unwrap();
-    assert!(
-        began.elapsed() >= observer_ttl(TTL),
-        "{:?}",
-        began.elapsed()
-    );
 }
 
 #[tokio::test(start_paused = true)]

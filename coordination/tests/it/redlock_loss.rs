@@ -1,0 +1,104 @@
+//! Tests `RedLock` after the loss of more than a minority's data, in virtual time.
+
+use std::{sync::Arc, time::Duration};
+
+use quorate_coordination::{
+    Random, RedLock, RedLockError, Session, Virtual, lock::observer_ttl, redlock::MemberState,
+};
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    redlock::{Cluster, Link, TTL, clusters},
+    support::paused,
+};
+
+/// Returns a client that has seen nothing yet. A new clock starts at 1970.
+fn client(clusters: &[Cluster], name: &str, clock: Arc<Virtual>) -> RedLock<Link> {
+    let session = Session::with(name, clock, Arc::new(Random::from_seed(name)));
+    let link = |(name, cluster): (&str, &Cluster)| {
+        let (cluster, cut) = (cluster.clone(), Arc::default());
+        (name.to_owned(), Link { cluster, cut })
+    };
+    let members = ["eu", "us", "asia"].into_iter().zip(clusters).map(link);
+    RedLock::new(members.collect(), session, "n/l", TTL).unwrap()
+}
+
+async fn next_token(lock: &RedLock<Link>) -> u64 {
+    let held = lock.acquire(Some(TTL * 4)).await.unwrap();
+    let token = held.token();
+    held.release().await.unwrap();
+    token
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_redlock_without_most_leases_fails_closed() {
+    for deleted in [2, 3] {
+        let clusters = clusters(3);
+        let first = client(&clusters, "first", Arc::default());
+        let uncreated = first.acquire(None).await;
+        assert!(matches!(uncreated, Err(RedLockError::Missing { .. })));
+        first.create().await.unwrap();
+        // The next client's clock is an hour behind, and asia misses the grant.
+        sleep(Duration::from_secs(3600)).await;
+        clusters[2].set_down(true);
+        let last = next_token(&first).await;
+        for cluster in &clusters[..deleted] {
+            cluster.restore(&MemberState::default()).await;
+        }
+        let next = client(&clusters, "next", Arc::default());
+        let began = Instant::now();
+        let message = next.acquire(None).await.err().unwrap().to_string();
+        assert!(
+            message.contains("on eu, us, so its last token is unknown"),
+            "{message}"
+        );
+        // Asia may know more, so nothing is written without it.
+        assert!(next.create().await.is_err() && next.recover(last).await.is_err());
+        assert!(!clusters[0].register.now().state.joined);
+        clusters[2].set_down(false);
+        assert!(next.recover(u64::MAX).await.is_err());
+        next.recover(last).await.unwrap();
+        assert!(began.elapsed() >= observer_ttl(TTL));
+        assert_eq!(next_token(&next).await, last + 1);
+    }
+}
+
+/// Two members grant a token. Then one is restored from a backup, and the other is lost. Returns
+/// whether a new client gets a higher token.
+async fn rises_after_a_restore(clocks_agree: bool) -> bool {
+    let (clusters, clock) = (clusters(3), Arc::<Virtual>::default());
+    let first = client(&clusters, "first", Arc::clone(&clock));
+    first.create().await.unwrap();
+    let backup = clusters[0].register.now().state;
+    clusters[2].set_down(true);
+    let last = next_token(&first).await;
+    sleep(Duration::from_secs(1)).await;
+    clusters[0].restore(&backup).await;
+    clusters[1].restore(&MemberState::default()).await;
+    clusters[2].set_down(false);
+    let clock = if clocks_agree { clock } else { Arc::default() };
+    next_token(&client(&clusters, "next", clock)).await > last
+}
+
+#[tokio::test(start_paused = true)]
+async fn tokens_rise_after_a_restore_and_a_loss() {
+    assert!(rises_after_a_restore(true).await);
+    assert!(
+        !rises_after_a_restore(false).await,
+        "the members cannot know"
+    );
+}
+
+#[test]
+fn a_redlock_dropped_outside_a_runtime_expires() {
+    let (runtime, clusters) = (paused(), clusters(3));
+    let held = runtime.block_on(async {
+        let lock = client(&clusters, "first", Arc::default());
+        lock.create().await.unwrap();
+        lock.acquire(None).await.unwrap()
+    });
+    let last = held.token();
+    drop(held);
+    let next = async { next_token(&client(&clusters, "next", Arc::default())).await };
+    assert!(runtime.block_on(next) > last);
+}
