@@ -8,6 +8,14 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
+/// The highest round and epoch that is read. A higher one is not reached by counting, and would
+/// leave no room to go on.
+const HIGHEST_NUMBER: u64 = 1 << 53;
+/// The most members of a register.
+const MOST_MEMBERS: usize = 15;
+/// The most bytes of a cluster's name, a uid and a proposer's id.
+const LONGEST_ID: usize = 64;
+
 /// Orders the attempts of all proposers. No two proposers use the same ballot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot {
@@ -19,6 +27,11 @@ pub struct Ballot {
 }
 
 impl Ballot {
+    /// Returns whether a client may have written this.
+    pub(super) const fn is_within_limits(&self) -> bool {
+        self.round <= HIGHEST_NUMBER && self.proposer.len() <= LONGEST_ID
+    }
+
     /// Returns this proposer's ballot in the next round.
     #[must_use]
     pub fn next(&self) -> Self {
@@ -60,6 +73,18 @@ pub struct Membership {
 }
 
 impl Membership {
+    /// Returns whether a client may have written this.
+    pub(super) fn is_within_limits(&self) -> bool {
+        let fits = |uids: &AcceptorUids| {
+            let mut ids = uids.keys().chain(uids.values());
+            uids.len() <= MOST_MEMBERS && ids.all(|id| id.len() <= LONGEST_ID)
+        };
+        self.epoch <= HIGHEST_NUMBER
+            && (self.epoch == 0) == self.members.is_empty()
+            && fits(&self.members)
+            && fits(&self.first)
+    }
+
     /// Returns the names of the clusters.
     pub fn clusters(&self) -> impl Iterator<Item = &str> {
         self.members.keys().map(String::as_str)

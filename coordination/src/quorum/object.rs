@@ -1,10 +1,12 @@
 //! An acceptor's state in an Acceptor object. The CRD's validation rules reject what an acceptor
-//! must never do.
+//! must never do. Its limits are checked again here, since a member may have another CRD.
 
 use std::{collections::BTreeMap, fmt::Debug};
 
 use kube::{ResourceExt, api::ObjectMeta};
-use quorate_crds::{AcceptedValue, Acceptor, AcceptorBallot, AcceptorSpec, AcceptorUid};
+use quorate_crds::{
+    AcceptedValue, Acceptor, AcceptorBallot, AcceptorSpec, AcceptorUid, MAX_ACCEPTOR_VALUE,
+};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::acceptor::{Accepted, AcceptorState, AcceptorUids, Ballot, Membership};
@@ -13,14 +15,16 @@ use crate::KubeState;
 /// The object does not hold the state of an acceptor of this register.
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidAcceptor {
-    /// A number is negative.
-    #[error("{0} is never negative")]
-    Negative(&'static str),
+    /// A field is beyond what a client writes.
+    #[error(
+        "its {0} is out of range, so it does not count: delete the acceptor, and change the members to replace it"
+    )]
+    Range(&'static str),
     /// The acceptor is not the member recorded for its cluster.
     #[error("{RECREATED}")]
     Recreated,
     /// The accepted value is of another type.
-    #[error("its value does not belong to this register: {0}")]
+    #[error("its value does not belong to this register: {:.200}", .0.to_string())]
     Value(#[from] serde_json::Error),
 }
 
@@ -49,6 +53,9 @@ impl<S: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static> Ku
         let text = accepted.as_ref().map(|accepted| accepted.value.clone());
         let accepted = match accepted {
             None => None,
+            Some(AcceptedValue { value, .. }) if value.chars().count() > MAX_ACCEPTOR_VALUE => {
+                return Err(InvalidAcceptor::Range("value's length"));
+            }
             Some(AcceptedValue { ballot, value }) => Some(Accepted {
                 ballot: of_ballot(ballot)?,
                 value: serde_json::from_str(&value)?,
@@ -102,13 +109,15 @@ pub const OTHER_REGISTER: &str = "its acceptor does not belong to this register,
 /// # Errors
 /// If another program wrote something else into the object.
 pub fn membership_of(object: &Acceptor) -> Result<Membership, InvalidAcceptor> {
-    let epoch =
-        u64::try_from(object.spec.epoch).map_err(|_| InvalidAcceptor::Negative("an epoch"))?;
-    Ok(Membership {
+    let epoch = u64::try_from(object.spec.epoch).map_err(|_| InvalidAcceptor::Range("epoch"))?;
+    let membership = Membership {
         epoch,
         members: of_uids(&object.spec.members),
         first: of_uids(&object.spec.first_members),
-    })
+    };
+    Some(membership)
+        .filter(Membership::is_within_limits)
+        .ok_or(InvalidAcceptor::Range("membership"))
 }
 
 /// Returns the cluster name under which an acceptor is one of `uids`.
@@ -167,11 +176,11 @@ pub fn to_uids(uids: &AcceptorUids) -> BTreeMap<String, AcceptorUid> {
 }
 
 fn of_ballot(ballot: AcceptorBallot) -> Result<Ballot, InvalidAcceptor> {
-    let round = u64::try_from(ballot.round).map_err(|_| InvalidAcceptor::Negative("a round"))?;
-    Ok(Ballot {
-        round,
-        proposer: ballot.proposer,
-    })
+    let round = u64::try_from(ballot.round).map_err(|_| InvalidAcceptor::Range("ballot"))?;
+    let proposer = ballot.proposer;
+    Some(Ballot { round, proposer })
+        .filter(Ballot::is_within_limits)
+        .ok_or(InvalidAcceptor::Range("ballot"))
 }
 
 fn to_ballot(ballot: &Ballot) -> AcceptorBallot {

@@ -26,7 +26,7 @@ use super::{
     Value,
     acceptor::AcceptorUids,
     registry::RegistryEntries,
-    survey::{FoundMember, Survey},
+    survey::{FoundRegister, Survey},
     transport::Found,
 };
 use crate::{KubeState, Session, clusters::NamedClient, lock::object_name};
@@ -67,7 +67,7 @@ impl QuorumClient<'_> {
                 register: opener.register(),
             });
         }
-        opener.opened(opener.member().await?, initial)
+        opener.opened(&opener.find_or_create().await?, initial)
     }
 
     /// Opens an existing register, and never creates one. With a JSON value as `S`, it opens a
@@ -83,8 +83,8 @@ impl QuorumClient<'_> {
         let opener = Opener::new(self, name, false);
         opener.check_names()?;
         let survey = opener.survey(opener.transport.get_all().await);
-        let member = survey.member()?.ok_or_else(|| survey.unknown(None))?;
-        opener.opened(member, initial)
+        let register = survey.existing()?.ok_or_else(|| survey.unknown(None))?;
+        opener.opened(&register, initial)
     }
 
     /// Opens a registry, and creates it if it does not exist.
@@ -96,7 +96,7 @@ impl QuorumClient<'_> {
         async move {
             let opener = Opener::new(self, name, false);
             opener.check_names()?;
-            opener.opened(opener.member().await?, RegistryEntries::new())
+            opener.opened(&opener.find_or_create().await?, RegistryEntries::new())
         }
         .boxed()
     }
@@ -137,19 +137,22 @@ impl<'a> Opener<'a> {
             .join(", ")
     }
 
-    /// Opens the register that this acceptor is a member of.
+    /// Opens a register from the first of its members whose state can be read.
     fn opened<S: Value + Serialize + DeserializeOwned>(
         &self,
-        FoundMember {
-            cluster, acceptor, ..
-        }: FoundMember,
+        register: &FoundRegister,
         initial: S,
     ) -> Result<KubeQuorum<S>, OpenError> {
-        let state = AcceptorState::<Chosen<S>>::from_object(&acceptor);
-        let state = state.map_err(|invalid| OpenError::Unreadable {
+        let mut problems = Vec::new();
+        let state = register.joined.iter().find_map(|(cluster, acceptor)| {
+            let state = AcceptorState::<Chosen<S>>::from_object(acceptor);
+            state
+                .map_err(|why| problems.push(format!("{cluster}: {why}")))
+                .ok()
+        });
+        let state = state.ok_or_else(|| OpenError::Unreadable {
             register: self.register(),
-            cluster,
-            why: invalid.to_string(),
+            why: problems.join("; "),
         })?;
         let options = RegisterOptions {
             name: self.register(),
@@ -187,8 +190,8 @@ impl<'a> Opener<'a> {
         }
     }
 
-    /// Returns a member of the register. Creates the register if necessary.
-    async fn member(&self) -> Result<FoundMember, OpenError> {
+    /// Finds the register, and creates it if necessary.
+    async fn find_or_create(&self) -> Result<FoundRegister, OpenError> {
         for _ in 1..TRIES {
             // The registry has made its own attempts. Other errors may come from reads of different
             // moments in another client's creation.
@@ -199,23 +202,23 @@ impl<'a> Opener<'a> {
         self.attempt().await
     }
 
-    async fn attempt(&self) -> Result<FoundMember, OpenError> {
+    async fn attempt(&self) -> Result<FoundRegister, OpenError> {
         let survey = self.survey(self.transport.get_all().await);
-        if let Some(member) = survey.member()? {
-            self.reserve_others(&survey, &member).await;
-            return Ok(member);
+        if let Some(register) = survey.existing()? {
+            self.reserve_others(&survey, &register).await;
+            return Ok(register);
         }
         survey.check_creatable()?;
         // Boxed because the future is large, and rarely needed.
         Box::pin(self.create(&survey)).await?;
         let survey = self.survey(self.transport.get_all().await);
-        survey.member()?.ok_or_else(|| survey.unknown(None))
+        survey.existing()?.ok_or_else(|| survey.unknown(None))
     }
 
     /// Reserves the name in the clusters that are not members yet, so that their clients do not
     /// create a second register. The register works without them.
-    async fn reserve_others(&self, survey: &Survey<'_>, member: &FoundMember) {
-        let membership = &member.membership;
+    async fn reserve_others(&self, survey: &Survey<'_>, register: &FoundRegister) {
+        let membership = &register.membership;
         for (cluster, found) in &survey.found {
             if matches!(found, Ok(None))
                 && !membership.members.contains_key(cluster)

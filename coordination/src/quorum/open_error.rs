@@ -120,14 +120,12 @@ pub enum OpenError {
         /// The reason.
         why: String,
     },
-    /// An acceptor has content that does not belong to such a register.
-    #[error("register {register}, in cluster {cluster}: {why}")]
+    /// The acceptors have content that does not belong to such a register.
+    #[error("register {register} cannot be read: {why}")]
     Unreadable {
         /// Namespace and name.
         register: String,
-        /// The cluster.
-        cluster: String,
-        /// The problem.
+        /// The problem in each cluster.
         why: String,
     },
 }

@@ -51,6 +51,14 @@ pub struct NextEpoch {
 }
 
 impl NextEpoch {
+    /// Returns whether a client of these members may have written this.
+    fn follows(&self, present: &Membership) -> bool {
+        let Self { membership, after } = self;
+        (membership.epoch, &membership.first) == (present.epoch + 1, &present.first)
+            && membership.is_within_limits()
+            && after.is_within_limits()
+    }
+
     /// Returns the state that this epoch's acceptors start with, if the register has this value.
     #[must_use]
     pub fn first_state<S>(self, value: Option<S>) -> AcceptorState<Chosen<S>> {
@@ -206,6 +214,10 @@ impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
             members: self.joinable(clusters, &from).await?,
             first: from.first.clone(),
         };
+        if !to.is_within_limits() {
+            let why = "they are more than 15, or a name is too long".to_owned();
+            return Err(ReconfigureError::Unready { why });
+        }
         if to.members == from.members {
             return Ok(from);
         }
@@ -293,7 +305,11 @@ impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
                             next: Some(next),
                         },
                     ..
-                }) => next.first_state(value),
+                }) if next.follows(&now.membership) => next.first_state(value),
+                Ok(_) => {
+                    let why = "its value names members that cannot follow its own: another program has written its acceptors";
+                    return Err(RegisterError::Refused(why.to_owned()));
+                }
                 Err(EpochError::Moved(there)) => *there,
                 Err(EpochError::Failed(failure)) => return Err(failure),
             };

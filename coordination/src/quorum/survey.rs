@@ -21,19 +21,27 @@ pub(super) struct Survey<'a> {
     pub found: Found,
 }
 
-/// An acceptor that has joined a register.
-pub(super) struct FoundMember {
-    pub cluster: String,
-    pub acceptor: Acceptor,
+/// A register that exists.
+pub(super) struct FoundRegister {
+    /// The members of its latest epoch.
     pub membership: Membership,
+    /// The acceptors that have joined this epoch, by cluster.
+    pub joined: Vec<(String, Acceptor)>,
+}
+
+/// An acceptor that has joined a register.
+struct FoundMember<'a> {
+    cluster: &'a str,
+    acceptor: &'a Acceptor,
+    membership: Membership,
 }
 
 impl Survey<'_> {
-    /// Returns a member of the latest epoch; `None` if no acceptor has joined a register.
+    /// Returns the register; `None` if no acceptor has joined one.
     ///
     /// One acceptor's statement is enough: it entered its epoch after all first members had agreed,
     /// or after a majority of the previous members had.
-    pub fn member(&self) -> Result<Option<FoundMember>, OpenError> {
+    pub fn existing(&self) -> Result<Option<FoundRegister>, OpenError> {
         self.check_distinct()?;
         let Some(latest) = self.joined().max_by_key(|member| member.membership.epoch) else {
             return Ok(None);
@@ -45,8 +53,8 @@ impl Survey<'_> {
         {
             return Err(OpenError::Split {
                 register: self.register(),
-                one: other.cluster,
-                other: latest.cluster,
+                one: other.cluster.to_owned(),
+                other: latest.cluster.to_owned(),
             });
         }
         let given = self
@@ -62,7 +70,13 @@ impl Survey<'_> {
         if counting.count() < membership.majority() {
             return Err(self.unknown(Some(membership)));
         }
-        Ok(Some(latest))
+        let joined = self.joined().filter(|one| one.membership == *membership);
+        Ok(Some(FoundRegister {
+            joined: joined
+                .map(|one| (one.cluster.to_owned(), one.acceptor.clone()))
+                .collect(),
+            membership: latest.membership,
+        }))
     }
 
     /// Checks that every cluster replies, and that no acceptor is or was part of a register with
@@ -152,13 +166,13 @@ impl Survey<'_> {
     }
 
     /// Returns the acceptors that are members, under whichever name.
-    fn joined(&self) -> impl Iterator<Item = FoundMember> {
+    fn joined(&self) -> impl Iterator<Item = FoundMember<'_>> {
         self.acceptors().filter_map(|(cluster, acceptor)| {
             let membership = membership_of(acceptor).ok().filter(|own| own.epoch > 0)?;
             name_in(&membership.members, acceptor)?;
             Some(FoundMember {
-                cluster: cluster.to_owned(),
-                acceptor: acceptor.clone(),
+                cluster,
+                acceptor,
                 membership,
             })
         })

@@ -11,8 +11,16 @@ use kube::api::ObjectMeta;
 use quorate_crds::names;
 use serde::{Deserialize, Serialize};
 
-use super::state::{Holder, MemberState};
-use crate::{KubeState, lock::whole_seconds};
+use super::state::{HIGHEST_TOKEN, Holder, MemberState};
+use crate::{
+    KubeState,
+    lock::{LONGEST_TTL, SHORTEST_TTL, whole_seconds},
+};
+
+/// The most bytes of a holder's identity and claim.
+const LONGEST_HOLDER: usize = 1024;
+/// The TTL of another program's holder that states none: the default of Kubernetes' controllers.
+const UNSTATED_TTL: Duration = Duration::from_secs(15);
 
 /// The Lease does not hold the state of a RedLock.
 #[derive(Debug, thiserror::Error)]
@@ -33,6 +41,9 @@ pub enum InvalidRedLease {
         #[from]
         source: serde_json::Error,
     },
+    /// A value is beyond what a client writes.
+    #[error("its {0} is out of range: delete the Lease, and the member rejoins")]
+    Range(&'static str),
     /// The annotation with the token is invalid.
     #[error(
         "its annotation {} is not the token of a RedLock: {source}: delete the Lease if nothing else uses it",
@@ -96,20 +107,17 @@ impl KubeState for MemberState {
                 }
             }
             _ => {
-                let seconds = spec
-                    .lease_duration_seconds
-                    .unwrap_or_default()
-                    .max(0)
-                    .unsigned_abs();
+                let seconds = spec.lease_duration_seconds.filter(|seconds| *seconds > 0);
+                let ttl = seconds.map(|seconds| Duration::from_secs(seconds.unsigned_abs().into()));
                 Holder {
                     claim: String::new(),
                     identity: shown,
-                    ttl: Duration::from_secs(seconds.into()),
+                    ttl: ttl.unwrap_or(UNSTATED_TTL),
                     renewals: 0,
                 }
             }
         });
-        Ok(Self {
+        within_limits(Self {
             joined: true,
             token,
             longest: Duration::from_millis(annotation_state.longest_millis),
@@ -149,6 +157,24 @@ impl KubeState for MemberState {
             spec: Some(spec),
         }
     }
+}
+
+/// Rejects what no client writes. One member's token and longest TTL spread to all others.
+fn within_limits(state: MemberState) -> Result<MemberState, InvalidRedLease> {
+    let out_of_range = match &state.holder {
+        _ if state.token >= HIGHEST_TOKEN => "token",
+        _ if state.longest > LONGEST_TTL => "longest TTL",
+        Some(holder) if holder.identity.len() + holder.claim.len() > LONGEST_HOLDER => {
+            "holder's length"
+        }
+        Some(Holder { claim, ttl, .. })
+            if !claim.is_empty() && !(SHORTEST_TTL..=LONGEST_TTL).contains(ttl) =>
+        {
+            "holder's TTL"
+        }
+        _ => return Ok(state),
+    };
+    Err(InvalidRedLease::Range(out_of_range))
 }
 
 fn identity(holder: &Holder) -> String {
@@ -205,6 +231,32 @@ mod tests {
             (holder.claim.as_str(), holder.identity.as_str(), holder.ttl),
             ("", "manager", Duration::from_secs(10))
         );
+    }
+
+    #[test]
+    fn a_foreign_holder_without_a_ttl_gets_one() {
+        let mut lease = held().to_object(ObjectMeta::default());
+        let spec = lease.spec.insert(LeaseSpec::default());
+        spec.holder_identity = Some("manager".into());
+        let holder = MemberState::from_object(&lease).unwrap().holder.unwrap();
+        assert_eq!(holder.ttl, UNSTATED_TTL);
+    }
+
+    #[test]
+    fn redlock_states_beyond_the_limits_are_rejected() {
+        let changes: [fn(&mut MemberState); 5] = [
+            |state| state.token = u64::MAX,
+            |state| state.longest = Duration::MAX,
+            |state| state.holder.as_mut().unwrap().ttl = Duration::MAX,
+            |state| state.holder.as_mut().unwrap().ttl = Duration::ZERO,
+            |state| state.holder.as_mut().unwrap().identity = "x".repeat(LONGEST_HOLDER),
+        ];
+        for change in changes {
+            let mut state = held();
+            change(&mut state);
+            let read = MemberState::from_object(&state.to_object(ObjectMeta::default()));
+            assert!(matches!(read, Err(InvalidRedLease::Range(_))), "{read:?}");
+        }
     }
 
     #[test]

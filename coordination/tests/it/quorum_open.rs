@@ -219,3 +219,42 @@ async fn a_client_never_follows_another_register() {
     );
     assert_eq!(increment(&theirs).await, 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_acceptor_beyond_the_limits_does_not_count() {
+    for (field, value) in [
+        ("/spec/promised/round", json!(i64::MAX)),
+        ("/spec/accepted/ballot/round", json!(i64::MAX)),
+        ("/spec/promised/proposer", json!("x".repeat(65))),
+        ("/spec/epoch", json!(i64::MAX)),
+        ("/spec/members/c", json!("x".repeat(65))),
+        ("/spec/accepted/value", json!(" ".repeat(1 << 18) + "{}")),
+    ] {
+        let clusters = Clusters::new();
+        increment(&clusters.open("abc").await.unwrap()).await;
+        tokio::time::sleep(CALL).await;
+        clusters.servers[&'a'].edit(&format!("{ACCEPTORS}/orders"), |acceptor| {
+            *acceptor.pointer_mut(field).unwrap() = value;
+        });
+        let register = clusters.open("abc").await.unwrap();
+        assert_eq!(increment(&register).await, 2, "{field}");
+        clusters.servers[&'b'].inject_faults(|_| Some(Fault::Refused));
+        let message = register.read().await.unwrap_err().to_string();
+        assert!(message.contains("is out of range"), "{field}: {message}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_impossible_next_epoch_is_not_entered() {
+    let clusters = Clusters::new();
+    let register = clusters.open("a").await.unwrap();
+    increment(&register).await;
+    clusters.servers[&'a'].edit(&format!("{ACCEPTORS}/orders"), |acceptor| {
+        let spec = &mut acceptor["spec"];
+        let membership = json!({"epoch": 2, "members": {}, "first": spec["firstMembers"]});
+        let next = json!({"membership": membership, "after": spec["promised"]});
+        spec["accepted"]["value"] = json!({"value": 1, "next": next}).to_string().into();
+    });
+    let message = register.read().await.unwrap_err().to_string();
+    assert!(message.contains("cannot follow its own"), "{message}");
+}
