@@ -120,6 +120,7 @@ async fn client(own: &Client, namespace: &str, member: &ClusterMember) -> Result
     let config = Config::from_custom_kubeconfig(kubeconfig, &options).await;
     let mut config =
         config.map_err(|_| problem("has no current context with a cluster and a user"))?;
+    check_tls(&config).map_err(problem)?;
     config.connect_timeout = Some(CALL_TIMEOUT);
     quorate_client::client(config)
         .map_err(|_| problem("contains a certificate or a key that cannot be used"))
@@ -157,6 +158,17 @@ fn check_kubeconfig(kubeconfig: &Kubeconfig) -> Result<(), &'static str> {
     };
     if kubeconfig.clusters.iter().any(reads_a_file) {
         Err("a file (certificate-authority)")
+    } else {
+        Ok(())
+    }
+}
+
+/// Rejects a connection on which others could read credentials and content, or forge votes.
+fn check_tls(config: &Config) -> Result<(), &'static str> {
+    if config.cluster_url.scheme() != Some(&http::uri::Scheme::HTTPS) {
+        Err("has a server without TLS: use an address with https://")
+    } else if config.accept_invalid_certs {
+        Err("sets insecure-skip-tls-verify: give certificate-authority-data instead")
     } else {
         Ok(())
     }

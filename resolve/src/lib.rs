@@ -37,6 +37,7 @@ pub use format::{FormatError, FormatOptions, render, to_yaml};
 pub use graph::{references, required};
 pub use layers::merge;
 pub use parse::{ParseError, Syntax, parse, position_of};
+pub use paths::check as check_paths;
 pub use position::Position;
 pub use problem::{Location, Problem, ProblemKind, Problems};
 pub use provenance::{Merged, Provenance};

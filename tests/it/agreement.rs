@@ -551,6 +551,22 @@ async fn invalid_cluster_quorums_are_reported_and_not_used() {
     assert_eq!(rows[0], ["NAME", "MEMBERS", "QUORUM", "DEGRADED", "AGE"]);
     assert_eq!(rows[1][..4], ["wrong", "1/6", "False", "True"]);
 
+    // The kubeconfig that works above is not used without verified TLS.
+    let unverified = admin.replace(
+        "    server:",
+        "    insecure-skip-tls-verify: true\n    server:",
+    );
+    let plain = admin.replace("https://", "http://");
+    for (name, text) in [("unverified", unverified), ("plain", plain)] {
+        member.apply(&secret(name, "kubeconfig", &text)).unwrap();
+    }
+    let members = json!([other("eu", "unverified"), other("us", "plain")]);
+    member.apply(&cluster_quorum("open", &members)).unwrap();
+    let message = reason(&member, "open", "Degraded", "MembersNotReady").await;
+    for why in ["sets insecure-skip-tls-verify", "has a server without TLS"] {
+        assert!(message.contains(why), "{why:?} is not in {message}");
+    }
+
     // Invalid specs.
     for (members, why) in [
         (json!([]), "members"),

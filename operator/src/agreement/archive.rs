@@ -32,6 +32,8 @@ use quorate_crds::{
 };
 use serde_json::json;
 
+use super::verify;
+
 /// How long unreferenced content is kept, since somebody may be about to propose it.
 const UNREFERENCED_GRACE: Duration = Duration::from_secs(3600);
 
@@ -186,31 +188,16 @@ impl Archive<'_> {
     /// See [`ArchiveError`].
     pub async fn content(&self, hash: &str) -> Result<Bundle, ArchiveError> {
         let name = names::agreed_content_name(&self.config.name_any(), hash);
-        let good = |secret: &Secret| {
-            Head::from_secret(secret)
-                .ok()
-                .filter(|head| head.hash == hash)
-        };
-        if let Some(head) = self
-            .get(self.local_client()?, &name)
-            .await
-            .ok()
-            .flatten()
-            .as_ref()
-            .and_then(good)
-        {
-            return Ok(head.bundle);
+        let read = |secret: &Secret| verify::content(secret, hash);
+        // Other members write the copies in this cluster too.
+        let local = self.get(self.local_client()?, &name).await;
+        if let Some(bundle) = local.ok().flatten().as_ref().and_then(read) {
+            return Ok(bundle);
         }
-        let found = self
-            .fetch_from_others(&name, |secret| good(secret).is_some())
-            .await?;
-        let Some(head) = good(&found) else {
-            let reasons = "it is damaged".to_owned();
-            return Err(ArchiveError::Unavailable { name, reasons });
-        };
+        let bundle = self.fetch_from_others(&name, read).await?;
         // Without a copy, the content is fetched again next time.
-        self.store_copy(&found).await;
-        Ok(head.bundle)
+        self.store_copy(&self.content_secret(bundle.clone())).await;
+        Ok(bundle)
     }
 
     /// Completes this cluster's log up to `present`, with entries from other members. Deletes
@@ -250,13 +237,11 @@ impl Archive<'_> {
         for missing in (oldest..present.revision).filter(|revision| !current.contains_key(revision))
         {
             let name = names::agreed_name(&self.config.name_any(), missing);
-            if let Ok(found) = self
-                .fetch_from_others(&name, |secret| {
-                    entry(secret).is_some_and(|e| e.revision == missing)
-                })
-                .await
-            {
-                self.store_copy(&found).await;
+            let read = |secret: &Secret| {
+                verify::entry(secret).filter(|e| e.revision == missing && verify::is_decision(e))
+            };
+            if let Ok(entry) = self.fetch_from_others(&name, read).await {
+                self.store_copy(&self.entry_secret(&entry)).await;
             }
         }
         let hash =
@@ -299,20 +284,22 @@ impl Archive<'_> {
     }
 
     /// Reads a Secret from the first other member that has a valid copy.
-    async fn fetch_from_others(
+    async fn fetch_from_others<T>(
         &self,
         name: &str,
-        good: impl Fn(&Secret) -> bool,
-    ) -> Result<Secret, ArchiveError> {
+        read: impl Fn(&Secret) -> Option<T>,
+    ) -> Result<T, ArchiveError> {
         let others = self.members.iter().filter(|(member, _)| member != self.own);
         let requests =
             others.map(|(member, client)| async move { (member, self.get(client, name).await) });
         let mut requests: FuturesUnordered<_> = requests.collect();
         let mut failed = Vec::new();
         while let Some((member, found)) = requests.next().await {
-            match found {
-                Ok(Some(secret)) if good(&secret) => return Ok(secret),
-                Ok(Some(_)) => failed.push(format!("{member}: its copy is damaged")),
+            match found.map(|secret| secret.as_ref().map(&read)) {
+                Ok(Some(Some(valid))) => return Ok(valid),
+                Ok(Some(None)) => failed.push(format!(
+                    "{member}: its copy is damaged, or has a path or mode that is not allowed"
+                )),
                 Ok(None) => failed.push(format!("{member}: it has no copy")),
                 Err(reason) => failed.push(format!("{member}: {reason}")),
             }
@@ -328,19 +315,9 @@ impl Archive<'_> {
         let Ok(client) = self.local_client() else {
             return;
         };
-        let copy = Secret {
-            metadata: ObjectMeta {
-                name: secret.metadata.name.clone(),
-                namespace: self.config.namespace(),
-                labels: secret.metadata.labels.clone(),
-                annotations: secret.metadata.annotations.clone(),
-                ..ObjectMeta::default()
-            },
-            ..secret.clone()
-        };
-        if let Err(reason) = create(client, &self.with_owner(self.own, &copy)).await {
+        if let Err(reason) = create(client, &self.with_owner(self.own, secret)).await {
             tracing::warn!(
-                secret = copy.name_any(),
+                secret = secret.name_any(),
                 reason,
                 "a copy of agreed content could not be stored in this cluster"
             );
@@ -389,12 +366,6 @@ impl Archive<'_> {
     }
 }
 
-/// Parses a log entry.
-#[must_use]
-pub fn entry(secret: &Secret) -> Option<AgreedEntry> {
-    serde_json::from_slice(&secret.data.as_ref()?.get(names::AGREED_KEY)?.0).ok()
-}
-
 fn owners(config: &DistributedConfig) -> Vec<OwnerReference> {
     owner(config).into_iter().collect()
 }
@@ -420,14 +391,12 @@ async fn create(client: &Client, secret: &Secret) -> Result<(), String> {
     }
 }
 
-fn same_content(one: &Secret, other: &Secret) -> bool {
-    match (entry(one), entry(other)) {
-        (Some(one), Some(other)) => one == other,
-        _ => match (Head::from_secret(one), Head::from_secret(other)) {
-            (Ok(one), Ok(other)) => one.hash == other.hash,
-            _ => false,
-        },
+fn same_content(found: &Secret, own: &Secret) -> bool {
+    if let Some(entry) = verify::entry(own) {
+        return verify::entry(found) == Some(entry);
     }
+    let hash = own.annotations().get(names::HASH);
+    hash.is_some_and(|hash| verify::content(found, hash).is_some())
 }
 
 async fn timed_call<T>(call: impl Future<Output = kube::Result<T>>) -> Result<T, String> {

@@ -7,6 +7,7 @@
 //! Calls the API servers of all members.
 
 pub mod archive;
+mod verify;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -242,6 +243,10 @@ pub async fn agree(
             cluster_quorum: cluster_quorum.clone(),
             reason,
         })?;
+    if at.state.entry.revision != 0 && !verify::is_decision(&at.state.entry) {
+        let reason = "has a decision that no operator wrote: to decide again, change the layers in any of the clusters";
+        return Err(unusable(&cluster_quorum, reason));
+    }
     record_decision(operator, &key, &at);
     let decided = at.state.entry;
     if decided.revision == 0 {
