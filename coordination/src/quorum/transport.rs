@@ -71,7 +71,8 @@ impl KubeTransport {
         if let Some(acceptor) = self.get(cluster).await? {
             return Ok(acceptor);
         }
-        let acceptor = Acceptor::new(&self.name, AcceptorSpec::default());
+        let mut acceptor = Acceptor::new(&self.name, AcceptorSpec::default());
+        acceptor.metadata.namespace = Some(self.namespace.clone());
         let (api, params) = (self.api(cluster), PostParams::default());
         match timed_call(self.limit, "create", api.create(&params, &acceptor)).await {
             Err(RegisterError::Conflict) => self.get(cluster).await?.ok_or(RegisterError::Conflict),

@@ -196,7 +196,7 @@ impl Agreements {
 /// # Errors
 /// [`AgreementError`]. The published content then stays.
 pub async fn agree(
-    operator: &Operator,
+    operator: &Arc<Operator>,
     config: &DistributedConfig,
     desired: Result<Desired, Problems>,
     published: Option<&str>,
@@ -229,6 +229,7 @@ pub async fn agree(
         .agreements
         .register(config, &agreement.cluster_quorum_ref.name, &clients)
         .await?;
+    clients.watch_members(operator, &key.namespace);
     let changed_by = operator.store.changed_by(&key);
     let decided = propose(
         &register,

@@ -3,10 +3,11 @@
 //! Calls the API servers of all members.
 
 pub mod health;
+mod watch;
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -22,7 +23,10 @@ use parking_lot::{Mutex, MutexGuard};
 use quorate_client::{Cause, timed};
 use quorate_coordination::clusters::{CALL_TIMEOUT, NamedClient, clients};
 use quorate_crds::{Acceptor, ClusterQuorum, ClusterQuorumSpec};
-use tokio::time::{Instant, sleep};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep},
+};
 
 use crate::{
     Key, Operator,
@@ -51,9 +55,23 @@ pub struct QuorumClients {
     secrets: BTreeMap<String, Option<String>>,
     /// Why the ClusterQuorum must not be used, or `None`.
     pub unusable_reason: Option<String>,
+    /// The watches on the other members, once a config needs them.
+    watches: OnceLock<JoinSet<()>>,
 }
 
 impl QuorumClients {
+    /// Holds these clients for the members of `spec`.
+    #[must_use]
+    pub const fn new(spec: ClusterQuorumSpec, members: Vec<NamedClient>) -> Self {
+        Self {
+            spec,
+            members,
+            secrets: BTreeMap::new(),
+            unusable_reason: None,
+            watches: OnceLock::new(),
+        }
+    }
+
     /// The name of the member that is this cluster.
     #[must_use]
     pub fn own_member(&self) -> Option<&str> {
@@ -91,6 +109,11 @@ impl Clusters {
         };
         probe_quorum(operator, &cluster_quorum).await?;
         Ok(self.lock().get(key).cloned())
+    }
+
+    /// Sets the clients of a ClusterQuorum.
+    pub fn insert(&self, key: Key, clients: QuorumClients) {
+        self.lock().insert(key, Arc::new(clients));
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<Key, Arc<QuorumClients>>> {
@@ -158,12 +181,11 @@ async fn probe_quorum(operator: &Operator, cluster_quorum: &ClusterQuorum) -> Re
     // Without a change, the clients are kept, since open registers use them.
     if known.is_none_or(|open| open.unusable_reason != unusable_reason) {
         let open = QuorumClients {
-            spec: cluster_quorum.spec.clone(),
-            members,
             secrets,
             unusable_reason,
+            ..QuorumClients::new(cluster_quorum.spec.clone(), members)
         };
-        operator.clusters.lock().insert(key.clone(), Arc::new(open));
+        operator.clusters.insert(key.clone(), open);
     }
     let Some(status) = health::status(cluster_quorum, &probes, Timestamp::now()) else {
         return Ok(());

@@ -422,7 +422,7 @@ async fn acceptors(operator: &Arc<Operator>, namespace: Option<&str>) {
     let watch = Watch::new(operator, "Acceptors", namespace);
     let events = watcher(watch.api::<PartialObjectMeta<Acceptor>>(), config());
     let handle = |event| {
-        if let Event::Apply(acceptor) = event {
+        if let Event::Apply(acceptor) | Event::InitApply(acceptor) = event {
             operator.store.agreement_changed(&acceptor);
         }
     };
