@@ -35,7 +35,7 @@ use serde_json::json;
 use super::verify;
 
 /// How long unreferenced content is kept, since somebody may be about to propose it.
-const UNREFERENCED_GRACE: Duration = Duration::from_secs(3600);
+pub(super) const UNREFERENCED_GRACE: Duration = Duration::from_secs(3600);
 
 /// Why the archive could not be read or written.
 #[derive(Debug, thiserror::Error)]

@@ -11,7 +11,7 @@ mod verify;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use archive::{Archive, ArchiveError};
+use archive::{Archive, ArchiveError, UNREFERENCED_GRACE};
 use parking_lot::{Mutex, MutexGuard};
 use quorate_coordination::{
     Register as _, RegisterError, Session, Version as _, Versioned,
@@ -23,7 +23,7 @@ use quorate_crds::{
     names,
 };
 use quorate_resolve::Problems;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::{Key, Operator, api::ApiError, clusters::QuorumClients, decide::Desired};
 
@@ -112,8 +112,8 @@ struct OpenRegister {
     /// The epoch of the membership in which a majority stores the content. New members, and those
     /// with a recreated config, may not have it.
     replicated_in: u64,
-    /// The last entry in this cluster's copy of the log.
-    caught_up: i64,
+    /// The last entry in this cluster's copy of the log, and when the copy is pruned again.
+    caught_up: (i64, Instant),
 }
 
 impl Agreements {
@@ -142,6 +142,11 @@ impl Agreements {
             ballot,
             lamport,
         })
+    }
+
+    /// Closes a config's register. The last one that is closed lets go of the members' clients.
+    pub fn close(&self, key: &Key) {
+        self.lock().remove(key);
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<Key, OpenRegister>> {
@@ -183,7 +188,7 @@ impl Agreements {
             register: Arc::clone(&register),
             decided: None,
             replicated_in: 0,
-            caught_up: 0,
+            caught_up: (0, Instant::now()),
         };
         self.lock().insert(key.clone(), open_register);
         Ok(register)
@@ -201,20 +206,20 @@ pub async fn agree(
     desired: Result<Desired, Problems>,
     published: Option<&str>,
 ) -> Result<Result<Desired, Problems>, AgreementError> {
-    let Some(agreement) = config
-        .spec
-        .agreement
-        .as_ref()
-        .filter(|_| !config.spec.suspend)
-    else {
+    let key = Key::of(config);
+    let Some(agreement) = &config.spec.agreement else {
+        operator.agreements.close(&key);
         return Ok(desired);
     };
-    let key = Key::of(config);
+    if config.spec.suspend {
+        return Ok(desired);
+    }
     let cluster_quorum = Key {
         namespace: key.namespace.clone(),
         name: agreement.cluster_quorum_ref.name.clone(),
     };
-    let clients = usable_clients(operator, &cluster_quorum).await?;
+    let clients = usable_clients(operator, &cluster_quorum).await;
+    let clients = clients.inspect_err(|_| operator.agreements.close(&key))?;
     let archive = Archive {
         config,
         members: &clients.members,
@@ -414,7 +419,8 @@ fn record_decision(operator: &Operator, key: &Key, at: &Versioned<Agreed, Ballot
     }
 }
 
-/// Updates this cluster's copy of the log, once for each decision. Pods do not wait for it.
+/// Updates this cluster's copy of the log after each decision, and when what was too young to
+/// delete is old enough. Pods do not wait for it.
 pub async fn catch_up(operator: &Operator, config: &DistributedConfig) {
     let key = Key::of(config);
     let behind = operator
@@ -422,10 +428,12 @@ pub async fn catch_up(operator: &Operator, config: &DistributedConfig) {
         .lock()
         .get(&key)
         .and_then(|open_register| {
+            let (revision, again) = open_register.caught_up;
+            let known = if Instant::now() < again { revision } else { 0 };
             let (decided, _) = open_register
                 .decided
                 .clone()
-                .filter(|(entry, _)| entry.revision > open_register.caught_up)?;
+                .filter(|(entry, _)| entry.revision > known)?;
             Some((Arc::clone(&open_register.clients), decided))
         });
     let Some((clients, decided)) = behind else {
@@ -445,7 +453,7 @@ pub async fn catch_up(operator: &Operator, config: &DistributedConfig) {
     {
         Ok(()) => {
             if let Some(open_register) = operator.agreements.lock().get_mut(&key) {
-                open_register.caught_up = decided.revision;
+                open_register.caught_up = (decided.revision, Instant::now() + UNREFERENCED_GRACE);
             }
         }
         Err(error) => {

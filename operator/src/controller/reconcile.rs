@@ -37,6 +37,7 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
     else {
         // A run that began before the deletion may have recorded them again.
         operator.store.set_references(key, BTreeSet::new());
+        operator.agreements.close(key);
         return Ok(None);
     };
     let result = Box::pin(publish(operator, &config, &mut triggered_at)).await;

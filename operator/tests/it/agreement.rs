@@ -1,0 +1,241 @@
+//! Operators of three clusters in memory: how they learn of decisions, what they take from each
+//! other, and what they keep.
+
+use std::{sync::Arc, time::Duration};
+
+use quorate_crds::{
+    DistributedConfig,
+    head::{Bundle, BundleFile},
+    names,
+};
+use quorate_operator::{
+    Key, Operator, agreement::archive::Archive, clusters::QuorumClients, controller::reconcile,
+};
+use quorate_testing::api_server::Fault;
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+
+use crate::support::Server;
+
+const API: &str = "/apis/quorate.io/v1alpha1/namespaces/shop";
+const SECRETS: &str = "/api/v1/namespaces/shop/secrets";
+const NAMES: [&str; 3] = ["eu", "us", "asia"];
+const SECOND: Duration = Duration::from_secs(1);
+
+fn key(name: &str) -> Key {
+    Key {
+        namespace: "shop".into(),
+        name: name.into(),
+    }
+}
+
+struct Member {
+    server: Server,
+    operator: Arc<Operator>,
+}
+
+/// Returns three connected members with the same config. None watches its own cluster.
+fn members() -> [Member; 3] {
+    let servers = [1, 2, 3].map(|number| {
+        let server = Server::default();
+        server.set_number(number);
+        server.inject_faults(|_| None);
+        let config = json!({
+            "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig",
+            "metadata": {"name": "web", "namespace": "shop", "generation": 1},
+            "spec": {
+                "agreement": {"clusterQuorumRef": {"name": "world"}},
+                "layers": [{"name": "a", "inline": {"x": 1}}], "files": [{"path": "f.yaml"}]
+            }
+        });
+        server.put(&format!("{API}/distributedconfigs"), config);
+        server
+    });
+    [0, 1, 2].map(|own| {
+        let members = NAMES.map(|name| json!({"name": name, "self": name == NAMES[own]}));
+        let spec = serde_json::from_value(json!({"members": members})).unwrap();
+        let clients = [0, 1, 2].map(|one| (NAMES[one].to_owned(), servers[one].client()));
+        let (server, operator) = (servers[own].clone(), servers[own].operator(&[]));
+        operator
+            .clusters
+            .insert(key("world"), QuorumClients::new(spec, clients.into()));
+        operator.store.queue.open(None);
+        Member { server, operator }
+    })
+}
+
+impl Member {
+    fn config(&self) -> DistributedConfig {
+        serde_json::from_value(self.server.under("distributedconfigs/web").remove(0)).unwrap()
+    }
+
+    fn change(&self, field: &str, value: Value) {
+        self.server
+            .edit(&format!("{API}/distributedconfigs/web"), |config| {
+                config["metadata"]["generation"] = json!(2);
+                *config.pointer_mut(field).unwrap() = value;
+            });
+        self.operator.store.config_applied(self.config());
+    }
+
+    async fn run(&self) -> Result<(), String> {
+        let result = Box::pin(reconcile::run(&self.operator, &key("web"))).await;
+        result.map(drop).map_err(|error| error.to_string())
+    }
+
+    /// Runs the config as long as events ask for it, and never by routine.
+    async fn follow_events(&self) {
+        let queue = &self.operator.store.queue;
+        while let Ok(key) = timeout(SECOND, queue.next()).await {
+            self.run().await.unwrap();
+            queue.done(&key);
+        }
+    }
+
+    fn published(&self) -> Value {
+        let head = self.server.get(&format!("{SECRETS}/web.quorate")).unwrap();
+        head["metadata"]["annotations"][names::HASH].clone()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn decisions_arrive_by_the_events_of_others() {
+    for watches_work in [true, false] {
+        let [eu, us, asia] = members();
+        for other in [&eu, &us] {
+            other.server.inject_faults(move |call| {
+                (call.is_watch() && !watches_work).then_some(Fault::Stalled)
+            });
+        }
+        eu.follow_events().await;
+        asia.follow_events().await;
+        eu.change("/spec/layers/0/inline/x", json!(2));
+        eu.follow_events().await;
+        asia.follow_events().await;
+        assert_eq!(asia.published() == eu.published(), watches_work);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn registers_of_former_configs_are_closed() {
+    let ends: [fn(&Member); 2] = [
+        |member| member.operator.store.config_deleted(&key("web")),
+        |member| member.change("/spec/agreement", Value::Null),
+    ];
+    for end in ends {
+        let [eu, ..] = members();
+        let agreement = eu.config().spec.agreement.unwrap();
+        let is_open = || {
+            eu.operator
+                .agreements
+                .status(&key("web"), &agreement)
+                .is_some()
+        };
+        eu.run().await.unwrap();
+        assert!(is_open());
+        end(&eu);
+        eu.run().await.unwrap();
+        assert!(!is_open());
+    }
+}
+
+/// Stores one file in a member's archive, as `edit` leaves its Secret. Returns the content's hash.
+fn archive_file(member: &Member, path: &str, mode: u32, edit: fn(&mut Value)) -> String {
+    let file = BundleFile {
+        mode,
+        secret: false,
+        bytes: b"x".into(),
+    };
+    let bundle = Bundle {
+        files: [(path.to_owned(), file)].into(),
+        ..Bundle::default()
+    };
+    let archive = Archive {
+        config: &member.config(),
+        members: &[],
+        own: "",
+    };
+    let hash = bundle.hash();
+    member
+        .server
+        .put(SECRETS, json!(archive.content_secret(bundle)));
+    let name = names::agreed_content_name("web", &hash);
+    member.server.edit(&format!("{SECRETS}/{name}"), edit);
+    hash
+}
+
+/// Replaces the hash of the last decision in all acceptors.
+async fn forge_decision(members: &[Member], hash: &str) {
+    sleep(SECOND).await;
+    let real = members[0].published();
+    for member in members {
+        member
+            .server
+            .edit(&format!("{API}/acceptors/config.web"), |acceptor| {
+                let value = &mut acceptor["spec"]["accepted"]["value"];
+                *value = value
+                    .as_str()
+                    .unwrap()
+                    .replace(real.as_str().unwrap(), hash)
+                    .into();
+            });
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn foreign_paths_and_modes_are_checked() {
+    for (path, mode, is_allowed) in [
+        ("f", 0o777, true),
+        ("f", 0o4755, false),
+        ("../f", 0o644, false),
+    ] {
+        // Other members can write the archive of this cluster too.
+        for holder in [0, 1] {
+            let members = members();
+            members[0].run().await.unwrap();
+            let hash = archive_file(&members[holder], path, mode, |_| {});
+            forge_decision(&members, &hash).await;
+            assert_eq!(
+                members[0].run().await.is_ok(),
+                is_allowed,
+                "{path} {mode:o}"
+            );
+            assert_eq!(members[0].published() == hash, is_allowed);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_cannot_choose_names_of_secrets() {
+    let members = members();
+    let eu = &members[0];
+    eu.run().await.unwrap();
+    let hash = archive_file(&members[1], "f", 0o644, |secret| {
+        secret["metadata"]["name"] = json!("planted");
+        secret["metadata"]["labels"]["planted"] = json!("true");
+        secret["data"]["planted"] = json!("eA==");
+    });
+    forge_decision(&members, &hash).await;
+    eu.run().await.unwrap();
+    let stored = json!(eu.server.under(SECRETS)).to_string();
+    assert!(stored.contains(&names::agreed_content_name("web", &hash)));
+    assert!(!stored.contains("planted"));
+    forge_decision(&members, "sha256:/../planted").await;
+    let message = eu.run().await.unwrap_err();
+    assert!(
+        message.contains("a decision that no operator wrote"),
+        "{message}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_archive_is_pruned_without_a_decision() {
+    let [eu, ..] = members();
+    eu.run().await.unwrap();
+    let unused = names::agreed_content_name("web", &archive_file(&eu, "f", 0o644, |_| {}));
+    for (wait, left) in [(SECOND, 1), (SECOND * 3600, 0)] {
+        sleep(wait).await;
+        eu.run().await.unwrap();
+        assert_eq!(eu.server.under(&unused).len(), left);
+    }
+}
