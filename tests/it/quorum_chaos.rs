@@ -239,6 +239,7 @@ async fn any_three_of_five_clusters_stay_consistent() {
                 counted.record(Operation::Add(1), counter.add(1)).await;
                 done.fetch_add(1, Ordering::SeqCst);
                 sleep(Duration::from_millis(50)).await;
+                counted.record(Operation::Get, counter.get()).await;
             }
         }));
     }

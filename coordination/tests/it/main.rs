@@ -7,6 +7,7 @@ mod lock_histories;
 mod lock_state;
 mod queue;
 mod quorum;
+mod quorum_histories;
 mod quorum_open;
 mod quorum_reconfigure;
 mod quorum_watch;

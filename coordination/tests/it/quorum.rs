@@ -1,34 +1,26 @@
 //! Tests the quorum register over simulated clusters in virtual time: its cost, and counters and
-//! locks over it with faults. Defects must be detected.
+//! locks over it with faults.
 
 use std::{
-    sync::{Arc, Mutex, atomic::AtomicBool},
+    sync::{Arc, atomic::AtomicBool},
     time::Duration,
 };
 
-use futures::{future::join_all, stream::BoxStream};
-use proptest::prelude::*;
+use futures::future::join_all;
 use quorate_coordination::{
     Counter, CounterError, CounterState, Election, Lock, LockState, Mode, QuorumRegister, Random,
     Register, RegisterError, Session, Version, Versioned, Virtual,
     counter::Operation,
-    quorum::{Accepted, AcceptorState, Ballot, Member},
+    quorum::{Accepted, AcceptorState, Ballot, Member, Value},
 };
 use quorate_crds::DistributedCounterSpec;
-use quorate_testing::counter::history::{History, Violation};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::support::{
-    cases,
-    clusters::{Cluster, Link},
-    paused,
-};
+use crate::support::clusters::{Cluster, Link};
 
 /// The time limit of a call to a member.
 pub const CALL: Duration = Duration::from_millis(500);
 const LIMIT: Duration = Duration::from_secs(20);
-/// The time limit of a history.
-const PATIENCE: Duration = Duration::from_secs(3600);
 
 pub fn clusters<S: Clone + std::fmt::Debug + PartialEq + Send + Sync + 'static>(
     count: usize,
@@ -49,32 +41,37 @@ pub fn session(name: &str) -> Session {
 }
 
 /// Returns a client of the quorum register.
-fn quorum<S: quorate_coordination::quorum::Value>(
+fn quorum<S: Value>(
     clusters: &[Cluster<AcceptorState<S>>],
     initial: S,
     session: &Session,
 ) -> QuorumRegister<S, Link<AcceptorState<S>>> {
-    let cut = Arc::<AtomicBool>::default();
+    quorum_of(clusters, initial, session, |link| link)
+}
+
+/// Returns a client whose acceptors may have a defect.
+pub fn quorum_of<S: Value, R: Register<State = AcceptorState<S>>>(
+    clusters: &[Cluster<AcceptorState<S>>],
+    initial: S,
+    session: &Session,
+    acceptor: impl Fn(Link<AcceptorState<S>>) -> R,
+) -> QuorumRegister<S, R> {
     let member = |(number, cluster): (usize, &Cluster<_>)| {
         let link = Link {
             cluster: cluster.clone(),
-            cut: Arc::clone(&cut),
+            cut: Arc::default(),
         };
-        Member::new(&format!("cluster-{number}"), link, CALL)
+        Member::new(&format!("cluster-{number}"), acceptor(link), CALL)
     };
-    QuorumRegister::new(
-        clusters.iter().enumerate().map(member).collect(),
-        initial,
-        "a register",
-        session.clone(),
-    )
+    let members = clusters.iter().enumerate().map(member).collect();
+    QuorumRegister::new(members, initial, "a register", session.clone())
 }
 
-fn free() -> CounterState {
+pub fn free() -> CounterState {
     CounterState::new(DistributedCounterSpec::default())
 }
 
-fn counter(
+pub fn counter(
     clusters: &[Cluster<AcceptorState<CounterState>>],
     name: &str,
     limit: Duration,
@@ -316,224 +313,6 @@ async fn a_lock_survives_the_loss_of_a_minority() {
         tokens.windows(2).all(|pair| pair[0] < pair[1]),
         "{tokens:?}"
     );
-}
-
-/// Counts with several writers, while a minority at a time is down and calls meet faults.
-async fn counted(members: usize, seed: u64) -> Result<(), Violation> {
-    let clusters = clusters(members, seed);
-    let random = Random::from_seed(&seed.to_string());
-    let (history, counters) = (
-        History::default(),
-        (0..3).map(|n| counter(&clusters, &format!("{seed}-{n}"), PATIENCE)),
-    );
-    let counters: Vec<_> = counters.collect();
-    let faults = async {
-        for _ in 0..10 {
-            let first = usize::try_from(random.bits() % members as u64).unwrap();
-            let unlucky: Vec<_> = (0..(members - 1) / 2)
-                .map(|n| &clusters[(first + n) % members])
-                .collect();
-            for cluster in &unlucky {
-                cluster.set_down(random.bits().is_multiple_of(2));
-            }
-            for _ in 0..8 {
-                clusters[usize::try_from(random.bits() % members as u64).unwrap()]
-                    .inject_fault(&random);
-                sleep(random.up_to(Duration::from_millis(300))).await;
-            }
-            for cluster in unlucky {
-                cluster.set_down(false);
-            }
-        }
-        // Without further faults, all calls complete.
-        std::future::pending::<()>().await;
-    };
-    let work = join_all(counters.iter().map(|counter| {
-        let history = &history;
-        async move {
-            for _ in 0..5 {
-                history.record(Operation::Add(1), counter.add(1)).await;
-            }
-        }
-    }));
-    tokio::select! {
-        () = faults => unreachable!("this loop never ends"),
-        _ = work => {}
-    }
-    let value = counter(&clusters, "last", PATIENCE)
-        .get()
-        .await
-        .unwrap()
-        .after;
-    history.check_increments(0, value)
-}
-
-proptest! {
-    #![proptest_config(cases(60))]
-
-    #[test]
-    fn counters_stay_linearizable_while_minorities_fail(seed: u64, members in 1..=5_usize) {
-        paused().block_on(async {
-            prop_assert_eq!(counted(members, seed).await, Ok(()));
-            Ok(())
-        })?;
-    }
-
-    #[test]
-    fn values_are_chosen_once_and_in_one_order(seed: u64, members in 2..=5_usize) {
-        paused().block_on(async {
-            prop_assert_eq!(appended(members, seed, |link| link).await, Ok(()));
-            Ok(())
-        })?;
-    }
-}
-
-/// Runs proposers that each append unique items to a list, and record every version they see.
-/// Checks that each version extends the one before.
-async fn appended<R: Register<State = AcceptorState<Vec<u32>>>>(
-    members: usize,
-    seed: u64,
-    acceptor: impl Fn(Link<AcceptorState<Vec<u32>>>) -> R,
-) -> Result<(), String> {
-    let clusters = clusters::<Vec<u32>>(members, seed);
-    let random = Random::from_seed(&seed.to_string());
-    let seen = Mutex::new(Vec::<(Ballot, Vec<u32>)>::new());
-    let registers: Vec<_> = (0..3)
-        .map(|proposer| {
-            let session = session(&format!("{seed}-{proposer}"));
-            let member = |(number, cluster): (usize, &Cluster<_>)| {
-                let link = Link {
-                    cluster: cluster.clone(),
-                    cut: Arc::default(),
-                };
-                Member::new(&format!("cluster-{number}"), acceptor(link), CALL)
-            };
-            QuorumRegister::new(
-                clusters.iter().enumerate().map(member).collect(),
-                Vec::new(),
-                "a list",
-                session,
-            )
-        })
-        .collect();
-    let work = join_all(registers.iter().enumerate().map(|(proposer, register)| {
-        let seen = &seen;
-        async move {
-            for item in 0..4 {
-                let item = u32::try_from(proposer * 10 + item).unwrap();
-                for _ in 0..20 {
-                    let Ok(at) = register.read().await else {
-                        continue;
-                    };
-                    seen.lock()
-                        .unwrap()
-                        .push((at.version.clone(), at.state.clone()));
-                    if at.state.contains(&item) {
-                        break;
-                    }
-                    let next: Vec<u32> = at.state.iter().copied().chain([item]).collect();
-                    if let Ok(version) = register.compare_and_swap(&at.version, &next).await {
-                        seen.lock().unwrap().push((version, next));
-                        break;
-                    }
-                }
-            }
-        }
-    }));
-    let faults = async {
-        loop {
-            clusters[usize::try_from(random.bits() % members as u64).unwrap()]
-                .inject_fault(&random);
-            sleep(random.up_to(Duration::from_millis(200))).await;
-        }
-    };
-    tokio::select! {
-        () = faults => unreachable!("this loop never ends"),
-        _ = work => {}
-    }
-    let mut seen = seen.into_inner().unwrap();
-    seen.sort();
-    for pair in seen.windows(2) {
-        let ((earlier, before), (later, after)) = (&pair[0], &pair[1]);
-        if !after.starts_with(before)
-            || earlier.round == later.round && (earlier != later || before != after)
-        {
-            return Err(format!(
-                "{earlier:?} {before:?} and then {later:?} {after:?}"
-            ));
-        }
-    }
-    Ok(())
-}
-
-/// An acceptor that forgets its promises.
-struct Promiseless(Link<AcceptorState<Vec<u32>>>);
-
-impl Register for Promiseless {
-    type State = AcceptorState<Vec<u32>>;
-    type Version = u64;
-
-    async fn read(&self) -> Result<Versioned<Self::State, u64>, RegisterError> {
-        let at = self.0.read().await?;
-        Ok(Versioned {
-            state: AcceptorState {
-                promised: Ballot::default(),
-                ..at.state
-            },
-            ..at
-        })
-    }
-
-    async fn compare_and_swap(&self, base: &u64, next: &Self::State) -> Result<u64, RegisterError> {
-        self.0.compare_and_swap(base, next).await
-    }
-
-    fn watch(&self, from: &u64) -> BoxStream<'static, Option<Versioned<Self::State, u64>>> {
-        self.0.watch(from)
-    }
-
-    fn name(&self) -> String {
-        self.0.name()
-    }
-}
-
-/// A register that ignores the base version.
-struct Unconditional(Link<AcceptorState<Vec<u32>>>);
-
-impl Register for Unconditional {
-    type State = AcceptorState<Vec<u32>>;
-    type Version = u64;
-
-    async fn read(&self) -> Result<Versioned<Self::State, u64>, RegisterError> {
-        self.0.read().await
-    }
-
-    async fn compare_and_swap(&self, _: &u64, next: &Self::State) -> Result<u64, RegisterError> {
-        let now = self.0.cluster.register.now().version;
-        self.0.compare_and_swap(&now, next).await
-    }
-
-    fn watch(&self, from: &u64) -> BoxStream<'static, Option<Versioned<Self::State, u64>>> {
-        self.0.watch(from)
-    }
-
-    fn name(&self) -> String {
-        self.0.name()
-    }
-}
-
-/// Returns whether one of many histories shows a violation.
-fn is_detected<R: Register<State = AcceptorState<Vec<u32>>>>(
-    acceptor: impl Fn(Link<AcceptorState<Vec<u32>>>) -> R + Copy,
-) -> bool {
-    (0..300).any(|seed| paused().block_on(appended(3, seed, acceptor)).is_err())
-}
-
-#[test]
-fn faulty_acceptors_are_detected() {
-    assert!(!is_detected(|link| link));
-    assert!(is_detected(Promiseless), "promises");
-    assert!(is_detected(Unconditional), "versions");
 }
 
 /// Cluster 2 is down while a value is chosen. Then cluster 0 loses its data, and 1 is down. Returns

@@ -11,14 +11,13 @@ use futures::{StreamExt, future::join_all, stream::BoxStream};
 use proptest::prelude::*;
 use quorate_coordination::{
     Counter, CounterState, Random, Register, RegisterError, Session, Versioned, Virtual,
-    counter::Operation,
     quorum::{
         AcceptorState, Chosen, JoinError, Membership, ReconfigurableRegister, ReconfigureError,
         RegisterOptions, Transport,
     },
 };
 use quorate_crds::DistributedCounterSpec;
-use quorate_testing::counter::history::{History, Violation};
+use quorate_testing::counter::history::{History, Violation, random_operation};
 use tokio::time::sleep;
 
 use crate::support::{
@@ -260,10 +259,13 @@ async fn counted(seed: u64, wrong: Wrong) -> Result<(), Violation> {
         .map(|number| simulation.counter(&format!("{seed}-{number}")))
         .collect();
     let work = join_all(counters.iter().map(|counter| {
-        let history = &history;
+        let (history, random) = (&history, &random);
         async move {
-            for _ in 0..6 {
-                history.record(Operation::Add(1), counter.add(1)).await;
+            for _ in 0..10 {
+                let operation = random_operation(random);
+                history
+                    .record(operation, counter.perform(operation, None))
+                    .await;
                 sleep(Duration::from_millis(100)).await;
             }
         }
@@ -309,7 +311,7 @@ async fn counted(seed: u64, wrong: Wrong) -> Result<(), Violation> {
         .await
         .map_err(|error| Violation::Unsettled(error.to_string()))?
         .after;
-    history.check_increments(0, value)
+    history.check(0, (None, None), value)
 }
 
 /// Another client may be about to make it a member of a later epoch.

@@ -9,7 +9,7 @@ use std::{
 };
 
 use quorate_coordination::{
-    CounterError, CounterReply,
+    CounterError, CounterReply, Random,
     counter::{CounterRefusal, Operation, OperationOutcome, ValueChange},
 };
 
@@ -118,10 +118,12 @@ impl History {
         }
     }
 
-    /// Does the same for increments by one, of which there may be many.
+    /// Does the same for increments by one and reads, of which there may be many.
     pub fn check_increments(&self, initial: i64, value: i64) -> Result<(), Violation> {
         let mut seen = self.settled()?;
-        let acknowledged = initial + i64::try_from(seen.len()).unwrap();
+        let is_read = |seen: &RecordedCall| seen.operation == Operation::Get;
+        let increments = || seen.iter().filter(|seen| !is_read(seen));
+        let acknowledged = initial + i64::try_from(increments().count()).unwrap();
         if acknowledged != value {
             return Err(Violation::Sum {
                 acknowledged,
@@ -130,10 +132,17 @@ impl History {
         }
         let after = |seen: &RecordedCall| seen.outcome.as_ref().unwrap().after;
         let mut given = BTreeSet::new();
-        if let Some(twice) = seen.iter().map(after).find(|after| !given.insert(*after)) {
+        if let Some(twice) = increments().map(after).find(|after| !given.insert(*after)) {
             return Err(Violation::Twice(twice));
         }
-        seen.sort_by_key(after);
+        if let Some(never) = seen
+            .iter()
+            .map(after)
+            .find(|after| !(initial..=value).contains(after))
+        {
+            return Err(Violation::Bounds(never));
+        }
+        seen.sort_by_key(|seen| (after(seen), is_read(seen), seen.invoked));
         let mut latest_begin = 0;
         for pair in seen.windows(2) {
             latest_begin = latest_begin.max(pair[0].invoked);
@@ -142,6 +151,21 @@ impl History {
             }
         }
         Ok(())
+    }
+}
+
+/// Returns a read, an addition or a compare-and-set. The values are small, so that some comparisons
+/// succeed.
+pub fn random_operation(random: &Random) -> Operation {
+    let small = || i64::try_from(random.bits() % 3).unwrap();
+    match random.bits() % 6 {
+        0 | 1 => Operation::Get,
+        2 => Operation::CompareAndSet {
+            expected: small(),
+            new: small(),
+        },
+        3 => Operation::Add(-1 - small()),
+        _ => Operation::Add(1),
     }
 }
 
@@ -246,7 +270,7 @@ mod tests {
             (4, 5, Operation::Get, change(2, 2)),
         ];
         assert_eq!(history(&good).check(0, free, 2), Ok(()));
-        assert_eq!(history(&good[..2]).check_increments(0, 2), Ok(()));
+        assert_eq!(history(&good).check_increments(0, 2), Ok(()));
         assert_eq!(
             history(&good).check(0, free, 3),
             Err(Violation::Sum {
@@ -261,6 +285,10 @@ mod tests {
         assert_eq!(
             history(&stale).check(0, free, 1),
             Err(Violation::NotLinearizable)
+        );
+        assert_eq!(
+            history(&stale).check_increments(0, 1),
+            Err(Violation::Order(0, 1))
         );
         let backwards = [(0, 1, add, change(1, 2)), (2, 3, add, change(0, 1))];
         assert_eq!(
