@@ -76,6 +76,8 @@ pub struct QuorumRegister<S, R: Register> {
     proposer: Mutex<Proposer<S>>,
     /// The majority that accepted this proposer's last value.
     fast: parking_lot::Mutex<FastQuorum>,
+    /// The ballot of the value that this proposer's last conflict was with.
+    conflict: parking_lot::Mutex<Ballot>,
     catch_up: CatchUp<S, R>,
 }
 
@@ -118,6 +120,7 @@ impl<S: Value, R: Register<State = AcceptorState<S>>> QuorumRegister<S, R> {
             session,
             proposer: Mutex::new(proposer),
             fast: parking_lot::Mutex::default(),
+            conflict: parking_lot::Mutex::default(),
             catch_up: CatchUp::default(),
         }
     }
@@ -216,11 +219,27 @@ impl<S: Value, R: Register<State = AcceptorState<S>>> QuorumRegister<S, R> {
         for _ in 0..TRIES {
             match self.prepare(proposer).await {
                 Ok((ballot, latest)) if latest.ballot == *base => return Ok(ballot),
-                Ok(_) => break,
+                Ok((
+                    ballot,
+                    Accepted {
+                        ballot: found,
+                        value,
+                    },
+                )) => {
+                    let before = std::mem::replace(&mut *self.conflict.lock(), found.clone());
+                    // Reads do not show this value, so its proposer has left it on a minority. It
+                    // blocks every write until it is completed.
+                    if found == before && found > *base {
+                        let _ = self
+                            .accept(proposer, Accepted { ballot, value }, None)
+                            .await;
+                    }
+                    break;
+                }
                 Err(error) => self.back_off(proposer, error).await?,
             }
         }
-        // No value was sent. A read returns the current one.
+        // The new value was not sent. A read returns the current one.
         Err(RegisterError::Conflict.into())
     }
 

@@ -258,3 +258,22 @@ async fn an_impossible_next_epoch_is_not_entered() {
     let message = register.read().await.unwrap_err().to_string();
     assert!(message.contains("cannot follow its own"), "{message}");
 }
+
+/// These servers reply in the order of their names, so each prepare meets the value, and no read
+/// returns it.
+#[tokio::test(start_paused = true)]
+async fn an_abandoned_write_blocks_no_other_writer() {
+    let clusters = Clusters::new();
+    let crashing = clusters.open("abc").await.unwrap();
+    increment(&crashing).await;
+    let base = crashing.read().await.unwrap().version;
+    clusters.servers[&'a'].edit(&format!("{ACCEPTORS}/orders"), |acceptor| {
+        acceptor["spec"]["accepted"] = json!({"ballot": base.next(), "value": r#"{"value":7}"#});
+    });
+    let next = clusters.open("abc").await.unwrap();
+    for _ in 0..2 {
+        assert_eq!(next.read().await.unwrap().version, base);
+        assert!(next.compare_and_swap(&base, &2).await.is_err());
+    }
+    assert_eq!(increment(&next).await, 8);
+}
