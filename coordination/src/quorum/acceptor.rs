@@ -8,6 +8,14 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
+/// The highest round and epoch that is read. A higher one is not reached by counting, and would
+/// leave no room to go on.
+const HIGHEST_NUMBER: u64 = 1 << 53;
+/// The most members of a register.
+const MOST_MEMBERS: usize = 15;
+/// The most bytes of a cluster's name, a uid and a proposer's id.
+const LONGEST_ID: usize = 64;
+
 /// Orders the attempts of all proposers. No two proposers use the same ballot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot {
@@ -19,6 +27,11 @@ pub struct Ballot {
 }
 
 impl Ballot {
+    /// Returns whether a client may have written this.
+    pub(super) const fn is_within_limits(&self) -> bool {
+        self.round <= HIGHEST_NUMBER && self.proposer.len() <= LONGEST_ID
+    }
+
     /// Returns this proposer's ballot in the next round.
     #[must_use]
     pub fn next(&self) -> Self {
@@ -38,6 +51,14 @@ pub struct Accepted<S> {
     pub value: S,
 }
 
+/// The uids of acceptors by cluster name.
+pub type AcceptorUids = BTreeMap<String, String>;
+
+/// Lists the names of the clusters, for messages.
+pub fn cluster_names(uids: &AcceptorUids) -> String {
+    uids.keys().cloned().collect::<Vec<_>>().join(", ")
+}
+
 /// The members of a register during one epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Membership {
@@ -45,10 +66,25 @@ pub struct Membership {
     pub epoch: u64,
     /// The uids of the register's acceptors by cluster name. An acceptor that was deleted and
     /// created again has another uid and is no member.
-    pub members: BTreeMap<String, String>,
+    pub members: AcceptorUids,
+    /// The members of the first epoch. They tell the register from others of the same name.
+    #[serde(default)]
+    pub first: AcceptorUids,
 }
 
 impl Membership {
+    /// Returns whether a client may have written this.
+    pub(super) fn is_within_limits(&self) -> bool {
+        let fits = |uids: &AcceptorUids| {
+            let mut ids = uids.keys().chain(uids.values());
+            uids.len() <= MOST_MEMBERS && ids.all(|id| id.len() <= LONGEST_ID)
+        };
+        self.epoch <= HIGHEST_NUMBER
+            && (self.epoch == 0) == self.members.is_empty()
+            && fits(&self.members)
+            && fits(&self.first)
+    }
+
     /// Returns the names of the clusters.
     pub fn clusters(&self) -> impl Iterator<Item = &str> {
         self.members.keys().map(String::as_str)
@@ -57,14 +93,19 @@ impl Membership {
     /// Returns the size of a majority.
     #[must_use]
     pub fn majority(&self) -> usize {
-        self.members.len() / 2 + 1
+        majority_of(self.members.len())
     }
+}
+
+/// Returns the size of a majority of this many members.
+pub const fn majority_of(members: usize) -> usize {
+    members / 2 + 1
 }
 
 /// Lists the names of the clusters, for messages.
 impl fmt::Display for Membership {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.clusters().collect::<Vec<_>>().join(", "))
+        f.write_str(&cluster_names(&self.members))
     }
 }
 

@@ -19,8 +19,8 @@
 use std::{collections::BTreeMap, future::Future, sync::Arc, time::Duration};
 
 use futures::{StreamExt, future::join_all, stream::BoxStream};
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
 use super::{
     Accepted, AcceptorState, Ballot, EpochError, InvalidAcceptor, Member, Membership,
@@ -50,6 +50,30 @@ pub struct NextEpoch {
     pub after: Ballot,
 }
 
+impl NextEpoch {
+    /// Returns whether a client of these members may have written this.
+    fn follows(&self, present: &Membership) -> bool {
+        let Self { membership, after } = self;
+        (membership.epoch, &membership.first) == (present.epoch + 1, &present.first)
+            && membership.is_within_limits()
+            && after.is_within_limits()
+    }
+
+    /// Returns the state that this epoch's acceptors start with, if the register has this value.
+    #[must_use]
+    pub fn first_state<S>(self, value: Option<S>) -> AcceptorState<Chosen<S>> {
+        let accepted = value.is_some().then_some(Accepted {
+            ballot: self.after,
+            value: Chosen { value, next: None },
+        });
+        AcceptorState {
+            membership: self.membership,
+            accepted,
+            ..AcceptorState::default()
+        }
+    }
+}
+
 /// Access to the acceptors on all clusters.
 pub trait Transport<S: Value>: Send + Sync + 'static {
     /// An acceptor's register.
@@ -59,7 +83,7 @@ pub trait Transport<S: Value>: Send + Sync + 'static {
     /// unknown.
     fn acceptor(&self, cluster: &str) -> Self::Acceptor;
 
-    /// Returns the uid of an acceptor in `cluster` that can become a member, and creates the
+    /// Reserves the acceptor in `cluster` for this register, and returns its uid. Creates the
     /// acceptor if there is none. `present` are the current members.
     ///
     /// # Errors
@@ -89,15 +113,20 @@ pub enum JoinError {
     /// The acceptor was a member and lost its data.
     #[error("{RECREATED}; delete it there to let it join again")]
     Recreated,
-    /// The acceptor is a member of another register.
+    /// The acceptor has not kept its reservation.
     #[error(
-        "its acceptor {acceptor} belongs to another register, on {membership}: delete it there if that register is not used any more"
+        "its acceptor has no spec.firstMembers: install the CustomResourceDefinitions of this version there"
+    )]
+    NotReserved,
+    /// The acceptor belongs to another register.
+    #[error(
+        "its acceptor {acceptor} belongs to another register, created on {clusters}: delete it there if that register is not used any more"
     )]
     OtherRegister {
         /// Namespace and name.
         acceptor: String,
-        /// The members of the other register.
-        membership: Membership,
+        /// The first members of the other register.
+        clusters: String,
     },
 }
 
@@ -138,7 +167,7 @@ pub struct ReconfigurableRegister<S: Value, L: Transport<S>> {
     transport: L,
     initial: S,
     options: RegisterOptions,
-    now: Mutex<Arc<Epoch<S, L>>>,
+    now: watch::Sender<Arc<Epoch<S, L>>>,
 }
 
 struct Epoch<S: Value, L: Transport<S>> {
@@ -158,7 +187,7 @@ impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
         initial: S,
         options: RegisterOptions,
     ) -> Self {
-        let now = Mutex::new(Arc::new(Epoch::new(&transport, state, &options)));
+        let now = watch::Sender::new(Arc::new(Epoch::new(&transport, state, &options)));
         Self {
             transport,
             initial,
@@ -183,7 +212,12 @@ impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
         let to = Membership {
             epoch: from.epoch + 1,
             members: self.joinable(clusters, &from).await?,
+            first: from.first.clone(),
         };
+        if !to.is_within_limits() {
+            let why = "they are more than 15, or a name is too long".to_owned();
+            return Err(ReconfigureError::Unready { why });
+        }
         if to.members == from.members {
             return Ok(from);
         }
@@ -223,9 +257,9 @@ impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
         present: &Membership,
     ) -> Result<BTreeMap<String, String>, ReconfigureError> {
         let asked = clusters.iter().map(|cluster| async move {
-            // It may take two calls: a read, and a create.
+            // It may take three calls: a read, a create and an update.
             let uid = self.transport.joinable(cluster, present);
-            let uid = tokio::time::timeout(self.options.limit * 2, uid).await;
+            let uid = tokio::time::timeout(self.options.limit * 3, uid).await;
             (cluster.clone(), uid.unwrap_or(Err(JoinError::Silent)))
         });
         let (mut members, mut unready) = (BTreeMap::new(), Vec::new());
@@ -268,22 +302,13 @@ impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
                     state:
                         Chosen {
                             value,
-                            next: Some(NextEpoch { membership, after }),
+                            next: Some(next),
                         },
                     ..
-                }) => {
-                    let accepted = value.map(|value| Accepted {
-                        ballot: after,
-                        value: Chosen {
-                            value: Some(value),
-                            next: None,
-                        },
-                    });
-                    AcceptorState {
-                        membership,
-                        accepted,
-                        ..AcceptorState::default()
-                    }
+                }) if next.follows(&now.membership) => next.first_state(value),
+                Ok(_) => {
+                    let why = "its value names members that cannot follow its own: another program has written its acceptors";
+                    return Err(RegisterError::Refused(why.to_owned()));
                 }
                 Err(EpochError::Moved(there)) => *there,
                 Err(EpochError::Failed(failure)) => return Err(failure),
@@ -296,14 +321,17 @@ impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
     }
 
     fn enter_epoch(&self, there: &AcceptorState<Chosen<S>>) {
-        let mut now = self.now.lock();
-        if now.membership.epoch < there.membership.epoch {
-            *now = Arc::new(Epoch::new(&self.transport, there, &self.options));
-        }
+        self.now.send_if_modified(|now| {
+            let is_later = now.membership.epoch < there.membership.epoch;
+            if is_later {
+                *now = Arc::new(Epoch::new(&self.transport, there, &self.options));
+            }
+            is_later
+        });
     }
 
     fn now(&self) -> Arc<Epoch<S, L>> {
-        Arc::clone(&self.now.lock())
+        Arc::clone(&self.now.borrow())
     }
 }
 
@@ -358,7 +386,15 @@ impl<S: Value, L: Transport<S>> Register for ReconfigurableRegister<S, L> {
     }
 
     fn watch(&self, from: &Ballot) -> BoxStream<'static, Option<Versioned<S, Ballot>>> {
-        self.now().register.watch(from).map(|_| None).boxed()
+        let mut epochs = self.now.subscribe();
+        let values = self.now().register.watch(from).map(|chosen| {
+            // Only a read leads from an epoch's last value to the next epoch.
+            let Versioned { state, version } = chosen.filter(|at| at.state.next.is_none())?;
+            state.value.map(|state| Versioned { state, version })
+        });
+        values
+            .take_until(async move { epochs.changed().await })
+            .boxed()
     }
 
     fn name(&self) -> String {

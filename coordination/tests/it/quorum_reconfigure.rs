@@ -7,18 +7,17 @@ use std::{
     time::Duration,
 };
 
-use futures::{future::join_all, stream::BoxStream};
+use futures::{StreamExt, future::join_all, stream::BoxStream};
 use proptest::prelude::*;
 use quorate_coordination::{
     Counter, CounterState, Random, Register, RegisterError, Session, Versioned, Virtual,
-    counter::Operation,
     quorum::{
         AcceptorState, Chosen, JoinError, Membership, ReconfigurableRegister, ReconfigureError,
         RegisterOptions, Transport,
     },
 };
 use quorate_crds::DistributedCounterSpec;
-use quorate_testing::counter::history::{History, Violation};
+use quorate_testing::counter::history::{History, Violation, random_operation};
 use tokio::time::sleep;
 
 use crate::support::{
@@ -61,6 +60,7 @@ fn membership(epoch: u64, clusters: &[&str]) -> Membership {
             .iter()
             .map(|name| ((*name).to_owned(), format!("uid of {name}")))
             .collect(),
+        ..Membership::default()
     }
 }
 
@@ -196,6 +196,22 @@ async fn all_clients_follow_a_change_of_members() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_watch_ends_with_its_epoch() {
+    let simulation = Simulation::new(0, Wrong::Nothing);
+    let (waiter, writer) = (simulation.open("waiter"), simulation.open("writer"));
+    let mut at = waiter.read().await.unwrap();
+    for members in [["x", "y", "z"], ["x", "y", "a"]] {
+        let mut watch = waiter.watch(&at.version);
+        let written = writer.compare_and_swap(&at.version, &free()).await.unwrap();
+        assert_eq!(watch.next().await.unwrap().unwrap().version, written);
+        writer.reconfigure(&names(&members)).await.unwrap();
+        assert_eq!(watch.next().await, Some(None), "it asks for a read");
+        at = waiter.read().await.unwrap();
+        assert_eq!(tokio::time::timeout(CALL, watch.next()).await, Ok(None));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn one_of_two_concurrent_changes_wins() {
     let simulation = Simulation::new(0, Wrong::Nothing);
     simulation.counter("w").add(1).await.unwrap();
@@ -243,10 +259,13 @@ async fn counted(seed: u64, wrong: Wrong) -> Result<(), Violation> {
         .map(|number| simulation.counter(&format!("{seed}-{number}")))
         .collect();
     let work = join_all(counters.iter().map(|counter| {
-        let history = &history;
+        let (history, random) = (&history, &random);
         async move {
-            for _ in 0..6 {
-                history.record(Operation::Add(1), counter.add(1)).await;
+            for _ in 0..10 {
+                let operation = random_operation(random);
+                history
+                    .record(operation, counter.perform(operation, None))
+                    .await;
                 sleep(Duration::from_millis(100)).await;
             }
         }
@@ -292,7 +311,7 @@ async fn counted(seed: u64, wrong: Wrong) -> Result<(), Violation> {
         .await
         .map_err(|error| Violation::Unsettled(error.to_string()))?
         .after;
-    history.check_increments(0, value)
+    history.check(0, (None, None), value)
 }
 
 /// Another client may be about to make it a member of a later epoch.

@@ -43,6 +43,7 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
         .config(key)
         .filter(|c| c.metadata.deletion_timestamp.is_none())
     else {
+        operator.agreements.close(key);
         return Ok(None);
     };
     let (attempt, mut access) = (Attempt::begin(operator, &config), None);
