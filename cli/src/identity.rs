@@ -1,8 +1,11 @@
 //! The identity of this process, which other clients of a lock, counter or queue see.
 
-use quorate_coordination::{Process, Session};
+use quorate_coordination::{Process, Session, TERMINATION_LOG};
 
-use crate::exit::{CliError, Result};
+use crate::{
+    exit::{CliError, Result},
+    printer::note,
+};
 
 /// The longest identity that the coordination library accepts, in characters.
 const MAX_CHARS: usize = 200;
@@ -23,6 +26,24 @@ pub fn session() -> Result<Session> {
         Some((pod, uid, container)) => session.with_process(Process::of_pod(pod, uid, container)),
         None => session,
     })
+}
+
+/// Creates a session whose locks are released when its container ends, if the container is named.
+///
+/// # Errors
+/// Fails when the system has no random numbers.
+pub fn holder_session() -> Result<Session> {
+    let mut session = session()?;
+    if let Some(process) = &mut session.process
+        && process.container.is_some()
+        && let Err(error) = process.mark_instance(TERMINATION_LOG)
+    {
+        note(&format!(
+            "{TERMINATION_LOG} cannot be written: {error}: if this container crashes, others wait \
+             until the lock expires or the pod ends"
+        ));
+    }
+    Ok(session)
 }
 
 /// The identity that the environment variables give.

@@ -2,11 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use jiff::Timestamp;
-use rustix::time::{ClockId, clock_gettime};
-use serde::{Deserialize, Serialize};
-
-use crate::{Boottime, Clock, Driver, Hlc, Lamport, Random, RetryPolicy};
+use crate::{Boottime, Clock, Driver, Hlc, Lamport, Process, Random, RetryPolicy};
 
 /// A participant, which all of its primitives share. It is cheap to clone.
 #[derive(Clone)]
@@ -25,38 +21,6 @@ pub struct Session {
     pub hlc: Arc<Hlc>,
     /// The participant's process, if a kubelet runs it.
     pub process: Option<Process>,
-}
-
-/// A process, identified in the way its kubelet does.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Process {
-    /// The pod's name.
-    pub pod: String,
-    /// The pod's uid.
-    pub uid: String,
-    /// The container. Without one, the process ends with the pod's last container.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub container: Option<String>,
-    /// A time at which the process was running, by its node's clock, which the kubelet uses too. It
-    /// tells the process from the one that the kubelet starts next in the same container.
-    pub alive: Timestamp,
-}
-
-impl Process {
-    /// Describes the current process, which runs in this container of this pod.
-    #[must_use]
-    pub fn of_pod(pod: String, uid: String, container: Option<String>) -> Self {
-        // Asks the kernel directly: tests fake the time in the C library, which must not matter
-        // here.
-        let now = clock_gettime(ClockId::Realtime);
-        let nanos = i32::try_from(now.tv_nsec).unwrap_or_default();
-        Self {
-            pod,
-            uid,
-            container,
-            alive: Timestamp::new(now.tv_sec, nanos).unwrap_or_default(),
-        }
-    }
 }
 
 impl Session {

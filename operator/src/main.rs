@@ -1,7 +1,10 @@
 //! The operator's program.
 
+use std::{fs::File, io::Write};
+
 use anyhow::Context;
 use clap::Parser;
+use quorate_coordination::TERMINATION_LOG;
 use quorate_operator::{Settings, options::Options};
 use quorate_telemetry::start_log;
 use tokio::signal::unix::{SignalKind, signal};
@@ -10,6 +13,15 @@ use tokio::signal::unix::{SignalKind, signal};
 const _: Option<&str> = option_env!("QUORATE_LINK");
 
 fn main() -> anyhow::Result<()> {
+    run().inspect_err(|error| {
+        // The election writes to the termination log, so the kubelet does not show the last log
+        // lines instead. Outside of a pod, there is no such file.
+        let log = File::options().append(true).open(TERMINATION_LOG);
+        let _ = log.and_then(|mut log| writeln!(log, "{error:#}"));
+    })
+}
+
+fn run() -> anyhow::Result<()> {
     // Otherwise a process of the same user, such as a debug container, could read the operator's
     // token and cached Secrets through /proc.
     #[cfg(target_os = "linux")]

@@ -71,7 +71,10 @@ impl Leader {
             process,
         } = election;
         let mut session = Session::new(identity)?;
-        if let Some(process) = process.clone() {
+        if let Some(mut process) = process.clone() {
+            if let Err(error) = process.mark_instance(quorate_coordination::TERMINATION_LOG) {
+                tracing::warn!(%error, "the termination log cannot be written: after a crash, standbys wait until the Lease expires");
+            }
             session = session.with_process(process);
         }
         let leases = KubeNamespace::new(client, namespace);

@@ -22,9 +22,8 @@ pub fn has_ended(process: &Process, pod: &Pod) -> bool {
             .flatten()
             .flatten()
     };
-    if let Some(name) = &process.container {
-        return statuses()
-            .any(|container| container.name == *name && instance_terminated(process, container));
+    if statuses().any(|container| instance_terminated(process, container)) {
+        return true;
     }
     // Kubelet starts no container in a pod of these phases. Others may set the phase too (garbage
     // collector, eviction), but not the state of containers.
@@ -42,32 +41,13 @@ fn is_terminated(container: &ContainerStatus) -> bool {
         .is_some_and(|terminated| terminated.container_id.is_some())
 }
 
-/// Whether the container instance of the process has terminated: the one that ran when the process
-/// was alive.
-///
-/// All times are whole seconds of the node's clock, rounded down. Of two consecutive instances, at
-/// most one matches.
+/// Whether a terminated instance of the container is the one that ran the process. Its times prove
+/// nothing, since the node's clock may have been set back.
 fn instance_terminated(process: &Process, container: &ContainerStatus) -> bool {
-    let states = || {
-        [&container.state, &container.last_state]
-            .into_iter()
-            .flatten()
-    };
-    let running = states().find_map(|state| state.running.as_ref()?.started_at.as_ref());
-    states()
-        .filter_map(|state| state.terminated.as_ref())
-        .any(|terminated| {
-            let (Some(id), Some(from), Some(to)) = (
-                &terminated.container_id,
-                &terminated.started_at,
-                &terminated.finished_at,
-            ) else {
-                return false;
-            };
-            // If the clock was set back in between, the times prove nothing.
-            let in_order = running.is_none_or(|next| next.0 >= to.0);
-            !id.is_empty() && in_order && from.0 <= process.alive && process.alive < to.0
-        })
+    [&container.state, &container.last_state]
+        .into_iter()
+        .filter_map(|state| state.as_ref()?.terminated.as_ref()?.message.as_ref())
+        .any(|message| process.is_marked_in(message))
 }
 
 /// Whether the node's kubelet reports, so that the pod statuses it wrote are current.
@@ -88,23 +68,27 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn process(container: Option<&str>, alive: &str) -> Process {
-        let alive = format!("2026-01-01T00:00:{alive}Z").parse().unwrap();
+    const OWN: &str = "0123456789abcdef0123";
+    const OTHER: &str = "ffffffffffffffffffff";
+
+    fn process(instance: Option<&str>) -> Process {
         Process {
-            pod: "p".into(),
-            uid: "u".into(),
-            container: container.map(str::to_owned),
-            alive,
+            instance: instance.map(str::to_owned),
+            ..Process::of_pod("p".into(), "u".into(), Some("app".into()))
         }
     }
 
-    fn terminated(from: &str, to: &str) -> Value {
-        let at = |second: &str| format!("2026-01-01T00:00:{second}Z");
-        json!({"terminated": {"exitCode": 1, "containerID": "containerd://x", "startedAt": at(from), "finishedAt": at(to)}})
+    /// By its times, the instance ran whenever the process did, as after the clock was set back.
+    fn terminated(instance: &str) -> Value {
+        json!({"terminated": {
+            "exitCode": 1, "containerID": "containerd://x",
+            "startedAt": "1970-01-01T00:00:00Z", "finishedAt": "2999-01-01T00:00:00Z",
+            "message": format!("OOMKilled: quorate-instance {instance}\nlast words"),
+        }})
     }
 
-    fn running(from: &str) -> Value {
-        json!({"running": {"startedAt": format!("2026-01-01T00:00:{from}Z")}})
+    fn running() -> Value {
+        json!({"running": {}})
     }
 
     fn pod(uid: &str, phase: &str, containers: &[(&str, Value, Value)]) -> Pod {
@@ -126,74 +110,33 @@ mod tests {
         let none = || json!({});
         let one = |state, last| pod("u", "Running", &[("app", state, last)]);
         let waiting = || json!({"waiting": {"reason": "CrashLoopBackOff"}});
-        let table = vec![
-            ("it runs", one(running("10"), none()), "12", false),
-            ("it ended", one(terminated("10", "20"), none()), "12", true),
+        for (what, state, last, ended) in [
+            ("it runs", running(), none(), false),
+            ("it ended", terminated(OWN), none(), true),
+            ("it waits for a restart", waiting(), terminated(OWN), true),
+            ("the next one runs", running(), terminated(OWN), true),
+            ("an earlier one ended", running(), terminated(OTHER), false),
             (
-                "it ended, and waits to be started",
-                one(waiting(), terminated("10", "20")),
-                "12",
-                true,
-            ),
-            (
-                "it ended, and another one runs",
-                one(running("20"), terminated("10", "20")),
-                "12",
-                true,
-            ),
-            (
-                "another one ended before it",
-                one(running("20"), terminated("10", "20")),
-                "21",
+                "it is not reported yet",
+                waiting(),
+                terminated(OTHER),
                 false,
             ),
-            (
-                "another one ended in the same second",
-                one(running("20"), terminated("10", "20")),
-                "20.4",
-                false,
-            ),
-            (
-                "kubelet has not reported it yet",
-                one(waiting(), terminated("10", "20")),
-                "25",
-                false,
-            ),
-            (
-                "one that ended before it began",
-                one(terminated("30", "40"), none()),
-                "12",
-                false,
-            ),
-            (
-                "the clock was set back",
-                one(running("15"), terminated("10", "20")),
-                "16",
-                false,
-            ),
-        ];
-        for (what, pod, alive, terminated) in table {
-            assert_eq!(
-                has_ended(&process(Some("app"), alive), &pod),
-                terminated,
-                "{what}"
-            );
-            assert!(
-                !has_ended(&process(Some("other"), alive), &pod),
-                "{what}, but another container's"
-            );
-            assert!(
-                !has_ended(&process(None, alive), &pod),
-                "{what}, but the pod may start it again"
-            );
+            ("one without an id ended", terminated(""), none(), false),
+        ] {
+            let pod = one(state, last);
+            assert_eq!(has_ended(&process(Some(OWN)), &pod), ended, "{what}");
+            for unknown in [None, Some(""), Some(&OWN[..16])] {
+                assert!(!has_ended(&process(unknown), &pod), "{what}: {unknown:?}");
+            }
         }
     }
 
     #[test]
     fn a_pod_has_ended_when_all_containers_have() {
-        let terminal = |name| (name, terminated("10", "20"), json!({}));
-        let lives = |name| (name, running("10"), json!({}));
-        let process = process(None, "12");
+        let terminal = |name| (name, terminated(OTHER), json!({}));
+        let lives = |name| (name, running(), json!({}));
+        let process = process(Some(OWN));
         assert!(has_ended(
             &process,
             &pod("u", "Failed", &[terminal("a"), terminal("b")])

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use http::{HeaderMap, StatusCode, header, request::Parts};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
-use quorate_coordination::lock::object_name;
+use quorate_coordination::{Process, lock::object_name};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
@@ -19,6 +19,8 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 pub const LONGEST_WAIT: Duration = Duration::from_secs(300);
 /// The header that names the container that sends the request.
 pub const CONTAINER: &str = "quorate-container";
+/// The header with the id that the container has written to its termination log.
+pub const INSTANCE: &str = "quorate-instance";
 
 /// A JSON body. An empty body counts as an empty object.
 pub struct JsonBody<T>(pub T);
@@ -149,22 +151,35 @@ impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for PathPar
     }
 }
 
-/// The value of the `Quorate-Container` header, if there is one.
-pub struct Container(pub Option<String>);
+/// The container that sends a request, as far as its headers say.
+#[derive(Default)]
+pub struct Container {
+    /// The value of `Quorate-Container`.
+    pub name: Option<String>,
+    /// The value of `Quorate-Instance`.
+    pub instance: Option<String>,
+}
 
 impl<S: Send + Sync> FromRequestParts<S> for Container {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
-        let Some(value) = parts.headers.get(CONTAINER) else {
-            return Ok(Self(None));
+        let header = |name: &str, is_valid: fn(&str) -> bool, expected: &str| {
+            let checked = parts.headers.get(name).map(|value| match value.to_str() {
+                Ok(text) if is_valid(text) => Ok(text.to_owned()),
+                _ => Err(Problem::invalid(format!(
+                    "the header {name} must be {expected}"
+                ))),
+            });
+            checked.transpose()
         };
-        let name = value.to_str().ok().filter(|name| is_label(name));
-        let container = name.map(|name| Self(Some(name.to_owned())));
-        container.ok_or_else(|| {
-            Problem::invalid(
-                "the header Quorate-Container is not a valid name of a container (a DNS label)",
-            )
+        Ok(Self {
+            name: header(CONTAINER, is_label, "the name of a container (a DNS label)")?,
+            instance: header(
+                INSTANCE,
+                Process::is_instance_id,
+                "16 to 64 random letters, digits and hyphens, such as a UUID",
+            )?,
         })
     }
 }

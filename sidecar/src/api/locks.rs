@@ -22,7 +22,8 @@ use super::{
     Api,
     backend::Backend,
     extract::{
-        CONTAINER, Container, JsonBody, LONGEST_WAIT, PathParams, as_seconds, seconds, valid_name,
+        CONTAINER, Container, INSTANCE, JsonBody, LONGEST_WAIT, PathParams, as_seconds, seconds,
+        valid_name,
     },
     json::Json,
     lock_manager::{HeldLock, Slot},
@@ -197,7 +198,7 @@ pub fn routes<B: Backend>() -> [Route<B>; 5] {
             "Acquire a lock with a lease, which must be renewed within its ttl",
             post(acquire::<B>),
         )
-        .headers(&[CONTAINER])
+        .headers(&[CONTAINER, INSTANCE])
         .body::<Acquire>()
         .returns::<Lease>(201, "The lease")
         .problems(&[409, 410, 429, 502, 503, 504]),
@@ -222,7 +223,7 @@ pub fn routes<B: Backend>() -> [Route<B>; 5] {
             "Acquire a lock, and hold it for as long as the response stays open",
             post(hold::<B>),
         )
-        .headers(&[CONTAINER])
+        .headers(&[CONTAINER, INSTANCE])
         .body::<Acquire>()
         .returns_stream::<HoldEvent>(
             NDJSON,

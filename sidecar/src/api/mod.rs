@@ -73,21 +73,20 @@ impl<B: Backend> Api<B> {
 
     /// Returns the session that identifies the container, if that is known.
     ///
-    /// Each request needs a new one: the session proves that the container's process is alive
-    /// **now**, so that a lock held for it is not mistaken for that of an earlier process in the
-    /// container.
+    /// The sidecar never names its own instance: the application may still use a lock after the
+    /// sidecar has ended.
     fn session_of(&self, container: Container) -> Session {
         let options = &self.shared.options;
         let session = self.session.clone();
         if options.pod_name.is_empty() || options.pod_uid.is_empty() {
             return session;
         }
-        let container = container.0.or_else(|| options.container.clone());
-        session.with_process(Process::of_pod(
-            options.pod_name.clone(),
-            options.pod_uid.clone(),
-            container,
-        ))
+        session.with_process(Process {
+            pod: options.pod_name.clone(),
+            uid: options.pod_uid.clone(),
+            container: container.name.or_else(|| options.container.clone()),
+            instance: container.instance,
+        })
     }
 }
 

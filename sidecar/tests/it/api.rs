@@ -194,13 +194,17 @@ async fn shared_locks_and_semaphores() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_claim_names_the_container_that_is_alive() {
+async fn a_claim_names_its_container_and_instance() {
+    const INSTANCE: &str = "0123456789abcdef";
     let local = LocalApi::new(&["--container", "app"]).await;
     let claims = async |path: &str, header: &str| -> Claim {
         let headers: &[(&str, &str)] = if header.is_empty() {
             &[]
         } else {
-            &[("quorate-container", header)]
+            &[
+                ("quorate-container", header),
+                ("quorate-instance", INSTANCE),
+            ]
         };
         local
             .call(("POST", path), headers, Some(&json!({})))
@@ -221,9 +225,9 @@ async fn a_claim_names_the_container_that_is_alive() {
     );
     let second = claims("/v1/locks/b", "worker").await.process.unwrap();
     assert_eq!(second.container.as_deref(), Some("worker"));
-    assert!(
-        second.alive > first.alive,
-        "each request proves that its process is alive"
+    assert_eq!(
+        (first.instance, second.instance.as_deref()),
+        (None, Some(INSTANCE))
     );
 }
 
@@ -665,6 +669,7 @@ async fn bad_requests_are_rejected() {
     );
     for (header, value, status) in [
         ("quorate-container", "Not_A_Name", 400),
+        ("quorate-instance", "1", 400),
         ("host", "evil.example", 421),
         ("origin", "http://evil.example", 403),
     ] {

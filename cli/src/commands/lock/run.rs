@@ -52,7 +52,7 @@ pub async fn run(target: &Target, options: &LockRunArgs) -> Result {
         exit: Exit::ServerUnavailable,
         ..failure
     })?;
-    let session = identity::session().map_err(|failure| CliError {
+    let session = identity::holder_session().map_err(|failure| CliError {
         exit: Exit::LockRunUsage,
         ..failure
     })?;

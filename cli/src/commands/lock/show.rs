@@ -366,7 +366,7 @@ mod tests {
             pod: format!("web-{id}"),
             uid: "u".into(),
             container: Some("app".into()),
-            alive: at(0),
+            instance: None,
         };
         let claim = Claim {
             id: id.into(),
