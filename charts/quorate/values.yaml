@@ -266,8 +266,8 @@ policies:
     # A Lease that is held as a lock cannot be deleted. Otherwise two clients could hold the lock.
     enabled: true
   writers:
-    # The annotation quorate.io/writer on locks, counters and queues must name the pod that writes,
-    # or be absent.
+    # The annotation quorate.io/writer of a lock and status.lastWrite.uid of a counter must name the
+    # pod that writes, or be absent.
     enabled: true
   volumeRefresh:
     # The operator may change only the annotation quorate.io/revision of pods. Applies only with

@@ -155,7 +155,7 @@ impl<S: KubeState> KubeRegister<S> {
     }
 
     /// Records the uid of the session's pod in each write. A policy can compare it with the account
-    /// that writes.
+    /// that writes. The record is an annotation, so a write to a status drops it.
     #[must_use]
     pub fn with_writer(self, session: &Session) -> Self {
         Self {
@@ -249,10 +249,11 @@ impl<S: KubeState> Register for KubeRegister<S> {
             ..ObjectMeta::default()
         });
         if let Some(writer) = &self.writer {
-            metadata
-                .annotations
-                .get_or_insert_default()
-                .insert(names::WRITER.to_owned(), writer.clone());
+            let annotations = metadata.annotations.get_or_insert_default();
+            annotations.insert(names::WRITER.to_owned(), writer.clone());
+        } else if let Some(annotations) = &mut metadata.annotations {
+            // The signature of the last writer would be a forgery in this write.
+            annotations.remove(names::WRITER);
         }
         let object = Lossless {
             object: next.to_object(metadata),

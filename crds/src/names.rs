@@ -87,7 +87,7 @@ pub const LOCK_GRANTED: &str = "quorate.io/granted";
 pub const RENEWAL: &str = "quorate.io/renewal";
 /// Label on a Lease with [`RENEWAL`]: a hash of the lock's name.
 pub const RENEWAL_OF: &str = "quorate.io/renewal-of";
-/// Annotation on objects of the coordination API: the uid of the pod that wrote this version.
+/// Annotation on the Lease of a lock: the uid of the pod that wrote this version.
 pub const WRITER: &str = "quorate.io/writer";
 
 /// The form of a name in a reference. Names become part of the operator's URLs, so they must not

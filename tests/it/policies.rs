@@ -5,6 +5,7 @@
 mod cluster_quorums;
 mod operator;
 mod votes;
+mod writers;
 
 use std::{
     fs,
@@ -31,6 +32,8 @@ use quorate_harness::{
     wait::wait_for,
 };
 use serde_json::{Value, json};
+
+use writers::Writer;
 
 const OPERATOR: &str = "system:serviceaccount:quorate-system:quorate-operator";
 const RECOVERY: [&str; 2] = ["--as-group=system:masters", "--as-group=quorate:recovery"];
@@ -1087,13 +1090,19 @@ async fn the_operator_changes_only_a_pods_annotation() {
 async fn a_held_lock_cannot_be_deleted() {
     let cluster = &shared().await.cluster;
     let env = TestEnv::new(cluster);
-    let lock = json!({"quorate.io/lock": "{}"});
-    let make = |namespace: &str, name: &str, holder: &str, annotations: &Value| {
-        create(&env, namespace, &[], &lease(name, holder, annotations)).unwrap();
+    let hold = async |namespace: &str, name: &str| {
+        let admin = Writer::new(&cluster.kubeconfig(0), namespace, None).await;
+        admin.hold(name).await.unwrap()
     };
-    make(&env.namespace, "held", "web-0_1", &lock);
-    make(&env.namespace, "free", "", &lock);
-    make(&env.namespace, "theirs", "web-0_1", &json!({}));
+    let _held = hold(&env.namespace, "held").await;
+    hold(&env.namespace, "free").await.release().await.unwrap();
+    create(
+        &env,
+        &env.namespace,
+        &[],
+        &lease("theirs", "web-0_1", &json!({})),
+    )
+    .unwrap();
     let delete = |namespace: &str, name: &str, more: &[&str]| {
         env.cluster
             .kubectl(&[&["-n", namespace, "delete", "lease", name], more].concat())
@@ -1108,7 +1117,7 @@ async fn a_held_lock_cannot_be_deleted() {
     .await
     .unwrap();
     assert!(
-        message.contains("which web-0_1 holds") && message.contains("lock release"),
+        message.contains("which web-0_") && message.contains("lock release"),
         "{message}"
     );
     assert_denied("locks", delete(&env.namespace, "held", &[]));
@@ -1126,8 +1135,8 @@ async fn a_held_lock_cannot_be_deleted() {
     )
     .unwrap();
     // The Lease can be deleted with its namespace, and in namespaces without the policy.
-    make(&env.namespace, "held", "web-0_1", &lock);
-    make(UNSERVED, "held", "web-0_1", &lock);
+    let _again = hold(&env.namespace, "again").await;
+    let _elsewhere = hold(UNSERVED, "held").await;
     delete(UNSERVED, "held", &[]).unwrap();
     env.cluster
         .kubectl(&[
@@ -1138,72 +1147,4 @@ async fn a_held_lock_cannot_be_deleted() {
             "--timeout=60s",
         ])
         .unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_pod_cannot_write_as_another_pod() {
-    let cluster = &shared().await.cluster;
-    let env = TestEnv::new(cluster);
-    let leases =
-        "{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, create, update]}";
-    let attempts = |namespace: &str| {
-        let a = pod_of(&env, namespace, ("signs", "signs-a"), &json!({}));
-        let b = pod_of(&env, namespace, ("signs", "signs-b"), &json!({}));
-        grant_in(
-            &env,
-            namespace,
-            ("signs", leases),
-            &[&format!("--serviceaccount={namespace}:signs")],
-        );
-        let pod = token(&env, namespace, "signs", Some(("signs-a", &a)));
-        let nobody = token(&env, namespace, "signs", None);
-        let signed = |uid: &str, claims: &str, holder: &str| {
-            lease(
-                "signed",
-                holder,
-                &json!({"quorate.io/writer": uid, "quorate.io/lock": claims}),
-            )
-        };
-        let write = |who: &Path, verb: &str, object: &Value| {
-            as_somebody(&env, who, &["-n", namespace, verb], object)
-        };
-        write(&pod, "create", &signed(&a, "{}", "")).unwrap();
-        // client-go's leader election changes the spec and keeps the annotations.
-        write(&nobody, "replace", &signed(&a, "{}", "manager-0")).unwrap();
-        // Clients that are not pods write without the annotation.
-        write(
-            &nobody,
-            "replace",
-            &lease(
-                "signed",
-                "",
-                &json!({"quorate.io/lock": r#"{"lamport":1}"#}),
-            ),
-        )
-        .unwrap();
-        write(&pod, "replace", &signed(&a, r#"{"lamport":2}"#, "")).unwrap();
-        [
-            (
-                "for another pod",
-                write(&pod, "replace", &signed(&b, r#"{"lamport":3}"#, "")),
-            ),
-            (
-                "with a token of no pod",
-                write(&nobody, "replace", &signed(&a, r#"{"lamport":4}"#, "")),
-            ),
-            ("for another pod from the first", {
-                let mut object = signed(&b, "{}", "");
-                object["metadata"]["name"] = json!("signed-2");
-                write(&pod, "create", &object)
-            }),
-        ]
-    };
-    for (what, attempt) in attempts(&env.namespace) {
-        assert!(attempt.is_err(), "{what}");
-        let message = assert_denied("writers", attempt);
-        assert!(message.contains("can only name itself"), "{message}");
-    }
-    for (what, attempt) in attempts(UNSERVED) {
-        assert_eq!(attempt, Ok(()), "{what}");
-    }
 }

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Api,
     backend::Backend,
-    extract::{JsonBody, PathParams, valid_name},
+    extract::{Container, JsonBody, PathParams, valid_name},
     json::Json,
     operation::Route,
     problem::Problem,
@@ -229,9 +229,10 @@ async fn perform<B: Backend>(
     key: Option<Key>,
 ) -> Result<Json<CounterValue>, Problem> {
     let name = valid_name(name)?;
-    let counter: Counter = api
-        .counters
-        .get(name, || api.backend.counter(name, api.session.clone()))?;
+    let counter: Counter = api.counters.get(name, || {
+        api.backend
+            .counter(name, api.session_of(Container::default()))
+    })?;
     let answer = counter.perform(operation, key).await?;
     Ok(Json(answer.into()))
 }
