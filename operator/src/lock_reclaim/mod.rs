@@ -6,10 +6,11 @@
 //!
 //! Calls the API server.
 
+mod pod_reads;
 mod termination;
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
     time::Duration,
 };
@@ -33,15 +34,24 @@ use quorate_coordination::{
 };
 use quorate_crds::names;
 use quorate_telemetry::Category;
-use tokio::{sync::mpsc, task::JoinSet};
+use tokio::{
+    sync::mpsc,
+    task::JoinSet,
+    time::{MissedTickBehavior, interval},
+};
 
 use crate::{
     Key, Operator,
     api::{call, found, in_scope, scopes},
 };
+use pod_reads::PodReads;
 
 /// The most pod events that wait to be handled.
 const POD_BUFFER: usize = 256;
+
+/// The interval at which the pods of new claims are looked up. A claim that comes and goes in
+/// between costs no call.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The most claims that are released at the same time.
 const MAX_CONCURRENT: usize = 16;
@@ -76,14 +86,23 @@ pub async fn run(client: &Client, operator: &Arc<Operator>) {
         session,
         claims: BTreeMap::new(),
         watches: HashMap::new(),
+        reads: PodReads::new(client.clone(), pod_events.clone()),
         pod_events,
         reclaims: JoinSet::new(),
     };
+    let (mut lookups, mut is_current) = (interval(LOOKUP_INTERVAL), true);
+    lookups.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             Some(event) = leases.next() => match event {
-                Ok(Event::Apply(lease) | Event::InitApply(lease)) => reclaimer.lease_changed(&lease).await,
-                Ok(Event::Delete(lease)) => reclaimer.lease_deleted(&Key::of(&lease)),
+                Ok(Event::Apply(lease) | Event::InitApply(lease)) => {
+                    reclaimer.lease_changed(&lease);
+                    is_current = false;
+                }
+                Ok(Event::Delete(lease)) => {
+                    reclaimer.claims.remove(&Key::of(&lease));
+                    is_current = false;
+                }
                 Ok(Event::Init | Event::InitDone) => {}
                 Err(error) => {
                     operator.metrics.error(Category::ApiWatch);
@@ -92,6 +111,7 @@ pub async fn run(client: &Client, operator: &Arc<Operator>) {
                 }
             },
             Some(pod) = pods.recv() => reclaimer.pod_changed(&pod).await,
+            _ = lookups.tick(), if !is_current => is_current = reclaimer.look_up_pods(),
             else => std::future::pending().await,
         }
     }
@@ -105,14 +125,13 @@ struct LeaseReclaimer<'a> {
     claims: BTreeMap<Key, Vec<Claim>>,
     /// The watches on pods, by namespace.
     watches: HashMap<String, JoinSet<()>>,
+    reads: PodReads,
     pod_events: mpsc::Sender<Pod>,
     reclaims: JoinSet<()>,
 }
 
 impl LeaseReclaimer<'_> {
-    /// Handles a changed Lease. Checks the pods of new claims, since their processes may have ended
-    /// already.
-    async fn lease_changed(&mut self, lease: &Lease) {
+    fn lease_changed(&mut self, lease: &Lease) {
         let key = Key::of(lease);
         let Ok(state) = LockState::from_object(lease) else {
             return;
@@ -124,42 +143,35 @@ impl LeaseReclaimer<'_> {
             .chain(state.waiters);
         let claims: Vec<Claim> = claims.filter(|claim| claim.process.is_some()).collect();
         if claims.is_empty() {
-            return self.lease_deleted(&key);
-        }
-        let previous = self
-            .claims
-            .insert(key.clone(), claims.clone())
-            .unwrap_or_default();
-        // The watch begins before the check, so that no end is missed in between.
-        self.watch(&key.namespace);
-        for claim in claims {
-            let Some(process) = &claim.process else {
-                continue;
-            };
-            if previous.iter().any(|known| known.id == claim.id) {
-                continue;
-            }
-            let pods: Api<Pod> = Api::namespaced(self.client.clone(), &key.namespace);
-            let name = || format!("get Pod {}/{}", key.namespace, process.pod);
-            match found(call(name, pods.get(&process.pod)).await) {
-                Ok(Some(pod)) if termination::has_ended(process, &pod) => {
-                    self.reclaim_in_background(&key, &claim, &pod).await;
-                }
-                Ok(_) => {}
-                Err(error) => tracing::debug!(%error, "the pod of a claim cannot be read"),
-            }
+            self.claims.remove(&key);
+        } else {
+            self.claims.insert(key, claims);
         }
     }
 
-    fn lease_deleted(&mut self, key: &Key) {
-        self.claims.remove(key);
-        if !self
+    /// Watches the pods of the namespaces with claims, and starts to read those of new claims.
+    /// Returns whether no claim is left for the next time.
+    fn look_up_pods(&mut self) -> bool {
+        let namespaces: BTreeSet<_> = self
             .claims
             .keys()
-            .any(|other| other.namespace == key.namespace)
-        {
-            self.watches.remove(&key.namespace);
+            .map(|key| key.namespace.clone())
+            .collect();
+        self.watches
+            .retain(|namespace, _| namespaces.contains(namespace));
+        for namespace in &namespaces {
+            self.watch(namespace);
         }
+        self.reads
+            .start(self.claims.iter().flat_map(|(lease, claims)| {
+                claims.iter().filter_map(|claim| {
+                    let pod = Key {
+                        namespace: lease.namespace.clone(),
+                        name: claim.process.as_ref()?.pod.clone(),
+                    };
+                    Some((pod, claim.id.clone()))
+                })
+            }))
     }
 
     fn watch(&mut self, namespace: &str) {
