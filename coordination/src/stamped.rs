@@ -31,7 +31,7 @@ impl Session {
         match step {
             Step::Write(mut next, outcome) => {
                 next.stamp(Stamps {
-                    lamport: self.lamport.tick(),
+                    lamport: self.lamport.tick_above(before.lamport),
                     hlc: self.hlc.above(before.hlc, wall),
                 });
                 Step::Write(next, outcome)

@@ -369,7 +369,7 @@ fn info(session: &Session, state: &CounterState) -> WriteInfo {
     WriteInfo {
         by: identity.chars().take(253).collect(),
         uid: process.as_ref().map(|process| process.uid.clone()),
-        lamport: lamport.tick(),
+        lamport: lamport.tick_above(state.status.lamport),
         hlc: hlc.above(state.hlc(), at),
         at: at.round(jiff::Unit::Second).unwrap_or(at),
     }

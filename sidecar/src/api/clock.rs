@@ -13,7 +13,7 @@ use axum::{
     routing::post,
 };
 use http::{HeaderMap, HeaderValue};
-use quorate_coordination::{Session, Stamp};
+use quorate_coordination::{Lamport, Session, Stamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -90,20 +90,28 @@ impl ObservedStamps {
         if self.lamport.is_some_and(|stamp| stamp < 0) {
             return Err(Problem::invalid("a Lamport stamp must not be negative"));
         }
-        if let Some(hlc) = &self.hlc {
-            let stamp: Stamp = hlc
-                .parse()
-                .map_err(|error| Problem::invalid(format!("{error}")))?;
+        let hlc = self.hlc.as_deref().map(str::parse::<Stamp>).transpose();
+        let hlc = hlc.map_err(|error| Problem::invalid(error.to_string()))?;
+        let wall = session.clock.wall();
+        let ahead = |detail: String| {
+            Problem::conflict(
+                "clock-ahead",
+                "The stamp is too far ahead of this pod's clock",
+                detail,
+            )
+        };
+        if let Some(stamp) = self.lamport
+            && !Lamport::is_plausible(stamp, wall)
+        {
+            return Err(ahead(format!(
+                "no Lamport clock can have counted to {stamp}: send only stamps that you received"
+            )));
+        }
+        if let Some(stamp) = hlc {
             session
                 .hlc
-                .observe(stamp, session.clock.wall())
-                .map_err(|error| {
-                    Problem::conflict(
-                        "clock-ahead",
-                        "The stamp is too far ahead of this pod's clock",
-                        error.to_string(),
-                    )
-                })?;
+                .observe(stamp, wall)
+                .map_err(|error| ahead(error.to_string()))?;
         }
         if let Some(lamport) = self.lamport {
             session.lamport.observe(lamport);

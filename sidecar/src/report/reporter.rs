@@ -215,7 +215,12 @@ impl Reporter {
             StoredReplica::Present(old) if report.continues(&old.spec) => old.spec.since.clone(),
             _ => MicroTime(Timestamp::now()),
         };
-        let spec = report.to_spec(pod, self.shared.lamport.tick(), since);
+        // The operator takes a report with a lower stamp for an outdated one.
+        let stamp = match &self.stored {
+            StoredReplica::Present(old) => self.shared.lamport.tick_above(old.spec.lamport),
+            _ => self.shared.lamport.tick(),
+        };
+        let spec = report.to_spec(pod, stamp, since);
         let (verb, params) = ("writing", PostParams::default());
         let written = match &self.stored {
             StoredReplica::Present(old) => {

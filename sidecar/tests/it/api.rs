@@ -591,6 +591,9 @@ async fn stamps_are_higher_than_those_seen() {
         .is(409);
     assert_eq!(ahead.kind(), "clock-ahead");
     assert!(lamport(&ahead) < 9_000_000, "all of it or nothing");
+    let last = json!({"lamport": i64::MAX});
+    let forged = local.post("/v1/clock/merge", &last).await.is(409);
+    assert_eq!(lamport(&forged), lamport(&ahead) + 1);
     for bad in [
         json!({"lamport": -1}),
         json!({"hlc": "x"}),

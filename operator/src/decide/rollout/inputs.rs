@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
+use quorate_coordination::Lamport;
 use quorate_crds::{RolloutControl, rank};
 
 use crate::store::{GateState, Pod, ReplicaReport};
@@ -68,13 +69,14 @@ impl RolloutInputs {
         if self.term == 0 { before } else { self.term }
     }
 
-    /// The next Lamport stamp, above all that were seen.
+    /// The next Lamport stamp, above all plausible ones that were seen.
     #[must_use]
     pub fn lamport(&self, own: i64) -> i64 {
         let seen = self
             .replicas
             .values()
             .map(|replica| replica.lamport)
+            .filter(|stamp| Lamport::is_plausible(*stamp, self.now))
             .max()
             .unwrap_or_default();
         seen.max(own).saturating_add(1)
