@@ -9,7 +9,7 @@ use crate::retry_after;
 
 /// The API server sends a bookmark in every watch each minute, so a connection that is silent for
 /// longer is dead. The sidecar notices a silent watch before, after 90 s, and counts it.
-const MAX_SILENCE: Duration = Duration::from_secs(100);
+pub const MAX_SILENCE: Duration = Duration::from_secs(100);
 
 /// Why there is no client.
 #[derive(Debug, thiserror::Error)]

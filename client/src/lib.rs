@@ -22,8 +22,10 @@ mod call;
 mod connect;
 mod error;
 mod retry_after;
+mod wrap;
 
 pub use backoff::{Backoff, Jitter};
 pub use call::{call, found, timed};
 pub use connect::{ConnectError, client, connect};
 pub use error::{ApiError, Cause, describe, error_chain};
+pub use wrap::wrap;

@@ -9,6 +9,9 @@
 //! shows the version the write was based on. The driver therefore repeats the *same* write until it
 //! reads another version. A conflict proves that the write did not land only if it was sent once:
 //! later, the conflicting write may be the operation's own.
+//!
+//! The driver reads after the first failure, which is most often a lost reply. After that it only
+//! repeats the write until there is a reply, so an overloaded server gets one request a retry.
 
 use std::time::Duration;
 
@@ -115,14 +118,14 @@ impl Driver<'_> {
         mut operation: impl FnMut(&Versioned<R::State, R::Version>) -> Step<R::State, O>,
     ) -> Result<Completed<R, O>, OperationError> {
         let mut run = Run::new(self, register);
-        let (mut tried, mut conflicts) = (None, 0);
+        let (mut tried, mut just_read, mut conflicts) = (None, None, 0);
         loop {
             let newer = |known: &Versioned<_, R::Version>| {
                 tried.is_none_or(|tried| known.version.token() > tried)
             };
             let known = newest().filter(newer);
-            let remembered = known.is_some();
-            let at = match known {
+            let remembered = known.is_some() && just_read.is_none();
+            let at = match just_read.take().or(known) {
                 Some(known) => known,
                 None => run.read().await?,
             };
@@ -144,20 +147,22 @@ impl Driver<'_> {
                 }
             };
             let sent = self.clock.now();
-            if let Some(version) = run.write(&at.version, &next).await? {
-                return Ok(Completed {
-                    outcome,
-                    at: Versioned {
-                        state: next,
-                        version,
-                    },
-                    sent,
-                    conflicts,
-                });
+            match run.write(&at.version, &next).await? {
+                WriteOutcome::Written(version) => {
+                    return Ok(Completed {
+                        outcome,
+                        at: Versioned {
+                            state: next,
+                            version,
+                        },
+                        sent,
+                        conflicts,
+                    });
+                }
+                WriteOutcome::Conflict => run.wait_after_conflict().await?,
+                WriteOutcome::Superseded(now) => just_read = Some(now),
             }
             conflicts += 1;
-            let wait = run.retry.after_conflict(self.random);
-            run.wait(wait, "other writers keep changing it").await?;
         }
     }
 
@@ -171,6 +176,16 @@ impl Driver<'_> {
     ) -> Result<Versioned<R::State, R::Version>, OperationError> {
         Run::new(self, register).read().await
     }
+}
+
+/// What became of a write.
+enum WriteOutcome<R: Register> {
+    /// The write landed as this version.
+    Written(R::Version),
+    /// The write did not land, and never will.
+    Conflict,
+    /// The write landed earlier, or never will. This newer state shows which.
+    Superseded(Versioned<R::State, R::Version>),
 }
 
 /// An operation in progress.
@@ -213,18 +228,17 @@ impl<'a, R: Register> Run<'a, R> {
                     let wait = self.retry.after_failure(self.driver.random);
                     self.wait(wait, "it cannot be read").await?;
                 }
-                Err(RegisterError::Conflict) => {}
+                Err(RegisterError::Conflict) => self.wait_after_conflict().await?,
             }
         }
     }
 
-    /// Returns the version written. `None` means that the base is outdated: this write landed
-    /// earlier, or never will.
+    /// Repeats a write until it has landed, or can no longer land.
     async fn write(
         &mut self,
         base: &R::Version,
         next: &R::State,
-    ) -> Result<Option<R::Version>, OperationError> {
+    ) -> Result<WriteOutcome<R>, OperationError> {
         loop {
             // Until the reply arrives, the write may have landed.
             let maybe_landed = std::mem::replace(&mut self.ambiguous, true);
@@ -233,14 +247,15 @@ impl<'a, R: Register> Run<'a, R> {
             else {
                 return Err(self.timed_out("no answer to a write"));
             };
+            let still_unknown = maybe_landed && matches!(answer, Err(RegisterError::Unknown(_)));
             match answer {
                 Ok(version) => {
                     self.ambiguous = false;
-                    return Ok(Some(version));
+                    return Ok(WriteOutcome::Written(version));
                 }
                 Err(RegisterError::Conflict) if !maybe_landed => {
                     self.ambiguous = false;
-                    return Ok(None);
+                    return Ok(WriteOutcome::Conflict);
                 }
                 Err(RegisterError::Conflict) => {
                     self.last_error = Some("another writer came first".to_owned());
@@ -255,10 +270,18 @@ impl<'a, R: Register> Run<'a, R> {
             }
             let wait = self.retry.after_failure(self.driver.random);
             self.wait(wait, "it cannot be written").await?;
-            if self.read().await?.version != *base {
-                return Ok(None);
+            if !still_unknown {
+                let now = self.read().await?;
+                if now.version != *base {
+                    return Ok(WriteOutcome::Superseded(now));
+                }
             }
         }
+    }
+
+    async fn wait_after_conflict(&mut self) -> Result<(), OperationError> {
+        let wait = self.retry.after_conflict(self.driver.random);
+        self.wait(wait, "other writers keep changing it").await
     }
 
     async fn wait(&mut self, wait: Duration, why: &str) -> Result<(), OperationError> {
@@ -311,8 +334,7 @@ mod tests {
     async fn a_write_that_landed_is_never_denied() {
         let register = SimRegister::new(0_u32);
         register.inject([Fault::LostReply]);
-        // The second read shows that the register was written, but not what the operation did.
-        register.lose_reads([false, false].into_iter().chain(repeat_n(true, 1_000)));
+        register.lose_reads([false].into_iter().chain(repeat_n(true, 1_000)));
         let random = Arc::new(Random::from_seed("a"));
         let session = Session::with("a", Arc::new(Virtual::default()), random);
         let increment = |at: &Versioned<u32, u64>| Step::Write(at.state + 1, ());
@@ -320,5 +342,25 @@ mod tests {
         let error = driver.run(&register, None, increment).await.err().unwrap();
         assert!(matches!(error, OperationError::Unknown { .. }), "{error}");
         assert_eq!(register.now().state, 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn retries_of_a_write_cost_one_read_in_all() {
+        for faults in [vec![Fault::LostReply], vec![Fault::LostRequest; 8]] {
+            let register = SimRegister::new(false);
+            register.inject(faults);
+            register.lose_reads([false].into_iter().chain(repeat_n(true, 1_000)));
+            let set = |at: &Versioned<bool, u64>| {
+                if at.state {
+                    Step::Answer(())
+                } else {
+                    Step::Write(true, ())
+                }
+            };
+            let session = Session::new("a").unwrap();
+            let driver = session.driver(Duration::from_secs(60));
+            let done = driver.run(&register, Some(register.now()), set).await;
+            assert_eq!(done.unwrap().at.version, 1);
+        }
     }
 }

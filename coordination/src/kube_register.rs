@@ -26,6 +26,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::{
     KubeNamespace, Register, RegisterError, Session, Version, Versioned,
     lossless::{ForeignFields, Lossless},
+    throttle::Throttle,
 };
 
 /// After this many seconds the API server ends a watch.
@@ -122,6 +123,7 @@ pub struct KubeRegister<S: KubeState> {
     labels: Option<String>,
     writer: Option<String>,
     limit: Duration,
+    throttle: Throttle,
     /// The last version that was read or written. Older events are ignored.
     newest: Arc<AtomicU64>,
     state: PhantomData<fn() -> S>,
@@ -139,6 +141,7 @@ impl<S: KubeState> KubeRegister<S> {
             labels: None,
             writer: None,
             limit,
+            throttle: Throttle::default(),
             newest: Arc::default(),
             state: PhantomData,
         }
@@ -162,6 +165,14 @@ impl<S: KubeState> KubeRegister<S> {
             writer: session.process.as_ref().map(|process| process.uid.clone()),
             ..self
         }
+    }
+
+    fn call<T>(
+        &self,
+        verb: &str,
+        call: impl Future<Output = kube::Result<T>>,
+    ) -> impl Future<Output = Result<T, RegisterError>> {
+        self.throttle.call(self.limit, verb, call)
     }
 
     /// Watches the object while it matches these field selectors.
@@ -219,7 +230,7 @@ impl<S: KubeState> Register for KubeRegister<S> {
 
     async fn read(&self) -> Result<Versioned<S, ObjectVersion>, RegisterError> {
         // A request without a resourceVersion is a quorum read.
-        match timed_call(self.limit, "get", self.api.get_opt(&self.name)).await? {
+        match self.call("get", self.api.get_opt(&self.name)).await? {
             Some(object) => {
                 let at = Self::versioned(&object)?;
                 self.newest.store(at.version.token(), Ordering::Relaxed);
@@ -260,21 +271,17 @@ impl<S: KubeState> Register for KubeRegister<S> {
             foreign: base.1.clone(),
         };
         let written = if base.0.is_none() {
-            timed_call(self.limit, "create", self.api.create(&params, &object)).await?
+            self.call("create", self.api.create(&params, &object))
+                .await?
         } else if S::IN_STATUS {
-            timed_call(
-                self.limit,
+            self.call(
                 "update",
                 self.api.replace_status(&self.name, &params, &object),
             )
             .await?
         } else {
-            timed_call(
-                self.limit,
-                "update",
-                self.api.replace(&self.name, &params, &object),
-            )
-            .await?
+            self.call("update", self.api.replace(&self.name, &params, &object))
+                .await?
         };
         let version = ObjectVersion::of_object(&written);
         if version == *base {

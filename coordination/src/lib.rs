@@ -25,6 +25,7 @@ mod session;
 #[cfg(feature = "simulation")]
 mod sim_register;
 mod stamped;
+mod throttle;
 
 pub use clock::{Boottime, Clock, Virtual};
 pub use counter::{Counter, CounterError, CounterReply, CounterState};

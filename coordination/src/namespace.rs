@@ -1,16 +1,14 @@
 //! A namespace on a cluster, which holds the objects of locks, counters and queues.
 
-use std::{convert::Infallible, fmt};
+use std::fmt;
 
-use http::{Request, Response};
-use kube::{Api, Client, Resource, client::Body, core::NamespaceResourceScope};
-use tower::service_fn;
+use kube::{Api, Client, Resource, core::NamespaceResourceScope};
 
 /// A namespace on a cluster. Clones share the connection.
 ///
 /// Any [`Client`] will do. By default, kube repeats a request after some errors, although the first
 /// one may have been done. Only the primitives know how to go on after that, so their requests are
-/// sent once.
+/// sent once. A watch on a silent connection ends, and `Retry-After` is honoured.
 #[derive(Clone)]
 pub struct KubeNamespace {
     client: Client,
@@ -22,7 +20,7 @@ impl KubeNamespace {
     #[must_use]
     pub fn new(client: Client, name: &str) -> Self {
         Self {
-            client: without_retries(client),
+            client: quorate_client::wrap(client),
             name: name.to_owned(),
         }
     }
@@ -68,27 +66,6 @@ impl fmt::Display for KubeNamespace {
     }
 }
 
-/// Returns a client that sends each request once, even if `client` repeats requests.
-///
-/// kube can repeat only a body that is in memory. So this client sends each body as a stream, which
-/// is what kube makes of a response.
-fn without_retries(client: Client) -> Client {
-    let namespace = client.default_namespace().to_owned();
-    let echo = |request: Request<Body>| async move {
-        Ok::<_, Infallible>(Response::new(request.into_body()))
-    };
-    let streams = Client::new(service_fn(echo), "");
-    let service = service_fn(move |request: Request<Body>| {
-        let (client, streams) = (client.clone(), streams.clone());
-        async move {
-            let (parts, body) = request.into_parts();
-            let body = streams.send(Request::new(body)).await?.into_body();
-            client.send(Request::from_parts(parts, body)).await
-        }
-    });
-    Client::new(service, namespace)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -100,9 +77,40 @@ mod tests {
         time::Duration,
     };
 
+    use http::{Request, Response};
     use k8s_openapi::api::coordination::v1::Lease;
-    use kube::{api::PostParams, client::retry::RetryPolicy};
-    use tower::{BoxError, retry::Retry};
+    use kube::{
+        api::PostParams,
+        client::{Body, retry::RetryPolicy},
+    };
+    use tower::{BoxError, retry::Retry, service_fn};
+
+    use crate::{KubeRegister, LockState, Session};
+
+    #[tokio::test(start_paused = true)]
+    async fn retry_after_outlasts_the_limit_of_a_call() {
+        for (header, expected) in [("retry-after", 3..=3), ("x-other", 10..=30)] {
+            let sent = Arc::new(AtomicUsize::new(0));
+            let counted = Arc::clone(&sent);
+            let overloaded = service_fn(move |_: Request<Body>| {
+                counted.fetch_add(1, Ordering::SeqCst);
+                let response = Response::builder().status(429).header(header, "4");
+                async { response.body(Body::empty()) }
+            });
+            let namespace = KubeNamespace::default_of(Client::new(overloaded, "default"));
+            let register =
+                KubeRegister::<LockState>::new(&namespace, "a", Duration::from_millis(200));
+            let session = Session::new("a").unwrap();
+            assert!(
+                session
+                    .driver(Duration::from_secs(11))
+                    .read(&register)
+                    .await
+                    .is_err()
+            );
+            assert!(expected.contains(&sent.load(Ordering::SeqCst)), "{sent:?}");
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn writes_are_sent_once_even_if_kube_retries() {

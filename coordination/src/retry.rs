@@ -10,6 +10,8 @@ const CONFLICT_BASE: Duration = Duration::from_millis(4);
 /// The bound doubles this many times, and then halves with each conflict: a writer that has lost
 /// more often than most gets ahead sooner.
 const DOUBLINGS: u32 = 4;
+/// The bound never falls below this. Without waits, a crowd would only keep the API server busy.
+const CONFLICT_FLOOR: Duration = Duration::from_millis(8);
 /// The first wait after a failed request. It doubles up to [`OUTAGE_MAX`].
 const OUTAGE_BASE: Duration = Duration::from_millis(20);
 /// The longest wait during an outage.
@@ -42,8 +44,10 @@ impl RetryPolicy {
             0 => Duration::ZERO,
             _ if self.urgent => random.up_to(CONFLICT_BASE / 4),
             rising if rising <= DOUBLINGS => random.up_to(CONFLICT_BASE * (1 << (rising - 1))),
-            falling => random
-                .up_to(CONFLICT_BASE * (1 << DOUBLINGS) / (1 << (falling - DOUBLINGS).min(16))),
+            falling => {
+                let bound = CONFLICT_BASE * (1 << DOUBLINGS) / (1 << (falling - DOUBLINGS).min(16));
+                random.up_to(bound.max(CONFLICT_FLOOR))
+            }
         }
     }
 
@@ -79,13 +83,8 @@ mod tests {
             longest(2),
             longest(5)
         );
-        assert!(
-            longest(5) > longest(8) && longest(8) > longest(12),
-            "{} {}",
-            longest(8),
-            longest(12)
-        );
-        assert!(longest(100) == 0);
+        assert!(longest(5) > longest(7) && longest(7) > longest(12));
+        assert!(longest(100) > CONFLICT_FLOOR.as_micros() / 2);
     }
 
     #[test]

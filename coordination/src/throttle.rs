@@ -1,0 +1,49 @@
+//! Keeps the calls for one object from an API server that has asked to wait (`Retry-After`).
+//!
+//! A failed call waits by itself, but only within its time limit, which is short for a short lock.
+
+use std::time::Duration;
+
+use futures::TryFutureExt;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use crate::{RegisterError, kube_register::timed_call};
+
+/// The longest wait that is honoured. API servers ask for 32 s at most.
+const LONGEST_WAIT: Duration = Duration::from_secs(60);
+
+/// The time before which no call is sent.
+#[derive(Default)]
+pub struct Throttle(Mutex<Option<Instant>>);
+
+impl Throttle {
+    /// Waits for up to `limit` until a call may be sent, and then sends it with this time limit.
+    pub async fn call<T>(
+        &self,
+        limit: Duration,
+        verb: &str,
+        call: impl Future<Output = kube::Result<T>>,
+    ) -> Result<T, RegisterError> {
+        let not_before = *self.0.lock();
+        if let Some(wait) = not_before.and_then(|at| at.checked_duration_since(Instant::now())) {
+            sleep(wait.min(limit)).await;
+            if wait > limit {
+                let why = "the API server is overloaded, and has asked to wait";
+                return Err(RegisterError::Unknown(why.to_owned()));
+            }
+        }
+        let call = call.inspect_err(|error| self.record(error));
+        timed_call(limit, verb, call).await
+    }
+
+    fn record(&self, error: &kube::Error) {
+        if let kube::Error::Api(status) = error
+            && let Some(details) = &status.details
+            && details.retry_after_seconds > 0
+        {
+            let wait = Duration::from_secs(details.retry_after_seconds.into());
+            *self.0.lock() = Some(Instant::now() + wait.min(LONGEST_WAIT));
+        }
+    }
+}
