@@ -61,6 +61,7 @@ pub async fn run(options: Options) -> Result {
             return lock::run::run(target, options).await;
         }
         Command::Exec { parent, command } => return lock::child::become_command(*parent, command),
+        Command::Guard { group } => return lock::guardian::guard(*group),
         Command::Foreground { group } => return lock::terminal::reclaim(*group),
         _ => {}
     }
@@ -103,6 +104,7 @@ pub async fn run(options: Options) -> Result {
         | Command::Completion { .. }
         | Command::Complete { .. }
         | Command::Exec { .. }
+        | Command::Guard { .. }
         | Command::Foreground { .. } => Ok(exit::Exit::Ok),
     }
 }

@@ -6,6 +6,13 @@ use std::time::Duration;
 use jiff::Timestamp;
 use rustix::time::{ClockId, clock_gettime};
 
+/// The clock that advances while the machine sleeps.
+#[cfg(target_os = "linux")]
+const SINCE_BOOT: ClockId = ClockId::Boottime;
+/// On macOS this clock includes sleep, unlike that of `std::time::Instant`.
+#[cfg(not(target_os = "linux"))]
+const SINCE_BOOT: ClockId = ClockId::Monotonic;
+
 /// A source of monotonic and wall-clock time.
 pub trait Clock: Send + Sync {
     /// Returns the time since an arbitrary moment. It advances while the machine sleeps and is
@@ -25,7 +32,7 @@ pub struct Boottime;
 impl Clock for Boottime {
     fn now(&self) -> Duration {
         // Both values are never negative or out of range.
-        let time = clock_gettime(ClockId::Boottime);
+        let time = clock_gettime(SINCE_BOOT);
         Duration::new(
             time.tv_sec.try_into().unwrap_or_default(),
             time.tv_nsec.try_into().unwrap_or_default(),

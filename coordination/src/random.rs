@@ -22,14 +22,7 @@ impl Random {
     /// If the operating system provides no random bytes.
     pub fn from_system() -> std::io::Result<Self> {
         let mut seed = [0; 32];
-        let mut filled = 0;
-        while filled < seed.len() {
-            let got = rustix::rand::getrandom(
-                &mut seed[filled..],
-                rustix::rand::GetRandomFlags::empty(),
-            )?;
-            filled += got;
-        }
+        fill(&mut seed)?;
         Ok(Self {
             seed,
             count: AtomicU64::new(0),
@@ -77,6 +70,22 @@ impl Random {
     pub fn id(&self) -> String {
         hex(&self.block()[..10])
     }
+}
+
+#[cfg(target_os = "linux")]
+fn fill(seed: &mut [u8]) -> std::io::Result<()> {
+    use rustix::rand::{GetRandomFlags, getrandom};
+    let mut filled = 0;
+    while filled < seed.len() {
+        filled += getrandom(&mut seed[filled..], GetRandomFlags::empty())?;
+    }
+    Ok(())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn fill(seed: &mut [u8]) -> std::io::Result<()> {
+    use std::io::Read;
+    std::fs::File::open("/dev/urandom")?.read_exact(seed)
 }
 
 #[cfg(test)]

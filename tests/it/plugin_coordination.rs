@@ -1,5 +1,7 @@
 //! `kubectl quorate lock`, `counter` and `queue` in scripts, on a real API server with outages.
 
+mod guardian;
+
 use std::{
     ffi::OsStr,
     fs,

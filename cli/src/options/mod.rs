@@ -159,6 +159,14 @@ pub enum Command {
         #[arg(last = true, required = true)]
         command: Vec<OsString>,
     },
+    /// The helper that kills the command's processes if "lock run" is killed.
+    #[command(name = "__guard", hide = true)]
+    Guard {
+        /// Process group of the command.
+        // To the kernel, group 1 means all processes.
+        #[arg(value_parser = clap::value_parser!(i32).range(2..))]
+        group: i32,
+    },
     /// The helper that reclaims the terminal for "lock run".
     #[command(name = "__foreground", hide = true)]
     Foreground {

@@ -1,8 +1,8 @@
 //! The command of `lock run`, in a process group of its own, which never outlives `lock run`.
 //!
-//! This program starts itself with `__exec`. That process asks the kernel for SIGKILL when its
-//! parent ends, and then executes the command. So even after `kill -9` of `lock run`, no command
-//! continues without its lock.
+//! This program starts itself with `__exec`. That process stops until its group has a [`Guardian`],
+//! and then executes the command. So even after `kill -9` of `lock run`, nothing in the group
+//! continues without the lock.
 
 use std::{
     ffi::OsString,
@@ -12,11 +12,11 @@ use std::{
 };
 
 use rustix::process::{
-    Pid, Signal, WaitId, WaitIdOptions, getpid, getppid, kill_process_group,
-    set_parent_process_death_signal, waitid,
+    Pid, Signal, WaitId, WaitIdOptions, getpid, getppid, kill_process, kill_process_group, waitid,
 };
 use tokio::signal::unix::{Signal as Stream, SignalKind, signal};
 
+use super::{guardian::Guardian, platform};
 use crate::{
     exit::{CliError, Exit, Result},
     printer::note,
@@ -31,29 +31,34 @@ const NOT_RUN: u8 = 126;
 pub struct Child {
     process: Process,
     group: Pid,
+    guardian: Guardian,
+    /// Whether the process was told to execute the command.
+    begun: bool,
     /// SIGCHLD: a child process has stopped or ended.
     changed: Stream,
 }
 
 impl Child {
-    /// Starts the command in a process group of its own.
+    /// Starts the process of the command in a group of its own. [`Child::ended`] lets it begin.
     ///
     /// # Errors
     /// Fails when the process cannot be started.
     pub fn start(command: &[OsString], environment: &[(&str, String)]) -> io::Result<Self> {
         let changed = signal(SignalKind::child())?;
-        let mut own = Command::new("/proc/self/exe");
+        let mut own = platform::this_program()?;
         own.arg("__exec")
             .arg(getpid().to_string())
             .arg("--")
             .args(command);
         own.envs(environment.iter().map(|(name, value)| (name, value)));
-        let process = own.process_group(0).spawn()?;
-        let group = i32::try_from(process.id()).ok().and_then(Pid::from_raw);
-        let group = group.ok_or_else(|| io::Error::other("the command has no process id"))?;
+        let mut process = own.process_group(0).spawn()?;
+        let group = Pid::from_child(&process);
+        let guardian = Guardian::start(group).inspect_err(|_| drop(process.kill()))?;
         Ok(Self {
             process,
             group,
+            guardian,
+            begun: false,
             changed,
         })
     }
@@ -91,13 +96,15 @@ impl Child {
     }
 
     /// Continues a suspended command, since its lock would expire.
-    fn stopped(&self, by: Option<i32>) {
+    fn stopped(&mut self, by: Option<i32>) {
         // Consumes the event, so that it is reported once.
         let _ = waitid(
             WaitId::Pid(self.group),
             WaitIdOptions::STOPPED | WaitIdOptions::NOHANG,
         );
-        if by == Some(Signal::TSTP.as_raw()) {
+        if !std::mem::replace(&mut self.begun, true) {
+            self.signal(Signal::CONT);
+        } else if by == Some(Signal::TSTP.as_raw()) {
             note("the command cannot be suspended while it holds the lock: it continues");
             self.signal(Signal::CONT);
         } else {
@@ -110,6 +117,7 @@ impl Child {
     /// # Errors
     /// Fails when the process cannot be waited for.
     pub fn reap(mut self) -> io::Result<ExitStatus> {
+        self.guardian.dismiss();
         self.process.wait()
     }
 }
@@ -124,7 +132,7 @@ pub fn exit_code(status: ExitStatus) -> u8 {
         .unwrap_or(u8::MAX)
 }
 
-/// Replaces this process by the command, which gets SIGKILL when its parent ends.
+/// Replaces this process by the command, when `lock run` continues it.
 ///
 /// # Errors
 /// Fails when the command cannot be run.
@@ -136,14 +144,14 @@ pub fn become_command(parent: i32, command: &[OsString]) -> Result {
     let [program, arguments @ ..] = command else {
         return Err(failed(Exit::LockRunUsage, &"no command"));
     };
-    set_parent_process_death_signal(Some(Signal::KILL))
-        .map_err(|error| failed(Exit::Command(NOT_RUN), &error))?;
-    // The parent may have ended before the kernel knew of the request.
-    if getppid()
-        .map(Pid::as_raw_nonzero)
-        .map(std::num::NonZeroI32::get)
-        != Some(parent)
-    {
+    let not_run = |error| failed(Exit::Command(NOT_RUN), &error);
+    let has_parent = || getppid() == Pid::from_raw(parent);
+    platform::end_with_parent().map_err(not_run)?;
+    if has_parent() {
+        kill_process(getpid(), Signal::STOP).map_err(not_run)?;
+    }
+    // The kernel also continues a stopped process group whose parent has ended.
+    if !has_parent() {
         return Err(failed(
             Exit::LockLost,
             &"lock run ended before its command began",

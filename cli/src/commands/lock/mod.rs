@@ -1,6 +1,8 @@
 //! `lock`: runs a command under a lock, shows locks, and takes them by force.
 
 pub mod child;
+pub mod guardian;
+mod platform;
 mod release;
 pub mod run;
 mod show;

@@ -142,8 +142,6 @@ impl LockRun<'_> {
             }
         };
         let terminal = ForegroundTerminal::give_to(child.group());
-        // The command is stopped if it has read from the terminal before it got it.
-        child.signal(Signal::CONT);
         let lost = self.supervise(&held, &mut child).await;
         // A command that ended after the lock had expired has lost it, even if nobody noticed.
         let lost = lost.or_else(|| {

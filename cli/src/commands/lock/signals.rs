@@ -8,6 +8,8 @@ use tokio::{
     sync::mpsc,
 };
 
+use super::platform::is_ignored;
+
 /// The signals that would end this process, but not the command.
 const FORWARDED: [Signal; 6] = [
     Signal::INT,
@@ -28,10 +30,9 @@ impl Signals {
     /// Fails when a signal handler cannot be installed.
     pub fn listen() -> io::Result<Self> {
         let (sender, receiver) = mpsc::channel(16);
-        let ignored = ignored();
         for forwarded in FORWARDED {
             // Signals that were ignored at the start, as by `nohup`, stay ignored.
-            if ignored & (1 << (forwarded.as_raw() - 1)) == 0 {
+            if !is_ignored(forwarded) {
                 let stream = signal(SignalKind::from_raw(forwarded.as_raw()))?;
                 tokio::spawn(forward(stream, forwarded, sender.clone()));
             }
@@ -51,14 +52,6 @@ impl Signals {
 
 async fn forward(mut stream: Stream, signal: Signal, sender: mpsc::Sender<Signal>) {
     while stream.recv().await.is_some() && sender.send(signal).await.is_ok() {}
-}
-
-/// The mask of the signals that this process ignored at its start.
-fn ignored() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    mask.and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok())
-        .unwrap_or_default()
 }
 
 /// The name of a signal.

@@ -4,7 +4,7 @@ use std::{
     fs::File,
     io::{IsTerminal, stdin, stdout},
     os::unix::process::CommandExt,
-    process::{Command, Stdio},
+    process::Stdio,
 };
 
 use rustix::{
@@ -12,6 +12,7 @@ use rustix::{
     termios::{tcgetpgrp, tcsetpgrp},
 };
 
+use super::platform;
 use crate::exit::{CliError, Exit, Result};
 
 /// A terminal whose foreground process group is the command.
@@ -36,7 +37,9 @@ impl ForegroundTerminal {
     /// Takes the terminal back, before the command is reaped. The kernel stops background processes
     /// that try this, so a helper in the process group of the command does it.
     pub fn reclaim(self) {
-        let mut helper = Command::new("/proc/self/exe");
+        let Ok(mut helper) = platform::this_program() else {
+            return;
+        };
         helper.arg("__foreground").arg(self.own.to_string());
         helper
             .process_group(self.to.as_raw_nonzero().get())
