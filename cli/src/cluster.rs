@@ -4,11 +4,8 @@
 use std::{fmt::Debug, future::Future, time::Duration};
 
 use k8s_openapi::{NamespaceResourceScope, api::core::v1::Secret};
-use kube::{
-    Api, Client, Config, Resource,
-    config::{KubeConfigOptions, Kubeconfig},
-};
-use quorate_client::ApiError;
+use kube::{Api, Client, Resource, config::Kubeconfig};
+use quorate_client::{ApiError, config_of, infer_config};
 use quorate_crds::{ConfigReplica, DistributedConfig};
 use serde::de::DeserializeOwned;
 
@@ -34,29 +31,22 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails when there is no usable kubeconfig.
-    pub async fn connect(target: &Target) -> Result<Self> {
-        let options = KubeConfigOptions {
-            context: target.context.clone(),
-            ..KubeConfigOptions::default()
-        };
+    pub fn connect(target: &Target) -> Result<Self> {
         let unusable = |error: &dyn std::fmt::Display| {
             CliError::new(format!(
                 "cannot connect to an API server: {error}; set KUBECONFIG, --kubeconfig or --context"
             ))
         };
-        let config = match (&target.kubeconfig, &target.context) {
-            (Some(path), _) => {
-                let kubeconfig = Kubeconfig::read_from(path).map_err(|error| unusable(&error))?;
-                Config::from_custom_kubeconfig(kubeconfig, &options)
-                    .await
-                    .map_err(|error| unusable(&error))
+        let config = match (&target.kubeconfig, target.context.as_deref()) {
+            (None, None) => infer_config(),
+            (path, context) => {
+                let kubeconfig = path
+                    .as_ref()
+                    .map_or_else(Kubeconfig::read, Kubeconfig::read_from);
+                config_of(&kubeconfig.map_err(|error| unusable(&error))?, context)
             }
-            (None, Some(_)) => Config::from_kubeconfig(&options)
-                .await
-                .map_err(|error| unusable(&error)),
-            (None, None) => Config::infer().await.map_err(|error| unusable(&error)),
         };
-        let config = config?;
+        let config = config.map_err(|error| unusable(&error))?;
         let namespace = target
             .namespace
             .clone()

@@ -65,7 +65,7 @@ pub async fn run(options: Options) -> Result {
         Command::Foreground { group } => return lock::terminal::reclaim(*group),
         _ => {}
     }
-    let cluster = &Cluster::connect(target).await?;
+    let cluster = &Cluster::connect(target)?;
     let of_config = |name| ConfigTarget {
         cluster,
         printer,

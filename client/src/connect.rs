@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
-use kube::{Client, Config, client::ClientBuilder, config::InferConfigError};
+use kube::{
+    Client, Config,
+    client::ClientBuilder,
+    config::{InClusterError, Kubeconfig, KubeconfigError},
+};
 use tower::util::MapResponseLayer;
 
-use crate::retry_after;
+use crate::{InvalidProxy, config_of, retry_after};
 
 /// The API server sends a bookmark in every watch each minute, so a connection that is silent for
 /// longer is dead. The sidecar notices a silent watch before, after 90 s, and counts it.
@@ -15,8 +19,19 @@ pub const MAX_SILENCE: Duration = Duration::from_secs(100);
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
     /// There is neither a kubeconfig nor a service account.
+    #[error("no usable kubeconfig ({kubeconfig}), and no service account of a pod ({in_cluster})")]
+    NoConfig {
+        /// Why there is no kubeconfig.
+        kubeconfig: Box<KubeconfigError>,
+        /// Why there is no service account.
+        in_cluster: InClusterError,
+    },
+    /// The kubeconfig cannot be used.
     #[error(transparent)]
-    Config(#[from] InferConfigError),
+    Kubeconfig(#[from] KubeconfigError),
+    /// The proxy cannot be used.
+    #[error(transparent)]
+    Proxy(#[from] InvalidProxy),
     /// TLS or the credentials cannot be set up.
     #[error(transparent)]
     Client(#[from] kube::Error),
@@ -27,10 +42,28 @@ pub enum ConnectError {
 /// # Errors
 /// See [`ConnectError`]. An API server that cannot be reached is not an error yet.
 pub async fn connect() -> Result<Client, ConnectError> {
-    let mut config = Config::infer().await?;
+    let mut config = infer_config()?;
     // Compressing each watch event costs more than it saves within a cluster.
     config.disable_compression = true;
     Ok(client(config)?)
+}
+
+/// Returns the configuration of `KUBECONFIG`, or else that of the pod's service account, which uses
+/// no proxy.
+///
+/// # Errors
+/// See [`ConnectError`].
+pub fn infer_config() -> Result<Config, ConnectError> {
+    let kubeconfig = Kubeconfig::read().map_err(ConnectError::from);
+    match kubeconfig.and_then(|kubeconfig| config_of(&kubeconfig, None)) {
+        Err(ConnectError::Kubeconfig(error)) => {
+            Config::incluster().map_err(|in_cluster| ConnectError::NoConfig {
+                kubeconfig: Box::new(error),
+                in_cluster,
+            })
+        }
+        config => config,
+    }
 }
 
 /// Returns a client with this configuration, without hidden retries, and with a limit for silent

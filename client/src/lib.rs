@@ -21,11 +21,15 @@ mod backoff;
 mod call;
 mod connect;
 mod error;
+mod kubeconfig;
+mod proxy;
 mod retry_after;
 mod wrap;
 
 pub use backoff::{Backoff, Jitter};
 pub use call::{call, found, timed};
-pub use connect::{ConnectError, client, connect};
+pub use connect::{ConnectError, client, connect, infer_config};
 pub use error::{ApiError, Cause, describe, error_chain};
+pub use kubeconfig::config_of;
+pub use proxy::InvalidProxy;
 pub use wrap::wrap;

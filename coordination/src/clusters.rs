@@ -5,11 +5,8 @@ use std::{collections::BTreeMap, time::Duration};
 use futures::future::join_all;
 use http::Request;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
-use kube::{
-    Api, Client, Config,
-    client::Body,
-    config::{KubeConfigOptions, Kubeconfig},
-};
+use kube::{Api, Client, client::Body, config::Kubeconfig};
+use quorate_client::{ConnectError, config_of};
 use quorate_crds::{ClusterMember, ClusterQuorum, KubeconfigRef};
 
 use crate::kube_register::timed_call;
@@ -116,10 +113,10 @@ async fn client(own: &Client, namespace: &str, member: &ClusterMember) -> Result
     check_kubeconfig(&kubeconfig).map_err(|what| {
         problem(&format!("refers to {what}, so its author could run programs or read files here: embed the content instead (kubectl config view --flatten --minify)"))
     })?;
-    let options = KubeConfigOptions::default();
-    let config = Config::from_custom_kubeconfig(kubeconfig, &options).await;
-    let mut config =
-        config.map_err(|_| problem("has no current context with a cluster and a user"))?;
+    let mut config = config_of(&kubeconfig, None).map_err(|error| match error {
+        ConnectError::Proxy(invalid) => problem(&format!("cannot be used: {invalid}")),
+        _ => problem("has no current context with a cluster and a user"),
+    })?;
     config.connect_timeout = Some(CALL_TIMEOUT);
     quorate_client::client(config)
         .map_err(|_| problem("contains a certificate or a key that cannot be used"))

@@ -1,6 +1,7 @@
 //! `kubectl quorate lock`, `counter` and `queue` in scripts, on a real API server with outages.
 
 mod guardian;
+mod proxies;
 
 use std::{
     ffi::OsStr,

@@ -190,7 +190,7 @@ async fn object_names(kind: ObjectKind, target: &Target, arguments: &[String]) -
             .map(Into::into)
             .or_else(|| target.kubeconfig.clone()),
     };
-    let Ok(cluster) = Cluster::connect(&target).await else {
+    let Ok(cluster) = Cluster::connect(&target) else {
         return Vec::new();
     };
     match kind {

@@ -48,7 +48,7 @@ pub async fn run(target: &Target, options: &LockRunArgs) -> Result {
     let schedule =
         TerminationSchedule::new(ttl, options.grace).map_err(|error| usage_error(&error))?;
     let signals = Signals::listen().map_err(|error| usage_error(&error))?;
-    let cluster = Cluster::connect(target).await.map_err(|failure| CliError {
+    let cluster = Cluster::connect(target).map_err(|failure| CliError {
         exit: Exit::ServerUnavailable,
         ..failure
     })?;
