@@ -331,7 +331,9 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         match self.reconcile(&content, &Arc::new(head)).await {
             Ok(()) => {
                 self.backoff.reset();
-                if self.content.active().is_some() {
+                // Older files may be active, because the check rejected the expected ones.
+                let expected = self.expected.as_ref();
+                if expected.is_ok_and(|expected| self.content.is_active(expected)) {
                     self.shared.health.set_problem(&self.config, None);
                 }
             }

@@ -198,12 +198,17 @@ async fn rejected_content_fails_strong_reads() {
     assert!(
         strong
             .detail()
-            .contains("this pod has revision 4 instead of 5"),
+            .contains("this pod has revision 4 instead of 5: revision 5 is rejected"),
         "{}",
         strong.json
     );
     read(&local, "consistency=bounded&maxAge=60").await.is(503);
     assert_eq!(read(&local, "").await.is(200).text, "4");
+    let problem = async || local.get("/v1/configs/web").await.is(200).json["problem"].clone();
+    assert!(problem().await.to_string().contains("pre-publish check"));
+    server.publish(&content(6));
+    read(&local, "consistency=strong").await.is(200);
+    assert!(problem().await.is_null());
 }
 
 #[tokio::test(start_paused = true)]
