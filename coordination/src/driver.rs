@@ -54,6 +54,12 @@ pub enum OperationError {
         /// The API server's reason.
         why: String,
     },
+    /// The object does not exist, and users must create it. Nothing was changed.
+    #[error("{register}: {}", RegisterError::Missing)]
+    Missing {
+        /// The register's name.
+        register: String,
+    },
     /// The time limit passed. Nothing was changed.
     #[error("{register}: not done within {} ms, and nothing was changed: {why}", limit.as_millis())]
     TimedOut {
@@ -222,7 +228,9 @@ impl<'a, R: Register> Run<'a, R> {
             };
             match answer {
                 Ok(at) => return Ok(at),
-                Err(RegisterError::Refused(why)) => return Err(self.refused(why)),
+                Err(error @ (RegisterError::Refused(_) | RegisterError::Missing)) => {
+                    return Err(self.refused(&error));
+                }
                 Err(RegisterError::Unknown(why)) => {
                     self.last_error = Some(why);
                     let wait = self.retry.after_failure(self.driver.random);
@@ -257,16 +265,13 @@ impl<'a, R: Register> Run<'a, R> {
                     self.ambiguous = false;
                     return Ok(WriteOutcome::Conflict);
                 }
-                Err(RegisterError::Conflict) => {
-                    self.last_error = Some("another writer came first".to_owned());
-                }
-                Err(RegisterError::Refused(why)) if !maybe_landed => {
+                Err(error @ (RegisterError::Refused(_) | RegisterError::Missing))
+                    if !maybe_landed =>
+                {
                     self.ambiguous = false;
-                    return Err(self.refused(why));
+                    return Err(self.refused(&error));
                 }
-                Err(RegisterError::Refused(why) | RegisterError::Unknown(why)) => {
-                    self.last_error = Some(why);
-                }
+                Err(error) => self.last_error = Some(error.to_string()),
             }
             let wait = self.retry.after_failure(self.driver.random);
             self.wait(wait, "it cannot be written").await?;
@@ -292,16 +297,17 @@ impl<'a, R: Register> Run<'a, R> {
         Ok(())
     }
 
-    fn refused(&self, why: String) -> OperationError {
-        let register = self.register.name();
-        if self.ambiguous {
-            return OperationError::Unknown {
+    fn refused(&self, error: &RegisterError) -> OperationError {
+        let (register, limit, why) = (self.register.name(), self.driver.limit, error.to_string());
+        match error {
+            _ if self.ambiguous => OperationError::Unknown {
                 register,
-                limit: self.driver.limit,
+                limit,
                 why,
-            };
+            },
+            RegisterError::Missing => OperationError::Missing { register },
+            _ => OperationError::Refused { register, why },
         }
-        OperationError::Refused { register, why }
     }
 
     fn timed_out(&self, why: &str) -> OperationError {

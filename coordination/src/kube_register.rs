@@ -172,7 +172,8 @@ impl<S: KubeState> KubeRegister<S> {
         verb: &str,
         call: impl Future<Output = kube::Result<T>>,
     ) -> impl Future<Output = Result<T, RegisterError>> {
-        self.throttle.call(self.limit, verb, call)
+        // The future of a call is large, and each future around it would have a copy.
+        self.throttle.call(self.limit, verb, Box::pin(call))
     }
 
     /// Watches the object while it matches these field selectors.
@@ -241,9 +242,7 @@ impl<S: KubeState> Register for KubeRegister<S> {
                     state,
                     version: ObjectVersion::default(),
                 }),
-                None => Err(RegisterError::Refused(
-                    "it does not exist: create it first".to_owned(),
-                )),
+                None => Err(RegisterError::Missing),
             },
         }
     }

@@ -19,7 +19,8 @@ pub trait Register: Send + Sync + 'static {
     /// Reads the latest value by a quorum read, never from a cache.
     ///
     /// # Errors
-    /// [`RegisterError::Refused`], or [`RegisterError::Unknown`] if there was no reply.
+    /// [`RegisterError::Refused`], [`RegisterError::Missing`], or [`RegisterError::Unknown`] if
+    /// there was no reply.
     fn read(
         &self,
     ) -> impl Future<Output = Result<Versioned<Self::State, Self::Version>, RegisterError>> + Send;
@@ -90,4 +91,7 @@ pub enum RegisterError {
     /// Nothing was written, and the same request would fail again.
     #[error("{0}")]
     Refused(String),
+    /// A read found no object, and users must create it.
+    #[error("it does not exist: create it first")]
+    Missing,
 }

@@ -361,7 +361,7 @@ async fn a_repeated_count_with_the_same_key_counts_once() {
         bounds.detail()
     );
     assert_eq!(env.get("dctr", "orders")["status"]["value"], 14);
-    let missing = one.get("/v1/counters/none").await.is(502);
+    let missing = one.get("/v1/counters/none").await.is(404);
     assert!(
         missing.detail().contains("create it first"),
         "{}",
@@ -448,7 +448,7 @@ async fn receipts_fence_messages_between_pods() {
     let missing = two
         .post("/v1/queues/none/receive", &json!({}))
         .await
-        .is(502);
+        .is(404);
     assert!(
         missing.detail().contains("create it first"),
         "{}",

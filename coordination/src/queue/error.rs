@@ -80,6 +80,7 @@ impl QueueError {
     pub(super) fn of_read(failure: RegisterError, register: String, limit: Duration) -> Self {
         Self::Operation(match failure {
             RegisterError::Refused(why) => OperationError::Refused { register, why },
+            RegisterError::Missing => OperationError::Missing { register },
             failure => OperationError::TimedOut {
                 register,
                 limit,

@@ -320,7 +320,7 @@ impl Register for SimQueue {
     type Version = u64;
 
     async fn read(&self) -> Result<Versioned<QueueState, u64>, RegisterError> {
-        let none = || RegisterError::Refused("it does not exist: create it first".to_owned());
+        let none = || RegisterError::Missing;
         self.0
             .call(|simulation| simulation.queue.clone().ok_or_else(none))
             .await

@@ -26,7 +26,7 @@ use super::{
 /// The header that makes an operation take effect once, however often it is sent.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// The problems of operations on counters.
-const PROBLEMS: &[u16] = &[409, 422, 502, 503, 504];
+const PROBLEMS: &[u16] = &[404, 409, 422, 502, 503, 504];
 /// The most ids in a block.
 const MAX_IDS: u32 = 1_000_000;
 
@@ -142,7 +142,7 @@ pub fn routes<B: Backend>() -> [Route<B>; 4] {
             get(get_counter::<B>),
         )
         .returns::<CounterValue>(200, "The value")
-        .problems(&[502, 503, 504]),
+        .problems(&[404, 502, 503, 504]),
         Route::new(
             ("post", "/v1/counters/{name}/add"),
             "addToCounter",

@@ -144,6 +144,7 @@ impl From<OperationError> for Problem {
                 "The API server rejected the operation",
                 detail,
             ),
+            OperationError::Missing { .. } => Self::not_found(detail),
             OperationError::TimedOut { .. } => Self::unavailable(detail),
             OperationError::Unknown { .. } => Self::uncertain(detail),
         }

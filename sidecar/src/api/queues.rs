@@ -33,7 +33,7 @@ const MAX_RECEIVED: usize = 16;
 /// The most messages that one call peeks at.
 const MAX_PEEKED: usize = 100;
 /// The problems of operations on queues.
-const PROBLEMS: &[u16] = &[409, 410, 502, 503, 504];
+const PROBLEMS: &[u16] = &[404, 409, 410, 502, 503, 504];
 
 /// A message to send, with either `payload` or `binaryPayload`.
 #[derive(Deserialize, JsonSchema)]

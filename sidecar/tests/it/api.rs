@@ -745,7 +745,7 @@ async fn bad_requests_are_rejected() {
 async fn errors_of_the_api_server_are_distinguished() {
     let local = LocalApi::new(&[]).await;
     for (counter, status, kind) in [
-        ("missing", 502, "rejected"),
+        ("missing", 404, "unknown"),
         ("silent", 503, "unavailable"),
         ("lost", 504, "uncertain"),
     ] {

@@ -3,7 +3,7 @@
 use std::{convert::Infallible, time::Duration};
 
 use quorate_coordination::{
-    Held, KubeNamespace, Lock, LockError, LockState, OperationError, Register, Session, clusters,
+    Held, KubeNamespace, Lock, LockError, LockState, Register, Session, clusters,
     lock::{Invalid, LONGEST_TTL, SHORTEST_TTL, object_name},
     quorum::QuorumClient,
 };
@@ -286,11 +286,7 @@ fn lock_error(error: &LockError) -> CliError {
         LockError::Busy { .. } | LockError::Full { .. } => Exit::LockTimeout,
         LockError::Invalid(_) | LockError::OtherPermits { .. } => Exit::LockRunUsage,
         LockError::NoSuchClaim { .. } | LockError::Lost { .. } => Exit::LockLost,
-        LockError::Operation(
-            OperationError::Refused { .. }
-            | OperationError::TimedOut { .. }
-            | OperationError::Unknown { .. },
-        ) => Exit::ServerUnavailable,
+        LockError::Operation(_) => Exit::ServerUnavailable,
     };
     CliError {
         exit,

@@ -49,9 +49,7 @@ impl Register for Absent {
         if self.0 == "silent" {
             return std::future::pending().await;
         }
-        Err(quorate_coordination::RegisterError::Refused(
-            "it does not exist: create it first".to_owned(),
-        ))
+        Err(quorate_coordination::RegisterError::Missing)
     }
 
     async fn compare_and_swap(
