@@ -27,7 +27,7 @@ NODE := tests/cluster/build.sh node >/dev/null
 HELM_PROGRAM := tests/helm.sh >/dev/null
 # For a few tests, which would run these scripts themselves, and slow down others. Without what they
 # make, these tests fail or are skipped.
-FOR_FEW := for script in tests/{readers,elect,watchers}/build.sh tests/faketime.sh \
+FOR_FEW := for script in tests/{readers,openapi,elect,watchers}/build.sh tests/faketime.sh \
   "tests/cluster/node.sh check"; do $$script >/dev/null; done; true
 TOGETHER := tests/together.sh
 # These packages have no tests, and what they run is built for them separately.

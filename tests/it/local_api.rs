@@ -1,6 +1,8 @@
 //! The sidecar's local API on a real API server. Sidecars run as processes with the permissions of
 //! `docs/examples/`.
 
+mod document;
+
 use std::{
     fs,
     process::{Command, Output},
@@ -506,7 +508,7 @@ async fn bad_input_returns_problem_details() {
             "POST",
             "/v1/locks/job",
             json!({"mode": "permits", "take": 9, "of": 3}),
-            400,
+            409,
         ),
         ("PUT", "/v1/locks/job/none", json!({}), 404),
         ("DELETE", "/v1/locks/job/none", json!({}), 404),

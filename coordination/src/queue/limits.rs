@@ -22,11 +22,11 @@ pub enum Invalid {
     },
     /// A message cannot be sent under this name.
     #[error(
-        "the name of a message has 1 to 255 bytes, not {bytes}: use what the work is about, such as order-7"
+        "the name of a message has 1 to 255 characters, not {characters}: use what the work is about, such as order-7"
     )]
     Name {
         /// The length of the name.
-        bytes: usize,
+        characters: usize,
     },
     /// The message does not belong to this queue.
     #[error(

@@ -8,15 +8,16 @@ use super::limits::{Invalid, is_label};
 
 /// The most characters of an object's name.
 const LONGEST_OBJECT: usize = 253;
-/// The most bytes of a message's name.
+/// The most characters of a message's name.
 const LONGEST_NAME: usize = 255;
 /// The prefix of hashed names.
 const HASHED: &str = "sha256-";
 
 /// Returns the id of a message sent under `name`.
 pub(super) fn message_id(queue: &str, name: &str) -> Result<String, Invalid> {
-    if !(1..=LONGEST_NAME).contains(&name.len()) {
-        return Err(Invalid::Name { bytes: name.len() });
+    let characters = name.chars().count();
+    if !(1..=LONGEST_NAME).contains(&characters) {
+        return Err(Invalid::Name { characters });
     }
     // A name with the prefix of hashes is hashed too, so that it cannot collide with another name's
     // hash.

@@ -18,7 +18,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Api, backend::Backend, extract::JsonBody, json::Json, operation::Route, problem::Problem,
+    Api,
+    backend::Backend,
+    extract::JsonBody,
+    json::{Json, integer},
+    operation::Route,
+    problem::Problem,
 };
 
 /// The header with a Lamport stamp.
@@ -42,7 +47,8 @@ pub struct ClockStamps {
 #[serde(deny_unknown_fields)]
 pub struct ObservedStamps {
     /// The Lamport stamp.
-    #[schemars(range(min = 0))]
+    #[schemars(range(min = 0, max = i64::MAX))]
+    #[serde(default, deserialize_with = "integer")]
     lamport: Option<i64>,
     /// The HLC stamp.
     #[schemars(regex(pattern = r"^[0-9a-f]{16}$"))]

@@ -76,8 +76,10 @@ pub struct ReadOptions {
     /// How certain it is that the file is the latest.
     #[serde(default)]
     pub consistency: Consistency,
-    /// The highest age in seconds, with `bounded` only.
-    #[schemars(range(min = 0))]
+    /// The highest age in seconds. With it, a weak read is bounded. Without it, a bounded read is
+    /// strong.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64", range(min = 0, max = LONGEST_MAX_AGE.as_secs()))]
     pub max_age: Option<f64>,
 }
 
@@ -188,17 +190,16 @@ async fn get_file<B: Backend>(
 ) -> Result<Response, Problem> {
     let shared = &api.shared;
     require_mirrored(shared, &name)?;
-    let (file, age) = match (options.consistency, options.max_age) {
+    let max_age = options
+        .max_age
+        .map(|age| seconds("maxAge", age, LONGEST_MAX_AGE));
+    // The document cannot tie one parameter to another, so the stricter one decides.
+    let (file, age) = match (options.consistency, max_age.transpose()?) {
         (Consistency::Weak, None) => (read_file(shared, &name, &path).await?, age(shared, &name)),
-        (Consistency::Strong, None) => read_strong(shared, &name, &path).await?,
-        (Consistency::Bounded, Some(max_age)) => {
-            let max_age = seconds("maxAge", max_age, LONGEST_MAX_AGE)?;
-            read_bounded(shared, &name, &path, max_age).await?
+        (Consistency::Strong, _) | (Consistency::Bounded, None) => {
+            read_strong(shared, &name, &path).await?
         }
-        (Consistency::Bounded, None) => {
-            return Err(Problem::invalid("consistency=bounded needs maxAge=SECONDS"));
-        }
-        _ => return Err(Problem::invalid("maxAge is for consistency=bounded only")),
+        (_, Some(max_age)) => read_bounded(shared, &name, &path, max_age).await?,
     };
     Ok(file_response(&path, file, age, &headers))
 }

@@ -18,7 +18,7 @@ use super::{
     Api,
     backend::Backend,
     extract::{Container, JsonBody, PathParams, valid_name},
-    json::Json,
+    json::{Json, integer},
     operation::Route,
     problem::Problem,
 };
@@ -35,7 +35,8 @@ const MAX_IDS: u32 = 1_000_000;
 #[serde(deny_unknown_fields)]
 pub struct Add {
     /// The summand, which may be negative.
-    #[serde(default = "one")]
+    #[serde(default = "one", deserialize_with = "integer")]
+    #[schemars(range(min = i64::MIN, max = i64::MAX))]
     by: i64,
 }
 
@@ -48,8 +49,12 @@ const fn one() -> i64 {
 #[serde(deny_unknown_fields)]
 pub struct CompareAndSet {
     /// The value that the counter must have.
+    #[schemars(range(min = i64::MIN, max = i64::MAX))]
+    #[serde(deserialize_with = "integer")]
     expected: i64,
     /// The value that it gets.
+    #[schemars(range(min = i64::MIN, max = i64::MAX))]
+    #[serde(deserialize_with = "integer")]
     new: i64,
 }
 
@@ -60,6 +65,7 @@ pub struct Ids {
     /// The number of ids. Take as many as the application uses within minutes: the rest of a block
     /// is lost when the application ends.
     #[schemars(range(min = 1, max = MAX_IDS))]
+    #[serde(deserialize_with = "integer")]
     count: u32,
 }
 
@@ -126,7 +132,10 @@ impl<S: Send + Sync> FromRequestParts<S> for IdempotencyKey {
             .to_str()
             .map_err(|_| Problem::invalid("the Idempotency-Key is not ASCII text"))?;
         // The header is specified as a quoted string, but most clients omit the quotes.
-        let key = Key::new(text.trim().trim_matches('"'))
+        let quoted = text
+            .strip_prefix('"')
+            .and_then(|rest| rest.strip_suffix('"'));
+        let key = Key::new(quoted.filter(|key| !key.is_empty()).unwrap_or(text))
             .map_err(|error| Problem::invalid(error.to_string()))?;
         Ok(Self(Some(key)))
     }

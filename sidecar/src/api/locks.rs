@@ -25,7 +25,7 @@ use super::{
         CONTAINER, Container, INSTANCE, JsonBody, LONGEST_WAIT, PathParams, as_seconds, seconds,
         valid_name,
     },
-    json::Json,
+    json::{Json, integer},
     lock_manager::{HeldLock, Slot},
     operation::Route,
     problem::Problem,
@@ -41,16 +41,24 @@ const NDJSON: &str = "application/x-ndjson";
 /// A request for a lock.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(extend(
+    "if" = {"required": ["mode"], "properties": {"mode": {"const": "permits"}}},
+    "then" = {"required": ["of"], "properties": {"of": {"type": "integer"}}},
+    "else" = {"properties": {"take": {"type": "null"}, "of": {"type": "null"}}},
+))]
 pub struct Acquire {
     /// The share of the lock.
     #[serde(default)]
     mode: LockMode,
-    /// The number of permits to take, with mode `permits` only.
+    /// The number of permits to take, with mode `permits` only. More than `of` are never granted
+    /// (409).
     #[schemars(range(min = 1, max = MOST_PERMITS))]
+    #[serde(default, deserialize_with = "integer")]
     take: Option<u32>,
     /// The number of permits that the semaphore has, with mode `permits` only, and required there.
     /// A claim waits until those with another number have ended.
     #[schemars(range(min = 1, max = MOST_PERMITS))]
+    #[serde(default, deserialize_with = "integer")]
     of: Option<u32>,
     /// The seconds after which the lock expires without a renewal. After a crash, others wait this
     /// long.
@@ -238,6 +246,14 @@ impl Acquire {
         match (self.mode, self.take, self.of) {
             (LockMode::Exclusive, None, None) => Ok(Mode::Exclusive),
             (LockMode::Shared, None, None) => Ok(Mode::Shared),
+            // No schema can compare two fields, so the document allows this request.
+            (LockMode::Permits, Some(take @ ..=MOST_PERMITS), Some(of @ 1..)) if take > of => {
+                Err(Problem::conflict(
+                    "too-few-permits",
+                    "The semaphore has too few permits",
+                    format!("{take} of {of} permits can never be granted: take fewer"),
+                ))
+            }
             (LockMode::Permits, take, Some(of)) => Ok(Mode::Permits {
                 take: take.unwrap_or(1),
                 of,

@@ -18,6 +18,7 @@ mod lock_manager;
 mod locks;
 mod openapi;
 mod operation;
+mod parameters;
 mod problem;
 mod queues;
 mod routes;

@@ -5,13 +5,13 @@ use schemars::{SchemaGenerator, generate::SchemaSettings};
 use serde_json::{Map, Value, json};
 
 use super::{
-    extract::CONTAINER,
     operation::{Operation, SchemaOf},
+    parameters::{in_header, in_path},
     problem::{PROBLEM, ProblemBody},
 };
 
-/// Problems that every operation may return.
-const COMMON_PROBLEMS: [u16; 3] = [400, 403, 421];
+/// Problems that every operation may return. Each takes stamps, which may be too far ahead (409).
+const COMMON_PROBLEMS: [u16; 5] = [400, 403, 404, 409, 421];
 /// Problems that operations with a body may return.
 const BODY_PROBLEMS: [u16; 3] = [408, 413, 415];
 
@@ -56,15 +56,12 @@ fn operation_object(operation: &Operation, path: &str, generator: &mut SchemaGen
         .split(['{', '}'])
         .skip(1)
         .step_by(2)
-        .map(|name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}}))
+        .map(|name| in_path(path, name))
         .collect();
     if let Some(query) = operation.query {
         parameters.extend(query_parameters(&inline_schema(query)));
     }
-    parameters.extend(operation.headers.iter().map(|name| {
-        let description = header_description(name);
-        json!({"name": name, "in": "header", "description": description, "schema": {"type": "string"}})
-    }));
+    parameters.extend(operation.headers.iter().copied().map(in_header));
     let mut object = json!({
         "operationId": operation.id,
         "summary": operation.summary,
@@ -73,7 +70,11 @@ fn operation_object(operation: &Operation, path: &str, generator: &mut SchemaGen
     });
     if let Some(body) = operation.body {
         let schema = body(generator);
-        object["requestBody"] = json!({"content": {"application/json": {"schema": schema}}});
+        // A missing body counts as an empty object.
+        let fields = inline_schema(body);
+        let required = fields["required"].is_array() || fields["minProperties"].is_number();
+        object["requestBody"] =
+            json!({"required": required, "content": {"application/json": {"schema": schema}}});
     }
     object
 }
@@ -116,13 +117,13 @@ fn responses(operation: &Operation, generator: &mut SchemaGenerator) -> Value {
     Value::Object(responses)
 }
 
-/// The schema of a query, with all referenced schemas inlined.
-fn inline_schema(query: SchemaOf) -> Value {
+/// The schema of a type, with all referenced schemas inlined.
+fn inline_schema(of: SchemaOf) -> Value {
     let settings = SchemaSettings::draft2020_12().with(|settings| {
         settings.inline_subschemas = true;
         settings.meta_schema = None;
     });
-    json!(query(&mut settings.into_generator()))
+    json!(of(&mut settings.into_generator()))
 }
 
 /// Converts each field of a query to a parameter.
@@ -136,20 +137,4 @@ fn query_parameters(schema: &Value) -> Vec<Value> {
     fields
         .map(|(name, field)| json!({"name": name, "in": "query", "required": required(name), "schema": field}))
         .collect()
-}
-
-fn header_description(name: &str) -> &'static str {
-    match name {
-        CONTAINER => {
-            "The name of the container that sends the request. Its locks are released as soon as \
-             the container is known to have ended"
-        }
-        super::counters::IDEMPOTENCY_KEY => {
-            "A key of your choice. A repeated request with the same key takes effect once and \
-             returns the same result, for at least an hour"
-        }
-        "if-none-match" => "The ETag of the file that the client has",
-        "last-event-id" => "The id of the last event received; the stream continues after it",
-        _ => "",
-    }
 }

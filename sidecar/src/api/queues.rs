@@ -12,7 +12,7 @@ use http::StatusCode;
 use k8s_openapi::ByteString;
 use quorate_coordination::{
     Delivery, Payload, Queue, QueueError, Sent,
-    queue::{LONGEST_VISIBILITY, MessageFilter, Peeked},
+    queue::{Invalid, LONGEST_VISIBILITY, MessageFilter, Peeked},
 };
 use quorate_crds::{MAX_QUEUE_PAYLOAD, MAX_VISIBILITY_SECONDS};
 use schemars::JsonSchema;
@@ -22,7 +22,7 @@ use super::{
     Api,
     backend::Backend,
     extract::{JsonBody, LONGEST_WAIT, PathParams, QueryParams, as_seconds, seconds, valid_name},
-    json::Json,
+    json::{Json, integer},
     operation::Route,
     problem::Problem,
 };
@@ -32,18 +32,29 @@ use super::{
 const MAX_RECEIVED: usize = 16;
 /// The most messages that one call peeks at.
 const MAX_PEEKED: usize = 100;
+/// The most characters of the reason for a release.
+const MAX_REASON: usize = 1024;
+/// Base64 with padding, whose unused bits are zero.
+const BASE64: &str =
+    "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=)?$";
 /// The problems of operations on queues.
 const PROBLEMS: &[u16] = &[404, 409, 410, 502, 503, 504];
 
 /// A message to send, with either `payload` or `binaryPayload`.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
+#[schemars(extend(
+    "minProperties" = 1,
+    "if" = {"required": ["payload"], "properties": {"payload": {"type": "string"}}},
+    "then" = {"properties": {"binaryPayload": {"type": "null"}}},
+    "else" = {"required": ["binaryPayload"], "properties": {"binaryPayload": {"type": "string"}}},
+))]
 pub struct Send {
-    /// The payload as text, at most 64 KiB.
+    /// The payload as text, at most 64 KiB in UTF-8.
     #[schemars(length(max = MAX_QUEUE_PAYLOAD))]
     payload: Option<String>,
     /// The payload as bytes in base64, at most 64 KiB.
-    #[schemars(with = "Option<String>")]
+    #[schemars(with = "Option<String>", regex(pattern = BASE64))]
     binary_payload: Option<ByteString>,
     /// A name that identifies the message, such as order-7. As long as the queue has a message of
     /// this name, and for some time after it was acknowledged, another one is dropped as a
@@ -77,7 +88,7 @@ pub struct Receive {
     #[schemars(range(min = 0, max = 300))]
     wait: f64,
     /// The most messages to return.
-    #[serde(default = "one")]
+    #[serde(default = "one", deserialize_with = "integer")]
     #[schemars(range(min = 1, max = MAX_RECEIVED))]
     max: usize,
 }
@@ -197,7 +208,7 @@ pub struct Extended {
 #[serde(deny_unknown_fields)]
 pub struct Release {
     /// The reason, for people.
-    #[schemars(length(max = 1024))]
+    #[schemars(length(max = MAX_REASON))]
     message: Option<String>,
 }
 
@@ -369,6 +380,15 @@ async fn release<B: Backend>(
     JsonBody(request): JsonBody<Release>,
 ) -> Result<StatusCode, Problem> {
     let (id, receipt) = split_receipt(&receipt)?;
+    if request
+        .message
+        .as_ref()
+        .is_some_and(|text| text.chars().count() > MAX_REASON)
+    {
+        return Err(Problem::invalid(format!(
+            "message must have at most {MAX_REASON} characters"
+        )));
+    }
     queue(&api, &name)?
         .release(id, receipt, request.message.as_deref())
         .await?;
@@ -455,6 +475,7 @@ impl From<QueueError> for Problem {
         let detail = error.to_string();
         match error {
             QueueError::Operation(error) => error.into(),
+            QueueError::Invalid(Invalid::Message { .. }) => Self::not_found(detail),
             QueueError::Invalid(_) => Self::invalid(detail),
             QueueError::Full { .. } => Self::new(
                 StatusCode::SERVICE_UNAVAILABLE,

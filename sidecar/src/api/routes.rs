@@ -46,6 +46,8 @@ pub fn router<B: Backend>(api: &Arc<Api<B>>) -> Router {
         .fold(Router::new(), |router, route| {
             router.route(route.operation.path, route.handler)
         })
+        // Tools look for the document here.
+        .route("/openapi.json", get(document::<B>))
         .fallback(not_found)
         .method_not_allowed_fallback(method_not_allowed)
         .layer(from_fn_with_state(Arc::clone(api), clock::stamp::<B>))

@@ -482,7 +482,7 @@ async fn bad_queue_requests_are_rejected() {
         (
             "mails/messages",
             json!({"payload": "a", "name": ""}),
-            "1 to 255 bytes",
+            "1 to 255 characters",
         ),
         (
             "mails/messages",
@@ -509,11 +509,6 @@ async fn bad_queue_requests_are_rejected() {
         ("mails/receive", json!({"max": 0}), "max must be"),
         ("mails/receive", json!({"max": 17}), "max must be"),
         ("mails/none/ack", json!({}), "not a receipt"),
-        (
-            "mails/other.a:1-x/ack",
-            json!({}),
-            "is not a message of queue mails",
-        ),
     ] {
         let response = local
             .post(&format!("/v1/queues/{path}"), &body)
@@ -530,6 +525,10 @@ async fn bad_queue_requests_are_rejected() {
             response.json
         );
     }
+    local
+        .post("/v1/queues/mails/other.a:1-x/ack", &json!({}))
+        .await
+        .is(404);
     local
         .get("/v1/queues/mails/messages?limit=101")
         .await
@@ -625,8 +624,8 @@ async fn bad_requests_are_rejected() {
         ("/v1/locks/job", json!({"mode": "permits"}), "of is missing"),
         (
             "/v1/locks/job",
-            json!({"mode": "permits", "take": 4, "of": 3}),
-            "4 of 3 permits",
+            json!({"mode": "permits", "take": 0, "of": 3}),
+            "0 of 3 permits",
         ),
         (
             "/v1/locks/job",

@@ -86,9 +86,6 @@ async fn files_have_metadata_headers() {
     local.get("/v1/configs/db").await.is(404);
     for bad in [
         "consistency=some",
-        "maxAge=5",
-        "consistency=strong&maxAge=5",
-        "consistency=bounded",
         "maxage=1",
         "consistency=bounded&maxAge=-1",
         "consistency=bounded&maxAge=x",
@@ -202,7 +199,13 @@ async fn rejected_content_fails_strong_reads() {
         "{}",
         strong.json
     );
-    read(&local, "consistency=bounded&maxAge=60").await.is(503);
+    for query in [
+        "consistency=bounded&maxAge=60",
+        "consistency=bounded",
+        "maxAge=60",
+    ] {
+        read(&local, query).await.is(503);
+    }
     assert_eq!(read(&local, "").await.is(200).text, "4");
     let problem = async || local.get("/v1/configs/web").await.is(200).json["problem"].clone();
     assert!(problem().await.to_string().contains("pre-publish check"));
