@@ -37,7 +37,7 @@ MEASURED := -p quorate-operator -p quorate-sidecar -p quorate-bench -p quorate-h
 
 .PHONY: help tools restored demo demo-stop test test-pure test-cluster test-node readers images bench \
   bench-resolve soak repeat chart-check manifest crds cluster lint docs book deny \
-  advisories build-test
+  advisories build-test package
 
 help: ## lists the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -126,6 +126,9 @@ docs: ## checks links, and builds the documentation of the crates in target/doc 
 
 book: ## builds the documentation as a book in target/book
 	@mdbook=$$(tests/mdbook.sh) && $$mdbook build && tests/docs.py book
+
+package: ## packages quorate-coordination and the crates that it needs, and builds the packages
+	@tests/package.sh
 
 deny: ## checks the licences and sources of all dependencies
 	@deny=$$(tests/deny.sh) && $$deny --locked --log-level error check bans licenses sources

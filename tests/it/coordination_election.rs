@@ -213,7 +213,7 @@ fn kind(who: &str) -> Kind {
     }
 }
 
-fn built() -> PathBuf {
+pub fn built() -> PathBuf {
     let output = Command::new(root().join("tests/elect/build.sh"))
         .output()
         .unwrap();

@@ -94,7 +94,19 @@ async fn examples_do_what_their_headers_say() {
     let second = start(cluster, &elect.replace("first", "second"));
     interrupted(first).await;
     assert!(number(&printed(&second, "second leads in term ").await) > term);
+    // A candidate of client-go follows the example, and the example follows it.
+    let client_go = crate::coordination_election::built();
+    let arguments = "candidate -lease=example-leader -identity=go";
+    let go = start(
+        cluster,
+        &format!("exec '{}' {arguments}", client_go.display()),
+    );
     interrupted(second).await;
+    printed(&go, r#"{"who":"go""#).await;
+    let third = start(cluster, &elect.replace("first", "third"));
+    go.signal(Signal::TERM);
+    printed(&third, "third leads in term ").await;
+    interrupted(third).await;
 
     let [write] = &commands("fenced_write")[..] else {
         panic!("fenced_write.rs has another number of commands")
