@@ -270,7 +270,7 @@ async fn two_pods_compete_for_one_lock() {
     )
     .unwrap();
     assert_eq!(
-        claims["holders"][0]["process"]["container"], "app",
+        claims["holders"][0]["runsIn"]["container"], "app",
         "{claims}"
     );
 

@@ -40,6 +40,8 @@ pub struct Claim {
     /// The TTL in milliseconds.
     pub ttl_millis: u64,
     /// The client's process. When it ends, the claim may be removed.
+    // Earlier builds fail on this form under the key `process`, and ignore other keys.
+    #[serde(rename = "runsIn", alias = "process")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<Process>,
 }
