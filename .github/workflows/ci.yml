@@ -40,6 +40,21 @@ jobs:
         key: "chart-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'tests/cluster/go.sum') }}"
     # Lint, every value toggle on a real API server, install, upgrade, uninstall.
     - run: make chart-check
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+    - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      with: {persist-credentials: false}
+    # A release has the plugin for macOS.
+    - run: cargo run --locked -p quorate-cli -- --version
+  package:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+    - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      with: {persist-credentials: false}
+    - run: make package
   docs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
