@@ -267,8 +267,8 @@ policies:
     # Nor can the Lease of a RedLock, which stores its last fencing token.
     enabled: true
   writers:
-    # The annotation quorate.io/writer on locks, counters and queues must name the pod that writes,
-    # or be absent.
+    # The annotation quorate.io/writer of a lock and status.lastWrite.uid of a counter must name the
+    # pod that writes, or be absent.
     enabled: true
   volumeRefresh:
     # The operator may change only the annotation quorate.io/revision of pods. Applies only with

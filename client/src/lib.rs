@@ -22,7 +22,9 @@ mod bounded;
 mod call;
 mod connect;
 mod error;
+mod kubeconfig;
 mod list;
+mod proxy;
 mod raw;
 #[cfg(test)]
 mod reading_tests;
@@ -30,12 +32,16 @@ mod retry_after;
 mod scanner;
 mod splitter;
 mod watch;
+mod wrap;
 
 pub use backoff::{Backoff, Jitter, random_seed};
 pub use bounded::bounded;
 pub use call::{call, found, timed};
-pub use connect::{ConnectError, client, connect};
+pub use connect::{ConnectError, client, connect, infer_config};
 pub use error::{ApiError, Cause, describe, error_chain};
+pub use kubeconfig::config_of;
 pub use list::list;
+pub use proxy::InvalidProxy;
 pub use raw::{MAX_OBJECT_WEIGHT, Raw, Unreadable};
 pub use watch::watch;
+pub use wrap::wrap;

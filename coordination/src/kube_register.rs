@@ -26,6 +26,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::{
     KubeNamespace, Register, RegisterError, Session, Version, Versioned,
     lossless::{ForeignFields, Lossless},
+    throttle::Throttle,
 };
 
 /// Returns the seconds after which the API server is to end a watch.
@@ -124,6 +125,7 @@ pub struct KubeRegister<S: KubeState> {
     labels: Option<String>,
     writer: Option<String>,
     limit: Duration,
+    throttle: Throttle,
     /// The last version that was read or written. Older events are ignored.
     newest: Arc<AtomicU64>,
     state: PhantomData<fn() -> S>,
@@ -141,6 +143,7 @@ impl<S: KubeState> KubeRegister<S> {
             labels: None,
             writer: None,
             limit,
+            throttle: Throttle::default(),
             newest: Arc::default(),
             state: PhantomData,
         }
@@ -157,13 +160,22 @@ impl<S: KubeState> KubeRegister<S> {
     }
 
     /// Records the uid of the session's pod in each write. A policy can compare it with the account
-    /// that writes.
+    /// that writes. The record is an annotation, so a write to a status drops it.
     #[must_use]
     pub fn with_writer(self, session: &Session) -> Self {
         Self {
             writer: session.process.as_ref().map(|process| process.uid.clone()),
             ..self
         }
+    }
+
+    fn call<T>(
+        &self,
+        verb: &str,
+        call: impl Future<Output = kube::Result<T>>,
+    ) -> impl Future<Output = Result<T, RegisterError>> {
+        // The future of a call is large, and each future around it would have a copy.
+        self.throttle.call(self.limit, verb, Box::pin(call))
     }
 
     /// Watches the object while it matches these field selectors.
@@ -223,7 +235,7 @@ impl<S: KubeState> Register for KubeRegister<S> {
 
     async fn read(&self) -> Result<Versioned<S, ObjectVersion>, RegisterError> {
         // A request without a resourceVersion is a quorum read.
-        match timed_call(self.limit, "get", self.api.get_opt(&self.name)).await? {
+        match self.call("get", self.api.get_opt(&self.name)).await? {
             Some(object) => {
                 let at = Self::versioned(&object)?;
                 self.newest.store(at.version.token(), Ordering::Relaxed);
@@ -234,9 +246,7 @@ impl<S: KubeState> Register for KubeRegister<S> {
                     state,
                     version: ObjectVersion::default(),
                 }),
-                None => Err(RegisterError::Refused(
-                    "it does not exist: create it first".to_owned(),
-                )),
+                None => Err(RegisterError::Missing),
             },
         }
     }
@@ -253,31 +263,28 @@ impl<S: KubeState> Register for KubeRegister<S> {
             ..ObjectMeta::default()
         });
         if let Some(writer) = &self.writer {
-            metadata
-                .annotations
-                .get_or_insert_default()
-                .insert(names::WRITER.to_owned(), writer.clone());
+            let annotations = metadata.annotations.get_or_insert_default();
+            annotations.insert(names::WRITER.to_owned(), writer.clone());
+        } else if let Some(annotations) = &mut metadata.annotations {
+            // The signature of the last writer would be a forgery in this write.
+            annotations.remove(names::WRITER);
         }
         let object = Lossless {
             object: next.to_object(metadata),
             foreign: base.1.clone(),
         };
         let written = if base.0.is_none() {
-            timed_call(self.limit, "create", self.api.create(&params, &object)).await?
+            self.call("create", self.api.create(&params, &object))
+                .await?
         } else if S::IN_STATUS {
-            timed_call(
-                self.limit,
+            self.call(
                 "update",
                 self.api.replace_status(&self.name, &params, &object),
             )
             .await?
         } else {
-            timed_call(
-                self.limit,
-                "update",
-                self.api.replace(&self.name, &params, &object),
-            )
-            .await?
+            self.call("update", self.api.replace(&self.name, &params, &object))
+                .await?
         };
         let version = ObjectVersion::of_object(&written);
         if version == *base {

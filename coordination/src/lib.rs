@@ -14,6 +14,7 @@ mod lamport;
 pub mod lock;
 mod lossless;
 mod namespace;
+mod process;
 pub mod queue;
 pub mod quorum;
 mod random;
@@ -24,6 +25,7 @@ mod session;
 #[cfg(feature = "simulation")]
 mod sim_register;
 mod stamped;
+mod throttle;
 
 pub use clock::{Boottime, Clock, Virtual};
 pub use counter::{Counter, CounterError, CounterReply, CounterState};
@@ -34,13 +36,14 @@ pub use kube_register::{KubeRegister, KubeState, ObjectVersion};
 pub use lamport::Lamport;
 pub use lock::{Held, Lock, LockError, LockState, Mode};
 pub use namespace::KubeNamespace;
+pub use process::{Process, TERMINATION_LOG};
 pub use queue::{Delivery, Payload, Queue, QueueError, Sent};
 pub use quorum::QuorumRegister;
 pub use random::Random;
 pub use redlock::{RedLock, RedLockError};
 pub use register::{Register, RegisterError, Version, Versioned};
 pub use retry::RetryPolicy;
-pub use session::{Process, Session};
+pub use session::Session;
 #[cfg(feature = "simulation")]
 pub use sim_register::{Fault, SimRegister};
 pub use stamped::{Stamped, Stamps};

@@ -1,6 +1,8 @@
 //! The sidecar's local API on a real API server. Sidecars run as processes with the permissions of
 //! `docs/examples/`.
 
+mod document;
+
 use std::{
     fs,
     process::{Command, Output},
@@ -268,7 +270,7 @@ async fn two_pods_compete_for_one_lock() {
     )
     .unwrap();
     assert_eq!(
-        claims["holders"][0]["process"]["container"], "app",
+        claims["holders"][0]["runsIn"]["container"], "app",
         "{claims}"
     );
 
@@ -361,7 +363,7 @@ async fn a_repeated_count_with_the_same_key_counts_once() {
         bounds.detail()
     );
     assert_eq!(env.get("dctr", "orders")["status"]["value"], 14);
-    let missing = one.get("/v1/counters/none").await.is(502);
+    let missing = one.get("/v1/counters/none").await.is(404);
     assert!(
         missing.detail().contains("create it first"),
         "{}",
@@ -448,7 +450,7 @@ async fn receipts_fence_messages_between_pods() {
     let missing = two
         .post("/v1/queues/none/receive", &json!({}))
         .await
-        .is(502);
+        .is(404);
     assert!(
         missing.detail().contains("create it first"),
         "{}",
@@ -506,7 +508,7 @@ async fn bad_input_returns_problem_details() {
             "POST",
             "/v1/locks/job",
             json!({"mode": "permits", "take": 9, "of": 3}),
-            400,
+            409,
         ),
         ("PUT", "/v1/locks/job/none", json!({}), 404),
         ("DELETE", "/v1/locks/job/none", json!({}), 404),

@@ -1,5 +1,8 @@
 //! `kubectl quorate lock`, `counter` and `queue` in scripts, on a real API server with outages.
 
+mod guardian;
+mod proxies;
+
 use std::{
     ffi::OsStr,
     fs,

@@ -359,7 +359,9 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
     /// Forgets earlier errors.
     fn recovered(&mut self) {
         self.backoff.reset();
-        if self.content.active().is_some() {
+        // Older files may be active, because the check rejected the expected ones.
+        let expected = self.expected.as_ref();
+        if expected.is_ok_and(|expected| self.content.is_active(expected)) {
             self.shared.health.set_problem(&self.config, None);
         }
     }

@@ -194,13 +194,17 @@ async fn shared_locks_and_semaphores() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_claim_names_the_container_that_is_alive() {
+async fn a_claim_names_its_container_and_instance() {
+    const INSTANCE: &str = "0123456789abcdef";
     let local = LocalApi::new(&["--container", "app"]).await;
     let claims = async |path: &str, header: &str| -> Claim {
         let headers: &[(&str, &str)] = if header.is_empty() {
             &[]
         } else {
-            &[("quorate-container", header)]
+            &[
+                ("quorate-container", header),
+                ("quorate-instance", INSTANCE),
+            ]
         };
         local
             .call(("POST", path), headers, Some(&json!({})))
@@ -221,9 +225,9 @@ async fn a_claim_names_the_container_that_is_alive() {
     );
     let second = claims("/v1/locks/b", "worker").await.process.unwrap();
     assert_eq!(second.container.as_deref(), Some("worker"));
-    assert!(
-        second.alive > first.alive,
-        "each request proves that its process is alive"
+    assert_eq!(
+        (first.instance, second.instance.as_deref()),
+        (None, Some(INSTANCE))
     );
 }
 
@@ -478,7 +482,7 @@ async fn bad_queue_requests_are_rejected() {
         (
             "mails/messages",
             json!({"payload": "a", "name": ""}),
-            "1 to 255 bytes",
+            "1 to 255 characters",
         ),
         (
             "mails/messages",
@@ -505,11 +509,6 @@ async fn bad_queue_requests_are_rejected() {
         ("mails/receive", json!({"max": 0}), "max must be"),
         ("mails/receive", json!({"max": 17}), "max must be"),
         ("mails/none/ack", json!({}), "not a receipt"),
-        (
-            "mails/other.a:1-x/ack",
-            json!({}),
-            "is not a message of queue mails",
-        ),
     ] {
         let response = local
             .post(&format!("/v1/queues/{path}"), &body)
@@ -526,6 +525,10 @@ async fn bad_queue_requests_are_rejected() {
             response.json
         );
     }
+    local
+        .post("/v1/queues/mails/other.a:1-x/ack", &json!({}))
+        .await
+        .is(404);
     local
         .get("/v1/queues/mails/messages?limit=101")
         .await
@@ -587,6 +590,9 @@ async fn stamps_are_higher_than_those_seen() {
         .is(409);
     assert_eq!(ahead.kind(), "clock-ahead");
     assert!(lamport(&ahead) < 9_000_000, "all of it or nothing");
+    let last = json!({"lamport": i64::MAX});
+    let forged = local.post("/v1/clock/merge", &last).await.is(409);
+    assert_eq!(lamport(&forged), lamport(&ahead) + 1);
     for bad in [
         json!({"lamport": -1}),
         json!({"hlc": "x"}),
@@ -618,8 +624,8 @@ async fn bad_requests_are_rejected() {
         ("/v1/locks/job", json!({"mode": "permits"}), "of is missing"),
         (
             "/v1/locks/job",
-            json!({"mode": "permits", "take": 4, "of": 3}),
-            "4 of 3 permits",
+            json!({"mode": "permits", "take": 0, "of": 3}),
+            "0 of 3 permits",
         ),
         (
             "/v1/locks/job",
@@ -665,6 +671,7 @@ async fn bad_requests_are_rejected() {
     );
     for (header, value, status) in [
         ("quorate-container", "Not_A_Name", 400),
+        ("quorate-instance", "1", 400),
         ("host", "evil.example", 421),
         ("origin", "http://evil.example", 403),
     ] {
@@ -737,7 +744,7 @@ async fn bad_requests_are_rejected() {
 async fn errors_of_the_api_server_are_distinguished() {
     let local = LocalApi::new(&[]).await;
     for (counter, status, kind) in [
-        ("missing", 502, "rejected"),
+        ("missing", 404, "unknown"),
         ("silent", 503, "unavailable"),
         ("lost", 504, "uncertain"),
     ] {

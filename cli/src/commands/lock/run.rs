@@ -3,7 +3,7 @@
 use std::{convert::Infallible, time::Duration};
 
 use quorate_coordination::{
-    Held, KubeNamespace, Lock, LockError, LockState, OperationError, Register, Session, clusters,
+    Held, KubeNamespace, Lock, LockError, LockState, Register, Session, clusters,
     lock::{Invalid, LONGEST_TTL, SHORTEST_TTL, object_name},
     quorum::QuorumClient,
 };
@@ -48,11 +48,11 @@ pub async fn run(target: &Target, options: &LockRunArgs) -> Result {
     let schedule =
         TerminationSchedule::new(ttl, options.grace).map_err(|error| usage_error(&error))?;
     let signals = Signals::listen().map_err(|error| usage_error(&error))?;
-    let cluster = Cluster::connect(target).await.map_err(|failure| CliError {
+    let cluster = Cluster::connect(target).map_err(|failure| CliError {
         exit: Exit::ServerUnavailable,
         ..failure
     })?;
-    let session = identity::session().map_err(|failure| CliError {
+    let session = identity::holder_session().map_err(|failure| CliError {
         exit: Exit::LockRunUsage,
         ..failure
     })?;
@@ -142,8 +142,6 @@ impl LockRun<'_> {
             }
         };
         let terminal = ForegroundTerminal::give_to(child.group());
-        // The command is stopped if it has read from the terminal before it got it.
-        child.signal(Signal::CONT);
         let lost = self.supervise(&held, &mut child).await;
         // A command that ended after the lock had expired has lost it, even if nobody noticed.
         let lost = lost.or_else(|| {
@@ -288,11 +286,7 @@ fn lock_error(error: &LockError) -> CliError {
         LockError::Busy { .. } | LockError::Full { .. } => Exit::LockTimeout,
         LockError::Invalid(_) | LockError::OtherPermits { .. } => Exit::LockRunUsage,
         LockError::NoSuchClaim { .. } | LockError::Lost { .. } => Exit::LockLost,
-        LockError::Operation(
-            OperationError::Refused { .. }
-            | OperationError::TimedOut { .. }
-            | OperationError::Unknown { .. },
-        ) => Exit::ServerUnavailable,
+        LockError::Operation(_) => Exit::ServerUnavailable,
     };
     CliError {
         exit,
