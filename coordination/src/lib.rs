@@ -20,6 +20,7 @@ mod random;
 pub mod redlock;
 mod register;
 mod retry;
+mod server_time;
 mod session;
 #[cfg(feature = "simulation")]
 mod sim_register;

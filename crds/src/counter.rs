@@ -12,8 +12,10 @@ use crate::ClusterQuorumRef;
 
 /// The most writers that a counter records. It bounds the size of the object.
 pub const MAX_COUNTER_WRITERS: usize = 512;
-/// The most idempotency keys that a counter records.
+/// The most idempotency keys in a counter's status.
 pub const MAX_COUNTER_KEYS: usize = 1024;
+/// The most idempotency keys in a CounterKeyBucket.
+pub const MAX_BUCKET_KEYS: usize = 64;
 
 /// A number that many clients change, with each operation applied exactly once.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -79,11 +81,18 @@ pub struct DistributedCounterStatus {
     #[schemars(extend("maxProperties" = MAX_COUNTER_WRITERS, "x-kubernetes-map-type" = "atomic"))]
     pub writers: BTreeMap<String, CounterWriter>,
 
-    /// The operations done under idempotency keys, by a hash of the key. They are kept for at least
-    /// an hour.
+    /// The latest operations done under idempotency keys, by a hash of the key. Earlier ones are in
+    /// CounterKeyBuckets.
     #[x_kube(validation = Rule::new("self.all(key, !(key in oldSelf) || self[key] == oldSelf[key])").message("the record of an idempotency key never changes"))]
     #[schemars(extend("maxProperties" = MAX_COUNTER_KEYS, "x-kubernetes-map-type" = "atomic"))]
     pub keys: BTreeMap<String, CounterKey>,
+
+    /// How often keys were moved to CounterKeyBuckets. A writer reads a bucket again after each
+    /// move.
+    #[serde(default)]
+    #[schemars(range(min = 0))]
+    #[x_kube(validation = Rule::new("self >= oldSelf").message("status.keyMoves never falls"))]
+    pub key_moves: i64,
 
     /// The Lamport stamp of the last write.
     #[serde(default)]
@@ -104,6 +113,31 @@ pub struct DistributedCounterStatus {
     /// The last write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_write: Option<CounterWrite>,
+}
+
+/// The idempotency keys of a counter whose hashes begin with the same three digits.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "quorate.io",
+    version = "v1alpha1",
+    kind = "CounterKeyBucket",
+    plural = "counterkeybuckets",
+    namespaced,
+    derive = "PartialEq",
+    doc = "CounterKeyBucket holds idempotency keys of a DistributedCounter, which owns up to 4096 of them. Its name is the counter's uid, a '.', and the first three digits of the keys' hashes. Clients create and change it. If it is deleted, a repeated operation counts twice.",
+    printcolumn = r#"{"name":"Counter","type":"string","jsonPath":".spec.counter"}"#,
+    printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#
+)]
+#[serde(rename_all = "camelCase")]
+pub struct CounterKeyBucketSpec {
+    /// The name of the counter.
+    #[schemars(length(min = 1, max = 253))]
+    pub counter: String,
+
+    /// The operations done under idempotency keys, by a hash of the key. They are kept for at least
+    /// an hour.
+    #[schemars(extend("maxProperties" = MAX_BUCKET_KEYS, "x-kubernetes-map-type" = "atomic"))]
+    pub keys: BTreeMap<String, CounterKey>,
 }
 
 /// The lowest stamp of a hybrid logical clock.
@@ -150,7 +184,7 @@ pub struct CounterKey {
     pub min: Option<i64>,
     /// spec.max at the time of the operation.
     pub max: Option<i64>,
-    /// The time of the operation by the writer's clock, in whole seconds.
+    /// The time of the operation by the API server's clock, in whole seconds.
     pub at: Time,
     /// The operation: `add 5`, or `set 3 to 4`.
     pub operation: String,
@@ -299,7 +333,7 @@ impl JsonSchema for CounterKey {
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
             "type": "string",
-            "description": format!("An operation done under an idempotency key: `{KEY}`. The value before it; spec.min and spec.max at that time, or -; the time by the writer's clock; the operation, which is `get`, `add 5` or `set 3 to 4`."),
+            "description": format!("An operation done under an idempotency key: `{KEY}`. The value before it; spec.min and spec.max at that time, or -; the time by the API server's clock; the operation, which is `get`, `add 5` or `set 3 to 4`."),
             "pattern": r"^-?[0-9]{1,19} (-|-?[0-9]{1,19}) (-|-?[0-9]{1,19}) [-0-9:TZ]{20} (get|(add|set) [-0-9to ]{1,60})$",
             "maxLength": 160,
         })

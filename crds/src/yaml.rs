@@ -15,6 +15,7 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         crate::DistributedConfig::crd(),
         crate::ConfigReplica::crd(),
         crate::DistributedCounter::crd(),
+        crate::CounterKeyBucket::crd(),
         crate::DistributedQueue::crd(),
         crate::QueueItem::crd(),
         crate::Acceptor::crd(),

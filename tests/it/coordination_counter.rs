@@ -297,7 +297,10 @@ async fn invalid_counter_status_changes_are_rejected() {
 async fn a_full_counter_stays_within_the_cel_cost_limit() {
     let api = api(&*shared().await).await;
     create(&api, "full", bounded(0, None, None)).await.unwrap();
-    let counter = handle(api.clone().into_client(), "full", "pod-a");
+    // Without buckets, the keys stay in the counter.
+    let namespace = KubeNamespace::new(api.clone().into_client(), "default");
+    let register = KubeRegister::new(&namespace, "full", LIMIT);
+    let counter = Counter::new(register, Session::new("pod-a").unwrap(), LIMIT);
     let keys =
         (0..MAX_COUNTER_KEYS).map(|number| Some(IdempotencyKey::new(&number.to_string()).unwrap()));
     let done = join_all(keys.map(|key| counter.perform(Operation::Add(1), key))).await;
@@ -333,7 +336,7 @@ async fn a_full_counter_stays_within_the_cel_cost_limit() {
         )
         .await
         .unwrap_err();
-    assert!(keys.to_string().contains("1024 idempotency keys"), "{keys}");
+    assert!(keys.to_string().contains("only 1024"), "{keys}");
 }
 
 #[tokio::test]

@@ -36,6 +36,10 @@ rules:
 - apiGroups: [quorate.io]
   resources: [distributedcounters/status]
   verbs: [get, update]
+# Idempotency keys move out of the counter, to buckets that it owns.
+- apiGroups: [quorate.io]
+  resources: [counterkeybuckets]
+  verbs: [get, create, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -12,7 +12,7 @@ metadata:
 rules:
 # Neither configs nor reports contain values from Secrets. The messages of queues may.
 - apiGroups: [quorate.io]
-  resources: [distributedconfigs, configreplicas, distributedcounters, distributedqueues, acceptors, clusterquorums]
+  resources: [distributedconfigs, configreplicas, distributedcounters, counterkeybuckets, distributedqueues, acceptors, clusterquorums]
   verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

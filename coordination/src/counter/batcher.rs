@@ -1,9 +1,11 @@
 //! The task that writes for all callers of a handle. Calls that arrive during a write, or while
 //! other writers have their turn, go into the next write.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream::BoxStream};
+use jiff::Timestamp;
+use parking_lot::Mutex;
 use tokio::{
     sync::{mpsc, oneshot},
     time::{Instant, timeout},
@@ -11,7 +13,9 @@ use tokio::{
 
 use super::{
     CounterError, CounterReply,
+    bucket::{Bucket, KeyLookup},
     key::IdempotencyKey,
+    key_store::{KeyStore, WithKeys},
     state::{Batch, CounterState, Operation, OperationOutcome, WriteInfo},
     turn_timer::TurnTimer,
 };
@@ -19,6 +23,8 @@ use crate::{Completed, OperationError, Register, Session, Step, Version, Version
 
 /// The most operations in one write.
 const MAX_BATCH: usize = 4096;
+/// The most operations with a key in one write. Each costs a read before the write.
+const MAX_KEYED: usize = 64;
 /// How long the state after the last write may be reused. Later, others have probably written, or
 /// this writer may have been removed.
 const REMEMBERED: Duration = Duration::from_secs(60);
@@ -32,8 +38,11 @@ pub(super) struct Call {
 }
 
 /// Combines the calls of a handle into batches.
-pub(super) struct Batcher<R: Register<State = CounterState>> {
-    register: R,
+pub(super) struct Batcher<R: Register<State = CounterState>, B> {
+    register: Arc<R>,
+    keys: Arc<KeyStore<B>>,
+    /// The API server's time at the last write, if this writer has to move the keys.
+    move_due: Option<Timestamp>,
     session: Session,
     limit: Duration,
     calls: mpsc::Receiver<Call>,
@@ -57,15 +66,17 @@ struct Writer {
     last: i64,
 }
 
-impl<R: Register<State = CounterState>> Batcher<R> {
+impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, B> {
     pub fn new(
-        register: R,
+        (register, keys): (R, KeyStore<B>),
         session: Session,
         limit: Duration,
         calls: mpsc::Receiver<Call>,
     ) -> Self {
         Self {
-            register,
+            register: Arc::new(register),
+            keys: Arc::new(keys),
+            move_due: None,
             session,
             limit,
             calls,
@@ -89,13 +100,24 @@ impl<R: Register<State = CounterState>> Batcher<R> {
                 self.write(&mut calls).await
             };
             self.answer(calls, done);
+            if let Err(error) = self.move_keys().await {
+                tracing::warn!(
+                    counter = self.register.name(),
+                    "its idempotency keys cannot be moved to their buckets: {error}"
+                );
+            }
         }
         self.leave().await;
     }
 
     /// Adds all waiting calls, and fails those whose time has passed.
     fn gather(&mut self, calls: &mut Vec<Call>) {
-        while let (true, Ok(call)) = (calls.len() < MAX_BATCH, self.calls.try_recv()) {
+        let mut keyed = calls.iter().filter(|call| call.key.is_some()).count();
+        while calls.len() < MAX_BATCH
+            && keyed < MAX_KEYED
+            && let Ok(call) = self.calls.try_recv()
+        {
+            keyed += usize::from(call.key.is_some());
             calls.push(call);
         }
         // The caller has dropped its future, which cancels the call.
@@ -144,7 +166,7 @@ impl<R: Register<State = CounterState>> Batcher<R> {
                 return;
             }
             // The operation will meet the same error and report it.
-            let Ok(at) = self.session.driver(self.limit).read(&self.register).await else {
+            let Ok(at) = self.session.driver(self.limit).read(&*self.register).await else {
                 return;
             };
             let (before, stalled) = (
@@ -198,7 +220,7 @@ impl<R: Register<State = CounterState>> Batcher<R> {
             }
         };
         for (call, outcome) in calls.into_iter().zip(outcomes) {
-            let refused = |why| CounterError::refused(&self.register, why);
+            let refused = |why| CounterError::refused(&*self.register, why);
             let reply = outcome
                 .map_err(refused)
                 .map(|change| CounterReply::new(change, at.version.token(), &at.state));
@@ -208,7 +230,11 @@ impl<R: Register<State = CounterState>> Batcher<R> {
 
     /// Reads the counter for this number of callers. Reading needs no permission to write.
     async fn read(&mut self, callers: usize) -> Result<Served<R>, CounterError> {
-        let at = self.session.driver(self.limit).read(&self.register).await?;
+        let at = self
+            .session
+            .driver(self.limit)
+            .read(&*self.register)
+            .await?;
         self.observe(&at.state);
         let value = at.state.status.value;
         let outcome = Ok(super::ValueChange {
@@ -232,13 +258,8 @@ impl<R: Register<State = CounterState>> Batcher<R> {
             };
             writer.sequence += 1;
             let writer = writer.clone();
-            let batch = batch(calls, &writer);
             let mut sent = false;
-            let done = self.operate(|state, info| {
-                let step = state.apply(&batch, info);
-                sent |= matches!(step, Step::Write(..));
-                step
-            });
+            let done = self.apply(batch(calls, &writer), &mut sent);
             let Completed {
                 outcome,
                 at,
@@ -261,6 +282,61 @@ impl<R: Register<State = CounterState>> Batcher<R> {
                 }
             }
         }
+    }
+
+    /// Looks up the keys of a batch, and applies it. Sets `sent` before it writes.
+    async fn apply(
+        &mut self,
+        mut batch: Batch,
+        sent: &mut bool,
+    ) -> Result<Completed<WithKeys<R, B>, Option<Vec<OperationOutcome>>>, OperationError> {
+        let register = WithKeys {
+            register: Arc::clone(&self.register),
+            store: Arc::clone(&self.keys),
+            clock: Arc::clone(&self.session.clock),
+            keys: batch.keyed.iter().map(|(key, _)| key.clone()).collect(),
+            lookup: Mutex::default(),
+        };
+        if let Some((known, _)) = &self.known {
+            let looked_up = timeout(self.limit / 3, register.look_up(&known.state)).await;
+            if !matches!(looked_up, Ok(Ok(_))) {
+                // The driver then starts with a read, which repeats the lookup.
+                self.known = None;
+            }
+        }
+        let mut due = false;
+        let done = self.operate_on(&register, |state, info| {
+            batch.lookup = register.lookup.lock().clone();
+            let step = state.apply(&batch, info);
+            match &step {
+                Step::Write(next, _) => (*sent, due) = (true, next.is_move_due(state)),
+                Step::Answer(_) => due |= state.is_move_due(state),
+            }
+            step
+        });
+        let done = done.await?;
+        self.move_due = (due && !batch.keyed.is_empty()).then_some(batch.lookup.now);
+        Ok(done)
+    }
+
+    /// Moves the counter's keys to their buckets, if that is this writer's task.
+    async fn move_keys(&mut self) -> Result<(), OperationError> {
+        let (Some(now), Some((at, _))) = (self.move_due.take(), &self.known) else {
+            return Ok(());
+        };
+        let (uid, driver) = (at.state.uid.clone(), self.session.driver(self.limit));
+        let copied = self.keys.copy(&at.state, now, &driver).await?;
+        if copied.is_empty() {
+            return Ok(());
+        }
+        let removed = self.operate(|state, info| {
+            if state.uid == uid {
+                state.remove_keys(&copied, info)
+            } else {
+                Step::Answer(())
+            }
+        });
+        removed.await.map(drop)
     }
 
     /// Registers this writer under a new id.
@@ -305,14 +381,23 @@ impl<R: Register<State = CounterState>> Batcher<R> {
     /// Runs an operation of the state machine, and adds the writer's details.
     async fn operate<O>(
         &mut self,
-        mut operation: impl FnMut(&CounterState, &WriteInfo) -> Step<CounterState, O>,
+        operation: impl FnMut(&CounterState, &WriteInfo) -> Step<CounterState, O>,
     ) -> Result<Completed<R, O>, OperationError> {
+        let register = Arc::clone(&self.register);
+        self.operate_on(&*register, operation).await
+    }
+
+    async fn operate_on<T: Register<State = CounterState, Version = R::Version>, O>(
+        &mut self,
+        register: &T,
+        mut operation: impl FnMut(&CounterState, &WriteInfo) -> Step<CounterState, O>,
+    ) -> Result<Completed<T, O>, OperationError> {
         let known = self.known.take().map(|(at, _)| at);
         let session = &self.session;
         let signed = |at: &At<R>| operation(&at.state, &info(session, &at.state));
         let done = session
             .driver(self.limit)
-            .run(&self.register, known, signed)
+            .run(register, known, signed)
             .await?;
         self.observe(&done.at.state);
         self.remember(done.at.clone());
@@ -390,5 +475,6 @@ fn batch(calls: &[Call], writer: &Writer) -> Batch {
         sequence: writer.sequence,
         plain,
         keyed,
+        lookup: KeyLookup::default(),
     }
 }

@@ -19,15 +19,17 @@
 //! combined into one write.
 
 mod batcher;
+mod bucket;
 mod ids;
 mod key;
+mod key_store;
 mod object;
 mod open;
 mod retention;
 mod state;
 mod turn_timer;
 
-use std::time::Duration;
+use std::{future::ready, sync::Arc, time::Duration};
 
 use tokio::{
     sync::{mpsc, oneshot},
@@ -37,15 +39,17 @@ use tokio::{
 use crate::{
     KubeNamespace, KubeRegister, OperationError, Register, Session, Stamp,
     lock::{Invalid, object_name},
+    server_time::server_time,
 };
 use batcher::{Batcher, Call};
+pub use bucket::{Bucket, KEY_LIFETIME, KeyLookup, Keys};
 pub use ids::Ids;
 pub use key::{IdempotencyKey, InvalidKey};
-pub use object::InQuorum;
+pub use key_store::KeyStore;
+pub use object::InvalidCounter;
 pub use open::CounterOpenError;
 pub use state::{
-    Batch, CounterRefusal, CounterState, KEY_LIFETIME, Operation, OperationOutcome, ValueChange,
-    WriteInfo,
+    Batch, CounterRefusal, CounterState, Operation, OperationOutcome, ValueChange, WriteInfo,
 };
 
 /// The most calls that wait for the next write. Further callers wait until there is room.
@@ -173,17 +177,39 @@ impl Counter {
         object_name(name)?;
         let call = (limit / 3).min(LONGEST_CALL);
         let register = KubeRegister::<CounterState>::new(namespace, name, call);
-        Ok(Self::new(register, session, limit))
+        let (client, namespace) = (namespace.client().clone(), namespace.clone());
+        let time = move || {
+            let client = client.clone();
+            async move { server_time(&client, call).await }
+        };
+        let bucket = move |name: &str| KubeRegister::<Bucket>::new(&namespace, name, call);
+        let keys = KeyStore::new(time).with_buckets(name, bucket);
+        Ok(Self::with_keys(register, keys, session, limit))
     }
 
     /// Creates a handle for the counter in this register. See [`Counter::on_object`].
+    ///
+    /// The register itself keeps up to 1,024 idempotency keys, which age by the session's wall
+    /// clock. If writers on several machines use keys, create them by [`Counter::with_keys`].
     pub fn new<R: Register<State = CounterState>>(
         register: R,
         session: Session,
         limit: Duration,
     ) -> Self {
+        let clock = Arc::clone(&session.clock);
+        let keys = KeyStore::new(move || ready(Ok(clock.wall())));
+        Self::with_keys(register, keys, session, limit)
+    }
+
+    /// Creates a handle for the counter in this register, with this store of idempotency keys.
+    pub fn with_keys<R: Register<State = CounterState>, B: Register<State = Bucket>>(
+        register: R,
+        keys: KeyStore<B>,
+        session: Session,
+        limit: Duration,
+    ) -> Self {
         let (calls, waiting) = mpsc::channel(WAITING);
-        tokio::spawn(Batcher::new(register, session, limit, waiting).run());
+        tokio::spawn(Batcher::new((register, keys), session, limit, waiting).run());
         Self { calls, limit }
     }
 

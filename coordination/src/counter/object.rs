@@ -1,24 +1,28 @@
 //! The counter's state in a DistributedCounter. Users write the spec; the status is the counter.
 
-use kube::api::ObjectMeta;
-use quorate_crds::DistributedCounter;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kube::{Resource, api::ObjectMeta};
+use quorate_crds::{CounterKeyBucket, CounterKeyBucketSpec, DistributedCounter};
 
-use super::state::CounterState;
+use super::{bucket::Bucket, state::CounterState};
 use crate::KubeState;
 
-/// The counter counts over several clusters, and its status is not used.
+/// Reasons why the status of a DistributedCounter cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "it counts over ClusterQuorum {cluster_quorum}, and its status is not used: open it with kubectl quorate counter, or Counter::open"
-)]
-pub struct InQuorum {
-    /// The ClusterQuorum.
-    pub cluster_quorum: String,
+pub enum InvalidCounter {
+    /// The counter counts over several clusters.
+    #[error(
+        "it counts over ClusterQuorum {cluster_quorum}, and its status is not used: open it with kubectl quorate counter, or Counter::open"
+    )]
+    InQuorum {
+        /// The ClusterQuorum.
+        cluster_quorum: String,
+    },
 }
 
 impl KubeState for CounterState {
     type Object = DistributedCounter;
-    type Error = InQuorum;
+    type Error = InvalidCounter;
 
     const IN_STATUS: bool = true;
     const WATCH_FIELD: Option<&'static str> = Some("status.next");
@@ -28,13 +32,16 @@ impl KubeState for CounterState {
         None
     }
 
-    fn from_object(object: &DistributedCounter) -> Result<Self, InQuorum> {
+    fn from_object(object: &DistributedCounter) -> Result<Self, InvalidCounter> {
         if let Some(set) = &object.spec.cluster_quorum_ref {
-            return Err(InQuorum {
+            return Err(InvalidCounter::InQuorum {
                 cluster_quorum: set.name.clone(),
             });
         }
-        let fresh = Self::new(object.spec.clone());
+        let fresh = Self {
+            uid: object.metadata.uid.clone().unwrap_or_default(),
+            ..Self::new(object.spec.clone())
+        };
         Ok(match &object.status {
             Some(status) => Self {
                 status: status.clone(),
@@ -49,6 +56,41 @@ impl KubeState for CounterState {
             metadata,
             spec: self.spec.clone(),
             status: Some(self.status.clone()),
+        }
+    }
+}
+
+impl KubeState for Bucket {
+    type Object = CounterKeyBucket;
+    type Error = std::convert::Infallible;
+
+    fn when_missing() -> Option<Self> {
+        Some(Self::default())
+    }
+
+    fn from_object(object: &CounterKeyBucket) -> Result<Self, Self::Error> {
+        let CounterKeyBucketSpec { counter, keys } = object.spec.clone();
+        Ok(Self { counter, keys })
+    }
+
+    fn to_object(&self, mut metadata: ObjectMeta) -> CounterKeyBucket {
+        let Self { counter, keys } = self.clone();
+        // Kubernetes deletes the buckets together with the counter, whose uid is in their names.
+        let uid = metadata
+            .name
+            .as_deref()
+            .and_then(|name| name.split('.').next());
+        let owner = OwnerReference {
+            api_version: DistributedCounter::api_version(&()).into_owned(),
+            kind: DistributedCounter::kind(&()).into_owned(),
+            name: counter.clone(),
+            uid: uid.unwrap_or_default().to_owned(),
+            ..OwnerReference::default()
+        };
+        metadata.owner_references.get_or_insert(vec![owner]);
+        CounterKeyBucket {
+            metadata,
+            spec: CounterKeyBucketSpec { counter, keys },
         }
     }
 }

@@ -3,15 +3,18 @@
 
 use std::time::Duration;
 
+use futures::{StreamExt, stream::FuturesUnordered};
+use jiff::Timestamp;
 use quorate_crds::{DistributedCounter, DistributedCounterSpec, names};
 
-use super::{Counter, CounterError, CounterState};
+use super::{Counter, CounterError, CounterState, KeyStore};
 use crate::{
-    KubeNamespace, Session,
-    clusters::{CALL_TIMEOUT, ClusterQuorumError, members},
+    KubeNamespace, RegisterError, Session,
+    clusters::{CALL_TIMEOUT, ClusterQuorumError, NamedClient, members},
     kube_register::timed_call,
     lock::object_name,
     quorum::{OpenError, QuorumClient},
+    server_time::server_time,
 };
 
 /// Reasons why a counter cannot be opened.
@@ -77,6 +80,22 @@ impl Counter {
         };
         let register = names::counter_register(name);
         let register = quorum.open(&register, initial).await?;
-        Ok(Self::new(register, session, limit))
+        let keys = KeyStore::new(move || time_of_any(members.clone()));
+        Ok(Self::with_keys(register, keys, session, limit))
     }
+}
+
+/// Returns the time of the member that answers first, since any minority may be down.
+async fn time_of_any(members: Vec<NamedClient>) -> Result<Timestamp, RegisterError> {
+    let mut times: FuturesUnordered<_> = members
+        .iter()
+        .map(|(_, client)| server_time(client, CALL_TIMEOUT))
+        .collect();
+    let mut time = Err(RegisterError::Refused("it has no members".to_owned()));
+    while time.is_err()
+        && let Some(next) = times.next().await
+    {
+        time = next;
+    }
+    time
 }

@@ -8,7 +8,7 @@
 //!
 //! An operation with an idempotency key has its own entry, created in the write that applies it.
 //! Keyed operations therefore come last in a batch: the results before them follow from the
-//! writer's entry, and theirs from their own.
+//! writer's entry, and theirs from their own. These entries move on to [`super::Bucket`]s.
 
 use std::{fmt, time::Duration};
 
@@ -20,7 +20,11 @@ use quorate_crds::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{key::IdempotencyKey, retention::Retention};
+use super::{
+    bucket::{KeyLookup, Keys, is_kept},
+    key::IdempotencyKey,
+    retention::Retention,
+};
 use crate::{Stamp, Step};
 
 /// A writer's entry expires a day after its last write, or after an hour if there is no room.
@@ -29,15 +33,8 @@ const WRITERS: Retention = Retention {
     max_age: hours(24),
     min_age: hours(1),
 };
-/// Results are guaranteed for one hour. They are kept for three if there is room, to tolerate
-/// clocks that differ by up to two hours.
-const KEYS: Retention = Retention {
-    limit: MAX_COUNTER_KEYS,
-    max_age: hours(3),
-    min_age: KEY_LIFETIME,
-};
-/// How long the result of an operation with an idempotency key is kept at least.
-pub const KEY_LIFETIME: Duration = hours(1);
+/// Keys move to their buckets whenever the counter has this many more.
+const MOVE_EVERY: usize = 16;
 
 const fn hours(hours: u64) -> Duration {
     Duration::from_secs(hours * 3600)
@@ -46,6 +43,9 @@ const fn hours(hours: u64) -> Duration {
 /// The state of a counter.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CounterState {
+    /// Distinguishes the object from others that had its name. Empty in other registers.
+    #[serde(skip)]
+    pub uid: String,
     /// The bounds, which users write.
     pub spec: DistributedCounterSpec,
     /// The value and the entries of its writers.
@@ -133,7 +133,7 @@ pub enum CounterRefusal {
     },
     /// The counter has no room for another idempotency key.
     #[error(
-        "the counter keeps {MAX_COUNTER_KEYS} idempotency keys, each for an hour, and all are in use: nothing was changed: try again later, or without a key"
+        "the counter has no room for this key: it keeps 100,000 idempotency keys an hour, but only {MAX_COUNTER_KEYS} over a ClusterQuorum or if its writers may not get, create and update counterkeybuckets: nothing was changed: try again later, or use several counters"
     )]
     KeysFull,
     /// The entry of the idempotency key has expired, or could not be created.
@@ -147,7 +147,7 @@ pub enum CounterRefusal {
 pub type OperationOutcome = Result<ValueChange, CounterRefusal>;
 
 /// Operations that are applied in one write.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Batch {
     /// The id under which the writer is registered.
     pub writer: String,
@@ -157,6 +157,8 @@ pub struct Batch {
     pub plain: Vec<Operation>,
     /// Operations with an idempotency key. They are applied last.
     pub keyed: Vec<(IdempotencyKey, Operation)>,
+    /// The lookup of these keys, with nothing [unread](KeyLookup::unread) for the state.
+    pub lookup: KeyLookup,
 }
 
 /// The details of a write.
@@ -186,6 +188,7 @@ impl CounterState {
     pub fn new(spec: DistributedCounterSpec) -> Self {
         let (value, hlc) = (spec.initial, Stamp::default().to_string());
         Self {
+            uid: String::new(),
             spec,
             status: DistributedCounterStatus {
                 value,
@@ -225,18 +228,24 @@ impl CounterState {
         }
         let mut next = self.clone();
         let (mut value, mut outcomes) = self.bounds().run(self.status.value, &batch.plain);
-        let mut remembers = false;
+        let (lookup, mut remembers) = (&batch.lookup, false);
+        let keys = &mut next.status.keys;
+        if !batch.keyed.is_empty() {
+            keys.retain(|_, entry| is_kept(entry, lookup.now));
+        }
         for (key, operation) in &batch.keyed {
-            if !next.status.keys.contains_key(key.hash()) && next.has_room_for_a_key(info.at) {
-                let entry = self.entry(*operation, value, info.at);
-                value = outcome_of(&entry, *operation).map_or(value, |change| change.after);
-                next.status.keys.insert(key.hash().to_owned(), entry);
-                remembers = true;
-            }
-            let entry = next.status.keys.get(key.hash());
-            outcomes.push(entry.map_or(Err(CounterRefusal::KeysFull), |entry| {
-                outcome_of(entry, *operation)
-            }));
+            outcomes.push(match self.recorded(key, lookup).or(keys.get(key.hash())) {
+                Some(entry) => outcome_of(entry, *operation),
+                None if keys.len() < MAX_COUNTER_KEYS && lookup.has_room(key, keys) => {
+                    let entry = self.entry(*operation, value, lookup.now);
+                    let outcome = outcome_of(&entry, *operation);
+                    value = outcome.as_ref().map_or(value, |change| change.after);
+                    keys.insert(key.hash().to_owned(), entry);
+                    remembers = true;
+                    outcome
+                }
+                None => Err(CounterRefusal::KeysFull),
+            });
         }
         if value == self.status.value && !remembers {
             return Step::Answer(Some(outcomes));
@@ -244,6 +253,28 @@ impl CounterState {
         next.record_write(&batch.writer, batch.sequence, info);
         next.status.value = value;
         Step::Write(next, Some(outcomes))
+    }
+
+    /// Returns whether the writer that made this state out of `base` moves the keys. So one writer
+    /// does it, and if that one fails, another does it a few keys later.
+    pub(super) fn is_move_due(&self, base: &Self) -> bool {
+        let (before, after) = (base.status.keys.len(), self.status.keys.len());
+        before / MOVE_EVERY < after / MOVE_EVERY || after >= MAX_COUNTER_KEYS
+    }
+
+    /// Removes keys that were copied to their buckets.
+    #[must_use]
+    pub fn remove_keys(&self, copied: &Keys, info: &WriteInfo) -> Step<Self, ()> {
+        let mut next = self.clone();
+        next.status
+            .keys
+            .retain(|hash, entry| copied.get(hash) != Some(entry));
+        if next.status.keys.len() == self.status.keys.len() {
+            return Step::Answer(());
+        }
+        next.status.key_moves += 1;
+        next.stamp(info);
+        Step::Write(next, ())
     }
 
     /// Removes a writer that will not write again.
@@ -301,9 +332,7 @@ impl CounterState {
         let (_, mut outcomes) = bounds.run(writer.before, &batch.plain);
         let keyed = batch.keyed.iter().map(|(key, operation)| {
             let entry = self
-                .status
-                .keys
-                .get(key.hash())
+                .recorded(key, &batch.lookup)
                 .ok_or(CounterRefusal::KeyForgotten)?;
             outcome_of(entry, *operation)
         });
@@ -311,8 +340,13 @@ impl CounterState {
         outcomes
     }
 
-    fn has_room_for_a_key(&mut self, now: Timestamp) -> bool {
-        KEYS.make_room(&mut self.status.keys, now, |key| key.at.0)
+    /// Returns the entry of a key that was used before.
+    fn recorded<'a>(
+        &'a self,
+        key: &IdempotencyKey,
+        lookup: &'a KeyLookup,
+    ) -> Option<&'a CounterKey> {
+        self.status.keys.get(key.hash()).or(lookup.entry(key))
     }
 
     /// Returns the entry of a keyed operation that finds the value `before`.

@@ -10,7 +10,7 @@
 use std::{collections::HashMap, pin::pin, time::Duration};
 
 use futures::{StreamExt, future::join_all, stream};
-use jiff::{Timestamp, fmt::rfc2822};
+use jiff::Timestamp;
 use kube::{
     Api, Client, ResourceExt,
     api::{ApiResource, DeleteParams, ObjectMeta, Preconditions},
@@ -32,7 +32,10 @@ use super::{
     object::queue_uid,
     state::QueueState,
 };
-use crate::{KubeNamespace, KubeRegister, KubeState, Session, Step, Versioned, lock::observer_ttl};
+use crate::{
+    KubeNamespace, KubeRegister, KubeState, Session, Step, Versioned, lock::observer_ttl,
+    server_time::server_time,
+};
 
 /// The time between two rounds.
 const ROUND: Duration = Duration::from_secs(5);
@@ -322,7 +325,7 @@ impl Collector<'_> {
         if !self.listed {
             return;
         }
-        let server = match server_time(&self.client).await {
+        let server = match server_time(&self.client, LIMIT).await {
             Ok(time) => time,
             Err(error) => {
                 return tracing::debug!("the time of the API server cannot be read: {error}");
@@ -435,22 +438,6 @@ fn changed(metadata: &ObjectMeta) -> Timestamp {
         .map(|time| time.0)
         .max()
         .unwrap_or(Timestamp::MIN)
-}
-
-/// Returns the time by the API server's clock.
-async fn server_time(client: &Client) -> Result<Timestamp, String> {
-    let request = http::Request::get("/version")
-        .body(kube::client::Body::empty())
-        .map_err(|e| e.to_string())?;
-    let answer = timed(LIMIT, client.send(request)).await;
-    let answer = answer.map_err(|cause| cause.to_string())?;
-    let date = answer
-        .headers()
-        .get(http::header::DATE)
-        .and_then(|date| date.to_str().ok())
-        .unwrap_or_default();
-    let time = rfc2822::parse(date).map_err(|error| format!("{date:?} is not a date: {error}"))?;
-    Ok(time.timestamp())
 }
 
 #[cfg(test)]
@@ -582,16 +569,5 @@ mod tests {
             sequence: 9,
         };
         assert_eq!(counts(&items, 9), expected);
-    }
-
-    #[test]
-    fn the_date_header_is_parsed() {
-        assert_eq!(
-            rfc2822::parse("Tue, 15 Nov 1994 08:12:31 GMT")
-                .unwrap()
-                .timestamp()
-                .as_second(),
-            784_887_151
-        );
     }
 }

@@ -93,7 +93,9 @@ impl<S: Store> Sequencer<S> {
     /// Returns this request and all others that are waiting, and fails those whose time has passed.
     fn gathered(&mut self, first: SequenceRequest) -> Vec<SequenceRequest> {
         let mut requests = vec![first];
-        while let (true, Ok(request)) = (requests.len() < MAX_BATCH, self.requests.try_recv()) {
+        while requests.len() < MAX_BATCH
+            && let Ok(request) = self.requests.try_recv()
+        {
             requests.push(request);
         }
         // The sender has dropped its future, which cancels the request.

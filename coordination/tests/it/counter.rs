@@ -1,6 +1,8 @@
 //! Tests the counter: its state machine, and handles over a register in memory, in virtual time and
 //! with faults.
 
+mod key_model;
+mod keys;
 mod machine;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};

@@ -16,6 +16,9 @@ rules:
 - apiGroups: [quorate.io]
   resources: [distributedcounters/status]
   verbs: [update]
+- apiGroups: [quorate.io]
+  resources: [counterkeybuckets]
+  verbs: [get, create, update]
 # Queues and their messages. Create the DistributedQueues yourself.
 - apiGroups: [quorate.io]
   resources: [distributedqueues]

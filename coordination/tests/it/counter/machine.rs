@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use quorate_coordination::{
     CounterState, Stamp, Step,
     counter::{
-        Batch, CounterRefusal, IdempotencyKey, KEY_LIFETIME, Operation, OperationOutcome,
-        ValueChange, WriteInfo,
+        Batch, CounterRefusal, IdempotencyKey, KEY_LIFETIME, KeyLookup, Operation,
+        OperationOutcome, ValueChange, WriteInfo,
     },
 };
 use quorate_crds::{DistributedCounterSpec, MAX_COUNTER_KEYS, MAX_COUNTER_WRITERS};
@@ -16,7 +16,7 @@ use super::state;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-fn signed(seconds: u64) -> WriteInfo {
+pub fn signed(seconds: u64) -> WriteInfo {
     let at = Timestamp::UNIX_EPOCH + Duration::from_secs(1_000_000 + seconds);
     WriteInfo {
         by: "pod".into(),
@@ -41,7 +41,7 @@ fn answered<O>(step: Step<CounterState, O>) -> O {
     outcome
 }
 
-fn registered(state: &CounterState, id: &str) -> CounterState {
+pub fn registered(state: &CounterState, id: &str) -> CounterState {
     let (next, room) = written(state.register(id, &signed(0)));
     assert!(room);
     next
@@ -53,14 +53,21 @@ fn batch(sequence: i64, plain: &[Operation]) -> Batch {
         sequence,
         plain: plain.to_vec(),
         keyed: Vec::new(),
+        lookup: KeyLookup::default(),
     }
 }
 
-fn keyed(sequence: i64, key: &str, operation: Operation) -> Batch {
+pub fn keyed(sequence: i64, key: &str, operation: Operation) -> Batch {
     Batch {
         keyed: vec![(IdempotencyKey::new(key).unwrap(), operation)],
         ..batch(sequence, &[])
     }
+}
+
+/// Sets the time by the API server's clock.
+fn after(seconds: u64, mut batch: Batch) -> Batch {
+    batch.lookup.now += Duration::from_secs(seconds);
+    batch
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "it stands beside refusals")]
@@ -244,7 +251,7 @@ fn a_key_keeps_its_result_for_its_lifetime() {
     let (next, _) = written(next.apply(&batch(3, &[Operation::Add(-4)]), &signed(2)));
     let late = KEY_LIFETIME.as_secs();
     let again = |sequence, key, operation| {
-        answered(next.apply(&keyed(sequence, key, operation), &signed(late))).unwrap()
+        answered(next.apply(&after(late, keyed(sequence, key, operation)), &signed(0))).unwrap()
     };
     assert_eq!(
         (
@@ -269,7 +276,10 @@ fn a_key_keeps_its_result_for_its_lifetime() {
         vec![Err(reused)]
     );
     // The entry expires when another key needs room.
-    let (next, _) = written(next.apply(&keyed(7, "l", Operation::Add(1)), &signed(3 * late + 2)));
+    let (next, _) = written(next.apply(
+        &after(2 * late, keyed(7, "l", Operation::Add(1))),
+        &signed(0),
+    ));
     assert_eq!(next.status.keys.len(), 1);
 }
 
@@ -338,8 +348,9 @@ fn old_writers_and_keys_make_room_for_new_ones() {
     assert_eq!(full, vec![Err(CounterRefusal::KeysFull)]);
     let known = answered(crowded.apply(&keyed(3, "7", Operation::Add(1)), &signed(60))).unwrap();
     assert_eq!(known, vec![done(7, 8)], "a kept result is returned");
-    let (room, _) = written(crowded.apply(&keyed(4, "new", Operation::Add(1)), &signed(3600)));
-    assert_eq!(room.status.keys.len(), MAX_COUNTER_KEYS);
+    let (room, _) =
+        written(crowded.apply(&after(3900, keyed(4, "new", Operation::Add(1))), &signed(0)));
+    assert_eq!(room.status.keys.len(), 1);
 }
 
 #[test]
