@@ -19,6 +19,7 @@ pub mod quorum;
 mod random;
 pub mod redlock;
 mod register;
+pub mod restore;
 mod retry;
 mod server_time;
 mod session;

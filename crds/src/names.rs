@@ -16,6 +16,8 @@ pub const AGREED_TYPE: &str = "quorate.io/agreed";
 pub const LABEL_CONFIG: &str = "quorate.io/config";
 /// Label on a message: the queue's name.
 pub const LABEL_QUEUE: &str = "quorate.io/queue";
+/// Annotation on a counter or a queue: its own uid. A restored object has another one.
+pub const RECORDED_UID: &str = "quorate.io/uid";
 /// Label with the role of a Secret: [`KIND_HEAD`], [`KIND_CANDIDATE`] or [`KIND_REVISION`].
 pub const LABEL_KIND: &str = "quorate.io/kind";
 /// Value of [`LABEL_KIND`] on the head.

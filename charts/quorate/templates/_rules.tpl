@@ -30,6 +30,10 @@
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, list, watch, update]
+# Records the uid of counters and queues in an annotation, by which a restored one is recognised.
+- apiGroups: [quorate.io]
+  resources: [distributedcounters, distributedqueues]
+  verbs: [get, list, watch, update]
 # Cleans up queues.
 - apiGroups: [quorate.io]
   resources: [distributedqueues, queueitems]

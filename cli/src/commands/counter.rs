@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_coordination::{
-    Counter, CounterError, CounterReply, KubeNamespace,
+    Counter, CounterError, CounterReply, CounterState, KubeNamespace,
     counter::{CounterOpenError, CounterRefusal, IdempotencyKey, Operation},
     lock::object_name,
 };
@@ -14,6 +14,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+use super::restored;
 use crate::{
     cluster::Cluster,
     exit::{CliError, Exit, Result},
@@ -53,6 +54,7 @@ struct CounterView {
 pub async fn run(cluster: &Cluster, printer: Printer, command: &options::CounterCommand) -> Result {
     let (name, operation, key) = match command {
         options::CounterCommand::Get(options) => (&options.counter, Some(Operation::Get), None),
+        options::CounterCommand::Resume(options) => (&options.counter, Some(Operation::Get), None),
         options::CounterCommand::Add(options) => (
             &options.counter,
             Some(Operation::Add(options.delta)),
@@ -77,6 +79,9 @@ pub async fn run(cluster: &Cluster, printer: Printer, command: &options::Counter
     object_name(name).map_err(|error| CliError::new(error.to_string()))?;
     cluster.ensure_exists::<DistributedCounter>(name).await?;
     let namespace = KubeNamespace::new(cluster.client.clone(), &cluster.namespace);
+    if let options::CounterCommand::Resume(options) = command {
+        restored::resume::<CounterState>(&namespace, name, options.value).await?;
+    }
     let session = identity::session()?;
     let tasks = Handle::current().metrics().num_alive_tasks();
     let counter = Counter::open(&namespace, name, session, OPERATION_LIMIT)

@@ -11,6 +11,7 @@ pub mod lint;
 pub mod lock;
 pub mod queue;
 pub mod render;
+mod restored;
 pub mod rollback;
 pub mod rollout_control;
 pub mod status;

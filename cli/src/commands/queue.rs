@@ -9,11 +9,14 @@ use std::{
 use k8s_openapi::ByteString;
 use quorate_coordination::{
     KubeNamespace, Queue,
-    queue::{Delivery, KubeStore, Length, MessageFilter, Payload, Peeked, QueueError, Sent},
+    queue::{
+        Delivery, KubeStore, Length, MessageFilter, Payload, Peeked, QueueError, QueueState, Sent,
+    },
 };
 use quorate_crds::{DistributedQueue, MAX_QUEUE_PAYLOAD, QueueItemState};
 use serde::Serialize;
 
+use super::restored;
 use crate::{
     cluster::Cluster,
     exit::{CliError, Exit, Result},
@@ -79,6 +82,13 @@ pub async fn run(cluster: &Cluster, printer: Printer, command: &options::QueueCo
             let redriven = redriven.map_err(|error| failure(&error))?;
             let redriven = count(redriven, "dead letter is", "dead letters are");
             format!("{redriven} ready again")
+        }
+        options::QueueCommand::Resume(options) => {
+            restored::resume::<QueueState>(&namespace, name, options.sequence).await?;
+            format!(
+                "{name} continues after sequence number {}",
+                options.sequence
+            )
         }
         options::QueueCommand::Purge(options) => {
             let purged = purge(&queue, options).await?;

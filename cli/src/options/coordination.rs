@@ -152,6 +152,20 @@ pub enum CounterCommand {
     Add(CounterAddArgs),
     /// Set the counter if it has the expected value, and print the new value.
     Set(CounterSetArgs),
+    /// Resume a counter that was restored from a backup, and print its value.
+    Resume(CounterResumeArgs),
+}
+
+/// Arguments of counter resume.
+#[derive(Args, Clone, Debug)]
+pub struct CounterResumeArgs {
+    /// Name of the counter.
+    #[arg(value_name = "NAME")]
+    pub counter: String,
+
+    /// New value. For ids, it must be above all that were handed out, also after the backup.
+    #[arg(allow_negative_numbers = true)]
+    pub value: i64,
 }
 
 /// Arguments of commands that take only a counter.

@@ -31,6 +31,20 @@ pub enum QueueCommand {
     Redrive(DeadLetterArgs),
     /// Delete dead letters.
     Purge(QueuePurgeArgs),
+    /// Resume a queue that was restored from a backup.
+    Resume(QueueResumeArgs),
+}
+
+/// Arguments of queue resume.
+#[derive(Args, Clone, Debug)]
+pub struct QueueResumeArgs {
+    /// The queue.
+    #[command(flatten)]
+    pub queue: QueueArgs,
+
+    /// Sequence number above all that were used, also after the backup.
+    #[arg(value_parser = clap::value_parser!(i64).range(0..=1 << 60))]
+    pub sequence: i64,
 }
 
 /// Arguments of commands that take only a queue.
@@ -167,6 +181,7 @@ impl QueueCommand {
             Self::Send(options) => &options.queue,
             Self::Receive(options) => &options.queue,
             Self::Peek(options) | Self::Dead(options) => &options.queue,
+            Self::Resume(options) => &options.queue,
             Self::Length(named) => named,
             Self::Ack(received) => &received.queue,
             Self::Extend(options) => &options.received.queue,

@@ -39,6 +39,7 @@ use tokio::{
 use crate::{
     KubeNamespace, KubeRegister, OperationError, Register, Session, Stamp,
     lock::{Invalid, object_name},
+    restore::RecordingRegister,
     server_time::server_time,
 };
 use batcher::{Batcher, Call};
@@ -176,7 +177,7 @@ impl Counter {
     ) -> Result<Self, CounterError> {
         object_name(name)?;
         let call = (limit / 3).min(LONGEST_CALL);
-        let register = KubeRegister::<CounterState>::new(namespace, name, call);
+        let register = RecordingRegister::<CounterState>::new(namespace, name, call);
         let (client, namespace) = (namespace.client().clone(), namespace.clone());
         let time = move || {
             let client = client.clone();

@@ -5,11 +5,17 @@ use kube::{Resource, api::ObjectMeta};
 use quorate_crds::{CounterKeyBucket, CounterKeyBucketSpec, DistributedCounter};
 
 use super::{bucket::Bucket, state::CounterState};
-use crate::KubeState;
+use crate::{
+    KubeState,
+    restore::{self, Numbered, Restored},
+};
 
 /// Reasons why the status of a DistributedCounter cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidCounter {
+    /// The object was restored from a backup.
+    #[error(transparent)]
+    Restored(#[from] Restored),
     /// The counter counts over several clusters.
     #[error(
         "it counts over ClusterQuorum {cluster_quorum}, and its status is not used: open it with kubectl quorate counter, or Counter::open"
@@ -38,6 +44,7 @@ impl KubeState for CounterState {
                 cluster_quorum: set.name.clone(),
             });
         }
+        restore::check::<Self>(&object.metadata)?;
         let fresh = Self {
             uid: object.metadata.uid.clone().unwrap_or_default(),
             ..Self::new(object.spec.clone())
@@ -57,6 +64,21 @@ impl KubeState for CounterState {
             spec: self.spec.clone(),
             status: Some(self.status.clone()),
         }
+    }
+}
+
+impl Numbered for CounterState {
+    const COMMAND: &'static str = "counter";
+
+    fn last(object: &DistributedCounter) -> Option<i64> {
+        Some(object.status.as_ref()?.value)
+    }
+
+    fn resume(&mut self, last: i64) {
+        self.status.value = last;
+        // An old entry would deny a write that its writer made after the backup.
+        self.status.writers.clear();
+        self.status.next.clear();
     }
 }
 

@@ -253,7 +253,11 @@ impl Collector<'_> {
     fn queue(&mut self, event: watcher::Result<Event<DistributedQueue>>) {
         match event {
             Ok(Event::Apply(queue) | Event::InitApply(queue)) => {
-                let Ok(state) = QueueState::from_object(&queue);
+                let Ok(state) = QueueState::from_object(&queue) else {
+                    // Its clients report the reason.
+                    self.queues.remove(&queue.uid().unwrap_or_default());
+                    return;
+                };
                 let (namespace, name) = (queue.namespace().unwrap_or_default(), queue.name_any());
                 self.queues.insert(
                     state.uid.clone(),

@@ -18,6 +18,7 @@ use super::{
 use crate::{
     KubeNamespace, KubeRegister, KubeState, ObjectVersion, RegisterError, Version, Versioned,
     kube_register::{WATCH_SECONDS, timed_call},
+    restore::RecordingRegister,
 };
 
 /// The number of items per page of a list. Payloads may be large.
@@ -27,7 +28,7 @@ const PAGE: u32 = 250;
 pub struct KubeStore {
     namespace: KubeNamespace,
     items: Api<QueueItem>,
-    queue: KubeRegister<QueueState>,
+    queue: RecordingRegister<QueueState>,
     name: String,
     limit: Duration,
 }
@@ -39,7 +40,7 @@ impl KubeStore {
         Self {
             namespace: namespace.clone(),
             items: namespace.api(),
-            queue: KubeRegister::new(namespace, name, limit),
+            queue: RecordingRegister::new(namespace, name, limit),
             name: name.to_owned(),
             limit,
         }
@@ -64,7 +65,7 @@ fn versioned(object: &QueueItem) -> Versioned<Item, ObjectVersion> {
 }
 
 impl Store for KubeStore {
-    type Queue = KubeRegister<QueueState>;
+    type Queue = RecordingRegister<QueueState>;
     type Item = KubeRegister<Item>;
 
     fn queue(&self) -> &Self::Queue {

@@ -60,6 +60,7 @@ pub use error::QueueError;
 pub use item::Item;
 pub use kube_store::KubeStore;
 pub use limits::{Invalid, LONGEST_VISIBILITY, SHORTEST_VISIBILITY};
+pub use object::InvalidQueue;
 pub use payload::Payload;
 pub use send::Sent;
 #[cfg(feature = "simulation")]

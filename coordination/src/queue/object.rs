@@ -5,14 +5,25 @@ use std::convert::Infallible;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource, api::ObjectMeta};
-use quorate_crds::{DistributedQueue, QueueItem, names};
+use quorate_crds::{DistributedQueue, QueueCounts, QueueItem, names};
 
 use super::{item::Item, state::QueueState};
-use crate::KubeState;
+use crate::{
+    KubeState,
+    restore::{self, Numbered, Restored},
+};
+
+/// Reasons why a DistributedQueue cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidQueue {
+    /// The object was restored from a backup.
+    #[error(transparent)]
+    Restored(#[from] Restored),
+}
 
 impl KubeState for QueueState {
     type Object = DistributedQueue;
-    type Error = Infallible;
+    type Error = InvalidQueue;
 
     const IN_STATUS: bool = true;
 
@@ -21,7 +32,8 @@ impl KubeState for QueueState {
         None
     }
 
-    fn from_object(object: &DistributedQueue) -> Result<Self, Infallible> {
+    fn from_object(object: &DistributedQueue) -> Result<Self, InvalidQueue> {
+        restore::check::<Self>(&object.metadata)?;
         Ok(Self {
             uid: object.metadata.uid.clone().unwrap_or_default(),
             spec: object.spec.clone(),
@@ -35,6 +47,23 @@ impl KubeState for QueueState {
             spec: self.spec.clone(),
             status: Some(self.status.clone()),
         }
+    }
+}
+
+impl Numbered for QueueState {
+    const COMMAND: &'static str = "queue";
+
+    fn last(object: &DistributedQueue) -> Option<i64> {
+        Some(object.status.as_ref()?.sequence)
+    }
+
+    fn resume(&mut self, last: i64) {
+        self.status.sequence = last;
+        // The messages belonged to the old object.
+        self.status.counts = Some(QueueCounts {
+            sequence: last,
+            ..QueueCounts::default()
+        });
     }
 }
 

@@ -13,7 +13,7 @@ use std::{collections::HashMap, future::Future, sync::Arc, time::Duration};
 
 use kube::Client;
 use quorate_client::Backoff;
-use quorate_coordination::{Session, queue::gc};
+use quorate_coordination::{Session, queue::gc, restore};
 use quorate_http_server::Server;
 use tokio::{net::TcpListener, task::JoinSet};
 
@@ -144,17 +144,21 @@ async fn run_as_leader(
     }
 }
 
-/// Reconciles configs, maintains queues, and probes ClusterQuorums.
+/// Reconciles configs, maintains counters and queues, and probes ClusterQuorums.
 async fn run_controllers(operator: &Arc<Operator>) -> anyhow::Result<()> {
     let session = Session::new("quorate-operator")?;
-    let queues = async {
+    let coordination = async {
         if operator.serves_coordination {
-            gc::run(operator.client.clone(), &operator.namespaces, &session).await;
+            let (client, namespaces) = (&operator.client, &operator.namespaces);
+            tokio::join!(
+                gc::run(client.clone(), namespaces, &session),
+                Box::pin(restore::record_uids(client.clone(), namespaces))
+            );
         }
     };
     tokio::join!(
         run_due_configs(Arc::clone(operator)),
-        queues,
+        coordination,
         Box::pin(clusters::probe_all(operator))
     );
     Ok(())
