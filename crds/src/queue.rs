@@ -10,6 +10,8 @@ use crate::{counter::no_stamp, span::Span};
 
 /// The highest value of spec.maxLength. etcd is not made for bulk data.
 pub const MAX_QUEUE_LENGTH: u32 = 10_000;
+/// The highest value of spec.maxBytes: half of the default quota of etcd.
+pub const MAX_QUEUE_BYTES: i64 = 1 << 30;
 /// The largest payload in bytes.
 pub const MAX_QUEUE_PAYLOAD: usize = 64 * 1024;
 /// The longest visibility timeout in seconds: 12 hours.
@@ -62,6 +64,13 @@ pub struct DistributedQueueSpec {
     #[schemars(with = "i32", range(min = 1, max = 10_000))]
     pub max_length: u32,
 
+    /// The maximum size of all stored messages, including dead letters and acknowledged messages
+    /// that are still kept. A message counts as its payload in JSON and 2 KiB. From 1 MiB to 1 GiB;
+    /// the default is 128 MiB.
+    #[serde(default = "default_max_bytes")]
+    #[schemars(range(min = 1_048_576, max = 1_073_741_824))]
+    pub max_bytes: i64,
+
     /// How long an acknowledged message that has a name is kept, so that the name is not used
     /// again. From 2m to 168h. Messages without a name are kept for two minutes.
     #[serde(default = "one_hour")]
@@ -81,6 +90,10 @@ const fn one_hour() -> Span {
     Span::of_seconds(3600)
 }
 
+const fn default_max_bytes() -> i64 {
+    128 << 20
+}
+
 const fn five() -> u32 {
     5
 }
@@ -95,6 +108,7 @@ impl Default for DistributedQueueSpec {
             visibility_timeout: thirty_seconds(),
             max_attempts: five(),
             max_length: one_thousand(),
+            max_bytes: default_max_bytes(),
             keep_acknowledged: one_hour(),
             keep_dead: None,
         }
@@ -113,6 +127,11 @@ pub struct DistributedQueueStatus {
     #[serde(default)]
     #[schemars(range(min = 0))]
     pub sequence: i64,
+
+    /// The size of all messages that were ever assigned a number.
+    #[serde(default)]
+    #[schemars(range(min = 0))]
+    pub sent_bytes: i64,
 
     /// The Lamport stamp of the last message.
     #[serde(default)]
@@ -147,6 +166,16 @@ pub struct QueueCounts {
     /// Acknowledged messages that are still kept.
     #[schemars(range(min = 0))]
     pub acknowledged: i64,
+
+    /// The size of all these messages.
+    #[serde(default)]
+    #[schemars(range(min = 0))]
+    pub bytes: i64,
+
+    /// status.sentBytes at the time of the count.
+    #[serde(default)]
+    #[schemars(range(min = 0))]
+    pub sent_bytes: i64,
 
     /// The last sequence number at the time of the count.
     #[schemars(range(min = 0))]

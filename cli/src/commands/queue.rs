@@ -242,6 +242,7 @@ fn failure(error: &QueueError) -> CliError {
     let exit = match error {
         error if error.is_unknown() => Exit::InProgress,
         QueueError::Full { .. }
+        | QueueError::NoSpace { .. }
         | QueueError::Leftover { .. }
         | QueueError::Stale { .. }
         | QueueError::NotDead { .. } => Exit::Failed,

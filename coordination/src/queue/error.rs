@@ -25,6 +25,18 @@ pub enum QueueError {
         /// The limit.
         max: u32,
     },
+    /// The stored messages leave no space for this one.
+    #[error(
+        "{queue}: it is full: its messages take {bytes} bytes, including dead and acknowledged ones, and spec.maxBytes is {max}: nothing was sent: try again later, purge dead letters, shorten spec.keepAcknowledged, or raise the limit; only the operator frees space"
+    )]
+    NoSpace {
+        /// Kind, namespace and name.
+        queue: String,
+        /// The size of the stored messages.
+        bytes: i64,
+        /// The limit.
+        max: i64,
+    },
     /// A deleted queue has left a message with this name.
     #[error(
         "{message}: this name is still used by a message of a deleted queue: nothing was sent: try again after its garbage collection, or delete it"
@@ -73,6 +85,7 @@ impl QueueError {
             self,
             Self::Operation(OperationError::Unknown { .. } | OperationError::TimedOut { .. })
                 | Self::Full { .. }
+                | Self::NoSpace { .. }
         )
     }
 

@@ -1,8 +1,8 @@
 //! Garbage collection for queues, done by one process for all of them: the operator.
 //!
 //! It deletes expired items, releases items of dead consumers if no other consumer does, and
-//! updates the counts. **It only frees space**: queues work without it, and all its tasks can
-//! safely run twice.
+//! updates the counts. **It only frees space**: queues work without it until they reach
+//! `spec.maxBytes`, and all its tasks can safely run twice.
 //!
 //! The age of an item is measured by the API server's clock, which records the time of each write.
 //! An expired claim is detected by local observation, as consumers do.
@@ -13,8 +13,7 @@ use futures::{StreamExt, future::join_all, stream};
 use jiff::Timestamp;
 use kube::{
     Api, Client, ResourceExt,
-    api::{ApiResource, DeleteParams, ObjectMeta, Preconditions},
-    core::Object,
+    api::{DeleteParams, ObjectMeta, Preconditions},
     runtime::{
         WatchStreamExt,
         watcher::{self, Event, watcher},
@@ -24,12 +23,12 @@ use quorate_client::{error_chain, timed};
 use quorate_crds::{
     DistributedQueue, DistributedQueueSpec, QueueCounts, QueueItem, QueueItemState, QueueItemStatus,
 };
-use serde::{Deserialize, Serialize};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{
     item::{Heartbeat, Item},
     object::queue_uid,
+    payload::Payload,
     state::QueueState,
 };
 use crate::{
@@ -47,6 +46,8 @@ pub const KEEP_UNNAMED: Duration = Duration::from_secs(120);
 pub const MOST_ACKNOWLEDGED: usize = 10_000;
 /// How long consumers may take to redeliver an expired claim before garbage collection releases it.
 pub const GRACE: Duration = Duration::from_secs(5);
+/// The number of items per page of a list. Payloads may be large.
+const PAGE: u32 = 100;
 /// The most tasks at a time.
 const AT_A_TIME: usize = 16;
 /// The most tasks of a queue in a round.
@@ -61,6 +62,8 @@ pub struct ItemSummary {
     pub named: bool,
     /// Its position in the queue.
     pub sequence: i64,
+    /// What it counts towards `spec.maxBytes`.
+    pub bytes: i64,
     /// Its status.
     pub status: QueueItemStatus,
     /// When it was last written, by the API server's clock.
@@ -137,6 +140,7 @@ pub fn counts<'a>(items: impl IntoIterator<Item = &'a ItemSummary>, sequence: i6
             QueueItemState::Acknowledged => &mut counts.acknowledged,
         };
         *of_state += 1;
+        counts.bytes += item.bytes;
     }
     counts
 }
@@ -158,16 +162,6 @@ fn expired(item: &ItemSummary, now: Duration) -> Option<Heartbeat> {
     })
 }
 
-/// An item without its payload, which may be large.
-type PartialItem = Object<PartialItemSpec, QueueItemStatus>;
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct PartialItemSpec {
-    queue: String,
-    sequence: i64,
-    name: Option<String>,
-}
-
 /// Runs garbage collection forever, in these namespaces or, if there are none, in all.
 ///
 /// It needs permission to get, list and watch distributedqueues and queueitems, to update the
@@ -186,17 +180,17 @@ pub async fn run(client: Client, namespaces: &[String], session: &Session) {
 
 /// Runs garbage collection in one namespace, or in all.
 async fn clean(client: Client, namespace: Option<&str>, session: &Session) {
-    let resource = ApiResource::erase::<QueueItem>(&());
     let queues: Api<DistributedQueue> = match namespace {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
     };
-    let items: Api<PartialItem> = match namespace {
-        Some(namespace) => Api::namespaced_with(client.clone(), namespace, &resource),
-        None => Api::all_with(client.clone(), &resource),
+    let items: Api<QueueItem> = match namespace {
+        Some(namespace) => Api::namespaced(client.clone(), namespace),
+        None => Api::all(client.clone()),
     };
     let mut queues = pin!(watcher(queues, watcher::Config::default()).default_backoff());
-    let mut items = pin!(watcher(items, watcher::Config::default()).default_backoff());
+    let mut items =
+        pin!(watcher(items, watcher::Config::default().page_size(PAGE)).default_backoff());
     let mut gc = Collector {
         cluster: KubeNamespace::default_of(client.clone()),
         client,
@@ -282,7 +276,7 @@ impl Collector<'_> {
         }
     }
 
-    fn item(&mut self, event: watcher::Result<Event<PartialItem>>) {
+    fn item(&mut self, event: watcher::Result<Event<QueueItem>>) {
         match event {
             Ok(Event::Apply(item) | Event::InitApply(item)) => self.record(&item),
             Ok(Event::Delete(item)) => drop(self.items.remove(&item.uid().unwrap_or_default())),
@@ -301,7 +295,7 @@ impl Collector<'_> {
         }
     }
 
-    fn record(&mut self, item: &PartialItem) {
+    fn record(&mut self, item: &QueueItem) {
         let status = item.status.clone().unwrap_or_default();
         let uid = item.uid().unwrap_or_default();
         let same = self
@@ -311,6 +305,7 @@ impl Collector<'_> {
         let summary = ItemSummary {
             named: item.spec.name.is_some(),
             sequence: item.spec.sequence,
+            bytes: Payload::of(&item.spec).stored_bytes(),
             changed: changed(&item.metadata),
             since: same.map_or_else(|| self.session.clock.now(), |seen| seen.summary.since),
             status,
@@ -354,10 +349,11 @@ impl Collector<'_> {
             stream::iter(done)
                 .for_each_concurrent(AT_A_TIME, |done| done)
                 .await;
-            let counts = counts(
+            let mut counts = counts(
                 items.into_iter().map(|(_, summary)| summary),
                 queue.state.status.sequence,
             );
+            counts.sent_bytes = queue.state.status.sent_bytes;
             if queue.state.status.counts != Some(counts) {
                 let namespace = self.cluster.sibling(&queue.namespace);
                 let register = KubeRegister::<QueueState>::new(&namespace, &queue.name, LIMIT);
@@ -465,6 +461,7 @@ mod tests {
         let changed = Timestamp::UNIX_EPOCH + seconds(1_000_000 - age);
         ItemSummary {
             named,
+            bytes: 3,
             sequence: 1,
             status,
             changed,
@@ -566,6 +563,8 @@ mod tests {
         ];
         let items = states.map(|state| summary(state, true, 0));
         let expected = QueueCounts {
+            bytes: 3 * i64::try_from(items.len()).unwrap(),
+            sent_bytes: 0,
             ready: 2,
             claimed: 1,
             dead: 1,

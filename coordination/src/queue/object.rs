@@ -62,6 +62,7 @@ impl Numbered for QueueState {
         // The messages belonged to the old object.
         self.status.counts = Some(QueueCounts {
             sequence: last,
+            sent_bytes: self.status.sent_bytes,
             ..QueueCounts::default()
         });
     }

@@ -5,6 +5,9 @@ use quorate_crds::{MAX_QUEUE_PAYLOAD, QueueItemSpec};
 
 use super::limits::Invalid;
 
+/// What a QueueItem stores besides its payload: metadata, managed fields, spec and status.
+const OVERHEAD: usize = 2048;
+
 /// The payload of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Payload {
@@ -31,6 +34,22 @@ impl Payload {
             Self::Text(text) => Some(text),
             Self::Binary(_) => None,
         }
+    }
+
+    /// Returns how much a message with this payload counts towards `spec.maxBytes`.
+    #[must_use]
+    pub fn stored_bytes(&self) -> i64 {
+        // The API server stores JSON as Go writes it.
+        let escaped = |character: char| match character {
+            '"' | '\\' | '\n' | '\r' | '\t' => 2,
+            '\0'..' ' | '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => 6,
+            other => other.len_utf8(),
+        };
+        let payload = match self {
+            Self::Text(text) => text.chars().map(escaped).sum(),
+            Self::Binary(bytes) => bytes.len().div_ceil(3) * 4,
+        };
+        i64::try_from(OVERHEAD + payload).unwrap_or(i64::MAX)
     }
 
     pub(super) fn check(&self) -> Result<(), Invalid> {

@@ -50,7 +50,7 @@ impl<S: Store> Queue<S> {
         payload.check()?;
         let operation = self.session().random.id();
         let id = message_id(&self.0.name, name.unwrap_or(&operation))?;
-        let number = self.next_sequence().await?;
+        let number = self.next_sequence(payload.stored_bytes()).await?;
         let mut spec = QueueItemSpec {
             queue: self.0.name.clone(),
             sequence: number.sequence,
@@ -71,9 +71,10 @@ impl<S: Store> Queue<S> {
     }
 
     /// Returns the next sequence number, in one write with concurrent requests.
-    async fn next_sequence(&self) -> Result<SequenceNumber, QueueError> {
+    async fn next_sequence(&self, bytes: i64) -> Result<SequenceNumber, QueueError> {
         let (reply, answer) = oneshot::channel();
         let request = SequenceRequest {
+            bytes,
             until: Instant::now() + self.0.limit,
             reply,
         };

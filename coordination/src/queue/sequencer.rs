@@ -43,6 +43,8 @@ impl Drop for InFlight {
 
 /// A sender's request for a number.
 pub(super) struct SequenceRequest {
+    /// The stored size of the message.
+    pub bytes: i64,
     pub until: Instant,
     pub reply: oneshot::Sender<Result<SequenceNumber, QueueError>>,
 }
@@ -124,7 +126,8 @@ impl<S: Store> Sequencer<S> {
         let mut subscription = None;
         while !requests.is_empty() {
             let counted = self.length();
-            let (state, numbers) = self.take(requests.len(), counted).await?;
+            let sizes: Vec<i64> = requests.iter().map(|request| request.bytes).collect();
+            let (state, numbers) = self.take(&sizes, counted).await?;
             for (request, sequence) in requests
                 .drain(..usize::try_from(numbers.count).unwrap_or_default())
                 .zip(numbers.first..)
@@ -139,7 +142,15 @@ impl<S: Store> Sequencer<S> {
                     _in_flight: in_flight,
                 }));
             }
-            if !requests.is_empty() {
+            for request in requests.extract_if(.., |request| !state.has_space(request.bytes)) {
+                let _ = request.reply.send(Err(QueueError::NoSpace {
+                    queue: informer.store.queue().name(),
+                    bytes: state.stored_bytes(),
+                    max: state.spec.max_bytes,
+                }));
+            }
+            let is_full = numbers.length + numbers.count >= i64::from(state.spec.max_length);
+            if is_full && !requests.is_empty() {
                 if counted.is_some() {
                     let (queue, max) = (self.informer.store.queue().name(), state.spec.max_length);
                     return Err(QueueError::Full {
@@ -166,14 +177,11 @@ impl<S: Store> Sequencer<S> {
 
     async fn take(
         &mut self,
-        wanted: usize,
+        sizes: &[i64],
         length: Option<i64>,
     ) -> Result<(QueueState, SequenceRange), QueueError> {
         let (queue, session) = (self.informer.store.queue(), &self.informer.session);
-        let (wanted, driver) = (
-            i64::try_from(wanted).unwrap_or(i64::MAX),
-            session.driver(self.limit),
-        );
+        let driver = session.driver(self.limit);
         let known = if self.turn_order.is_contended() {
             Some(self.wait_turn().await?)
         } else {
@@ -181,7 +189,7 @@ impl<S: Store> Sequencer<S> {
         };
         let done = driver
             .run(queue, known, |at| {
-                session.stamped(&at.state, at.state.allocate(wanted, length))
+                session.stamped(&at.state, at.state.allocate(sizes, length))
             })
             .await?;
         let SequenceRange { first, count, .. } = done.outcome;

@@ -42,12 +42,30 @@ impl QueueState {
         ready + claimed + (self.status.sequence - sequence).max(0)
     }
 
-    /// Assigns numbers to this many messages, or to as many as there is room for. `length` is the
-    /// queue's exact length, if it is known.
+    /// Returns the size of all stored messages: the last count, plus all messages sent since.
     #[must_use]
-    pub fn allocate(&self, wanted: i64, length: Option<i64>) -> Step<Self, SequenceRange> {
+    pub fn stored_bytes(&self) -> i64 {
+        let counts = self.status.counts.unwrap_or_default();
+        counts.bytes + (self.status.sent_bytes - counts.sent_bytes).max(0)
+    }
+
+    /// Returns whether `spec.maxBytes` allows this many more bytes.
+    pub(super) fn has_space(&self, bytes: i64) -> bool {
+        bytes <= self.spec.max_bytes - self.stored_bytes()
+    }
+
+    /// Assigns numbers to messages of these sizes, or to as many as there is room for. `length` is
+    /// the queue's exact length, if it is known.
+    #[must_use]
+    pub fn allocate(&self, sizes: &[i64], length: Option<i64>) -> Step<Self, SequenceRange> {
         let length = length.unwrap_or_else(|| self.estimated_length());
-        let count = wanted.min(i64::from(self.spec.max_length) - length).max(0);
+        let (mut count, mut bytes) = (0, 0);
+        for size in sizes {
+            if count >= i64::from(self.spec.max_length) - length || !self.has_space(bytes + size) {
+                break;
+            }
+            (count, bytes) = (count + 1, bytes + size);
+        }
         let numbers = SequenceRange {
             first: self.status.sequence + 1,
             count,
@@ -58,6 +76,7 @@ impl QueueState {
         }
         let mut next = self.clone();
         next.status.sequence += count;
+        next.status.sent_bytes += bytes;
         Step::Write(next, numbers)
     }
 
@@ -108,14 +127,14 @@ mod tests {
 
     #[test]
     fn sequence_numbers_are_consecutive_until_full() {
-        let Step::Write(next, numbers) = queue(5, 0, None).allocate(3, None) else {
+        let Step::Write(next, numbers) = queue(5, 0, None).allocate(&[1; 3], None) else {
             panic!("there is room")
         };
         assert_eq!(
             (numbers.first, numbers.count, next.status.sequence),
             (1, 3, 3)
         );
-        let Step::Write(next, numbers) = next.allocate(3, None) else {
+        let Step::Write(next, numbers) = next.allocate(&[1; 3], None) else {
             panic!("there is room for two")
         };
         assert_eq!(
@@ -123,7 +142,7 @@ mod tests {
             (4, 2, 5)
         );
         assert_eq!(
-            next.allocate(1, None),
+            next.allocate(&[1; 1], None),
             Step::Answer(SequenceRange {
                 first: 6,
                 count: 0,
@@ -132,7 +151,7 @@ mod tests {
         );
         // An exact length shows that there is room.
         assert!(matches!(
-            next.allocate(1, Some(4)),
+            next.allocate(&[1; 1], Some(4)),
             Step::Write(
                 _,
                 SequenceRange {
@@ -158,7 +177,7 @@ mod tests {
             4,
             "a count from before the status was lost"
         );
-        let full = queue(4, 90, Some(counts)).allocate(1, None);
+        let full = queue(4, 90, Some(counts)).allocate(&[1; 1], None);
         assert!(matches!(
             full,
             Step::Answer(SequenceRange {
@@ -169,7 +188,7 @@ mod tests {
         ));
         // The limit was lowered.
         assert!(matches!(
-            queue(2, 90, Some(counts)).allocate(1, None),
+            queue(2, 90, Some(counts)).allocate(&[1; 1], None),
             Step::Answer(SequenceRange { count: 0, .. })
         ));
     }

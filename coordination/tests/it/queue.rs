@@ -2,6 +2,7 @@
 //! faults.
 
 mod broken;
+mod limits;
 mod machine;
 
 use std::{

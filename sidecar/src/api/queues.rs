@@ -456,7 +456,7 @@ impl From<QueueError> for Problem {
         match error {
             QueueError::Operation(error) => error.into(),
             QueueError::Invalid(_) => Self::invalid(detail),
-            QueueError::Full { .. } => Self::new(
+            QueueError::Full { .. } | QueueError::NoSpace { .. } => Self::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "queue-full",
                 "The queue is full",

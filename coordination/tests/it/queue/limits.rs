@@ -1,0 +1,36 @@
+//! Tests the limits of what a queue stores.
+
+use futures::future::join_all;
+use quorate_coordination::{QueueError, queue::SimStore};
+use quorate_crds::{DistributedQueueSpec, MAX_QUEUE_PAYLOAD};
+
+use super::{NOW, handle, queue_state};
+
+#[tokio::test(start_paused = true)]
+async fn dead_and_acknowledged_messages_take_space() {
+    let spec = DistributedQueueSpec {
+        max_bytes: 1 << 20,
+        max_attempts: 1,
+        ..DistributedQueueSpec::default()
+    };
+    let store = SimStore::new(queue_state("u", spec));
+    let queues = ["a", "b", "c"].map(|name| handle(store.clone(), name));
+    let large = "x".repeat(MAX_QUEUE_PAYLOAD);
+    join_all((0..30).map(|number| queues[number % 3].send(large.as_str(), None))).await;
+    assert_eq!(store.items().len(), 1024 / 66);
+    let queue = &queues[0];
+    while let Some(got) = queue.receive(None, NOW).await.unwrap() {
+        if got.sequence() % 2 == 0 {
+            got.acknowledge().await.unwrap();
+        } else {
+            got.release(None).await.unwrap();
+        }
+    }
+    let (large, small) = tokio::join!(queue.send(large, None), queue.send("x", None));
+    let error = large.unwrap_err();
+    assert!(
+        matches!(error, QueueError::NoSpace { .. }) && !error.is_final(),
+        "{error}"
+    );
+    small.unwrap();
+}
