@@ -23,6 +23,7 @@ mod bucket;
 mod ids;
 mod key;
 mod key_store;
+mod limits;
 mod object;
 mod open;
 mod retention;

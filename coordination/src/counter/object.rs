@@ -2,17 +2,21 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource, api::ObjectMeta};
-use quorate_crds::{CounterKeyBucket, CounterKeyBucketSpec, DistributedCounter};
+use quorate_crds::{CounterKeyBucket, CounterKeyBucketSpec, DistributedCounter, MAX_BUCKET_KEYS};
 
-use super::{bucket::Bucket, state::CounterState};
+use super::{bucket::Bucket, limits, state::CounterState};
 use crate::{
-    KubeState,
+    KubeState, OutOfRange,
+    out_of_range::within,
     restore::{self, Numbered, Restored},
 };
 
 /// Reasons why the status of a DistributedCounter cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidCounter {
+    /// The object exceeds a limit.
+    #[error(transparent)]
+    OutOfRange(#[from] OutOfRange),
     /// The object was restored from a backup.
     #[error(transparent)]
     Restored(#[from] Restored),
@@ -45,6 +49,7 @@ impl KubeState for CounterState {
             });
         }
         restore::check::<Self>(&object.metadata)?;
+        object.status.iter().try_for_each(limits::check)?;
         let fresh = Self {
             uid: object.metadata.uid.clone().unwrap_or_default(),
             ..Self::new(object.spec.clone())
@@ -84,7 +89,7 @@ impl Numbered for CounterState {
 
 impl KubeState for Bucket {
     type Object = CounterKeyBucket;
-    type Error = std::convert::Infallible;
+    type Error = OutOfRange;
 
     fn when_missing() -> Option<Self> {
         Some(Self::default())
@@ -92,6 +97,11 @@ impl KubeState for Bucket {
 
     fn from_object(object: &CounterKeyBucket) -> Result<Self, Self::Error> {
         let CounterKeyBucketSpec { counter, keys } = object.spec.clone();
+        within(
+            "the size of a bucket of its keys",
+            keys.len(),
+            MAX_BUCKET_KEYS,
+        )?;
         Ok(Self { counter, keys })
     }
 

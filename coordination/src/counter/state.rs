@@ -49,6 +49,7 @@ pub struct CounterState {
     /// The bounds, which users write.
     pub spec: DistributedCounterSpec,
     /// The value and the entries of its writers.
+    #[serde(deserialize_with = "super::limits::checked")]
     pub status: DistributedCounterStatus,
 }
 

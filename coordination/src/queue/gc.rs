@@ -296,7 +296,7 @@ impl Collector<'_> {
     }
 
     fn record(&mut self, item: &QueueItem) {
-        let status = item.status.clone().unwrap_or_default();
+        let Ok(Item { status, .. }) = Item::from_object(item);
         let uid = item.uid().unwrap_or_default();
         let same = self
             .items

@@ -23,7 +23,7 @@ use super::{
     state::QueueState,
     store::{Event, MessageFilter, Store, VersionOf},
 };
-use crate::{Register, RegisterError, Session, Versioned};
+use crate::{Register, RegisterError, Session, Version, Versioned};
 
 /// The cache is dropped after this time without use, unless a claim is still observed for expiry.
 const LINGER: Duration = Duration::from_secs(300);
@@ -228,7 +228,7 @@ impl<S: Store> QueueInformer<S> {
         if !at.state.exists() {
             cache.items.remove(name);
         } else if cache.queue.is_some() {
-            cache.items.upsert(name, at.clone(), now);
+            cache.items.record_reply(name, at, now);
         }
         drop(cache);
         self.shared.changed.notify_waiters();
@@ -274,6 +274,7 @@ impl<S: Store> QueueWatcher<S> {
             }
             cache.queue = Some(queue.clone());
             cache.highest_sequence = queue.status.sequence;
+            cache.items.overflowed = false;
         });
         let mut each = |name: String, at: Versioned<Item, _>| {
             if at.state.queue_uid == queue.uid {
@@ -319,7 +320,7 @@ impl<S: Store> QueueWatcher<S> {
                     }
                     event = timeout(WATCH_TIMEOUT, events.next()) => match event {
                         Ok(Some(Event::Updated(name, at))) => {
-                            from = crate::Version::token(&at.version);
+                            from = at.version.token();
                             let uid = self.with_cache(|cache| cache.queue.as_ref().map(|queue| queue.uid.clone()));
                             if uid.as_deref() == Some(&at.state.queue_uid) {
                                 self.record(&name, *at);
@@ -328,7 +329,7 @@ impl<S: Store> QueueWatcher<S> {
                         }
                         Ok(Some(Event::Removed(name, token))) => {
                             from = token;
-                            self.with_cache(|cache| cache.items.remove_older(&name, token));
+                            self.remove(&name, token);
                         }
                         Ok(Some(Event::Bookmark(token))) => from = token,
                         Ok(Some(Event::Interrupted(why))) => break Some(why),
@@ -363,7 +364,7 @@ impl<S: Store> QueueWatcher<S> {
             let same = cache.queue.as_ref().is_some_and(|old| old.uid == queue.uid);
             let before = std::mem::replace(previous_sequence, queue.status.sequence);
             cache.queue = Some(queue);
-            same && before <= cache.highest_sequence
+            same && before <= cache.highest_sequence && !cache.items.needs_list()
         }))
     }
 
@@ -371,7 +372,15 @@ impl<S: Store> QueueWatcher<S> {
         let now = self.session.clock.now();
         self.with_cache(|cache| {
             cache.highest_sequence = cache.highest_sequence.max(at.state.spec.sequence);
+            cache.items.watched = cache.items.watched.max(at.version.token());
             cache.items.upsert(name, at, now);
+        });
+    }
+
+    fn remove(&self, name: &str, token: u64) {
+        self.with_cache(|cache| {
+            cache.items.watched = token;
+            cache.items.remove_older(name, token);
         });
     }
 

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_crds::QueueItemState;
+use quorate_crds::{MAX_QUEUE_LENGTH, QueueItemState};
 
 use super::{
     item::{Heartbeat, Item},
@@ -19,6 +19,8 @@ use crate::{Version, Versioned, lock::observer_ttl};
 
 /// The most bytes of cached payloads. Claiming an item beyond them begins with a read.
 const PAYLOADS: usize = 16 << 20;
+/// The most cached items. Only a program that ignores `spec.maxLength` creates more.
+pub(super) const MAX_ITEMS: usize = 2 * MAX_QUEUE_LENGTH as usize;
 
 /// The live items of a queue.
 pub(super) struct ItemCache<V> {
@@ -26,6 +28,10 @@ pub(super) struct ItemCache<V> {
     /// The same items by sequence number.
     order: BTreeSet<(i64, String)>,
     payloads: usize,
+    /// The version up to which the list and the watch have reported all changes.
+    pub watched: u64,
+    /// Whether items were dropped for lack of room, since the last list began.
+    pub overflowed: bool,
 }
 
 struct Entry<V> {
@@ -54,7 +60,23 @@ impl<V: Version> ItemCache<V> {
             entries: HashMap::new(),
             order: BTreeSet::new(),
             payloads: 0,
+            watched: 0,
+            overflowed: false,
         }
+    }
+
+    /// Records an item from the reply to a call. The watch may have reported its removal before the
+    /// reply came, and will not report it again.
+    pub fn record_reply(&mut self, name: &str, at: &Versioned<Item, V>, now: Duration) {
+        let is_news = at.state.is_live() && at.version.token() > self.watched;
+        if is_news || self.entries.contains_key(name) {
+            self.upsert(name, at.clone(), now);
+        }
+    }
+
+    /// Returns whether items were dropped, and there is room for them now.
+    pub fn needs_list(&self) -> bool {
+        self.overflowed && self.entries.len() < MAX_ITEMS / 2
     }
 
     /// Records an item, unless a newer version is known.
@@ -93,6 +115,12 @@ impl<V: Version> ItemCache<V> {
                 claiming,
             },
         );
+        if self.entries.len() > MAX_ITEMS
+            && let Some((_, last)) = self.order.last().cloned()
+        {
+            self.remove(&last);
+            self.overflowed = true;
+        }
     }
 
     /// Removes an item that left the live items at this version, unless a newer version is known.
@@ -108,6 +136,7 @@ impl<V: Version> ItemCache<V> {
 
     /// Removes all items that a list of this version does not have.
     pub fn retain_listed(&mut self, names: &HashSet<String>, token: u64) {
+        self.watched = token;
         let old: Vec<String> = self
             .entries
             .keys()
@@ -361,6 +390,43 @@ mod tests {
         };
         cache.upsert("a", at(back, 6), seconds(0));
         assert!(cache.pick(seconds(0), 0).unwrap().known.is_none());
+    }
+
+    #[test]
+    fn a_reply_after_the_removal_leaves_nothing() {
+        let mut cache = ItemCache::new();
+        let held = claimed(&item(1, "x"), "r");
+        let Step::Write(done, _) = held.acknowledge("1-r") else {
+            panic!("it is held")
+        };
+        cache.upsert("a", at(held.clone(), 5), seconds(0));
+        cache.remove_older("a", 6);
+        cache.watched = 6;
+        for late in [
+            at(item(1, "x"), 4),
+            at(held, 5),
+            at(done.clone(), 6),
+            at(done, 7),
+        ] {
+            cache.record_reply("a", &late, seconds(0));
+            assert!(cache.entries.is_empty(), "{late:?}");
+        }
+        cache.record_reply("b", &at(item(2, "x"), 8), seconds(0));
+        assert_eq!(cache.live(), 1, "a reply before its event is recorded");
+    }
+
+    #[test]
+    fn the_cache_keeps_the_first_of_too_many_items() {
+        let mut cache = ItemCache::new();
+        for number in (1..=20_005).rev() {
+            cache.upsert(&number.to_string(), at(item(number, ""), 1), seconds(0));
+        }
+        assert_eq!((cache.live(), cache.needs_list()), (MAX_ITEMS, false));
+        assert!(cache.known("1").is_some() && cache.known("20001").is_none());
+        for number in 1..=10_001 {
+            cache.remove(&number.to_string());
+        }
+        assert!(cache.needs_list());
     }
 
     #[test]

@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_crds::{MAX_QUEUE_PAYLOAD, MAX_VISIBILITY_SECONDS};
+use quorate_crds::{
+    DistributedQueue, MAX_QUEUE_BYTES, MAX_QUEUE_LENGTH, MAX_QUEUE_PAYLOAD, MAX_VISIBILITY_SECONDS,
+};
+
+use crate::out_of_range::{MAX_COUNT, OutOfRange, within};
 
 /// The shortest visibility timeout. Messages count in seconds.
 pub const SHORTEST_VISIBILITY: Duration = Duration::from_secs(1);
@@ -67,6 +71,28 @@ pub(super) fn queue_name(name: &str) -> Result<(), Invalid> {
             name: name.to_owned(),
         })
     }
+}
+
+/// Checks a queue that was read.
+pub(super) fn stored(queue: &DistributedQueue) -> Result<(), OutOfRange> {
+    within("spec.maxLength", queue.spec.max_length, MAX_QUEUE_LENGTH)?;
+    within("spec.maxBytes", queue.spec.max_bytes, MAX_QUEUE_BYTES)?;
+    let Some(status) = &queue.status else {
+        return Ok(());
+    };
+    let counts = status.counts.unwrap_or_default();
+    let numbers = [
+        ("status.sequence", status.sequence),
+        ("status.sentBytes", status.sent_bytes),
+        ("status.counts.ready", counts.ready),
+        ("status.counts.claimed", counts.claimed),
+        ("status.counts.bytes", counts.bytes),
+        ("status.counts.sentBytes", counts.sent_bytes),
+        ("status.counts.sequence", counts.sequence),
+    ];
+    numbers
+        .into_iter()
+        .try_for_each(|(what, found)| within(what, found, MAX_COUNT))
 }
 
 /// Returns the timeout in seconds, rounded up.

@@ -5,17 +5,21 @@ use std::convert::Infallible;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource, api::ObjectMeta};
-use quorate_crds::{DistributedQueue, QueueCounts, QueueItem, names};
+use quorate_crds::{DistributedQueue, MAX_VISIBILITY_SECONDS, QueueCounts, QueueItem, names};
 
-use super::{item::Item, state::QueueState};
+use super::{item::Item, limits, state::QueueState};
 use crate::{
-    KubeState,
+    KubeState, OutOfRange,
+    out_of_range::MAX_COUNT,
     restore::{self, Numbered, Restored},
 };
 
 /// Reasons why a DistributedQueue cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidQueue {
+    /// The object exceeds a limit.
+    #[error(transparent)]
+    OutOfRange(#[from] OutOfRange),
     /// The object was restored from a backup.
     #[error(transparent)]
     Restored(#[from] Restored),
@@ -34,6 +38,7 @@ impl KubeState for QueueState {
 
     fn from_object(object: &DistributedQueue) -> Result<Self, InvalidQueue> {
         restore::check::<Self>(&object.metadata)?;
+        limits::stored(object)?;
         Ok(Self {
             uid: object.metadata.uid.clone().unwrap_or_default(),
             spec: object.spec.clone(),
@@ -86,10 +91,15 @@ impl KubeState for Item {
     }
 
     fn from_object(object: &QueueItem) -> Result<Self, Infallible> {
+        // One invalid message must not stop the queue, so its numbers are cut to their limits. The
+        // API server rejects an extension that counts on from a cut number.
+        let mut status = object.status.clone().unwrap_or_default();
+        status.extensions = status.extensions.min(MAX_COUNT);
+        status.visibility_seconds = status.visibility_seconds.min(Some(MAX_VISIBILITY_SECONDS));
         Ok(Self {
             queue_uid: queue_uid(&object.metadata),
             spec: object.spec.clone(),
-            status: object.status.clone().unwrap_or_default(),
+            status,
         })
     }
 

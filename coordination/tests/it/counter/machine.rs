@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use quorate_coordination::{
-    CounterState, Stamp, Step,
+    CounterState, KubeState, Stamp, Step,
     counter::{
         Batch, CounterRefusal, IdempotencyKey, KEY_LIFETIME, KeyLookup, Operation,
         OperationOutcome, ValueChange, WriteInfo,
@@ -361,4 +361,23 @@ fn keys_of_invalid_length_are_rejected() {
         IdempotencyKey::new("b").unwrap()
     );
     assert_eq!(IdempotencyKey::new("b2c7…").unwrap().hash().len(), 32);
+}
+
+#[test]
+fn counters_beyond_their_limits_are_not_read() {
+    let is_read = |writers: usize| {
+        let mut state = registered(&state(0, None, None), "a");
+        let entry = state.status.writers["a"].clone();
+        state.status.writers = (0..writers)
+            .map(|id| (id.to_string(), entry.clone()))
+            .collect();
+        let object = state.to_object(kube::api::ObjectMeta::default());
+        let in_quorum = serde_json::to_value(&state).unwrap();
+        [
+            CounterState::from_object(&object).is_ok(),
+            serde_json::from_value::<CounterState>(in_quorum).is_ok(),
+        ]
+    };
+    assert_eq!(is_read(MAX_COUNTER_WRITERS), [true; 2]);
+    assert_eq!(is_read(MAX_COUNTER_WRITERS + 1), [false; 2]);
 }

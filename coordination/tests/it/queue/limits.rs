@@ -1,8 +1,13 @@
 //! Tests the limits of what a queue stores.
 
 use futures::future::join_all;
-use quorate_coordination::{QueueError, queue::SimStore};
-use quorate_crds::{DistributedQueueSpec, MAX_QUEUE_PAYLOAD};
+use quorate_coordination::{
+    KubeState, QueueError,
+    queue::{Item, QueueState, SimStore},
+};
+use quorate_crds::{
+    DistributedQueue, DistributedQueueSpec, MAX_QUEUE_PAYLOAD, QueueItem, QueueItemSpec,
+};
 
 use super::{NOW, handle, queue_state};
 
@@ -33,4 +38,20 @@ async fn dead_and_acknowledged_messages_take_space() {
         "{error}"
     );
     small.unwrap();
+}
+
+#[test]
+fn queues_beyond_their_limits_are_not_believed() {
+    let mut queue = DistributedQueue::new("q", DistributedQueueSpec::default());
+    queue.status.get_or_insert_default().sequence = 1 << 60;
+    QueueState::from_object(&queue).unwrap();
+    queue.status.get_or_insert_default().sequence = i64::MAX;
+    let error = QueueState::from_object(&queue).unwrap_err().to_string();
+    assert!(error.starts_with("status.sequence is 9223"), "{error}");
+
+    let mut item = QueueItem::new("q.a", QueueItemSpec::default());
+    let status = item.status.get_or_insert_default();
+    (status.extensions, status.visibility_seconds) = (i64::MAX, Some(i64::MAX));
+    let Ok(Item { status, .. }) = Item::from_object(&item);
+    assert!(status.extensions < i64::MAX && status.visibility_seconds == Some(43_200));
 }
