@@ -320,6 +320,15 @@ pub struct QueueItemStatus {
     #[schemars(length(max = 253))]
     pub claimed_by: Option<String>,
 
+    /// The random id of the consumer's handle. Consumers take turns by it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub consumer: Option<String>,
+
+    /// Whether the consumers before this one have missed their turns.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub out_of_turn: bool,
+
     /// How long the message is hidden from other consumers after each heartbeat.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 43_200))]

@@ -20,6 +20,7 @@ use super::{
     error::QueueError,
     item::Item,
     item_cache::{ItemCache, Pick},
+    line::{Caller, Choice, Line},
     state::QueueState,
     store::{Event, MessageFilter, Store, VersionOf},
 };
@@ -41,6 +42,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct QueueInformer<S: Store> {
     pub store: Arc<S>,
     pub session: Session,
+    /// The id of this handle in the line of consumers.
+    pub consumer: String,
     shared: Arc<SharedCache<VersionOf<S>>>,
     watch_task: WatchTask,
 }
@@ -58,6 +61,7 @@ struct SharedCache<V> {
 
 struct CacheState<V> {
     items: ItemCache<V>,
+    line: Line,
     /// The queue as last read.
     queue: Option<QueueState>,
     /// The highest sequence number that a list or the watch has reported.
@@ -89,19 +93,11 @@ impl<S: Store> Drop for QueueInformer<S> {
     }
 }
 
-/// The result of looking for an item to claim.
-pub(super) enum PickResult<V> {
-    /// This item.
-    Pick(Box<Pick<V>>),
-    /// Only items that should be left to other consumers. This many more are needed.
-    Others(u32),
-    /// No item, until a claim expires at this time by the session's clock, if there is one.
-    Nothing(Option<Duration>),
-}
-
 impl<S: Store> QueueInformer<S> {
     pub fn new(store: S, session: Session) -> Self {
+        let consumer = session.random.id();
         let cache = CacheState {
+            line: Line::new(&consumer),
             items: ItemCache::new(),
             queue: None,
             highest_sequence: 0,
@@ -118,6 +114,7 @@ impl<S: Store> QueueInformer<S> {
         Self {
             store: Arc::new(store),
             session,
+            consumer,
             shared,
             watch_task: WatchTask::default(),
         }
@@ -195,19 +192,35 @@ impl<S: Store> QueueInformer<S> {
         self.shared.changed.notified()
     }
 
-    /// See [`ItemCache::pick`].
-    pub fn pick(&self, leave: usize) -> PickResult<VersionOf<S>> {
+    /// Returns a caller that begins to look for an item.
+    pub fn caller(&self) -> Caller {
+        Caller {
+            lot: usize::try_from(self.session.random.bits() >> 32).unwrap_or_default(),
+            replied: self.shared.cache.lock().items.replied,
+        }
+    }
+
+    /// See [`Line::choose`] and [`ItemCache::pick`].
+    pub fn pick(&self, caller: Caller) -> Choice<Pick<VersionOf<S>>> {
         let now = self.session.clock.now();
-        let mut cache = self.shared.cache.lock();
-        if let Some(pick) = cache.items.pick(now, leave) {
-            return PickResult::Pick(Box::new(pick));
+        let CacheState { items, line, .. } = &mut *self.shared.cache.lock();
+        match line.choose(items, caller, now) {
+            Choice::Claim { item, out_of_turn } => {
+                items
+                    .pick(item)
+                    .map_or(Choice::Nothing(None), |item| Choice::Claim {
+                        item,
+                        out_of_turn,
+                    })
+            }
+            Choice::Yield(until) => Choice::Yield(until),
+            Choice::Nothing(expiry) => Choice::Nothing(expiry),
         }
-        match cache.items.available(now).count() {
-            0 => PickResult::Nothing(cache.items.next_expiry()),
-            free => PickResult::Others(
-                u32::try_from((leave + 1).saturating_sub(free)).unwrap_or(u32::MAX),
-            ),
-        }
+    }
+
+    /// See [`Line::claimed`].
+    pub fn claimed(&self, took: Duration, lost: bool) {
+        self.shared.cache.lock().line.claimed(took, lost);
     }
 
     /// See [`ItemCache::finish_pick`].
@@ -275,6 +288,7 @@ impl<S: Store> QueueWatcher<S> {
             cache.queue = Some(queue.clone());
             cache.highest_sequence = queue.status.sequence;
             cache.items.overflowed = false;
+            cache.line.clear();
         });
         let mut each = |name: String, at: Versioned<Item, _>| {
             if at.state.queue_uid == queue.uid {
@@ -373,6 +387,7 @@ impl<S: Store> QueueWatcher<S> {
         self.with_cache(|cache| {
             cache.highest_sequence = cache.highest_sequence.max(at.state.spec.sequence);
             cache.items.watched = cache.items.watched.max(at.version.token());
+            cache.line.updated(name, &at);
             cache.items.upsert(name, at, now);
         });
     }
@@ -381,7 +396,9 @@ impl<S: Store> QueueWatcher<S> {
         self.with_cache(|cache| {
             cache.items.watched = token;
             cache.items.remove_older(name, token);
+            cache.line.removed(name);
         });
+        self.shared.changed.notify_waiters();
     }
 
     fn fail(&self, error: QueueError) {
@@ -410,6 +427,7 @@ impl<S: Store> QueueWatcher<S> {
             self.with_cache(|cache| {
                 (cache.items, cache.queue, cache.synced, cache.error) =
                     (ItemCache::new(), None, false, None);
+                cache.line.clear();
             });
             *watch_task = None;
         }

@@ -52,6 +52,10 @@ pub struct Claim {
     pub id: String,
     /// The consumer's name, shown to users.
     pub by: String,
+    /// The random id of the consumer's handle.
+    pub consumer: String,
+    /// Whether the consumers before this one have missed their turns.
+    pub out_of_turn: bool,
     /// How long the item is hidden from other consumers.
     pub visibility_seconds: i64,
     /// The queue's limit of attempts.
@@ -196,6 +200,8 @@ impl Item {
             attempts_before_redrive: self.status.attempts_before_redrive,
             receipt: Some(receipt(attempts, &claim.id)),
             claimed_by: Some(claim.by.clone()),
+            consumer: Some(claim.consumer.clone()),
+            out_of_turn: claim.out_of_turn,
             visibility_seconds: Some(claim.visibility_seconds),
             ..QueueItemStatus::default()
         };

@@ -1,4 +1,4 @@
-//! The cache of a queue's live items, which selects the next item to claim. It is pure: callers
+//! The cache of a queue's live items. It is pure: callers
 //! pass in what was seen, and when.
 //!
 //! A claim has expired if its heartbeat has not changed for its whole visibility timeout, plus a
@@ -30,6 +30,8 @@ pub(super) struct ItemCache<V> {
     payloads: usize,
     /// The version up to which the list and the watch have reported all changes.
     pub watched: u64,
+    /// The version of the last reply that was recorded.
+    pub replied: u64,
     /// Whether items were dropped for lack of room, since the last list began.
     pub overflowed: bool,
 }
@@ -61,6 +63,7 @@ impl<V: Version> ItemCache<V> {
             order: BTreeSet::new(),
             payloads: 0,
             watched: 0,
+            replied: 0,
             overflowed: false,
         }
     }
@@ -70,6 +73,7 @@ impl<V: Version> ItemCache<V> {
     pub fn record_reply(&mut self, name: &str, at: &Versioned<Item, V>, now: Duration) {
         let is_news = at.state.is_live() && at.version.token() > self.watched;
         if is_news || self.entries.contains_key(name) {
+            self.replied = at.version.token();
             self.upsert(name, at.clone(), now);
         }
     }
@@ -160,10 +164,8 @@ impl<V: Version> ItemCache<V> {
         }
     }
 
-    /// Returns the first available item after skipping `leave` of them for other consumers. It is
-    /// not returned again until [`ItemCache::finish_pick`].
-    pub fn pick(&mut self, now: Duration, leave: usize) -> Option<Pick<V>> {
-        let name = self.available(now).nth(leave)?.clone();
+    /// Returns an item to claim. It is not available again until [`ItemCache::finish_pick`].
+    pub fn pick(&mut self, name: String) -> Option<Pick<V>> {
         let entry = self.entries.get_mut(&name)?;
         entry.claiming = true;
         let known = entry.whole.then(|| entry.at.clone());
@@ -177,10 +179,20 @@ impl<V: Version> ItemCache<V> {
     /// Returns the items that can be claimed.
     pub fn available(&self, now: Duration) -> impl Iterator<Item = &String> {
         let names = self.order.iter().map(|(_, name)| name);
-        names.filter(move |name| {
-            let entry = self.entries.get(*name);
-            entry.is_some_and(|entry| !entry.claiming && entry.due().is_some_and(|due| due <= now))
-        })
+        names.filter(move |name| self.is_available(name, now))
+    }
+
+    /// Returns whether an item can be claimed.
+    pub fn is_available(&self, name: &str, now: Duration) -> bool {
+        let entry = self.entries.get(name);
+        entry.is_some_and(|entry| !entry.claiming && entry.due().is_some_and(|due| due <= now))
+    }
+
+    /// Returns whether an item has a claim, which may have expired.
+    pub fn is_claimed(&self, name: &str) -> bool {
+        self.entries
+            .get(name)
+            .is_some_and(|entry| entry.at.state.state() == QueueItemState::Claimed)
     }
 
     /// Makes a picked item available to others of this handle again.
@@ -266,6 +278,8 @@ mod tests {
             by: "c".into(),
             visibility_seconds: 10,
             max_attempts: 5,
+            consumer: "c".into(),
+            out_of_turn: false,
             expired: item.heartbeat(),
         };
         let Step::Write(next, Claimed::Acquired) = item.claim(&claim) else {
@@ -282,8 +296,13 @@ mod tests {
         Duration::from_secs(seconds)
     }
 
+    fn pick(cache: &mut ItemCache<u64>, now: Duration, skip: usize) -> Option<Pick<u64>> {
+        let name = cache.available(now).nth(skip)?.clone();
+        cache.pick(name)
+    }
+
     fn picked(cache: &mut ItemCache<u64>, now: u64, skip: usize) -> Option<String> {
-        let name = cache.pick(seconds(now), skip)?.name;
+        let name = pick(cache, seconds(now), skip)?.name;
         cache.finish_pick(&name);
         Some(name)
     }
@@ -309,13 +328,15 @@ mod tests {
             (None, 3),
             "there are no more"
         );
-        let names: Vec<String> = std::iter::from_fn(|| cache.pick(seconds(0), 0))
+        let names: Vec<String> = std::iter::from_fn(|| pick(&mut cache, seconds(0), 0))
             .map(|pick| pick.name)
             .collect();
         assert_eq!(names, ["a", "b", "c"]);
         cache.finish_pick("b");
         assert_eq!(
-            cache.pick(seconds(0), 0).map(|pick| pick.name).as_deref(),
+            pick(&mut cache, seconds(0), 0)
+                .map(|pick| pick.name)
+                .as_deref(),
             Some("b")
         );
     }
@@ -326,10 +347,10 @@ mod tests {
         let first = claimed(&item(1, "x"), "r");
         cache.upsert("a", at(first.clone(), 5), seconds(100));
         assert_eq!(cache.next_expiry(), Some(Duration::from_millis(110_500)));
-        assert!(cache.pick(seconds(110), 0).is_none());
+        assert!(pick(&mut cache, seconds(110), 0).is_none());
         // A label was added: the version is newer, and the heartbeat is the same.
         cache.upsert("a", at(first.clone(), 6), seconds(108));
-        let pick = cache.pick(seconds(111), 0).unwrap();
+        let pick = pick(&mut cache, seconds(111), 0).unwrap();
         assert_eq!(
             (pick.expired, pick.known),
             (first.heartbeat(), None),
@@ -389,7 +410,7 @@ mod tests {
             panic!("it is held")
         };
         cache.upsert("a", at(back, 6), seconds(0));
-        assert!(cache.pick(seconds(0), 0).unwrap().known.is_none());
+        assert!(pick(&mut cache, seconds(0), 0).unwrap().known.is_none());
     }
 
     #[test]
@@ -441,8 +462,8 @@ mod tests {
             );
         }
         assert_eq!((cache.payloads, cache.live()), (PAYLOADS, 300));
-        assert!(cache.pick(seconds(0), 255).unwrap().known.is_some());
-        assert!(cache.pick(seconds(0), 255).unwrap().known.is_none());
+        assert!(pick(&mut cache, seconds(0), 255).unwrap().known.is_some());
+        assert!(pick(&mut cache, seconds(0), 255).unwrap().known.is_none());
         for number in 1..=300 {
             cache.remove(&format!("i{number}"));
         }

@@ -22,7 +22,7 @@
 //!
 //! Messages are delivered in the order of their sequence numbers, which follow the order of sends
 //! that do not overlap. Concurrent consumers may finish in any order. To avoid conflicts, consumers
-//! in different processes may also skip the first messages for each other.
+//! in different processes take turns, and leave the first messages to each other.
 //!
 //! Each message is stored in a QueueItem. Its id is the name of that object.
 
@@ -35,6 +35,7 @@ pub mod item;
 mod item_cache;
 mod kube_store;
 mod limits;
+mod line;
 mod name;
 mod object;
 mod payload;
@@ -47,10 +48,7 @@ mod state;
 mod store;
 mod turn_order;
 
-use std::{
-    sync::{Arc, atomic::AtomicU64},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use tokio::sync::mpsc;
 
@@ -92,10 +90,6 @@ struct Inner<S: Store> {
     name: String,
     limit: Duration,
     requests: mpsc::Sender<SequenceRequest>,
-    /// How many of the first items this consumer skips for others, in sixteenths.
-    spread: AtomicU64,
-    /// The duration of the last claim, in microseconds.
-    claim: AtomicU64,
 }
 
 impl Queue<KubeStore> {
@@ -137,8 +131,6 @@ impl<S: Store> Queue<S> {
             name: name.to_owned(),
             limit,
             requests,
-            spread: AtomicU64::new(0),
-            claim: AtomicU64::new(0),
         })))
     }
 

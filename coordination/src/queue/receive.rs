@@ -1,16 +1,17 @@
 //! Receives messages, and extends, acknowledges and releases them.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::time::Duration;
 
 use quorate_crds::DistributedQueueSpec;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
     Delivery, Queue, QueueError,
-    informer::{PickResult, QueueInformer},
+    informer::QueueInformer,
     item::{Claim, Claimed, Item, StaleReason},
     item_cache::Pick,
     limits,
+    line::Choice,
     name::check_id,
     store::{Store, VersionOf},
 };
@@ -18,10 +19,6 @@ use crate::{Completed, Register, Step, Version, Versioned, lock::holder_ttl};
 
 /// The longest wait of one call.
 const LONGEST_WAIT: Duration = Duration::from_secs(24 * 3600);
-/// The most items that a consumer skips for others.
-const MAX_SPREAD: u64 = 31;
-/// The longest time that other consumers get for each missing item.
-const MAX_CLAIM_TIME: Duration = Duration::from_millis(20);
 
 /// Makes a picked item available again when it is dropped.
 struct PickGuard<'a, S: Store>(&'a QueueInformer<S>, String);
@@ -50,7 +47,7 @@ impl<S: Store> Queue<S> {
         let (informer, until) = (&self.0.informer, Instant::now() + wait.min(LONGEST_WAIT));
         let _subscription = informer.subscribe();
         informer.synced(self.0.limit).await?;
-        let mut leave = self.spread();
+        let mut caller = informer.caller();
         loop {
             let changed = informer.changed();
             tokio::pin!(changed);
@@ -58,28 +55,25 @@ impl<S: Store> Queue<S> {
             if let Some(error) = informer.error().filter(QueueError::is_final) {
                 return Err(error);
             }
-            match informer.pick(leave) {
-                PickResult::Pick(pick) => {
-                    if let Some(delivery) = self.claim(*pick, seconds).await? {
+            match informer.pick(caller) {
+                Choice::Claim { item, out_of_turn } => {
+                    if let Some(delivery) = self.claim(item, seconds, out_of_turn).await? {
                         return Ok(Some(delivery));
                     }
-                    leave = self.spread();
+                    caller = informer.caller();
                 }
-                // Other consumers have had time to claim the items. Those that are left are free
-                // for all.
-                PickResult::Others(missing) => {
-                    sleep(self.claim_time() * missing).await;
-                    leave = 0;
+                // This may exceed `wait`: a caller is not told of an empty queue while it has items.
+                Choice::Yield(end) => {
+                    let _ = timeout(end.saturating_sub(self.clock().now()), changed).await;
                 }
-                PickResult::Nothing(_) if Instant::now() >= until => {
+                Choice::Nothing(_) if Instant::now() >= until => {
                     return informer.error().map_or(Ok(None), Err);
                 }
-                PickResult::Nothing(expiry) => {
+                Choice::Nothing(expiry) => {
                     let expiry =
                         expiry.map(|due| Instant::now() + due.saturating_sub(self.clock().now()));
                     let _ =
                         timeout_at(expiry.map_or(until, |expiry| expiry.min(until)), changed).await;
-                    leave = self.spread();
                 }
             }
         }
@@ -90,6 +84,7 @@ impl<S: Store> Queue<S> {
         &self,
         picked: Pick<VersionOf<S>>,
         seconds: Option<i64>,
+        out_of_turn: bool,
     ) -> Result<Option<Delivery<S>>, QueueError> {
         let informer = &self.0.informer;
         let guard = PickGuard(informer, picked.name);
@@ -97,6 +92,8 @@ impl<S: Store> Queue<S> {
         let claim = Claim {
             id: self.session().random.id(),
             by: self.identity(),
+            consumer: informer.consumer.clone(),
+            out_of_turn,
             visibility_seconds: seconds.unwrap_or_else(|| visibility_of(&spec)),
             max_attempts: spec.max_attempts,
             expired: picked.expired,
@@ -112,9 +109,11 @@ impl<S: Store> Queue<S> {
             .driver()
             .run(&register, picked.known, operation)
             .await?;
-        self.record_claim_time(self.clock().now().saturating_sub(began));
+        informer.claimed(
+            self.clock().now().saturating_sub(began),
+            outcome == Claimed::Taken,
+        );
         informer.record(&guard.1, &at);
-        self.adjust_spread(outcome == Claimed::Taken);
         if outcome != Claimed::Acquired {
             return Ok(None);
         }
@@ -258,39 +257,6 @@ impl<S: Store> Queue<S> {
                 .state
                 .spec),
         }
-    }
-
-    /// Returns how many of the first items to skip for other consumers; none if there are no
-    /// others.
-    fn spread(&self) -> usize {
-        let widest = self.0.spread.load(Ordering::Relaxed) / 16;
-        usize::try_from(self.session().random.bits() % (widest + 1)).unwrap_or_default()
-    }
-
-    /// Estimates how long other consumers need to claim an item, from this consumer's last claim.
-    fn claim_time(&self) -> Duration {
-        Duration::from_micros(self.0.claim.load(Ordering::Relaxed))
-    }
-
-    /// Records the duration of a claim.
-    fn record_claim_time(&self, time: Duration) {
-        let micros = u64::try_from(time.min(MAX_CLAIM_TIME).as_micros()).unwrap_or_default();
-        self.0.claim.store(micros, Ordering::Relaxed);
-    }
-
-    /// Skips more items after a conflict, and fewer after a success.
-    fn adjust_spread(&self, taken: bool) {
-        let next = |spread: u64| {
-            Some(if taken {
-                (spread + 16).min(MAX_SPREAD * 16)
-            } else {
-                spread.saturating_sub(4)
-            })
-        };
-        let _ = self
-            .0
-            .spread
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
     }
 }
 

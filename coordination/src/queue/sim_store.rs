@@ -193,6 +193,21 @@ impl Link {
         }
     }
 
+    /// Delays the event after this version, counted from its write: delays do not add up.
+    async fn delay_event(&self, from: u64) {
+        let written = {
+            let log = &self.simulation.lock().log;
+            log.get(log.partition_point(|written| written.revision <= from))
+                .map(|written| written.at)
+        };
+        match (&self.lag, written) {
+            (Some((random, longest)), Some(at)) => {
+                tokio::time::sleep_until(at + random.up_to(*longest)).await
+            }
+            _ => self.delay().await,
+        }
+    }
+
     async fn call<T>(
         &self,
         ask: impl FnOnce(&mut Simulation) -> Result<T, RegisterError>,
@@ -406,7 +421,7 @@ impl Store for SimStore {
             if let Some(until) = stalled {
                 tokio::time::sleep_until(until).await;
             }
-            link.delay().await;
+            link.delay_event(from).await;
             let (event, from) = {
                 let simulation = link.simulation.lock();
                 if from < simulation.compacted {

@@ -2,6 +2,7 @@
 //! faults.
 
 mod broken;
+mod consumers;
 mod limits;
 mod machine;
 

@@ -41,7 +41,9 @@ use crate::{
 };
 
 /// The numbers of clients for the minimum, and of producers and consumers for the queue.
-const SIZES: [usize; 3] = [1, 4, 16];
+const SIZES: [usize; 4] = [1, 4, 16, 64];
+/// The most producers with handles of their own, which take their numbers one after the other.
+const MOST_APART: usize = 16;
 /// The number of measurements for each row, in turns.
 const ROUNDS: usize = 2;
 /// The duration of one measurement.
@@ -69,18 +71,25 @@ pub async fn measure() -> Result<Vec<Value>> {
     let mut rows = Vec::new();
     for size in SIZES {
         let (mut floor, mut serial, mut ours) = (Vec::new(), Vec::new(), Vec::new());
+        let mut consumers = Vec::new();
         for round in 0..ROUNDS {
             floor.push(bare(&cluster, size, round).await?);
             if size == 1 {
                 serial.push(one_after_the_other(&cluster, round).await?);
             }
-            ours.push(flow(&cluster, size, round).await?);
+            if size <= MOST_APART {
+                ours.push(flow(&cluster, size, Producers::Apart, round).await?);
+            }
+            consumers.push(flow(&cluster, size, Producers::Together, round).await?);
         }
         rows.push(row(&format!("floor-{size}"), &floor));
         if size == 1 {
             rows.push(row("quorate-serial", &serial));
         }
-        rows.push(row(&format!("quorate-{size}"), &ours));
+        if size <= MOST_APART {
+            rows.push(row(&format!("quorate-{size}"), &ours));
+        }
+        rows.push(row(&format!("consumers-{size}"), &consumers));
     }
     rows.push(redelivery(&cluster).await?);
     print(&rows);
@@ -181,6 +190,8 @@ async fn written(
         by: "floor".into(),
         visibility_seconds: 30,
         max_attempts: 5,
+        consumer: "c".into(),
+        out_of_turn: false,
         expired: None,
     };
     let Step::Write(claimed, Claimed::Acquired) = new.claim(&claim) else {
@@ -227,25 +238,42 @@ async fn one_after_the_other(cluster: &Cluster, round: usize) -> Result<Round> {
     })
 }
 
-/// Runs producers and consumers, each with its own client. A message's latency is from the start of
+/// Who sends the messages.
+#[derive(Clone, Copy)]
+enum Producers {
+    /// As many handles as there are consumers.
+    Apart,
+    /// Concurrent callers of one handle, so that the consumers limit the rate.
+    Together,
+}
+
+/// Runs producers, and consumers with their own clients. A message's latency is from the start of
 /// sending to its acknowledgement.
-async fn flow(cluster: &Cluster, size: usize, round: usize) -> Result<Round> {
+async fn flow(cluster: &Cluster, size: usize, producers: Producers, round: usize) -> Result<Round> {
+    let (handles, callers) = match producers {
+        Producers::Apart => (size, size),
+        Producers::Together => (1, AHEAD * size),
+    };
     let kubeconfig = cluster.kubeconfig(0);
-    let clients = try_join_all((0..2 * size).map(|_| client(&kubeconfig))).await?;
-    let name = format!("flow-{size}-{round}");
+    let clients = try_join_all((0..handles + size).map(|_| client(&kubeconfig))).await?;
+    let name = format!("flow-{size}-{callers}-{round}");
     made(&clients[0], &name).await?;
-    let begin = Instant::now() + WARM_UP;
+    // Each consumer needs a few messages to find its place.
+    let begin = Instant::now() + WARM_UP * u32::try_from(size.div_ceil(8))?;
     let (room, sent, done) = (
         Semaphore::new(AHEAD * size),
         AtomicUsize::new(0),
         AtomicUsize::new(0),
     );
-    let (producers, consumers) = clients.split_at(size);
-    let produce = try_join_all(producers.iter().enumerate().map(|(number, client)| {
-        let queue = handle(client.clone(), &name, &format!("producer-{number}"));
+    let (producers, consumers) = clients.split_at(handles);
+    let producers = producers
+        .iter()
+        .enumerate()
+        .map(|(number, client)| handle(client.clone(), &name, &format!("producer-{number}")))
+        .collect::<Result<Vec<_>>>()?;
+    let produce = try_join_all(producers.iter().cycle().take(callers).map(|queue| {
         let (room, sent) = (&room, &sent);
         async move {
-            let queue = queue?;
             while begin.elapsed() < TIME {
                 let Ok(Ok(permit)) = timeout(Duration::from_millis(100), room.acquire()).await
                 else {
@@ -381,14 +409,18 @@ async fn redelivery(cluster: &Cluster) -> Result<Value> {
 }
 
 fn row(name: &str, rounds: &[Round]) -> Value {
-    throughput(("queue", name, "items/s"), "client", TIME, rounds)
+    let mut row = throughput(("queue", name, "items/s"), "client", TIME, rounds);
+    let share = |field: &str| row[field].as_f64().unwrap_or(f64::NAN);
+    // It is null if a consumer got nothing.
+    row["fairness"] = json!(rounded(share("client_max") / share("client_min")));
+    row
 }
 
 fn print(rows: &[Value]) {
     let number = |row: &Value, field: &str| row[field].as_f64().unwrap_or(f64::NAN);
     let name = |row: &Value| row["name"].as_str().unwrap_or_default().to_owned();
     println!(
-        "\n| queue | items/s | / floor | p50, ms | p99, ms | by consumer, in {} s |\n|---|---|---|---|---|---|",
+        "\n| queue | items/s | / floor | p50, ms | p99, ms | by consumer, in {} s | most / least |\n|---|---|---|---|---|---|---|",
         TIME.as_secs()
     );
     for row in rows.iter().filter(|row| row["bench"] == "queue") {
@@ -407,10 +439,11 @@ fn print(rows: &[Value]) {
         let (p50, p99) = (number(row, "p50"), number(row, "p99"));
         let ratio = value / floor;
         println!(
-            "| {} | {value:.0} | {ratio:.2} | {p50:.1} | {p99:.1} | {} to {} |",
+            "| {} | {value:.0} | {ratio:.2} | {p50:.1} | {p99:.1} | {} to {} | {:.2} |",
             name(row),
             row["client_min"],
-            row["client_max"]
+            row["client_max"],
+            number(row, "fairness")
         );
     }
     for row in rows.iter().filter(|row| row["bench"] == "queue-redelivery") {

@@ -35,6 +35,8 @@ fn claim(id: &str, expired: Option<Heartbeat>) -> Claim {
         by: format!("pod-{id}"),
         visibility_seconds: 30,
         max_attempts: MAX,
+        consumer: "c".into(),
+        out_of_turn: false,
         expired,
     }
 }

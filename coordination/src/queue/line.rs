@@ -1,0 +1,248 @@
+//! The line of a queue's consumers, by which they choose different items without further writes. It
+//! is pure, and only saves conflicts: every claim is still a compare-and-swap.
+//!
+//! All consumers watch the same events in the same order. A consumer joins the line when it has
+//! finished an item, and leaves it by its next claim. **The n-th in line claims the n-th ready
+//! item.** A claim removes one such pair, and new consumers and items come last. So the other pairs
+//! stay the same, and consumers agree on them even if their watches lag.
+
+use std::{
+    collections::{BTreeMap, HashMap, VecDeque},
+    time::Duration,
+};
+
+use super::{
+    item::Item,
+    item_cache::{ItemCache, MAX_ITEMS},
+};
+use crate::{Version, Versioned};
+
+/// The most places in the line.
+const MAX_PLACES: usize = 1024;
+/// The most items over which consumers without a place spread.
+const MAX_SPREAD: usize = 64;
+/// After this many claims without one by another consumer, a consumer is alone.
+const ALONE_AFTER: u32 = 8;
+/// A turn lasts as long as this many claims, within the next two limits.
+const CLAIMS_PER_TURN: u32 = 4;
+const SHORTEST_TURN: Duration = Duration::from_millis(50);
+const LONGEST_TURN: Duration = Duration::from_secs(1);
+
+/// The line as one handle sees it.
+#[derive(Default)]
+pub(super) struct Line {
+    /// The id of this handle.
+    own: String,
+    watched: Watched,
+    /// The first available item, and since when it is the first.
+    first: Option<(String, Duration)>,
+    /// Over how many items this handle spreads while it has no place; 0 while it is alone.
+    spread: usize,
+    /// Its claims since the last one by another consumer.
+    in_a_row: u32,
+    /// The average duration of its claims.
+    claim_time: Duration,
+}
+
+/// What follows from list and watch alone. Replies to own calls would make it differ between
+/// consumers.
+#[derive(Default)]
+struct Watched {
+    /// The ids of handles. A handle with several callers has several places.
+    places: VecDeque<String>,
+    ready: BTreeMap<Arrival, String>,
+    items: HashMap<String, WatchedItem>,
+}
+
+/// Orders ready items: redeliveries first, and then by version. By sequence number, a slow send
+/// would come between the others, and change all pairs after it.
+type Arrival = (bool, u64);
+
+#[derive(PartialEq)]
+enum WatchedItem {
+    Ready(Arrival),
+    /// The number of the attempt, and its consumer.
+    Claimed(i64, Option<String>),
+}
+
+/// A caller that looks for an item.
+#[derive(Clone, Copy)]
+pub(super) struct Caller {
+    /// A random number.
+    pub lot: usize,
+    /// The last version in a reply before the call. Its event may give the caller a place.
+    pub replied: u64,
+}
+
+/// What a caller does next. Times are by the session's clock.
+pub(super) enum Choice<T> {
+    /// Claims this item.
+    Claim { item: T, out_of_turn: bool },
+    /// Leaves the available items to other consumers, until a change or this time.
+    Yield(Duration),
+    /// Waits for an item, or for the claim that expires at this time.
+    Nothing(Option<Duration>),
+}
+
+impl Line {
+    pub fn new(own: &str) -> Self {
+        Self {
+            own: own.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Forgets all events, since some may be missing.
+    pub fn clear(&mut self) {
+        self.watched = Watched::default();
+    }
+
+    /// Records a live item from the list or the watch.
+    pub fn updated<V: Version>(&mut self, name: &str, at: &Versioned<Item, V>) {
+        let status = &at.state.status;
+        let item = if at.state.is_ready() {
+            WatchedItem::Ready((status.attempts == 0, at.version.token()))
+        } else {
+            WatchedItem::Claimed(status.attempts, status.consumer.clone())
+        };
+        if self.watched.items.get(name) == Some(&item) {
+            return;
+        }
+        let before = self.watched.remove(name);
+        if self.watched.items.len() >= MAX_ITEMS {
+            return;
+        }
+        match &item {
+            WatchedItem::Ready(arrival) => {
+                self.watched.join(before);
+                self.watched.ready.insert(*arrival, name.to_owned());
+            }
+            WatchedItem::Claimed(_, consumer) => {
+                if consumer.as_ref() != Some(&self.own) {
+                    self.in_a_row = 0;
+                }
+                self.watched.leave(consumer.as_ref(), status.out_of_turn);
+            }
+        }
+        self.watched.items.insert(name.to_owned(), item);
+    }
+
+    /// Records that the watch has reported the end of an item.
+    pub fn removed(&mut self, name: &str) {
+        let consumer = self.watched.remove(name);
+        self.watched.join(consumer);
+    }
+
+    /// Records a claim of this handle, and whether another consumer was first.
+    pub fn claimed(&mut self, took: Duration, lost: bool) {
+        self.claim_time = took.max((self.claim_time * 7 + took) / 8);
+        self.in_a_row = if lost {
+            0
+        } else {
+            self.in_a_row.saturating_add(1)
+        };
+        self.spread = match self.spread {
+            spread if lost => (spread * 2).clamp(2, MAX_SPREAD),
+            _ if self.in_a_row >= ALONE_AFTER => 0,
+            spread => spread.div_ceil(2),
+        };
+    }
+
+    /// Chooses the name of the item to claim.
+    pub fn choose<V: Version>(
+        &mut self,
+        cache: &ItemCache<V>,
+        caller: Caller,
+        now: Duration,
+    ) -> Choice<String> {
+        let claim = |name: &String, out_of_turn| Choice::Claim {
+            item: name.clone(),
+            out_of_turn,
+        };
+        let Some(lowest) = cache.available(now).next() else {
+            self.first = None;
+            return Choice::Nothing(cache.next_expiry());
+        };
+        if self.spread == 0 {
+            return claim(lowest, false);
+        }
+        let Watched { places, ready, .. } = &self.watched;
+        let is_available = |name: &&String| cache.is_available(name, now);
+        // An expired claim comes before all ready items.
+        let expired = Some(lowest).filter(|name| cache.is_claimed(name));
+        let first = expired
+            .or_else(|| ready.values().find(is_available))
+            .unwrap_or(lowest);
+        self.first.take_if(|(name, _)| name != first);
+        let since = self.first.get_or_insert_with(|| (first.clone(), now)).1;
+
+        // Other callers of this handle use the places whose items are not available.
+        let mut items = ready.values();
+        let mut pairs = places.iter().map(|id| (id, items.next())).enumerate();
+        let own = pairs
+            .find(|(_, (id, item))| **id == self.own && item.as_ref().is_none_or(is_available));
+        let (before, item) = match own {
+            Some((0, (_, item))) => (0, expired.or(item)),
+            Some((before, (_, item))) => (before, item),
+            None if cache.watched < caller.replied => (places.len(), None),
+            // Only a claim gives a place. Without a spare item, it competes for a few of the first.
+            None => {
+                let before = places.len() + caller.lot % self.spread;
+                let spare = ready.values().nth(before).filter(is_available);
+                let lot = first
+                    .bytes()
+                    .map(usize::from)
+                    .fold(caller.lot, usize::wrapping_add);
+                (
+                    before,
+                    spare.or(lot.is_multiple_of(self.spread).then_some(first)),
+                )
+            }
+        };
+        let until = since + self.time_for(before);
+        match item {
+            Some(item) if item == first || now < until => claim(item, false),
+            _ if now < until => Choice::Yield(until),
+            _ => claim(first, true),
+        }
+    }
+
+    /// Returns how long the first item is left to this many consumers. It grows slowly, since all
+    /// of them may have ended.
+    fn time_for(&self, consumers: usize) -> Duration {
+        let turn = (self.claim_time * CLAIMS_PER_TURN).clamp(SHORTEST_TURN, LONGEST_TURN);
+        let consumers = f64::from(u16::try_from(consumers.max(1)).unwrap_or(u16::MAX));
+        turn.mul_f64((consumers + 1.0).log2())
+    }
+}
+
+impl Watched {
+    /// Removes an item, and returns the consumer that had it.
+    fn remove(&mut self, name: &str) -> Option<String> {
+        match self.items.remove(name)? {
+            WatchedItem::Ready(arrival) => {
+                self.ready.remove(&arrival);
+                None
+            }
+            WatchedItem::Claimed(_, consumer) => consumer,
+        }
+    }
+
+    fn join(&mut self, consumer: Option<String>) {
+        self.places.extend(consumer);
+        if self.places.len() > MAX_PLACES {
+            self.places.pop_front();
+        }
+    }
+
+    /// Removes the place of a consumer that has claimed, and those that it waited for in vain.
+    fn leave(&mut self, consumer: Option<&String>, out_of_turn: bool) {
+        let place = self.places.iter().position(|id| Some(id) == consumer);
+        match place {
+            Some(place) if out_of_turn => drop(self.places.drain(..=place)),
+            Some(place) => drop(self.places.remove(place)),
+            None if out_of_turn => self.places.clear(),
+            None => {}
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Counts the conflicts and the shares of consumers that compete, in virtual time.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use quorate_coordination::{Queue, Random, queue::SimStore};
+use quorate_crds::{DistributedQueueSpec, QueueItemState};
+use tokio::{
+    sync::Semaphore,
+    task::JoinHandle,
+    time::{Instant, sleep},
+};
+
+use super::{LIMIT, handle, queue_state, seconds};
+
+/// Consumers at work, each with a handle of its own.
+struct Crowd {
+    store: SimStore,
+    producer: Queue<SimStore>,
+    /// A permit for each acknowledgement.
+    done: Arc<Semaphore>,
+    tasks: Vec<JoinHandle<()>>,
+}
+
+impl Crowd {
+    fn new(consumers: u32, callers: u32) -> Self {
+        let spec = DistributedQueueSpec {
+            max_length: 10_000,
+            ..DistributedQueueSpec::default()
+        };
+        let store = SimStore::new(queue_state("u", spec));
+        let (done, mut tasks) = (Arc::new(Semaphore::new(0)), Vec::new());
+        for name in (0..consumers).map(|number| format!("c{number}")) {
+            let random = Arc::new(Random::from_seed(&format!("lag {name}")));
+            let queue = handle(store.clone().far(random, Duration::from_millis(10)), &name);
+            for _ in 0..callers {
+                let (queue, done) = (queue.clone(), Arc::clone(&done));
+                tasks.push(tokio::spawn(async move {
+                    while let Some(got) = queue.receive(None, LIMIT).await.unwrap() {
+                        // This consumer is lost, as far as this message knows.
+                        if got.name() != Some("abandoned") || got.attempts() > 1 {
+                            got.acknowledge().await.unwrap();
+                            done.add_permits(1);
+                        }
+                    }
+                }));
+            }
+        }
+        let producer = handle(store.clone(), "p");
+        Self {
+            store,
+            producer,
+            done,
+            tasks,
+        }
+    }
+
+    /// Passes messages through the queue, at most `ahead` at a time.
+    async fn pass(&self, messages: u32, ahead: u32) {
+        for sent in 0..messages {
+            if sent >= ahead {
+                self.done.acquire().await.unwrap().forget();
+            }
+            self.producer.send("x", None).await.unwrap();
+        }
+        self.done.acquire_many(ahead).await.unwrap().forget();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn consumers_choose_apart_and_get_equal_shares() {
+    let mut failed = Vec::new();
+    for (consumers, callers) in [(1, 1), (4, 1), (16, 1), (64, 1), (4, 4)] {
+        // Consumers that wait for messages, and messages that wait for consumers.
+        for ahead in [2, 4 * consumers * callers] {
+            let (crowd, messages) = (Crowd::new(consumers, callers), 640);
+            crowd.pass(messages, ahead).await;
+            let (conflicts, writes, began) = (
+                crowd.store.conflicts(),
+                crowd.store.log().len(),
+                Instant::now(),
+            );
+            crowd.pass(messages, ahead).await;
+            let conflicts = crowd.store.conflicts() - conflicts;
+            let mut shares: BTreeMap<_, _> = (0..consumers)
+                .map(|number| (format!("c{number}"), 0))
+                .collect();
+            for item in crowd
+                .store
+                .log()
+                .drain(writes..)
+                .filter_map(|written| written.after)
+            {
+                if item.state() == QueueItemState::Acknowledged {
+                    *shares.get_mut(&item.status.claimed_by.unwrap()).unwrap() += 1;
+                }
+            }
+            let (least, most) = (
+                shares.values().min().unwrap(),
+                shares.values().max().unwrap(),
+            );
+            let row = format!(
+                "{consumers} x {callers}, {ahead} ahead: {conflicts} conflicts, {least} to {most} each, in {:?}",
+                began.elapsed()
+            );
+            println!("{row}");
+            if conflicts > 32 || 2 * most > 3 * least {
+                failed.push(row);
+            }
+            crowd.tasks.iter().for_each(JoinHandle::abort);
+        }
+    }
+    assert!(failed.is_empty(), "{failed:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn ended_consumers_are_waited_for_only_once() {
+    let crowd = Crowd::new(32, 1);
+    crowd.pass(320, 128).await;
+    sleep(seconds(1)).await;
+    crowd.tasks[2..].iter().for_each(JoinHandle::abort);
+    let mut times = Vec::new();
+    for _ in 0..30 {
+        let began = Instant::now();
+        crowd.pass(1, 1).await;
+        times.push(began.elapsed().as_millis());
+    }
+    assert!(times.iter().all(|time| *time < 700), "{times:?}");
+    assert!(times[4..].iter().all(|time| *time < 60), "{times:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_first_in_line_redelivers_without_a_wait() {
+    let crowd = Crowd::new(16, 1);
+    crowd.pass(320, 64).await;
+    let (began, conflicts) = (Instant::now(), crowd.store.conflicts());
+    crowd.producer.send("x", Some("abandoned")).await.unwrap();
+    crowd.done.acquire().await.unwrap().forget();
+    // The timeout, its margin, and the calls.
+    assert!(
+        (31_500..31_570).contains(&began.elapsed().as_millis()),
+        "{:?}",
+        began.elapsed()
+    );
+    assert_eq!(crowd.store.conflicts(), conflicts);
+}
