@@ -13,11 +13,12 @@ use std::{
 use futures::{StreamExt, future::join_all, stream::BoxStream};
 use kube::{
     Api, Client, Resource, ResourceExt,
-    api::{ApiResource, DynamicObject, ObjectMeta, PostParams},
+    api::{ObjectMeta, Patch, PatchParams, PostParams},
     core::PartialObjectMeta,
     runtime::{WatchStreamExt, watcher},
 };
 use quorate_crds::names::RECORDED_UID;
+use serde_json::json;
 use tokio::time::sleep;
 
 use crate::{
@@ -84,7 +85,7 @@ pub(crate) fn check<S: Numbered>(metadata: &ObjectMeta) -> Result<(), Restored> 
 }
 
 /// Resumes a restored object, with `last` as the last number that was handed out. It needs
-/// permission to update the object and its status.
+/// permission to patch the object and to update its status.
 ///
 /// # Errors
 /// See [`ResumeError`].
@@ -124,22 +125,19 @@ async fn record<S: Numbered>(
     limit: Duration,
     condition: impl Fn(&ObjectMeta) -> bool,
 ) -> Result<bool, RegisterError> {
-    // Without a type, the spec goes back exactly as its author wrote it.
-    let resource = ApiResource::erase::<S::Object>(&());
-    let api: Api<DynamicObject> =
-        Api::namespaced_with(namespace.client().clone(), namespace.name(), &resource);
+    let api = namespace.api::<S::Object>();
     let object = timed_call(limit, "get", api.get_opt(name)).await?;
-    let Some(mut object) = object.filter(|object| condition(&object.metadata)) else {
+    let Some(object) = object.filter(|object| condition(object.meta())) else {
         return Ok(false);
     };
-    let uid = object.uid().unwrap_or_default();
-    object
-        .annotations_mut()
-        .insert(RECORDED_UID.to_owned(), uid);
+    // A PUT would lose against the writes of a busy counter, and rewrite the spec. The API server
+    // rejects this patch for an object with another uid.
+    let uid = object.uid();
+    let patch = Patch::Merge(json!({"metadata": {"uid": uid, "annotations": {RECORDED_UID: uid}}}));
     timed_call(
         limit,
-        "update",
-        api.replace(name, &PostParams::default(), &object),
+        "patch",
+        api.patch(name, &PatchParams::default(), &patch),
     )
     .await?;
     Ok(true)
@@ -150,7 +148,7 @@ fn is_unrecorded(metadata: &ObjectMeta) -> bool {
 }
 
 /// Records the uid of each new counter and queue, forever, in these namespaces or, if there are
-/// none, in all. It needs permission to get, list, watch and update them.
+/// none, in all. It needs permission to get, list, watch and patch them.
 pub async fn record_uids(client: Client, namespaces: &[String]) {
     let cluster = KubeNamespace::default_of(client);
     let all = namespaces.is_empty().then_some(None);

@@ -1,6 +1,8 @@
 //! Counters on a real API server: the rules of the CRD, histories with injected faults, and client
 //! processes that are killed and stopped together with their API server.
 
+mod stored;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{

@@ -1092,6 +1092,8 @@ async fn gc_counts_releases_and_deletes_messages() {
                 .counts
                 .unwrap();
             if counts.acknowledged == 0 {
+                let each = Payload::from("x").stored_bytes();
+                assert_eq!((counts.bytes, counts.sent_bytes), (3 * each, 4 * each));
                 Ok(())
             } else {
                 Err(format!("{counts:?}"))

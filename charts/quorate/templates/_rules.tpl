@@ -33,7 +33,7 @@
 # Records the uid of counters and queues in an annotation, by which a restored one is recognised.
 - apiGroups: [quorate.io]
   resources: [distributedcounters, distributedqueues]
-  verbs: [get, list, watch, update]
+  verbs: [get, list, watch, patch]
 # Cleans up queues.
 - apiGroups: [quorate.io]
   resources: [distributedqueues, queueitems]

@@ -1,4 +1,5 @@
-//! Reads and writes the buckets of a counter's idempotency keys, and reads the clock that ages them.
+//! Reads and writes the buckets of a counter's idempotency keys, and reads the clock that ages
+//! them.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -62,7 +62,8 @@ impl<S: Store> Queue<S> {
                     }
                     caller = informer.caller();
                 }
-                // This may exceed `wait`: a caller is not told of an empty queue while it has items.
+                // This may exceed `wait`: a caller is not told of an empty queue while it has
+                // items.
                 Choice::Yield(end) => {
                     let _ = timeout(end.saturating_sub(self.clock().now()), changed).await;
                 }

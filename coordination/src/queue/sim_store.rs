@@ -202,7 +202,7 @@ impl Link {
         };
         match (&self.lag, written) {
             (Some((random, longest)), Some(at)) => {
-                tokio::time::sleep_until(at + random.up_to(*longest)).await
+                tokio::time::sleep_until(at + random.up_to(*longest)).await;
             }
             _ => self.delay().await,
         }
