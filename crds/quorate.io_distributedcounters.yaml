@@ -87,15 +87,26 @@ spec:
                 maxLength: 16
                 pattern: ^[0-9a-f]{16}$
                 type: string
+              keyMoves:
+                default: 0
+                description: |-
+                  How often keys were moved to CounterKeyBuckets. A writer reads a bucket again after each
+                  move.
+                format: int64
+                minimum: 0.0
+                type: integer
+                x-kubernetes-validations:
+                - message: status.keyMoves never falls
+                  rule: self >= oldSelf
               keys:
                 additionalProperties:
-                  description: 'An operation done under an idempotency key: `BEFORE MIN MAX TIME OPERATION`. The value before it; spec.min and spec.max at that time, or -; the time by the writer''s clock; the operation, which is `get`, `add 5` or `set 3 to 4`.'
+                  description: 'An operation done under an idempotency key: `BEFORE MIN MAX TIME OPERATION`. The value before it; spec.min and spec.max at that time, or -; the time by the API server''s clock; the operation, which is `get`, `add 5` or `set 3 to 4`.'
                   maxLength: 160
                   pattern: ^-?[0-9]{1,19} (-|-?[0-9]{1,19}) (-|-?[0-9]{1,19}) [-0-9:TZ]{20} (get|(add|set) [-0-9to ]{1,60})$
                   type: string
                 description: |-
-                  The operations done under idempotency keys, by a hash of the key. They are kept for at least
-                  an hour.
+                  The latest operations done under idempotency keys, by a hash of the key. Earlier ones are in
+                  CounterKeyBuckets.
                 maxProperties: 1024
                 type: object
                 x-kubernetes-map-type: atomic

@@ -80,6 +80,16 @@ spec:
                 maximum: 1000.0
                 minimum: 1.0
                 type: integer
+              maxBytes:
+                default: 134217728
+                description: |-
+                  The maximum size of all stored messages, including dead letters and acknowledged messages
+                  that are still kept. A message counts as its payload in JSON and 2 KiB. From 1 MiB to 1 GiB;
+                  the default is 128 MiB.
+                format: int64
+                maximum: 1073741824.0
+                minimum: 1048576.0
+                type: integer
               maxLength:
                 default: 1000
                 description: |-
@@ -116,6 +126,12 @@ spec:
                     format: int64
                     minimum: 0.0
                     type: integer
+                  bytes:
+                    default: 0
+                    description: The size of all these messages.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
                   claimed:
                     description: Messages delivered and not acknowledged yet.
                     format: int64
@@ -128,6 +144,12 @@ spec:
                     type: integer
                   ready:
                     description: Messages ready for delivery.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  sentBytes:
+                    default: 0
+                    description: status.sentBytes at the time of the count.
                     format: int64
                     minimum: 0.0
                     type: integer
@@ -153,6 +175,12 @@ spec:
                 default: 0
                 description: The Lamport stamp of the last message.
                 format: int64
+                type: integer
+              sentBytes:
+                default: 0
+                description: The size of all messages that were ever assigned a number.
+                format: int64
+                minimum: 0.0
                 type: integer
               sequence:
                 default: 0

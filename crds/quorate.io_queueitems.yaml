@@ -137,6 +137,10 @@ spec:
                 description: The consumer's name, which is the pod's name.
                 maxLength: 253
                 type: string
+              consumer:
+                description: The random id of the consumer's handle. Consumers take turns by it.
+                maxLength: 64
+                type: string
               extensions:
                 default: 0
                 description: How often the current attempt was extended.
@@ -158,6 +162,9 @@ spec:
                 description: Why the message was released or dead-lettered.
                 maxLength: 1024
                 type: string
+              outOfTurn:
+                description: Whether the consumers before this one have missed their turns.
+                type: boolean
               receipt:
                 description: 'The receipt of the current attempt: its number, a ''-'' and a random id.'
                 maxLength: 64
