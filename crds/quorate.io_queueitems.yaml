@@ -138,7 +138,7 @@ spec:
                 maxLength: 253
                 type: string
               consumer:
-                description: The random id of the consumer's handle. Consumers take turns by it.
+                description: The random id of the consumer. Consumers take turns by it.
                 maxLength: 64
                 type: string
               extensions:

@@ -320,7 +320,7 @@ pub struct QueueItemStatus {
     #[schemars(length(max = 253))]
     pub claimed_by: Option<String>,
 
-    /// The random id of the consumer's handle. Consumers take turns by it.
+    /// The random id of the consumer. Consumers take turns by it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub consumer: Option<String>,

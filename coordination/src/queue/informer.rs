@@ -42,8 +42,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct QueueInformer<S: Store> {
     pub store: Arc<S>,
     pub session: Session,
-    /// The id of this handle in the line of consumers.
-    pub consumer: String,
     shared: Arc<SharedCache<VersionOf<S>>>,
     watch_task: WatchTask,
 }
@@ -95,9 +93,8 @@ impl<S: Store> Drop for QueueInformer<S> {
 
 impl<S: Store> QueueInformer<S> {
     pub fn new(store: S, session: Session) -> Self {
-        let consumer = session.random.id();
         let cache = CacheState {
-            line: Line::new(&consumer),
+            line: Line::new(&session.random.id()),
             items: ItemCache::new(),
             queue: None,
             highest_sequence: 0,
@@ -114,7 +111,6 @@ impl<S: Store> QueueInformer<S> {
         Self {
             store: Arc::new(store),
             session,
-            consumer,
             shared,
             watch_task: WatchTask::default(),
         }
@@ -205,14 +201,9 @@ impl<S: Store> QueueInformer<S> {
         let now = self.session.clock.now();
         let CacheState { items, line, .. } = &mut *self.shared.cache.lock();
         match line.choose(items, caller, now) {
-            Choice::Claim { item, out_of_turn } => {
-                items
-                    .pick(item)
-                    .map_or(Choice::Nothing(None), |item| Choice::Claim {
-                        item,
-                        out_of_turn,
-                    })
-            }
+            Choice::Claim(name, turn) => items
+                .pick(name)
+                .map_or(Choice::Nothing(None), |pick| Choice::Claim(pick, turn)),
             Choice::Yield(until) => Choice::Yield(until),
             Choice::Nothing(expiry) => Choice::Nothing(expiry),
         }

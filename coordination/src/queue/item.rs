@@ -52,7 +52,7 @@ pub struct Claim {
     pub id: String,
     /// The consumer's name, shown to users.
     pub by: String,
-    /// The random id of the consumer's handle.
+    /// The random id of the consumer.
     pub consumer: String,
     /// Whether the consumers before this one have missed their turns.
     pub out_of_turn: bool,

@@ -30,7 +30,7 @@ pub(super) struct ItemCache<V> {
     payloads: usize,
     /// The version up to which the list and the watch have reported all changes.
     pub watched: u64,
-    /// The version of the last reply that was recorded.
+    /// The highest version in a reply since the last list.
     pub replied: u64,
     /// Whether items were dropped for lack of room, since the last list began.
     pub overflowed: bool,
@@ -73,7 +73,7 @@ impl<V: Version> ItemCache<V> {
     pub fn record_reply(&mut self, name: &str, at: &Versioned<Item, V>, now: Duration) {
         let is_news = at.state.is_live() && at.version.token() > self.watched;
         if is_news || self.entries.contains_key(name) {
-            self.replied = at.version.token();
+            self.replied = self.replied.max(at.version.token());
             self.upsert(name, at.clone(), now);
         }
     }
@@ -140,7 +140,7 @@ impl<V: Version> ItemCache<V> {
 
     /// Removes all items that a list of this version does not have.
     pub fn retain_listed(&mut self, names: &HashSet<String>, token: u64) {
-        self.watched = token;
+        (self.watched, self.replied) = (token, token);
         let old: Vec<String> = self
             .entries
             .keys()
@@ -193,6 +193,17 @@ impl<V: Version> ItemCache<V> {
         self.entries
             .get(name)
             .is_some_and(|entry| entry.at.state.state() == QueueItemState::Claimed)
+    }
+
+    /// Returns whether this handle is claiming an item.
+    pub fn is_picked(&self, name: &str) -> bool {
+        self.entries.get(name).is_some_and(|entry| entry.claiming)
+    }
+
+    /// Returns the id of the consumer that has an item.
+    pub fn consumer(&self, name: &str) -> Option<&str> {
+        let item = &self.entries.get(name)?.at.state;
+        item.status.consumer.as_deref().filter(|_| item.is_live())
     }
 
     /// Makes a picked item available to others of this handle again.

@@ -34,6 +34,9 @@ pub(super) struct Line {
     /// The id of this handle.
     own: String,
     watched: Watched,
+    /// The items that this handle claims or holds. It has each as another consumer, whose id is the
+    /// handle's and this number.
+    busy: BTreeMap<usize, String>,
     /// The first available item, and since when it is the first.
     first: Option<(String, Duration)>,
     /// Over how many items this handle spreads while it has no place; 0 while it is alone.
@@ -48,7 +51,7 @@ pub(super) struct Line {
 /// consumers.
 #[derive(Default)]
 struct Watched {
-    /// The ids of handles. A handle with several callers has several places.
+    /// The ids of the consumers.
     places: VecDeque<String>,
     ready: BTreeMap<Arrival, String>,
     items: HashMap<String, WatchedItem>,
@@ -70,14 +73,20 @@ enum WatchedItem {
 pub(super) struct Caller {
     /// A random number.
     pub lot: usize,
-    /// The last version in a reply before the call. Its event may give the caller a place.
+    /// The highest version in a reply before the call. Its event may give the caller a place.
     pub replied: u64,
+}
+
+/// What a claim tells the other consumers.
+pub(super) struct Turn {
+    pub consumer: String,
+    pub out_of_turn: bool,
 }
 
 /// What a caller does next. Times are by the session's clock.
 pub(super) enum Choice<T> {
     /// Claims this item.
-    Claim { item: T, out_of_turn: bool },
+    Claim(T, Turn),
     /// Leaves the available items to other consumers, until a change or this time.
     Yield(Duration),
     /// Waits for an item, or for the claim that expires at this time.
@@ -118,7 +127,11 @@ impl Line {
                 self.watched.ready.insert(*arrival, name.to_owned());
             }
             WatchedItem::Claimed(_, consumer) => {
-                if consumer.as_ref() != Some(&self.own) {
+                if consumer
+                    .as_ref()
+                    .and_then(|id| number(&self.own, id))
+                    .is_none()
+                {
                     self.in_a_row = 0;
                 }
                 self.watched.leave(consumer.as_ref(), status.out_of_turn);
@@ -155,16 +168,19 @@ impl Line {
         caller: Caller,
         now: Duration,
     ) -> Choice<String> {
-        let claim = |name: &String, out_of_turn| Choice::Claim {
-            item: name.clone(),
-            out_of_turn,
-        };
         let Some(lowest) = cache.available(now).next() else {
             self.first = None;
             return Choice::Nothing(cache.next_expiry());
         };
+        self.busy.retain(|own, name| {
+            cache.is_picked(name)
+                || cache.consumer(name).and_then(|id| number(&self.own, id)) == Some(*own)
+        });
+        let idle = (0..=self.busy.len())
+            .find(|own| !self.busy.contains_key(own))
+            .unwrap_or_default();
         if self.spread == 0 {
-            return claim(lowest, false);
+            return self.claim(idle, lowest.clone(), false);
         }
         let Watched { places, ready, .. } = &self.watched;
         let is_available = |name: &&String| cache.is_available(name, now);
@@ -176,14 +192,15 @@ impl Line {
         self.first.take_if(|(name, _)| name != first);
         let since = self.first.get_or_insert_with(|| (first.clone(), now)).1;
 
-        // Other callers of this handle use the places whose items are not available.
         let mut items = ready.values();
-        let mut pairs = places.iter().map(|id| (id, items.next())).enumerate();
-        let own = pairs
-            .find(|(_, (id, item))| **id == self.own && item.as_ref().is_none_or(is_available));
+        let own = places.iter().enumerate().find_map(|(before, id)| {
+            let item = items.next();
+            let own = number(&self.own, id).filter(|own| !self.busy.contains_key(own))?;
+            Some((own, before, item.filter(is_available)))
+        });
         let (before, item) = match own {
-            Some((0, (_, item))) => (0, expired.or(item)),
-            Some((before, (_, item))) => (before, item),
+            Some((_, 0, item)) => (0, expired.or(item)),
+            Some((_, before, item)) => (before, item),
             None if cache.watched < caller.replied => (places.len(), None),
             // Only a claim gives a place. Without a spare item, it competes for a few of the first.
             None => {
@@ -199,12 +216,25 @@ impl Line {
                 )
             }
         };
+        let own = own.map_or(idle, |(own, ..)| own);
         let until = since + self.time_for(before);
         match item {
-            Some(item) if item == first || now < until => claim(item, false),
+            Some(item) if item == first || now < until => self.claim(own, item.clone(), false),
             _ if now < until => Choice::Yield(until),
-            _ => claim(first, true),
+            _ => self.claim(own, first.clone(), true),
         }
+    }
+
+    fn claim(&mut self, own: usize, name: String, out_of_turn: bool) -> Choice<String> {
+        self.busy.insert(own, name.clone());
+        let consumer = format!("{}-{own}", self.own);
+        Choice::Claim(
+            name,
+            Turn {
+                consumer,
+                out_of_turn,
+            },
+        )
     }
 
     /// Returns how long the first item is left to this many consumers. It grows slowly, since all
@@ -214,6 +244,15 @@ impl Line {
         let consumers = f64::from(u16::try_from(consumers.max(1)).unwrap_or(u16::MAX));
         turn.mul_f64((consumers + 1.0).log2())
     }
+}
+
+/// Returns the number of a consumer, if it belongs to this handle.
+fn number(handle: &str, consumer: &str) -> Option<usize> {
+    consumer
+        .strip_prefix(handle)?
+        .strip_prefix('-')?
+        .parse()
+        .ok()
 }
 
 impl Watched {

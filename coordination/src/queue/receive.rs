@@ -11,7 +11,7 @@ use super::{
     item::{Claim, Claimed, Item, StaleReason},
     item_cache::Pick,
     limits,
-    line::Choice,
+    line::{Choice, Turn},
     name::check_id,
     store::{Store, VersionOf},
 };
@@ -56,8 +56,8 @@ impl<S: Store> Queue<S> {
                 return Err(error);
             }
             match informer.pick(caller) {
-                Choice::Claim { item, out_of_turn } => {
-                    if let Some(delivery) = self.claim(item, seconds, out_of_turn).await? {
+                Choice::Claim(item, turn) => {
+                    if let Some(delivery) = self.claim(item, seconds, turn).await? {
                         return Ok(Some(delivery));
                     }
                     caller = informer.caller();
@@ -85,7 +85,10 @@ impl<S: Store> Queue<S> {
         &self,
         picked: Pick<VersionOf<S>>,
         seconds: Option<i64>,
-        out_of_turn: bool,
+        Turn {
+            consumer,
+            out_of_turn,
+        }: Turn,
     ) -> Result<Option<Delivery<S>>, QueueError> {
         let informer = &self.0.informer;
         let guard = PickGuard(informer, picked.name);
@@ -93,7 +96,7 @@ impl<S: Store> Queue<S> {
         let claim = Claim {
             id: self.session().random.id(),
             by: self.identity(),
-            consumer: informer.consumer.clone(),
+            consumer,
             out_of_turn,
             visibility_seconds: seconds.unwrap_or_else(|| visibility_of(&spec)),
             max_attempts: spec.max_attempts,

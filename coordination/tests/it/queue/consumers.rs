@@ -72,8 +72,11 @@ async fn consumers_choose_apart_and_get_equal_shares() {
     for (consumers, callers) in [(1, 1), (4, 1), (16, 1), (64, 1), (4, 4)] {
         // Consumers that wait for messages, and messages that wait for consumers.
         for ahead in [2, 4 * consumers * callers] {
-            let (crowd, messages) = (Crowd::new(consumers, callers), 640);
-            crowd.pass(messages, ahead).await;
+            let (crowd, messages) = (Crowd::new(consumers, callers), 10 * consumers.max(32));
+            // Each consumer needs a few messages to find its place.
+            crowd
+                .pass(if ahead == 2 { messages } else { 320 }, ahead)
+                .await;
             let (conflicts, writes, began) = (
                 crowd.store.conflicts(),
                 crowd.store.log().len(),
@@ -103,7 +106,7 @@ async fn consumers_choose_apart_and_get_equal_shares() {
                 began.elapsed()
             );
             println!("{row}");
-            if conflicts > 32 || 2 * most > 3 * least {
+            if conflicts > 16 || 2 * most > 3 * least {
                 failed.push(row);
             }
             crowd.tasks.iter().for_each(JoinHandle::abort);
@@ -141,5 +144,6 @@ async fn the_first_in_line_redelivers_without_a_wait() {
         "{:?}",
         began.elapsed()
     );
-    assert_eq!(crowd.store.conflicts(), conflicts);
+    // The consumer that abandoned it has no place, and competes.
+    assert!(crowd.store.conflicts() <= conflicts + 1);
 }
