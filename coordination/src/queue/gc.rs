@@ -1,8 +1,8 @@
 //! Garbage collection for queues, done by one process for all of them: the operator.
 //!
 //! It deletes expired items, releases items of dead consumers if no other consumer does, and
-//! updates the counts. **It only frees space**: queues work without it, and all its tasks can
-//! safely run twice.
+//! updates the counts. **It only frees space**: queues work without it until they reach
+//! `spec.maxBytes`, and all its tasks can safely run twice.
 //!
 //! The age of an item is measured by the API server's clock, which records the time of each write.
 //! An expired claim is detected by local observation, as consumers do.
@@ -10,26 +10,28 @@
 use std::{collections::HashMap, time::Duration};
 
 use futures::{StreamExt, future::join_all, stream};
-use jiff::{Timestamp, fmt::rfc2822};
+use jiff::Timestamp;
 use kube::{
     Api, Client, ResourceExt,
-    api::{ApiResource, DeleteParams, ListParams, ObjectMeta, Preconditions},
-    core::Object,
+    api::{DeleteParams, ListParams, ObjectMeta, Preconditions},
     runtime::watcher::{self, Event},
 };
 use quorate_client::{Raw, error_chain, timed, watch};
 use quorate_crds::{
     DistributedQueue, DistributedQueueSpec, QueueCounts, QueueItem, QueueItemState, QueueItemStatus,
 };
-use serde::{Deserialize, Serialize};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{
     item::{Heartbeat, Item},
     object::queue_uid,
+    payload::Payload,
     state::QueueState,
 };
-use crate::{KubeNamespace, KubeRegister, KubeState, Session, Step, Versioned, lock::observer_ttl};
+use crate::{
+    KubeNamespace, KubeRegister, KubeState, Session, Step, Versioned, lock::observer_ttl,
+    server_time::server_time,
+};
 
 /// The longest delay before a broken watch is retried.
 const LONGEST_DELAY: Duration = Duration::from_secs(15);
@@ -57,6 +59,8 @@ pub struct ItemSummary {
     pub named: bool,
     /// Its position in the queue.
     pub sequence: i64,
+    /// What it counts towards `spec.maxBytes`.
+    pub bytes: i64,
     /// Its status.
     pub status: QueueItemStatus,
     /// When it was last written, by the API server's clock.
@@ -133,6 +137,7 @@ pub fn counts<'a>(items: impl IntoIterator<Item = &'a ItemSummary>, sequence: i6
             QueueItemState::Acknowledged => &mut counts.acknowledged,
         };
         *of_state += 1;
+        counts.bytes += item.bytes;
     }
     counts
 }
@@ -154,16 +159,6 @@ fn expired(item: &ItemSummary, now: Duration) -> Option<Heartbeat> {
     })
 }
 
-/// An item without its payload, which may be large.
-type PartialItem = Object<PartialItemSpec, QueueItemStatus>;
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct PartialItemSpec {
-    queue: String,
-    sequence: i64,
-    name: Option<String>,
-}
-
 /// Runs garbage collection forever, in these namespaces or, if there are none, in all.
 ///
 /// It needs permission to get, list and watch distributedqueues and queueitems, to update the
@@ -182,14 +177,13 @@ pub async fn run(client: Client, namespaces: &[String], session: &Session) {
 
 /// Runs garbage collection in one namespace, or in all.
 async fn clean(client: Client, namespace: Option<&str>, session: &Session) {
-    let resource = ApiResource::erase::<QueueItem>(&());
     let queues: Api<DistributedQueue> = match namespace {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
     };
-    let items: Api<PartialItem> = match namespace {
-        Some(namespace) => Api::namespaced_with(client.clone(), namespace, &resource),
-        None => Api::all_with(client.clone(), &resource),
+    let items: Api<QueueItem> = match namespace {
+        Some(namespace) => Api::namespaced(client.clone(), namespace),
+        None => Api::all(client.clone()),
     };
     let mut queues = watch(queues, ListParams::default(), LONGEST_DELAY);
     let mut items = watch(items, ListParams::default(), LONGEST_DELAY);
@@ -253,11 +247,15 @@ fn forget<K, V>(by_uid: &mut HashMap<String, V>, object: &Raw<K>) {
 impl Collector<'_> {
     fn queue(&mut self, event: watcher::Result<Event<Raw<DistributedQueue>>>) {
         match event {
-            Ok(Event::Apply(queue) | Event::InitApply(queue)) => {
-                let Ok(queue) = queue.parse() else {
-                    return forget(&mut self.queues, &queue);
+            Ok(Event::Apply(raw) | Event::InitApply(raw)) => {
+                let readable = raw
+                    .parse()
+                    .ok()
+                    .and_then(|queue| Some((QueueState::from_object(&queue).ok()?, queue)));
+                let Some((state, queue)) = readable else {
+                    // Its clients report the reason.
+                    return forget(&mut self.queues, &raw);
                 };
-                let Ok(state) = QueueState::from_object(&queue);
                 let (namespace, name) = (queue.namespace().unwrap_or_default(), queue.name_any());
                 self.queues.insert(
                     state.uid.clone(),
@@ -282,7 +280,7 @@ impl Collector<'_> {
         }
     }
 
-    fn item(&mut self, event: watcher::Result<Event<Raw<PartialItem>>>) {
+    fn item(&mut self, event: watcher::Result<Event<Raw<QueueItem>>>) {
         match event {
             Ok(Event::Apply(item) | Event::InitApply(item)) => match item.parse() {
                 Ok(item) => self.record(&item),
@@ -304,8 +302,8 @@ impl Collector<'_> {
         }
     }
 
-    fn record(&mut self, item: &PartialItem) {
-        let status = item.status.clone().unwrap_or_default();
+    fn record(&mut self, item: &QueueItem) {
+        let Ok(Item { status, .. }) = Item::from_object(item);
         let uid = item.uid().unwrap_or_default();
         let same = self
             .items
@@ -314,6 +312,7 @@ impl Collector<'_> {
         let summary = ItemSummary {
             named: item.spec.name.is_some(),
             sequence: item.spec.sequence,
+            bytes: Payload::of(&item.spec).stored_bytes(),
             changed: changed(&item.metadata),
             since: same.map_or_else(|| self.session.clock.now(), |seen| seen.summary.since),
             status,
@@ -332,7 +331,7 @@ impl Collector<'_> {
         if !self.listed {
             return;
         }
-        let server = match server_time(&self.client).await {
+        let server = match server_time(&self.client, LIMIT).await {
             Ok(time) => time,
             Err(error) => {
                 return tracing::debug!("the time of the API server cannot be read: {error}");
@@ -357,10 +356,11 @@ impl Collector<'_> {
             stream::iter(done)
                 .for_each_concurrent(AT_A_TIME, |done| done)
                 .await;
-            let counts = counts(
+            let mut counts = counts(
                 items.into_iter().map(|(_, summary)| summary),
                 queue.state.status.sequence,
             );
+            counts.sent_bytes = queue.state.status.sent_bytes;
             if queue.state.status.counts != Some(counts) {
                 let namespace = self.cluster.sibling(&queue.namespace);
                 let register = KubeRegister::<QueueState>::new(&namespace, &queue.name, LIMIT);
@@ -447,22 +447,6 @@ fn changed(metadata: &ObjectMeta) -> Timestamp {
         .unwrap_or(Timestamp::MIN)
 }
 
-/// Returns the time by the API server's clock.
-async fn server_time(client: &Client) -> Result<Timestamp, String> {
-    let request = http::Request::get("/version")
-        .body(kube::client::Body::empty())
-        .map_err(|e| e.to_string())?;
-    let answer = timed(LIMIT, client.send(request)).await;
-    let answer = answer.map_err(|cause| cause.to_string())?;
-    let date = answer
-        .headers()
-        .get(http::header::DATE)
-        .and_then(|date| date.to_str().ok())
-        .unwrap_or_default();
-    let time = rfc2822::parse(date).map_err(|error| format!("{date:?} is not a date: {error}"))?;
-    Ok(time.timestamp())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -484,6 +468,7 @@ mod tests {
         let changed = Timestamp::UNIX_EPOCH + seconds(1_000_000 - age);
         ItemSummary {
             named,
+            bytes: 3,
             sequence: 1,
             status,
             changed,
@@ -585,6 +570,8 @@ mod tests {
         ];
         let items = states.map(|state| summary(state, true, 0));
         let expected = QueueCounts {
+            bytes: 3 * i64::try_from(items.len()).unwrap(),
+            sent_bytes: 0,
             ready: 2,
             claimed: 1,
             dead: 1,
@@ -592,16 +579,5 @@ mod tests {
             sequence: 9,
         };
         assert_eq!(counts(&items, 9), expected);
-    }
-
-    #[test]
-    fn the_date_header_is_parsed() {
-        assert_eq!(
-            rfc2822::parse("Tue, 15 Nov 1994 08:12:31 GMT")
-                .unwrap()
-                .timestamp()
-                .as_second(),
-            784_887_151
-        );
     }
 }

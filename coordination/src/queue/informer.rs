@@ -20,10 +20,11 @@ use super::{
     error::QueueError,
     item::Item,
     item_cache::{ItemCache, Pick},
+    line::{Caller, Choice, Line},
     state::QueueState,
     store::{Event, MessageFilter, Store, VersionOf},
 };
-use crate::{Register, RegisterError, Session, Versioned};
+use crate::{Register, RegisterError, Session, Version, Versioned};
 
 /// The cache is dropped after this time without use, unless a claim is still observed for expiry.
 const LINGER: Duration = Duration::from_secs(300);
@@ -58,6 +59,7 @@ struct SharedCache<V> {
 
 struct CacheState<V> {
     items: ItemCache<V>,
+    line: Line,
     /// The queue as last read.
     queue: Option<QueueState>,
     /// The highest sequence number that a list or the watch has reported.
@@ -89,19 +91,10 @@ impl<S: Store> Drop for QueueInformer<S> {
     }
 }
 
-/// The result of looking for an item to claim.
-pub(super) enum PickResult<V> {
-    /// This item.
-    Pick(Box<Pick<V>>),
-    /// Only items that should be left to other consumers. This many more are needed.
-    Others(u32),
-    /// No item, until a claim expires at this time by the session's clock, if there is one.
-    Nothing(Option<Duration>),
-}
-
 impl<S: Store> QueueInformer<S> {
     pub fn new(store: S, session: Session) -> Self {
         let cache = CacheState {
+            line: Line::new(&session.random.id()),
             items: ItemCache::new(),
             queue: None,
             highest_sequence: 0,
@@ -195,19 +188,30 @@ impl<S: Store> QueueInformer<S> {
         self.shared.changed.notified()
     }
 
-    /// See [`ItemCache::pick`].
-    pub fn pick(&self, leave: usize) -> PickResult<VersionOf<S>> {
+    /// Returns a caller that begins to look for an item.
+    pub fn caller(&self) -> Caller {
+        Caller {
+            lot: usize::try_from(self.session.random.bits() >> 32).unwrap_or_default(),
+            replied: self.shared.cache.lock().items.replied,
+        }
+    }
+
+    /// See [`Line::choose`] and [`ItemCache::pick`].
+    pub fn pick(&self, caller: Caller) -> Choice<Pick<VersionOf<S>>> {
         let now = self.session.clock.now();
-        let mut cache = self.shared.cache.lock();
-        if let Some(pick) = cache.items.pick(now, leave) {
-            return PickResult::Pick(Box::new(pick));
+        let CacheState { items, line, .. } = &mut *self.shared.cache.lock();
+        match line.choose(items, caller, now) {
+            Choice::Claim(name, turn) => items
+                .pick(name)
+                .map_or(Choice::Nothing(None), |pick| Choice::Claim(pick, turn)),
+            Choice::Yield(until) => Choice::Yield(until),
+            Choice::Nothing(expiry) => Choice::Nothing(expiry),
         }
-        match cache.items.available(now).count() {
-            0 => PickResult::Nothing(cache.items.next_expiry()),
-            free => PickResult::Others(
-                u32::try_from((leave + 1).saturating_sub(free)).unwrap_or(u32::MAX),
-            ),
-        }
+    }
+
+    /// See [`Line::claimed`].
+    pub fn claimed(&self, took: Duration, lost: bool) {
+        self.shared.cache.lock().line.claimed(took, lost);
     }
 
     /// See [`ItemCache::finish_pick`].
@@ -228,7 +232,7 @@ impl<S: Store> QueueInformer<S> {
         if !at.state.exists() {
             cache.items.remove(name);
         } else if cache.queue.is_some() {
-            cache.items.upsert(name, at.clone(), now);
+            cache.items.record_reply(name, at, now);
         }
         drop(cache);
         self.shared.changed.notify_waiters();
@@ -274,6 +278,8 @@ impl<S: Store> QueueWatcher<S> {
             }
             cache.queue = Some(queue.clone());
             cache.highest_sequence = queue.status.sequence;
+            cache.items.overflowed = false;
+            cache.line.clear();
         });
         let mut each = |name: String, at: Versioned<Item, _>| {
             if at.state.queue_uid == queue.uid {
@@ -319,7 +325,7 @@ impl<S: Store> QueueWatcher<S> {
                     }
                     event = timeout(WATCH_TIMEOUT, events.next()) => match event {
                         Ok(Some(Event::Updated(name, at))) => {
-                            from = crate::Version::token(&at.version);
+                            from = at.version.token();
                             let uid = self.with_cache(|cache| cache.queue.as_ref().map(|queue| queue.uid.clone()));
                             if uid.as_deref() == Some(&at.state.queue_uid) {
                                 self.record(&name, *at);
@@ -328,7 +334,7 @@ impl<S: Store> QueueWatcher<S> {
                         }
                         Ok(Some(Event::Removed(name, token))) => {
                             from = token;
-                            self.with_cache(|cache| cache.items.remove_older(&name, token));
+                            self.remove(&name, token);
                         }
                         Ok(Some(Event::Bookmark(token))) => from = token,
                         Ok(Some(Event::Interrupted(why))) => break Some(why),
@@ -363,7 +369,7 @@ impl<S: Store> QueueWatcher<S> {
             let same = cache.queue.as_ref().is_some_and(|old| old.uid == queue.uid);
             let before = std::mem::replace(previous_sequence, queue.status.sequence);
             cache.queue = Some(queue);
-            same && before <= cache.highest_sequence
+            same && before <= cache.highest_sequence && !cache.items.needs_list()
         }))
     }
 
@@ -371,8 +377,19 @@ impl<S: Store> QueueWatcher<S> {
         let now = self.session.clock.now();
         self.with_cache(|cache| {
             cache.highest_sequence = cache.highest_sequence.max(at.state.spec.sequence);
+            cache.items.watched = cache.items.watched.max(at.version.token());
+            cache.line.updated(name, &at);
             cache.items.upsert(name, at, now);
         });
+    }
+
+    fn remove(&self, name: &str, token: u64) {
+        self.with_cache(|cache| {
+            cache.items.watched = token;
+            cache.items.remove_older(name, token);
+            cache.line.removed(name);
+        });
+        self.shared.changed.notify_waiters();
     }
 
     fn fail(&self, error: QueueError) {
@@ -401,6 +418,7 @@ impl<S: Store> QueueWatcher<S> {
             self.with_cache(|cache| {
                 (cache.items, cache.queue, cache.synced, cache.error) =
                     (ItemCache::new(), None, false, None);
+                cache.line.clear();
             });
             *watch_task = None;
         }

@@ -1,4 +1,4 @@
-//! The cache of a queue's live items, which selects the next item to claim. It is pure: callers
+//! The cache of a queue's live items. It is pure: callers
 //! pass in what was seen, and when.
 //!
 //! A claim has expired if its heartbeat has not changed for its whole visibility timeout, plus a
@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_crds::QueueItemState;
+use quorate_crds::{MAX_QUEUE_LENGTH, QueueItemState};
 
 use super::{
     item::{Heartbeat, Item},
@@ -19,6 +19,8 @@ use crate::{Version, Versioned, lock::observer_ttl};
 
 /// The most bytes of cached payloads. Claiming an item beyond them begins with a read.
 const PAYLOADS: usize = 16 << 20;
+/// The most cached items. Only a program that ignores `spec.maxLength` creates more.
+pub(super) const MAX_ITEMS: usize = 2 * MAX_QUEUE_LENGTH as usize;
 
 /// The live items of a queue.
 pub(super) struct ItemCache<V> {
@@ -26,6 +28,12 @@ pub(super) struct ItemCache<V> {
     /// The same items by sequence number.
     order: BTreeSet<(i64, String)>,
     payloads: usize,
+    /// The version up to which the list and the watch have reported all changes.
+    pub watched: u64,
+    /// The highest version in a reply since the last list.
+    pub replied: u64,
+    /// Whether items were dropped for lack of room, since the last list began.
+    pub overflowed: bool,
 }
 
 struct Entry<V> {
@@ -54,7 +62,25 @@ impl<V: Version> ItemCache<V> {
             entries: HashMap::new(),
             order: BTreeSet::new(),
             payloads: 0,
+            watched: 0,
+            replied: 0,
+            overflowed: false,
         }
+    }
+
+    /// Records an item from the reply to a call. The watch may have reported its removal before the
+    /// reply came, and will not report it again.
+    pub fn record_reply(&mut self, name: &str, at: &Versioned<Item, V>, now: Duration) {
+        let is_news = at.state.is_live() && at.version.token() > self.watched;
+        if is_news || self.entries.contains_key(name) {
+            self.replied = self.replied.max(at.version.token());
+            self.upsert(name, at.clone(), now);
+        }
+    }
+
+    /// Returns whether items were dropped, and there is room for them now.
+    pub fn needs_list(&self) -> bool {
+        self.overflowed && self.entries.len() < MAX_ITEMS / 2
     }
 
     /// Records an item, unless a newer version is known.
@@ -93,6 +119,12 @@ impl<V: Version> ItemCache<V> {
                 claiming,
             },
         );
+        if self.entries.len() > MAX_ITEMS
+            && let Some((_, last)) = self.order.last().cloned()
+        {
+            self.remove(&last);
+            self.overflowed = true;
+        }
     }
 
     /// Removes an item that left the live items at this version, unless a newer version is known.
@@ -108,6 +140,7 @@ impl<V: Version> ItemCache<V> {
 
     /// Removes all items that a list of this version does not have.
     pub fn retain_listed(&mut self, names: &HashSet<String>, token: u64) {
+        (self.watched, self.replied) = (token, token);
         let old: Vec<String> = self
             .entries
             .keys()
@@ -131,10 +164,8 @@ impl<V: Version> ItemCache<V> {
         }
     }
 
-    /// Returns the first available item after skipping `leave` of them for other consumers. It is
-    /// not returned again until [`ItemCache::finish_pick`].
-    pub fn pick(&mut self, now: Duration, leave: usize) -> Option<Pick<V>> {
-        let name = self.available(now).nth(leave)?.clone();
+    /// Returns an item to claim. It is not available again until [`ItemCache::finish_pick`].
+    pub fn pick(&mut self, name: String) -> Option<Pick<V>> {
         let entry = self.entries.get_mut(&name)?;
         entry.claiming = true;
         let known = entry.whole.then(|| entry.at.clone());
@@ -148,10 +179,31 @@ impl<V: Version> ItemCache<V> {
     /// Returns the items that can be claimed.
     pub fn available(&self, now: Duration) -> impl Iterator<Item = &String> {
         let names = self.order.iter().map(|(_, name)| name);
-        names.filter(move |name| {
-            let entry = self.entries.get(*name);
-            entry.is_some_and(|entry| !entry.claiming && entry.due().is_some_and(|due| due <= now))
-        })
+        names.filter(move |name| self.is_available(name, now))
+    }
+
+    /// Returns whether an item can be claimed.
+    pub fn is_available(&self, name: &str, now: Duration) -> bool {
+        let entry = self.entries.get(name);
+        entry.is_some_and(|entry| !entry.claiming && entry.due().is_some_and(|due| due <= now))
+    }
+
+    /// Returns whether an item has a claim, which may have expired.
+    pub fn is_claimed(&self, name: &str) -> bool {
+        self.entries
+            .get(name)
+            .is_some_and(|entry| entry.at.state.state() == QueueItemState::Claimed)
+    }
+
+    /// Returns whether this handle is claiming an item.
+    pub fn is_picked(&self, name: &str) -> bool {
+        self.entries.get(name).is_some_and(|entry| entry.claiming)
+    }
+
+    /// Returns the id of the consumer that has an item.
+    pub fn consumer(&self, name: &str) -> Option<&str> {
+        let item = &self.entries.get(name)?.at.state;
+        item.status.consumer.as_deref().filter(|_| item.is_live())
     }
 
     /// Makes a picked item available to others of this handle again.
@@ -237,6 +289,8 @@ mod tests {
             by: "c".into(),
             visibility_seconds: 10,
             max_attempts: 5,
+            consumer: "c".into(),
+            out_of_turn: false,
             expired: item.heartbeat(),
         };
         let Step::Write(next, Claimed::Acquired) = item.claim(&claim) else {
@@ -253,8 +307,13 @@ mod tests {
         Duration::from_secs(seconds)
     }
 
+    fn pick(cache: &mut ItemCache<u64>, now: Duration, skip: usize) -> Option<Pick<u64>> {
+        let name = cache.available(now).nth(skip)?.clone();
+        cache.pick(name)
+    }
+
     fn picked(cache: &mut ItemCache<u64>, now: u64, skip: usize) -> Option<String> {
-        let name = cache.pick(seconds(now), skip)?.name;
+        let name = pick(cache, seconds(now), skip)?.name;
         cache.finish_pick(&name);
         Some(name)
     }
@@ -280,13 +339,15 @@ mod tests {
             (None, 3),
             "there are no more"
         );
-        let names: Vec<String> = std::iter::from_fn(|| cache.pick(seconds(0), 0))
+        let names: Vec<String> = std::iter::from_fn(|| pick(&mut cache, seconds(0), 0))
             .map(|pick| pick.name)
             .collect();
         assert_eq!(names, ["a", "b", "c"]);
         cache.finish_pick("b");
         assert_eq!(
-            cache.pick(seconds(0), 0).map(|pick| pick.name).as_deref(),
+            pick(&mut cache, seconds(0), 0)
+                .map(|pick| pick.name)
+                .as_deref(),
             Some("b")
         );
     }
@@ -297,10 +358,10 @@ mod tests {
         let first = claimed(&item(1, "x"), "r");
         cache.upsert("a", at(first.clone(), 5), seconds(100));
         assert_eq!(cache.next_expiry(), Some(Duration::from_millis(110_500)));
-        assert!(cache.pick(seconds(110), 0).is_none());
+        assert!(pick(&mut cache, seconds(110), 0).is_none());
         // A label was added: the version is newer, and the heartbeat is the same.
         cache.upsert("a", at(first.clone(), 6), seconds(108));
-        let pick = cache.pick(seconds(111), 0).unwrap();
+        let pick = pick(&mut cache, seconds(111), 0).unwrap();
         assert_eq!(
             (pick.expired, pick.known),
             (first.heartbeat(), None),
@@ -360,7 +421,44 @@ mod tests {
             panic!("it is held")
         };
         cache.upsert("a", at(back, 6), seconds(0));
-        assert!(cache.pick(seconds(0), 0).unwrap().known.is_none());
+        assert!(pick(&mut cache, seconds(0), 0).unwrap().known.is_none());
+    }
+
+    #[test]
+    fn a_reply_after_the_removal_leaves_nothing() {
+        let mut cache = ItemCache::new();
+        let held = claimed(&item(1, "x"), "r");
+        let Step::Write(done, _) = held.acknowledge("1-r") else {
+            panic!("it is held")
+        };
+        cache.upsert("a", at(held.clone(), 5), seconds(0));
+        cache.remove_older("a", 6);
+        cache.watched = 6;
+        for late in [
+            at(item(1, "x"), 4),
+            at(held, 5),
+            at(done.clone(), 6),
+            at(done, 7),
+        ] {
+            cache.record_reply("a", &late, seconds(0));
+            assert!(cache.entries.is_empty(), "{late:?}");
+        }
+        cache.record_reply("b", &at(item(2, "x"), 8), seconds(0));
+        assert_eq!(cache.live(), 1, "a reply before its event is recorded");
+    }
+
+    #[test]
+    fn the_cache_keeps_the_first_of_too_many_items() {
+        let mut cache = ItemCache::new();
+        for number in (1..=20_005).rev() {
+            cache.upsert(&number.to_string(), at(item(number, ""), 1), seconds(0));
+        }
+        assert_eq!((cache.live(), cache.needs_list()), (MAX_ITEMS, false));
+        assert!(cache.known("1").is_some() && cache.known("20001").is_none());
+        for number in 1..=10_001 {
+            cache.remove(&number.to_string());
+        }
+        assert!(cache.needs_list());
     }
 
     #[test]
@@ -375,8 +473,8 @@ mod tests {
             );
         }
         assert_eq!((cache.payloads, cache.live()), (PAYLOADS, 300));
-        assert!(cache.pick(seconds(0), 255).unwrap().known.is_some());
-        assert!(cache.pick(seconds(0), 255).unwrap().known.is_none());
+        assert!(pick(&mut cache, seconds(0), 255).unwrap().known.is_some());
+        assert!(pick(&mut cache, seconds(0), 255).unwrap().known.is_none());
         for number in 1..=300 {
             cache.remove(&format!("i{number}"));
         }

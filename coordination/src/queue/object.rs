@@ -5,14 +5,29 @@ use std::convert::Infallible;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource, api::ObjectMeta};
-use quorate_crds::{DistributedQueue, QueueItem, names};
+use quorate_crds::{DistributedQueue, MAX_VISIBILITY_SECONDS, QueueCounts, QueueItem, names};
 
-use super::{item::Item, state::QueueState};
-use crate::KubeState;
+use super::{item::Item, limits, state::QueueState};
+use crate::{
+    KubeState, OutOfRange,
+    out_of_range::MAX_COUNT,
+    restore::{self, Numbered, Restored},
+};
+
+/// Reasons why a DistributedQueue cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidQueue {
+    /// The object exceeds a limit.
+    #[error(transparent)]
+    OutOfRange(#[from] OutOfRange),
+    /// The object was restored from a backup.
+    #[error(transparent)]
+    Restored(#[from] Restored),
+}
 
 impl KubeState for QueueState {
     type Object = DistributedQueue;
-    type Error = Infallible;
+    type Error = InvalidQueue;
 
     const IN_STATUS: bool = true;
 
@@ -21,7 +36,9 @@ impl KubeState for QueueState {
         None
     }
 
-    fn from_object(object: &DistributedQueue) -> Result<Self, Infallible> {
+    fn from_object(object: &DistributedQueue) -> Result<Self, InvalidQueue> {
+        restore::check::<Self>(&object.metadata)?;
+        limits::stored(object)?;
         Ok(Self {
             uid: object.metadata.uid.clone().unwrap_or_default(),
             spec: object.spec.clone(),
@@ -35,6 +52,24 @@ impl KubeState for QueueState {
             spec: self.spec.clone(),
             status: Some(self.status.clone()),
         }
+    }
+}
+
+impl Numbered for QueueState {
+    const COMMAND: &'static str = "queue";
+
+    fn last(object: &DistributedQueue) -> Option<i64> {
+        Some(object.status.as_ref()?.sequence)
+    }
+
+    fn resume(&mut self, last: i64) {
+        self.status.sequence = last;
+        // The messages belonged to the old object.
+        self.status.counts = Some(QueueCounts {
+            sequence: last,
+            sent_bytes: self.status.sent_bytes,
+            ..QueueCounts::default()
+        });
     }
 }
 
@@ -56,10 +91,15 @@ impl KubeState for Item {
     }
 
     fn from_object(object: &QueueItem) -> Result<Self, Infallible> {
+        // One invalid message must not stop the queue, so its numbers are cut to their limits. The
+        // API server rejects an extension that counts on from a cut number.
+        let mut status = object.status.clone().unwrap_or_default();
+        status.extensions = status.extensions.min(MAX_COUNT);
+        status.visibility_seconds = status.visibility_seconds.min(Some(MAX_VISIBILITY_SECONDS));
         Ok(Self {
             queue_uid: queue_uid(&object.metadata),
             spec: object.spec.clone(),
-            status: object.status.clone().unwrap_or_default(),
+            status,
         })
     }
 

@@ -2,6 +2,8 @@
 //! faults.
 
 mod broken;
+mod consumers;
+mod limits;
 mod machine;
 
 use std::{

@@ -477,7 +477,7 @@ impl From<QueueError> for Problem {
             QueueError::Operation(error) => error.into(),
             QueueError::Invalid(Invalid::Message { .. }) => Self::not_found(detail),
             QueueError::Invalid(_) => Self::invalid(detail),
-            QueueError::Full { .. } => Self::new(
+            QueueError::Full { .. } | QueueError::NoSpace { .. } => Self::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "queue-full",
                 "The queue is full",
