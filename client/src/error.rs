@@ -95,6 +95,8 @@ impl fmt::Display for Cause {
 pub fn describe(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) => format!("{} ({})", status.message, status.code),
+        // The parser's error would quote the response.
+        kube::Error::SerdeError(_) => "the response is not the expected object".to_owned(),
         other => error_chain(other),
     }
 }

@@ -17,6 +17,9 @@ pub const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// A member's name and its client.
 pub type NamedClient = (String, Client);
 
+/// Makes the client for a member's kubeconfig, as [`quorate_client::client`] does.
+pub type Connect<'a> = &'a (dyn Fn(Config) -> kube::Result<Client> + Sync);
+
 /// Two members are the same cluster. They would fail together, yet each would count towards the
 /// majority.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -70,7 +73,7 @@ pub async fn members(
         .map_err(|failure| unread(failure.to_string()))?;
     let found =
         found.ok_or_else(|| unread("it does not exist: create it (docs/quorum.md)".to_owned()))?;
-    let members = clients(own, namespace, &found).await;
+    let members = clients(own, namespace, &found, &quorate_client::client).await;
     let uids = cluster_uids(&members).await;
     check_distinct(uids.iter().map(|(name, uid)| (*name, uid.as_str())))
         .map_err(|same| ClusterQuorumError::Same { set: set(), same })?;
@@ -79,9 +82,14 @@ pub async fn members(
 
 /// Returns a client for each member of `set`, which is stored in the cluster of `own`. If a
 /// member's kubeconfig is missing or unusable, every call of its client fails with the reason.
-pub async fn clients(own: &Client, namespace: &str, set: &ClusterQuorum) -> Vec<NamedClient> {
+pub async fn clients(
+    own: &Client,
+    namespace: &str,
+    set: &ClusterQuorum,
+    connect: Connect<'_>,
+) -> Vec<NamedClient> {
     join_all(set.spec.members.iter().map(|member| async move {
-        let client = match client(own, namespace, member).await {
+        let client = match client(own, namespace, member, connect).await {
             Ok(client) => client,
             Err(why) => failing_client(why),
         };
@@ -94,7 +102,12 @@ pub async fn clients(own: &Client, namespace: &str, set: &ClusterQuorum) -> Vec<
 /// object that is read is a Secret.
 const MAX_RESPONSE_MIB: usize = 4;
 
-async fn client(own: &Client, namespace: &str, member: &ClusterMember) -> Result<Client, String> {
+async fn client(
+    own: &Client,
+    namespace: &str,
+    member: &ClusterMember,
+    connect: Connect<'_>,
+) -> Result<Client, String> {
     let Some(KubeconfigRef { name, key }) = &member.kubeconfig_secret_ref else {
         return Ok(own.clone());
     };
@@ -123,7 +136,7 @@ async fn client(own: &Client, namespace: &str, member: &ClusterMember) -> Result
     })?;
     check_tls(&config).map_err(problem)?;
     config.connect_timeout = Some(CALL_TIMEOUT);
-    quorate_client::client(config)
+    connect(config)
         .map(|client| quorate_client::bounded(client, MAX_RESPONSE_MIB))
         .map_err(|_| problem("contains a certificate or a key that cannot be used"))
 }

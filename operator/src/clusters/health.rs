@@ -27,6 +27,26 @@ pub struct MemberInfo {
     pub round_trip: Duration,
 }
 
+const NO_API_SERVER: &str =
+    "it does not respond like an API server: check the server in its kubeconfig";
+
+impl MemberInfo {
+    /// Accepts only what has the form of a version and of a uid, since the status shows both.
+    pub(super) fn checked(self) -> Result<Self, String> {
+        let has_form = |text: &str, is_allowed: fn(char) -> bool| {
+            text.len() <= 64 && text.chars().all(is_allowed)
+        };
+        let is_valid = self.version.starts_with("v1.")
+            && has_form(&self.version, |c| {
+                c.is_ascii_alphanumeric() || "+-._".contains(c)
+            })
+            && has_form(&self.uid, |c| c.is_ascii_hexdigit() || c == '-');
+        is_valid
+            .then_some(self)
+            .ok_or_else(|| NO_API_SERVER.to_owned())
+    }
+}
+
 /// Explains an error and its remedy.
 #[must_use]
 pub fn describe_error(error: &kube::Error, namespace: &str) -> String {
@@ -36,14 +56,14 @@ pub fn describe_error(error: &kube::Error, namespace: &str) -> String {
                 .to_owned()
         }
         kube::Error::Api(status) if status.code == 403 => format!(
-            "access is forbidden: {}; bind the ClusterRole quorate-members in that cluster (docs/quorum.md)",
-            status.message
+            "access is forbidden: in that cluster, bind the ClusterRole quorate-members in namespace {namespace}, and quorate-cluster-identity in kube-system (docs/quorum.md)"
         ),
         kube::Error::Api(status) if status.code == 404 => format!(
             "it does not know the kind Acceptor: install the CustomResourceDefinitions of this version in that cluster ({} in namespace {namespace})",
             status.message
         ),
         kube::Error::Api(status) => format!("{} ({})", status.message, status.code),
+        kube::Error::SerdeError(_) => NO_API_SERVER.to_owned(),
         other => {
             let mut deepest: &dyn Error = other;
             while let Some(cause) = deepest.source() {

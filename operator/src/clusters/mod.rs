@@ -31,6 +31,7 @@ use tokio::{
 use crate::{
     Key, Operator,
     api::{ApiError, call, in_scope, scopes},
+    egress::{Allowlist, Connector, member_client},
 };
 
 /// The interval between two probes of the members.
@@ -42,6 +43,7 @@ const CONCURRENT_PROBES: usize = 4;
 /// The ClusterQuorums with their clients.
 #[derive(Default)]
 pub struct Clusters {
+    allowed: Allowlist,
     open: Mutex<HashMap<Key, Arc<QuorumClients>>>,
 }
 
@@ -84,6 +86,15 @@ impl QuorumClients {
 }
 
 impl Clusters {
+    /// Connects only to members at these destinations.
+    #[must_use]
+    pub fn new(allowed: Allowlist) -> Self {
+        Self {
+            allowed,
+            ..Self::default()
+        }
+    }
+
     /// The clients of a ClusterQuorum, which is probed first if it is new. Returns `None` if it
     /// does not exist.
     ///
@@ -169,9 +180,11 @@ async fn probe_quorum(operator: &Operator, cluster_quorum: &ClusterQuorum) -> Re
     let known = operator.clusters.lock().get(&key).cloned();
     let secrets = secret_versions(&operator.client, cluster_quorum).await;
     let known = known.filter(|open| open.spec == cluster_quorum.spec && open.secrets == secrets);
+    let connector = Connector::new(&operator.clusters.allowed, &key.namespace);
+    let connect = |config| member_client(&connector, config);
     let members = match &known {
         Some(open) => open.members.clone(),
-        None => clients(&operator.client, &key.namespace, cluster_quorum).await,
+        None => clients(&operator.client, &key.namespace, cluster_quorum, &connect).await,
     };
     let probes = join_all(
         members
@@ -262,6 +275,6 @@ async fn probe_member(name: &str, client: &Client, namespace: &str) -> Probe {
     });
     Probe {
         name: name.to_owned(),
-        info,
+        info: info.and_then(MemberInfo::checked),
     }
 }

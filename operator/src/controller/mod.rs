@@ -98,14 +98,14 @@ pub async fn run(
         } else {
             client.clone()
         },
-        gates: GateClient::new(allowed_destinations, reveal_gate_values),
+        gates: GateClient::new(allowed_destinations.clone(), reveal_gate_values),
         store: namespace_budget_mib.map_or_else(Store::default, Store::with_budget),
         metrics: Metrics::default(),
         health: Health::new(watches::watch_names(&namespaces)),
         namespaces,
         refresh_volumes,
         serves_coordination: !disable_coordination,
-        clusters: Clusters::default(),
+        clusters: Clusters::new(allowed_destinations),
         agreements: Agreements::default(),
     });
     tracing::info!(address = %listener.local_addr()?, "listening");

@@ -8,6 +8,8 @@
 mod allowlist;
 mod connector;
 mod lookup;
+mod member;
 
 pub use allowlist::Allowlist;
 pub use connector::{Connector, describe_failure};
+pub use member::member_client;

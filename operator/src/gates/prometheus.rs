@@ -1,5 +1,6 @@
 //! The request and the response of a Prometheus query. Pure.
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_crds::PrometheusGate;
 use serde_json::Value;
 
@@ -7,21 +8,9 @@ use super::GateError;
 
 /// Returns what is appended to the URL of Prometheus.
 pub fn path_and_query(gate: &PrometheusGate) -> String {
-    format!("/api/v1/query?query={}", percent_encoded(&gate.query))
-}
-
-fn percent_encoded(text: &str) -> String {
-    use std::fmt::Write;
-    text.bytes().fold(
-        String::with_capacity(text.len() * 3),
-        |mut encoded, byte| {
-            if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-                encoded.push(char::from(byte));
-            } else {
-                let _ = write!(encoded, "%{byte:02X}");
-            }
-            encoded
-        },
+    format!(
+        "/api/v1/query?query={}",
+        utf8_percent_encode(&gate.query, NON_ALPHANUMERIC)
     )
 }
 

@@ -1,0 +1,168 @@
+//! The client for the API server of a ClusterQuorum's member.
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use http::{HeaderValue, Response, Uri, header::CONTENT_TYPE};
+use http_body_util::{Either, Full};
+use hyper::body::{Bytes, Incoming};
+use hyper_util::{
+    client::legacy::{
+        self,
+        connect::proxy::{SocksV5, Tunnel},
+    },
+    rt::{TokioExecutor, TokioIo},
+};
+use kube::{Client, Config, client::ConfigExt};
+use percent_encoding::percent_decode_str;
+use serde_json::json;
+use tokio::net::TcpStream;
+use tower::{BoxError, ServiceBuilder, ServiceExt, service_fn};
+
+use super::{Connector, connector::DestinationError, describe_failure};
+
+/// Returns a client that only connects to allowed addresses, and whose errors have no text of the
+/// server. kube's own builder takes no connector.
+///
+/// # Errors
+/// TLS or the credentials cannot be set up.
+pub fn member_client(connector: &Connector, config: Config) -> kube::Result<Client> {
+    let (connector, proxy) = (connector.clone(), config.proxy_url.clone());
+    let tcp = service_fn(move |url| connect(connector.clone(), proxy.clone(), url));
+    let tls = config.rustls_https_connector_with_connector(tcp)?;
+    let service = ServiceBuilder::new()
+        .layer(config.base_uri_layer())
+        .option_layer(config.auth_layer()?)
+        .layer(config.extra_headers_layer()?)
+        .map_response(without_error_text)
+        .map_err(|error: legacy::Error| BoxError::from(describe_failure(&error)))
+        .service(legacy::Client::builder(TokioExecutor::new()).build(tls));
+    Ok(quorate_client::wrap(Client::new(
+        service,
+        config.default_namespace,
+    )))
+}
+
+async fn connect(
+    connector: Connector,
+    proxy: Option<Uri>,
+    url: Uri,
+) -> Result<TokioIo<TcpStream>, BoxError> {
+    let Some(proxy) = proxy else {
+        return connector.oneshot(url).await;
+    };
+    // The proxy may know names that cannot be resolved here.
+    if let Err(refused @ DestinationError::NotAllowed) = connector.addresses(&url).await {
+        return Err(refused.into());
+    }
+    match proxy.scheme_str() {
+        Some("http") => {
+            let authorization = proxy_authorization(&proxy);
+            let mut tunnel = Tunnel::new(proxy, connector);
+            if let Some(authorization) = authorization {
+                tunnel = tunnel.with_auth(authorization);
+            }
+            Ok(tunnel.oneshot(url).await?)
+        }
+        Some("socks5") => Ok(SocksV5::new(proxy, connector)
+            .oneshot(url)
+            .await
+            .map_err(|_| "its proxy is not allowed, or cannot connect to it")?),
+        _ => Err("its proxy needs an address with http:// or socks5://".into()),
+    }
+}
+
+fn proxy_authorization(proxy: &Uri) -> Option<HeaderValue> {
+    let (user, _) = proxy.authority()?.as_str().rsplit_once('@')?;
+    let user: Vec<u8> = percent_decode_str(user).collect();
+    format!("Basic {}", STANDARD.encode(user)).parse().ok()
+}
+
+/// Replaces the body of an error by a `Status` that only has its code.
+fn without_error_text(mut response: Response<Incoming>) -> Response<Either<Incoming, Full<Bytes>>> {
+    let code = response.status();
+    if code.is_success() {
+        return response.map(Either::Left);
+    }
+    // Without this header, the client takes the delay from `Retry-After`.
+    response.headers_mut().remove(CONTENT_TYPE);
+    let message = code.canonical_reason().unwrap_or("an error");
+    let status = json!({"status": "Failure", "code": code.as_u16(), "message": message, "reason": message.replace(' ', "")});
+    response.map(|_| Either::Right(status.to_string().into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_client::describe;
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::TcpListener,
+    };
+
+    use super::*;
+
+    /// Returns the URL of a server that is no API server, and responds with a secret. It also
+    /// accepts `CONNECT` with the password `p@ss`, and then responds itself.
+    async fn stranger(code: u16) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let mut request = [0; 1024];
+                let _ = stream.read(&mut request).await;
+                if String::from_utf8_lossy(&request).contains("Basic dTpwQHNz") {
+                    let _ = stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await;
+                    let _ = stream.read(&mut request).await;
+                }
+                let response = format!("HTTP/1.1 {code} hunter2\r\n\r\n\"hunter2\"");
+                let _ = stream.write_all(response.as_bytes()).await;
+            }
+        });
+        url
+    }
+
+    async fn error(allowed: &str, server: &str, proxy: Option<&str>) -> String {
+        let mut config = Config::new(server.parse().unwrap());
+        config.proxy_url = proxy.map(|url| url.parse().unwrap());
+        config.root_cert = Some(Vec::new());
+        let client =
+            member_client(&Connector::new(&allowed.parse().unwrap(), "shop"), config).unwrap();
+        describe(&client.apiserver_version().await.unwrap_err())
+    }
+
+    #[tokio::test]
+    async fn a_member_and_its_proxy_need_allowed_addresses() {
+        let here = stranger(403).await;
+        let proxy = here.replace("//", "//u:p%40ss@");
+        for (allowed, server, proxy, expected) in [
+            ("*", &*here, None, "is not allowed"),
+            ("127.0.0.1", &here, None, "(403)"),
+            (
+                "127.0.0.2",
+                "http://127.0.0.2",
+                Some(&*proxy),
+                "is not allowed",
+            ),
+            (
+                "127.0.0.1",
+                "http://127.0.0.2",
+                Some(&proxy),
+                "is not allowed",
+            ),
+            ("127.0.0.0/8", "http://127.0.0.2", Some(&proxy), "(403)"),
+        ] {
+            let error = error(allowed, server, proxy).await;
+            assert!(error.contains(expected), "{allowed} {server}: {error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn errors_have_no_text_of_a_members_server() {
+        for code in [200, 302, 404, 500] {
+            let error = error("127.0.0.1", &stranger(code).await, None).await;
+            assert!(!error.contains("hunter2"), "{error}");
+        }
+        // Negative control.
+        let plain = Client::try_from(Config::new(stranger(500).await.parse().unwrap())).unwrap();
+        let error = describe(&plain.apiserver_version().await.unwrap_err());
+        assert!(error.contains("hunter2"), "{error}");
+    }
+}
