@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use futures::future::join_all;
 use http::Request;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
-use kube::{Api, Client, client::Body, config::Kubeconfig};
+use kube::{Api, Client, Config, client::Body, config::Kubeconfig};
 use quorate_client::{ConnectError, config_of};
 use quorate_crds::{ClusterMember, ClusterQuorum, KubeconfigRef};
 

@@ -13,7 +13,7 @@ use futures::{
 use tokio::time::{Instant, timeout_at};
 
 use super::{Accepted, AcceptorReply, Ballot, Value, majority_of};
-use crate::{Versioned, kube_register::WATCH_SECONDS};
+use crate::{Versioned, kube_register::watch_seconds};
 
 /// How long a ballot may lack a majority before a read must decide on it: a watch may be broken, or
 /// its proposer may have crashed.
@@ -72,7 +72,7 @@ pub(super) fn watch<S: Value>(
     let events = stream::select_all(
         numbered.map(|(member, changes)| changes.map(move |change| (member, change))),
     );
-    let end = Instant::now() + Duration::from_secs(WATCH_SECONDS.into());
+    let end = Instant::now() + Duration::from_secs(watch_seconds().into());
     stream::unfold(Some((learner, events)), move |state| async move {
         let (mut learner, mut events) = state?;
         while Instant::now() < end {
