@@ -587,8 +587,57 @@ async fn invalid_cluster_quorums_are_reported_and_not_used() {
         assert!(error.contains(why), "{error}");
     }
 
-    // Users cannot let the operator read Secrets that they may not get themselves, and permission
-    // to use registers does not include deciding on configs.
+    check_rights_of_a_developer(&member).await;
+
+    // Configs whose ClusterQuorum is missing or unusable.
+    let config = |name: &str, set: &str| {
+        json!({
+            "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig", "metadata": {"name": name},
+            "spec": {"agreement": {"clusterQuorumRef": {"name": set}}, "layers": [{"name": "a", "inline": {}}], "files": [{"path": "a.yaml"}]}
+        })
+    };
+    for (name, set, why) in [
+        (
+            "lonely",
+            "nothing",
+            "ClusterQuorum default/nothing does not exist",
+        ),
+        (
+            "doubled",
+            "twins",
+            "ClusterQuorum default/twins cannot be used: members eu and us are the same cluster",
+        ),
+    ] {
+        member.apply(&config(name, set)).unwrap();
+        let message = wait_for("the reason to be reported", || async {
+            let ready = condition(&member.get("dcfg", name), "Ready");
+            if ready["reason"] == "AgreementFailed" {
+                Ok(ready)
+            } else {
+                Err(ready.to_string())
+            }
+        });
+        let message = message.await.unwrap()["message"]
+            .as_str()
+            .unwrap()
+            .to_owned();
+        assert!(message.contains(why), "{message}");
+    }
+    let secrets: Api<Secret> = Api::default_namespaced(member.cluster.client().await.unwrap());
+    assert!(
+        secrets
+            .list(&ListParams::default())
+            .await
+            .unwrap()
+            .items
+            .iter()
+            .all(|s| !s.name_any().contains(".quorate"))
+    );
+}
+
+/// Users cannot let the operator read Secrets that they may not get themselves, and permission
+/// to use registers does not include deciding on configs.
+async fn check_rights_of_a_developer(member: &Member) {
     let cluster = &member.cluster;
     cluster
         .kubectl(&[
@@ -637,9 +686,12 @@ async fn invalid_cluster_quorums_are_reported_and_not_used() {
         .await
         .unwrap();
     }
-    let error = make(&cluster_quorum("theirs", &json!([other("us", "twin")])))
-        .unwrap_err()
-        .to_string();
+    let error = make(&cluster_quorum(
+        "theirs",
+        &json!([{"name": "us", "kubeconfigSecretRef": {"name": "twin"}}]),
+    ))
+    .unwrap_err()
+    .to_string();
     assert!(
         error.contains(
             "this ClusterQuorum uses the kubeconfig in Secret twin, which you may not get"
@@ -659,49 +711,4 @@ async fn invalid_cluster_quorums_are_reported_and_not_used() {
         "{error}"
     );
     make(&acceptor("lock.nightly")).unwrap();
-
-    // Configs whose ClusterQuorum is missing or unusable.
-    let config = |name: &str, set: &str| {
-        json!({
-            "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig", "metadata": {"name": name},
-            "spec": {"agreement": {"clusterQuorumRef": {"name": set}}, "layers": [{"name": "a", "inline": {}}], "files": [{"path": "a.yaml"}]}
-        })
-    };
-    for (name, set, why) in [
-        (
-            "lonely",
-            "nothing",
-            "ClusterQuorum default/nothing does not exist",
-        ),
-        (
-            "doubled",
-            "twins",
-            "ClusterQuorum default/twins cannot be used: members eu and us are the same cluster",
-        ),
-    ] {
-        member.apply(&config(name, set)).unwrap();
-        let message = wait_for("the reason to be reported", || async {
-            let ready = condition(&member.get("dcfg", name), "Ready");
-            if ready["reason"] == "AgreementFailed" {
-                Ok(ready)
-            } else {
-                Err(ready.to_string())
-            }
-        });
-        let message = message.await.unwrap()["message"]
-            .as_str()
-            .unwrap()
-            .to_owned();
-        assert!(message.contains(why), "{message}");
-    }
-    let secrets: Api<Secret> = Api::default_namespaced(member.cluster.client().await.unwrap());
-    assert!(
-        secrets
-            .list(&ListParams::default())
-            .await
-            .unwrap()
-            .items
-            .iter()
-            .all(|s| !s.name_any().contains(".quorate"))
-    );
 }

@@ -233,7 +233,7 @@ mod tests {
         let spec = lease.spec.insert(LeaseSpec::default());
         spec.holder_identity = Some("manager".into());
         let holder = MemberState::from_object(&lease).unwrap().holder.unwrap();
-        assert_eq!(holder.ttl, UNSTATED_TTL);
+        assert_eq!(holder.ttl, Duration::from_secs(15));
     }
 
     #[test]

@@ -39,11 +39,13 @@ pub(super) async fn publish(
         sources,
         unknown,
         mut snapshot,
-    }) = observe::read_view(operator, config).await?
+    }) = Box::pin(observe::read_view(operator, config)).await?
     else {
         return Ok(None);
     };
-    ensure_supported(&config.name_any(), &snapshot)?;
+    if let Some(error) = unsupported(&config.name_any(), &snapshot) {
+        return Err(error);
+    }
     attempt.step("writing the log and events");
     Box::pin(archive_published(operator, config, &mut snapshot)).await?;
     // These events come before the next step, which may replace the state they are derived from.
@@ -121,19 +123,20 @@ pub(super) async fn publish(
     }))
 }
 
-/// Ends the run if a write could drop or contradict what a newer version has stored.
-fn ensure_supported(config: &str, snapshot: &HeadSnapshot) -> Result<(), RunError> {
-    let check = |name, head: &Head| match head.unknown.clone() {
-        Some(unknown) => Err(RunError::Unsupported { name, unknown }),
-        None => Ok(()),
+/// Returns an error if a write could drop or contradict what a newer version has stored.
+fn unsupported(config: &str, snapshot: &HeadSnapshot) -> Option<RunError> {
+    let check = |name, head: &Head| {
+        let unknown = head.unknown.clone()?;
+        Some(RunError::Unsupported { name, unknown })
     };
-    if let ObservedHead::Owned(published) = &snapshot.observed {
-        check(names::head_name(config), &published.head)?;
-    }
-    if let ObservedCandidate::Owned { head, .. } = &snapshot.candidate {
-        check(names::candidate_name(config), head)?;
-    }
-    Ok(())
+    let of_head = match &snapshot.observed {
+        ObservedHead::Owned(published) => check(names::head_name(config), &published.head),
+        _ => None,
+    };
+    of_head.or_else(|| match &snapshot.candidate {
+        ObservedCandidate::Owned { head, .. } => check(names::candidate_name(config), head),
+        _ => None,
+    })
 }
 
 /// Replaces the desired files by the published ones if these have the same values, but no hash of

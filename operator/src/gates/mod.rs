@@ -11,7 +11,7 @@ mod prometheus;
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use http::{Request, StatusCode, header::AUTHORIZATION};
+use http::{HeaderValue, Request, StatusCode, header::AUTHORIZATION};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::body::Bytes;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
@@ -34,6 +34,8 @@ const MAX_RESPONSE_BYTES: usize = 1 << 20;
 /// The cluster's certificate authority, as mounted in pods. It may have signed certificates of
 /// Services.
 const CLUSTER_CA_FILE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
+
+type HttpClient = Client<HttpsConnector<Connector>, Empty<Bytes>>;
 
 /// Why a gate failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -153,15 +155,16 @@ impl GateClient {
         namespace: &str,
         gate: &Gate,
     ) -> Result<(), GateError> {
-        let credentials = Credentials::read(client, namespace, gate).await?;
+        let Credentials {
+            authorization,
+            roots,
+        } = Credentials::read(client, namespace, gate).await?;
+        let client = self.client(namespace, roots)?;
         match (&gate.http, &gate.prometheus) {
-            (Some(gate), _) => self
-                .get(namespace, &gate.url, "", credentials)
-                .await
-                .map(drop),
+            (Some(gate), _) => get(client, &gate.url, "", authorization).await.map(drop),
             (None, Some(gate)) => {
                 let query = prometheus::path_and_query(gate);
-                let body = self.get(namespace, &gate.url, &query, credentials).await?;
+                let body = get(client, &gate.url, &query, authorization).await?;
                 prometheus::check_bounds(gate, &body, self.reveal_values)
             }
             (None, None) => Ok(()),
@@ -173,7 +176,7 @@ impl GateClient {
         &self,
         namespace: &str,
         roots: Option<RootCertStore>,
-    ) -> Result<Client<HttpsConnector<Connector>, Empty<Bytes>>, GateError> {
+    ) -> Result<HttpClient, GateError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let tls = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
@@ -189,57 +192,55 @@ impl GateClient {
             .pool_max_idle_per_host(0)
             .build(connector))
     }
+}
 
-    /// Returns the body of a successful response. `query` is added to the URL, and stays out of
-    /// errors.
-    async fn get(
-        &self,
-        namespace: &str,
-        url: &str,
-        query: &str,
-        credentials: Credentials,
-    ) -> Result<Bytes, GateError> {
-        let host = || url.split('?').next().unwrap_or_default().to_owned();
-        let client = self.client(namespace, credentials.roots)?;
-        let address = if query.is_empty() {
-            url.to_owned()
-        } else {
-            format!("{}{query}", url.trim_end_matches('/'))
-        };
-        let mut request = Request::get(address)
-            .header("user-agent", "quorate-operator")
-            .body(Empty::new())
-            .map_err(|_| GateError::Address { host: host() })?;
-        if let Some(value) = credentials.authorization {
-            request.headers_mut().insert(AUTHORIZATION, value);
-        }
-        let response = async {
-            let response = client
-                .request(request)
-                .await
-                .map_err(|error| describe_failure(&error))?;
-            let status = response.status();
-            let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
-                .collect()
-                .await;
-            let body = body.map_err(|_| {
-                format!("the response is interrupted or longer than {MAX_RESPONSE_BYTES} bytes")
-            })?;
-            Ok::<_, String>((status, body.to_bytes()))
-        };
-        match tokio::time::timeout(TIMEOUT, response).await {
-            Ok(Ok((status, body))) if status.is_success() => Ok(body),
-            Ok(Ok((status, _))) => Err(GateError::Status {
-                url: url.to_owned(),
-                status,
-                hint: hint(status),
-            }),
-            Ok(Err(reason)) => Err(GateError::Unreachable {
-                host: host(),
-                reason,
-            }),
-            Err(_) => Err(GateError::TimeOut { host: host() }),
-        }
+/// Returns the body of a successful response. `query` is added to the URL, and stays out of
+/// errors.
+async fn get(
+    client: HttpClient,
+    url: &str,
+    query: &str,
+    authorization: Option<HeaderValue>,
+) -> Result<Bytes, GateError> {
+    let host = || url.split('?').next().unwrap_or_default().to_owned();
+    let address = if query.is_empty() {
+        url.to_owned()
+    } else {
+        format!("{}{query}", url.trim_end_matches('/'))
+    };
+    let mut request = Request::get(address)
+        .header("user-agent", "quorate-operator")
+        .body(Empty::new())
+        .map_err(|_| GateError::Address { host: host() })?;
+    if let Some(value) = authorization {
+        request.headers_mut().insert(AUTHORIZATION, value);
+    }
+    let response = async {
+        let response = client
+            .request(request)
+            .await
+            .map_err(|error| describe_failure(&error))?;
+        let status = response.status();
+        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
+            .collect()
+            .await;
+        let body = body.map_err(|_| {
+            format!("the response is interrupted or longer than {MAX_RESPONSE_BYTES} bytes")
+        })?;
+        Ok::<_, String>((status, body.to_bytes()))
+    };
+    match tokio::time::timeout(TIMEOUT, response).await {
+        Ok(Ok((status, body))) if status.is_success() => Ok(body),
+        Ok(Ok((status, _))) => Err(GateError::Status {
+            url: url.to_owned(),
+            status,
+            hint: hint(status),
+        }),
+        Ok(Err(reason)) => Err(GateError::Unreachable {
+            host: host(),
+            reason,
+        }),
+        Err(_) => Err(GateError::TimeOut { host: host() }),
     }
 }
 

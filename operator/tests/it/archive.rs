@@ -79,7 +79,7 @@ async fn an_abort_works_over_an_unarchived_revision() {
     limit_log(&shop, 0, 403);
     let _operator = shop.operator().await;
     shop.change("web", |spec| {
-        spec["rollout"] = json!({"strategy": "Quorum"})
+        spec["rollout"] = json!({"strategy": "Quorum"});
     })
     .await;
     shop.set(2).await;

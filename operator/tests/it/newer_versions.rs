@@ -10,7 +10,7 @@ use crate::support::shop::{CONFIGS, HEAD, SECRETS, Shop, pass};
 /// Starts a vote on `x: 2`.
 async fn propose(shop: &Shop) {
     shop.change("web", |spec| {
-        spec["rollout"] = json!({"strategy": "Quorum"})
+        spec["rollout"] = json!({"strategy": "Quorum"});
     })
     .await;
     shop.set(2).await;
@@ -69,7 +69,7 @@ async fn a_newer_head_is_left_and_a_damaged_one_repaired() {
         let shop = Shop::new();
         let _operator = shop.operator().await;
         shop.api.edit(HEAD, |head| {
-            head["metadata"]["annotations"][annotation] = json!(text)
+            head["metadata"]["annotations"][annotation] = json!(text);
         });
         let head = shop.api.get(HEAD);
         shop.set(2).await;

@@ -55,7 +55,7 @@ async fn undoes(change: &str, keeps_cause: bool) -> bool {
     lead(&lagging).await;
     if change == "pause" {
         shop.change("web", |spec| {
-            spec["rollout"] = json!({"strategy": "Quorum"})
+            spec["rollout"] = json!({"strategy": "Quorum"});
         })
         .await;
         shop.set(2).await;
@@ -73,7 +73,7 @@ async fn undoes(change: &str, keeps_cause: bool) -> bool {
         "source deleted" => server.remove(&format!("{MAPS}/m")),
         "base" => {
             shop.change("base", |spec| spec["layers"][0]["inline"]["b"] = json!(2))
-                .await
+                .await;
         }
         "base deleted" => server.remove(&format!("{CONFIGS}/base")),
         _ => {
@@ -113,7 +113,7 @@ async fn a_lagging_operator_undoes_no_change() {
 async fn a_lagging_operator_grants_no_revoked_access() {
     let (server, shop) = shop().await;
     shop.change("web", |spec| {
-        spec["access"] = json!({"serviceAccounts": ["a"]})
+        spec["access"] = json!({"serviceAccounts": ["a"]});
     })
     .await;
     lead(&server.operator(&[])).await;

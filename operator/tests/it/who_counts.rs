@@ -25,7 +25,7 @@ async fn restored(fate: &str, has_selector: bool) -> String {
             "deleted" => shop.api.remove(&path),
             "unselected" => shop.pod(job, "other"),
             "evicted" => shop.api.edit(&path, |pod| {
-                pod["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z")
+                pod["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
             }),
             phase => shop
                 .api
@@ -60,7 +60,7 @@ async fn a_changed_selector_counts_at_once() {
     let _operator = shop.operator().await;
     assert_eq!(shop.status("web")["pods"]["desired"], 1);
     shop.change("web", |spec| {
-        spec["selector"]["matchLabels"]["app"] = json!("other")
+        spec["selector"]["matchLabels"]["app"] = json!("other");
     })
     .await;
     assert_eq!(shop.status("web")["pods"]["desired"], 0);
