@@ -89,6 +89,7 @@ spec:
                 description: |-
                   The uids of the acceptors that the register was created with, by cluster name. They tell it
                   from other registers of the same name. In epoch 0, they reserve this acceptor for it.
+                maxProperties: 256
                 type: object
               members:
                 additionalProperties:

@@ -785,9 +785,10 @@ spec:
                 type: object
               conditions:
                 description: |-
-                  Ready: the latest content is published. Reconciling: the operator is working on it, or waits
-                  for the API server. Stalled: a person must act; the last good revision stays. AccessGranted,
-                  with spec.access: the listed accounts may read the config.
+                  Ready: the latest content is published; Unknown while runs fail. Reconciling: the operator
+                  is working on it, or waits for the API server. Stalled: a person must act; the last good
+                  revision stays. AccessGranted, with spec.access: the listed accounts may read the config.
+                  Archived, only while False: the published revision could not be added to the history.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -869,7 +870,9 @@ spec:
                 - revision
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: The metadata.generation that this status describes.
+                description: |-
+                  The metadata.generation that this status describes. A failed run changes only the
+                  conditions, which name their own generation.
                 format: int64
                 type: integer
               phase:
@@ -902,7 +905,7 @@ spec:
                   desired:
                     description: |-
                       How many pods read this config: those that spec.selector matches, or without a selector,
-                      those that report.
+                      those that report. Pods that have ended do not count.
                     format: int32
                     type: integer
                   rejected:

@@ -639,32 +639,20 @@ async fn invalid_cluster_quorums_are_reported_and_not_used() {
 /// to use registers does not include deciding on configs.
 async fn check_rights_of_a_developer(member: &Member) {
     let cluster = &member.cluster;
-    cluster
-        .kubectl(&[
-            "create",
-            "role",
-            "sets",
-            "--verb=create",
-            "--resource=clusterquorums.quorate.io",
-        ])
-        .unwrap();
-    cluster
-        .kubectl(&[
-            "create",
-            "rolebinding",
-            "sets",
-            "--role=sets",
-            "--serviceaccount=default:dev",
-        ])
-        .unwrap();
-    let registers = [
-        "create",
-        "rolebinding",
-        "registers",
-        "--clusterrole=quorate-registers",
-        "--serviceaccount=default:dev",
-    ];
-    cluster.kubectl(&registers).unwrap();
+    let bind = |role| {
+        let account = "--serviceaccount=default:dev";
+        cluster
+            .kubectl(&[
+                "create",
+                "rolebinding",
+                role,
+                "--clusterrole",
+                role,
+                account,
+            ])
+            .unwrap();
+    };
+    bind("quorate-registers");
     let make = |object: &Value| {
         let file = cluster.folder().join("made.json");
         fs::write(&file, object.to_string()).unwrap();
@@ -676,28 +664,14 @@ async fn check_rights_of_a_developer(member: &Member) {
         ])
     };
     // Permissions take effect a moment after they were granted.
-    for allowed in [
-        cluster_quorum("mine", &json!([{"name": "eu", "self": true}])),
-        acceptor("registry.world"),
-    ] {
+    let once_allowed = async |object: Value| {
         wait_for("the permission to be in force", || async {
-            make(&allowed).map_err(|error| error.to_string())
+            make(&object).map_err(|error| error.to_string())
         })
         .await
         .unwrap();
-    }
-    let error = make(&cluster_quorum(
-        "theirs",
-        &json!([{"name": "us", "kubeconfigSecretRef": {"name": "twin"}}]),
-    ))
-    .unwrap_err()
-    .to_string();
-    assert!(
-        error.contains(
-            "this ClusterQuorum uses the kubeconfig in Secret twin, which you may not get"
-        ),
-        "{error}"
-    );
+    };
+    once_allowed(acceptor("registry.world")).await;
     let error = make(&acceptor("config.web")).unwrap_err().to_string();
     assert!(
         error.contains("Only the operators of the members of its ClusterQuorum may write it"),
@@ -711,4 +685,23 @@ async fn check_rights_of_a_developer(member: &Member) {
         "{error}"
     );
     make(&acceptor("lock.nightly")).unwrap();
+
+    bind("quorate-clusterquorums");
+    once_allowed(cluster_quorum(
+        "mine",
+        &json!([{"name": "eu", "self": true}]),
+    ))
+    .await;
+    let error = make(&cluster_quorum(
+        "theirs",
+        &json!([{"name": "us", "kubeconfigSecretRef": {"name": "twin"}}]),
+    ))
+    .unwrap_err()
+    .to_string();
+    assert!(
+        error.contains(
+            "this ClusterQuorum uses the kubeconfig in Secret twin, which you may not get"
+        ),
+        "{error}"
+    );
 }
