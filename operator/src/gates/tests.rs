@@ -112,8 +112,7 @@ async fn loopback_is_refused_under_every_name() {
         "a@127.0.0.1",
     ] {
         let url = format!("http://{host}:{port}");
-        let error = gates
-            .get("shop", &url, "", Credentials::default())
+        let error = get(gates.client("shop", None).unwrap(), &url, "", None)
             .await
             .unwrap_err();
         assert!(error.to_string().contains("is not allowed"), "{error}");
