@@ -78,12 +78,15 @@ async fn strong_reads(
     if snapshot.active_rollout().is_some() {
         return Ok(pods::list(client, store, config).await?);
     }
-    let ((), (log, highest)) = futures::try_join!(
+    let ((), listed) = futures::try_join!(
         pods::list(client, store, config),
         logs::confirm(client, config, snapshot)
     )?;
-    snapshot.log = log;
-    snapshot.highest = snapshot.highest.max(highest);
+    let is_listed = listed.is_some();
+    if let Some((log, highest)) = listed {
+        snapshot.log = log;
+        snapshot.highest = snapshot.highest.max(highest);
+    }
     let inputs = pods::rollout_inputs(store, config, snapshot);
     let assessment = if pods::is_good(config, snapshot, &inputs) {
         Some(Assessment::Good)
@@ -94,7 +97,7 @@ async fn strong_reads(
             .then(|| Assessment::Unreported(Instant::now()))
     };
     snapshot.assessment = snapshot.published().zip(assessment);
-    store.keep_assessment(&Key::of(config), snapshot);
+    store.keep_assessment(&Key::of(config), snapshot, is_listed);
     Ok(())
 }
 

@@ -44,7 +44,7 @@ pub(super) async fn read(
 }
 
 /// Confirms by quorum the entries that decisions rely on: the published, the last good and the
-/// pinned revision. Lists the log only if one of them is not as the snapshot has it.
+/// pinned revision. Lists and returns the log only if one of them is not as the snapshot has it.
 ///
 /// # Errors
 /// Those of the API server.
@@ -52,7 +52,7 @@ pub async fn confirm(
     client: &Client,
     config: &DistributedConfig,
     snapshot: &HeadSnapshot,
-) -> Result<(Log, i64), ApiError> {
+) -> Result<Option<(Log, i64)>, ApiError> {
     if let ObservedHead::Owned(published) = &snapshot.observed {
         let relied_on = [
             Some(published.head.revision),
@@ -65,8 +65,8 @@ pub async fn confirm(
             Ok::<_, ApiError>(uid.as_ref() == snapshot.log.get(&revision).map(|entry| &entry.uid))
         });
         if !try_join_all(checks).await?.contains(&false) {
-            return Ok((snapshot.log.clone(), snapshot.highest));
+            return Ok(None);
         }
     }
-    log::list(client, config).await
+    log::list(client, config).await.map(Some)
 }

@@ -167,12 +167,14 @@ impl Store {
         }
     }
 
-    /// Caches the log and the assessment that a list by quorum showed.
-    pub fn keep_assessment(&self, key: &Key, snapshot: &HeadSnapshot) {
+    /// Caches the assessment, and the log if it was just listed. Otherwise the cached log is newer.
+    pub fn keep_assessment(&self, key: &Key, snapshot: &HeadSnapshot, is_listed: bool) {
         let mut inner = self.lock();
         let known = inner.head_slot(key).and_then(|slot| slot.snapshot.as_mut());
         if let Some(known) = known.filter(|known| known.published() == snapshot.published()) {
-            known.log.clone_from(&snapshot.log);
+            if is_listed {
+                known.log.clone_from(&snapshot.log);
+            }
             known.highest = known.highest.max(snapshot.highest);
             known.assessment = snapshot.assessment;
         }

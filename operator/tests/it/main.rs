@@ -3,6 +3,7 @@
 
 mod agreement;
 mod archive;
+mod costs;
 mod failing_runs;
 mod newer_versions;
 mod pods;

@@ -11,7 +11,7 @@ pub const CONFIGS: &str = "/apis/quorate.io/v1alpha1/namespaces/shop/distributed
 pub const PODS: &str = "/api/v1/namespaces/shop/pods";
 pub const SECRETS: &str = "/api/v1/namespaces/shop/secrets";
 pub const HEAD: &str = "/api/v1/namespaces/shop/secrets/web.quorate";
-const REPLICAS: &str = "/apis/quorate.io/v1alpha1/namespaces/shop/configreplicas";
+pub const REPLICAS: &str = "/apis/quorate.io/v1alpha1/namespaces/shop/configreplicas";
 
 /// Lets virtual time pass.
 pub async fn pass(seconds: u64) {
