@@ -29,7 +29,7 @@ pub enum ReadError {
         error: ApiError,
     },
     /// The sources are too large.
-    #[error("the ConfigMaps and Secrets that this config refers to have more than {} KiB together: refer to fewer or smaller ones, or raise the operator's --namespace-budget-mib", .0 >> 10)]
+    #[error("the objects that this config refers to have more than {} KiB together: refer to fewer or smaller ones, or raise the operator's --namespace-budget-mib", .0 >> 10)]
     OverBudget(usize),
     /// The head, the candidate or the log could not be read.
     #[error(transparent)]

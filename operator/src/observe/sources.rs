@@ -12,7 +12,9 @@ use super::{ReadError, configs};
 use crate::{
     Key, Operator,
     api::{ApiError, call, found},
-    store::{MAX_RUNS_OF_NAMESPACE, SourceChange, SourceContent, SourceSnapshot, key_of},
+    store::{
+        MAX_RUNS_OF_NAMESPACE, SourceChange, SourceContent, SourceSnapshot, is_same_spec, key_of,
+    },
 };
 
 /// The most sources of a config that are fetched at the same time.
@@ -40,6 +42,7 @@ pub(super) async fn read_sources(
 ) -> Result<(SourceSnapshot, BTreeSet<SourceRef>), ReadError> {
     let (client, store, key) = (&operator.client, &operator.store, Key::of(config));
     let (mut sources, mut unknown_configs) = (SourceSnapshot::default(), BTreeSet::new());
+    let limit = store.budget() / MAX_RUNS_OF_NAMESPACE;
     loop {
         store.set_references(&key, references(config, &sources.content));
         let needed: BTreeSet<SourceRef> = required(config, &sources.content);
@@ -50,7 +53,7 @@ pub(super) async fn read_sources(
             Consistency::Cached => store.fill(&needed, &mut sources),
             Consistency::Quorum => store.bypass_cache(&needed),
         };
-        let read: Vec<_> = stream::iter(unfetched.configs)
+        let mut read = stream::iter(unfetched.configs)
             .map(|target| async move {
                 match read_unlisted_config(operator, &target).await {
                     Ok(found) => Ok((target, found)),
@@ -60,17 +63,22 @@ pub(super) async fn read_sources(
                     }),
                 }
             })
-            .buffer_unordered(FETCHES)
-            .try_collect()
-            .await?;
-        for (target, found) in read {
-            if found.is_none() {
-                unknown_configs.insert(target.clone());
-            }
-            sources
-                .content
-                .configs
-                .insert(target, found.flatten().map(Arc::new));
+            .buffer_unordered(FETCHES);
+        while sources.bytes <= limit
+            && let Some((target, found)) = read.try_next().await?
+        {
+            let config = match found {
+                ReadConfig::Found { config, weight } => {
+                    sources.bytes += weight;
+                    Some(config)
+                }
+                ReadConfig::Missing => None,
+                ReadConfig::Unknown => {
+                    unknown_configs.insert(target.clone());
+                    None
+                }
+            };
+            sources.content.configs.insert(target, config);
         }
         let mut fetched = stream::iter(unfetched.contents)
             .map(|(source, epoch)| async move {
@@ -86,7 +94,6 @@ pub(super) async fn read_sources(
                 }
             })
             .buffer_unordered(FETCHES);
-        let limit = store.budget() / MAX_RUNS_OF_NAMESPACE;
         while sources.bytes <= limit
             && let Some((source, content)) = fetched.try_next().await?
         {
@@ -98,21 +105,43 @@ pub(super) async fn read_sources(
     }
 }
 
+/// The result of reading a config that another one takes in.
+enum ReadConfig {
+    /// `weight` is what the run holds beside the store.
+    Found {
+        config: Arc<DistributedConfig>,
+        weight: usize,
+    },
+    Missing,
+    /// The operator may not or cannot read it.
+    Unknown,
+}
+
 /// Reads a config by quorum, so that no run waits for the watch or the list of its namespace.
-/// Returns `None` if the operator may not read it, and `Some(None)` if it does not exist.
 async fn read_unlisted_config(
     operator: &Operator,
     target: &SourceRef,
-) -> Result<Option<Option<DistributedConfig>>, ApiError> {
-    if !operator.serves(&target.namespace) || operator.store.withheld(&key_of(target)).is_some() {
-        return Ok(None);
+) -> Result<ReadConfig, ApiError> {
+    let key = key_of(target);
+    if !operator.serves(&key.namespace) || operator.store.withheld(&key).is_some() {
+        return Ok(ReadConfig::Unknown);
     }
-    match configs::read(operator, &key_of(target)).await {
-        Ok(None) => Ok(Some(None)),
-        Ok(Some(raw)) => Ok(configs::parse(&raw).ok().map(Some)),
-        Err(error) if error.is_rejection() => Ok(None),
-        Err(error) => Err(error),
+    let raw = match configs::read(operator, &key).await {
+        Ok(Some(raw)) => raw,
+        Ok(None) => return Ok(ReadConfig::Missing),
+        Err(error) if error.is_rejection() => return Ok(ReadConfig::Unknown),
+        Err(error) => return Err(error),
+    };
+    if let Some(config) = operator.store.config(&key)
+        && is_same_spec(&config.metadata, raw.identity())
+    {
+        return Ok(ReadConfig::Found { config, weight: 0 });
     }
+    let found = |config| ReadConfig::Found {
+        config: Arc::new(config),
+        weight: raw.weight(),
+    };
+    Ok(configs::parse(&raw).map_or(ReadConfig::Unknown, found))
 }
 
 async fn fetch(client: &Client, source: &SourceRef) -> Result<SourceContent, ApiError> {

@@ -23,6 +23,7 @@ use quorate_client::Raw;
 use quorate_crds::{Acceptor, ConfigReplica, DistributedConfig, names};
 use quorate_resolve::{SourceKind, SourceRef};
 use quorate_telemetry::Category;
+use serde::Deserialize;
 
 use super::configs;
 use crate::{
@@ -251,11 +252,17 @@ async fn replicas(operator: &Arc<Operator>, namespace: Option<&str>, on_first_li
     let mut listed = HashSet::new();
     let watch = Watch::new(operator, "ConfigReplicas", namespace);
     let events = watch.events(ListParams::default());
+    let forget = |raw: &Raw<ConfigReplica>| {
+        if let Some((key, pod_uid)) = subject(raw) {
+            store.replica_deleted(&key, &pod_uid);
+        }
+    };
     let read = |raw: Raw<ConfigReplica>| match raw.parse() {
         Ok(object) => Some(parse_replica(&object)),
         Err(error) => {
             operator.metrics.error(Category::Content);
             tracing::error!(%error, "a ConfigReplica is ignored");
+            forget(&raw);
             None
         }
     };
@@ -273,13 +280,29 @@ async fn replicas(operator: &Arc<Operator>, namespace: Option<&str>, on_first_li
                 store.replica_reported(&key, replica);
             }
         }
-        Event::Delete(object) => {
-            if let Some((key, replica)) = read(object) {
-                store.replica_deleted(&key, &replica.pod_uid);
-            }
-        }
+        Event::Delete(object) => forget(&object),
     };
     consume(&watch, events, handle, on_first_list).await;
+}
+
+/// Returns the config and the pod's uid of a ConfigReplica, even of an unreadable one.
+fn subject(raw: &Raw<ConfigReplica>) -> Option<(Key, String)> {
+    #[derive(Deserialize)]
+    struct Object {
+        spec: Spec,
+    }
+    #[derive(Deserialize)]
+    struct Spec {
+        config: String,
+        #[serde(rename = "podUID")]
+        pod_uid: String,
+    }
+    let Object { spec } = serde_json::from_str(raw.json()).ok()?;
+    let key = Key {
+        namespace: raw.identity().namespace.clone()?,
+        name: spec.config,
+    };
+    Some((key, spec.pod_uid))
 }
 
 /// Converts a ConfigReplica into a pod's report, and the key of its config.

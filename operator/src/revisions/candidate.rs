@@ -48,7 +48,7 @@ fn observed(secret: &Secret, config: &DistributedConfig) -> ObservedCandidate {
     let type_ = secret.type_.as_deref().unwrap_or_default();
     if type_ != names::CANDIDATE_TYPE || !is_owned(secret, config) {
         return ObservedCandidate::Foreign {
-            description: format!("a Secret of type {type_} that this config does not own"),
+            description: format!("a Secret of type {type_:.64} that this config does not own"),
         };
     }
     let version = Version {

@@ -48,7 +48,7 @@ pub fn classify(
     if type_ != names::HEAD_TYPE {
         return (
             ObservedHead::Foreign {
-                description: format!("a Secret of type {type_}"),
+                description: format!("a Secret of type {type_:.64}"),
             },
             None,
         );
@@ -58,7 +58,7 @@ pub fn classify(
             ObservedHead::Predecessor
         } else {
             ObservedHead::Foreign {
-                description: format!("a Secret of type {type_} that this config does not own"),
+                description: format!("a Secret of type {type_:.64} that this config does not own"),
             }
         };
         return (observed, None);
@@ -83,7 +83,7 @@ pub fn classify(
         Err(error) => (
             ObservedHead::Damaged {
                 version,
-                reason: error.to_string(),
+                reason: format!("{:.1024}", error.to_string()),
             },
             None,
         ),

@@ -174,6 +174,7 @@ impl Store {
     }
 }
 
-fn is_same_spec(a: &ObjectMeta, b: &ObjectMeta) -> bool {
+/// Whether two versions of an object have the same uid and generation.
+pub fn is_same_spec(a: &ObjectMeta, b: &ObjectMeta) -> bool {
     a.uid == b.uid && a.generation == b.generation
 }

@@ -47,6 +47,7 @@ use self::{
 use crate::Key;
 
 pub use access::{AccessStatus, CachedAccess};
+pub(crate) use budget::is_same_spec;
 pub use budget::{DEFAULT_BUDGET_MIB, Withheld, WithheldReason};
 pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
 pub use pods::{Pod, ReplicaReport};
@@ -403,8 +404,7 @@ pub(crate) fn key_of(config: &SourceRef) -> Key {
 
 /// Whether two versions of a config have the same spec, uid and deletion time.
 pub(crate) fn has_same_spec(a: &DistributedConfig, b: &DistributedConfig) -> bool {
-    a.metadata.uid == b.metadata.uid
-        && a.metadata.generation == b.metadata.generation
+    is_same_spec(&a.metadata, &b.metadata)
         && a.metadata.deletion_timestamp == b.metadata.deletion_timestamp
 }
 

@@ -25,7 +25,7 @@ const KEY_OVERHEAD: usize = 64;
 pub struct SourceSnapshot {
     /// Their content.
     pub content: Sources,
-    /// The size of the ConfigMaps and Secrets among them.
+    /// Their size, without the configs that the store holds anyway.
     pub bytes: usize,
     /// The uids of the Secrets among them.
     pub secret_uids: BTreeMap<SourceRef, String>,

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::support::{
     Server,
-    shop::{CONFIGS, PODS, REPLICAS, SECRETS, Shop, pass},
+    shop::{PODS, REPLICAS, SECRETS, Shop, pass},
 };
 
 fn web() -> Key {
@@ -38,4 +38,49 @@ async fn each_log_entry_is_pruned_once() {
     let kept = shop.api.under("web.quorate-r").len();
     assert!(kept < 10, "{kept}");
     assert_eq!(shop.api.calls("delete web.quorate-r"), 30 - kept);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_type_of_a_foreign_secret_is_cut() {
+    let (server, _) = shop();
+    for name in ["web.quorate", "web.quorate-next"] {
+        server.put(
+            SECRETS,
+            json!({"metadata": {"name": name}, "type": "x".repeat(100_000)}),
+        );
+    }
+    let operator = server.operator(&[]);
+    run(&operator, &web()).await.unwrap();
+    let cached = operator.store.head(&web()).1.unwrap();
+    assert!(matches!(cached.observed, ObservedHead::Foreign { .. }));
+    assert!(format!("{cached:?}").len() < 2000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_report_that_becomes_unreadable_is_dropped() {
+    let (server, shop) = shop();
+    server.inject_faults(|_| None);
+    let operator = server.operator(&["shop"]);
+    run(&operator, &web()).await.unwrap();
+    tokio::spawn(watches::run(operator.clone()));
+    shop.report("a", 1, "Applied").await;
+    assert_eq!(operator.store.replicas(&web()).len(), 1);
+    server.edit(&format!("{REPLICAS}/web.a"), |report| {
+        report["metadata"]["managedFields"] = json!([{"time": "9999-12-31T23:59:59Z"}]);
+    });
+    pass(1).await;
+    assert!(operator.store.replicas(&web()).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn copies_of_other_configs_count_as_sources() {
+    let (server, shop) = shop();
+    let layers = json!([{"name": "b", "configRef": {"name": "base"}}]);
+    shop.change("web", |spec| spec["layers"] = layers).await;
+    let lagging = server.operator(&[]);
+    shop.create("base", &json!({"a": vec![json!({"a": 0}); 14_000]}));
+    let error = run(&lagging, &web()).await.unwrap_err().to_string();
+    assert!(error.contains("more than 8192 KiB"), "{error}");
+    // An operator that holds the config needs no copy.
+    run(&server.operator(&[]), &web()).await.unwrap();
 }
