@@ -11,6 +11,9 @@ use crate::{Key, Reason};
 /// The default of `--namespace-budget-mib`.
 pub const DEFAULT_BUDGET_MIB: u16 = 32;
 
+/// The most that a pin or a suspension adds to a config's weight.
+const SMALL_CHANGE: usize = 4096;
+
 /// A config that exists, but whose spec the operator does not hold. Its head stays as it is, and it
 /// is unknown, not missing, to the configs that refer to it.
 #[derive(Clone, Debug)]
@@ -90,10 +93,11 @@ impl Store {
             .get(&key.namespace)
             .map_or(0, |account| account.used);
         let own = inner.entries.get(&key).map_or(0, |entry| entry.weight);
-        // The status that a config gets for being held must not push it out again.
-        let is_held = inner
-            .config(&key)
-            .is_some_and(|held| is_same_spec(&held.metadata, identity));
+        // Neither the status that a config gets for being held, nor a rollback, may push it out.
+        let is_held = inner.config(&key).is_some_and(|held| {
+            is_same_spec(&held.metadata, identity)
+                || held.metadata.uid == identity.uid && weight <= own + SMALL_CHANGE
+        });
         let grace = if is_held { limit / 4 } else { 0 };
         weight <= own || used - own + weight <= limit + grace
     }
@@ -177,4 +181,24 @@ impl Store {
 /// Whether two versions of an object have the same uid and generation.
 pub fn is_same_spec(a: &ObjectMeta, b: &ObjectMeta) -> bool {
     a.uid == b.uid && a.generation == b.generation
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_crds::{DistributedConfig, DistributedConfigSpec};
+
+    #[test]
+    fn a_full_namespace_has_room_for_a_pin() {
+        let (store, full) = (Store::with_budget(1), 1 << 20);
+        let config = DistributedConfig::new("web", DistributedConfigSpec::default());
+        let mut changed = config.metadata.clone();
+        store.admit(&Key::of(&config), full);
+        store.config_applied(config);
+        changed.generation = Some(2);
+        assert!(store.has_room(&changed, full + 500));
+        assert!(!store.has_room(&changed, full + 5000));
+        changed.uid = Some("another".into());
+        assert!(!store.has_room(&changed, full + 500));
+    }
 }
