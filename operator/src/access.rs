@@ -21,6 +21,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::{
     Key, Operator, Reason,
     api::{ApiError, call, found},
+    observe::read_config,
     revisions::{is_of_a_config, is_owned},
     store::{AccessStatus, CachedAccess},
 };
@@ -113,6 +114,16 @@ async fn grant(
     config: &DistributedConfig,
     accounts: &[String],
 ) -> Result<Option<AccessStatus>, ApiError> {
+    // A revocation writes no head, so only a read keeps an operator that lags from undoing it.
+    let current = Box::pin(read_config(operator, &Key::of(config))).await?;
+    if current.is_none_or(|now| now.uid() != config.uid() || now.spec.access != config.spec.access)
+    {
+        return Ok(Some(AccessStatus {
+            granted: false,
+            reason: Reason::AccessPending,
+            message: "spec.access has just changed, and is not applied yet".to_owned(),
+        }));
+    }
     // The Role comes first, since a binding to a missing Role is rejected.
     if let Err(conflict) = ensure(operator, config, role(config)).await? {
         return Ok(Some(conflict));

@@ -48,10 +48,10 @@ async fn a_lagging_new_leader_publishes_no_older_spec() {
         .unwrap();
     let env = TestEnv::new(&cluster);
     let annotations = |name: &str| env.get("secret", name)["metadata"]["annotations"].clone();
-    let leader = operator(&env, "leader", 0).await;
+    let mut leader = operator(&env, "leader", 0).await;
     publish(&env, 1).await;
     let first_cause = annotations("control.quorate")[CAUSE].clone();
-    let _standby = operator(&env, "standby", 1).await;
+    let standby = operator(&env, "standby", 1).await;
     lag.hold_back();
     publish(&env, 2).await;
 
@@ -65,7 +65,10 @@ async fn a_lagging_new_leader_publishes_no_older_spec() {
         &forged,
     ])
     .unwrap();
-    // A change of the status starts no run, so the next status is that of the new leader.
+    // No operator runs during the patch, so the next status is that of the new leader.
+    standby.process.signal(Signal::STOP);
+    leader.process.signal(Signal::TERM);
+    leader.process.wait();
     let patch = r#"{"status": {"phase": null}}"#;
     env.kubectl(&[
         "patch",
@@ -77,7 +80,7 @@ async fn a_lagging_new_leader_publishes_no_older_spec() {
         patch,
     ])
     .unwrap();
-    leader.process.signal(Signal::TERM);
+    standby.process.signal(Signal::CONT);
 
     let third = ("secret", env.namespace.as_str(), "control.quorate-r3");
     let third = cluster

@@ -43,18 +43,12 @@ pub async fn read_view(
     );
     let ((mut sources, mut unknown), mut snapshot) = (sources?, snapshot?);
     let mut view = sources.view(config);
-    let may_lag = !view.is_at_least(&snapshot.view);
-    // A revocation writes no head, so the cause cannot keep a new leader from undoing it.
-    let is_first_grant = config.spec.access.is_some() && store.access(&key).is_none();
-    if may_lag || is_first_grant {
+    if !view.is_at_least(&snapshot.view) {
         let current = Box::pin(read_config(operator, &key)).await?;
         let Some(current) = current.filter(|current| has_same_intent(current, config)) else {
             return Ok(None);
         };
-        if may_lag {
-            (sources, unknown) =
-                Box::pin(read_sources(operator, config, Consistency::Quorum)).await?;
-        }
+        (sources, unknown) = Box::pin(read_sources(operator, config, Consistency::Quorum)).await?;
         view = sources.view(&current);
     }
     store.amend_head(&key, |known| known.view = view.clone());

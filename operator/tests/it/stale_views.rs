@@ -120,6 +120,17 @@ async fn a_lagging_operator_grants_no_revoked_access() {
     let lagging = server.operator(&[]);
     shop.change("web", |spec| spec["access"] = json!({})).await;
     lead(&server.operator(&[])).await;
+    // Access is also applied after a failed read.
+    let key = Key {
+        namespace: "shop".into(),
+        name: "web".into(),
+    };
+    for unread in [&format!("{CONFIGS}/web"), HEAD] {
+        server.silence(unread);
+        lagging.store.invalidate_head(&key);
+        let _ = run(&lagging, &key).await;
+        server.answer(unread);
+    }
     lead(&lagging).await;
     assert_eq!(server.calls("post rolebindings"), 1);
 }
