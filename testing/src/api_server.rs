@@ -59,7 +59,7 @@ pub struct Call {
     pub body: Value,
     /// Whether the call asks for metadata only. The response has whole objects all the same.
     pub is_metadata_only: bool,
-    query: String,
+    pub query: String,
 }
 
 impl Call {

@@ -6,6 +6,7 @@ pub mod configs;
 mod head;
 pub mod logs;
 pub mod pods;
+mod reporting_pods;
 mod sources;
 mod view;
 mod volumes;

@@ -7,7 +7,7 @@ use k8s_openapi::{api::core::v1::PodCondition, apimachinery::pkg::apis::meta::v1
 use kube::{
     Api, Client, ResourceExt,
     api::{ApiResource, ListParams, Object},
-    core::{PartialObjectMeta, Selector},
+    core::Selector,
 };
 use quorate_crds::{
     ActiveRollout, ConfigReplica, DistributedConfig, RolloutControl, RolloutMode, names,
@@ -15,7 +15,7 @@ use quorate_crds::{
 use serde::Deserialize;
 use tokio::time::Instant;
 
-use super::{volumes::Volumes, watches::parse_replica};
+use super::{reporting_pods, volumes::Volumes, watches::parse_replica};
 use crate::{
     Key,
     api::{ApiError, call},
@@ -155,7 +155,7 @@ pub async fn list(
 ) -> Result<(), ApiError> {
     if config.spec.selector.is_none() {
         list_replicas(client, store, config).await?;
-        return list_reporting_pods(client, store, &Key::of(config)).await;
+        return reporting_pods::list(client, store, &Key::of(config)).await;
     }
     futures::try_join!(
         list_replicas(client, store, config),
@@ -220,7 +220,7 @@ async fn list_pods(
 ) -> Result<(), ApiError> {
     let key = Key::of(config);
     let Some(selector) = &config.spec.selector else {
-        return list_reporting_pods(client, store, &key).await;
+        return reporting_pods::list(client, store, &key).await;
     };
     let resource = ApiResource::erase::<k8s_openapi::api::core::v1::Pod>(&());
     let pods: Api<PodObject> = Api::namespaced_with(client.clone(), &key.namespace, &resource);
@@ -243,36 +243,6 @@ async fn list_pods(
     });
     call(|| format!("list the pods of {key}"), listed).await?;
     store.pods_listed(&key, began, (living, volume_pods));
-    Ok(())
-}
-
-/// Lists the pods of a config without a selector: those that report and have not ended. The report
-/// of a finished Job stays until its pod is deleted.
-async fn list_reporting_pods(client: &Client, store: &Store, key: &Key) -> Result<(), ApiError> {
-    let (began, reports) = (Instant::now(), store.replicas(key));
-    if reports.is_empty() {
-        return Ok(());
-    }
-    let pods: Api<PartialObjectMeta<k8s_openapi::api::core::v1::Pod>> =
-        Api::namespaced(client.clone(), &key.namespace);
-    let params = ListParams::default().fields("status.phase!=Succeeded,status.phase!=Failed");
-    let mut living = Vec::new();
-    let listed = quorate_client::list(&pods, &params, |raw| {
-        let report = raw.identity().uid.as_ref().and_then(|uid| reports.get(uid));
-        living.extend(report.map(|report| {
-            Pod {
-                uid: report.pod_uid.clone(),
-                name: report.pod.clone(),
-                // Only strategies with a selector ask for it.
-                ready: true,
-                terminating: raw
-                    .parse()
-                    .is_ok_and(|pod| pod.metadata.deletion_timestamp.is_some()),
-            }
-        }));
-    });
-    call(|| format!("list the pods of {key}"), listed).await?;
-    store.pods_listed(key, began, (living, Vec::new()));
     Ok(())
 }
 

@@ -56,6 +56,8 @@ pub(super) struct Budgets {
 #[derive(Default)]
 struct Account {
     used: usize,
+    /// The length of the last list of all its pods.
+    pods: usize,
     /// The weights and names of the configs that wait for room.
     waiting: BTreeSet<(usize, String)>,
 }
@@ -100,6 +102,23 @@ impl Store {
         });
         let grace = if is_held { limit / 4 } else { 0 };
         weight <= own || used - own + weight <= limit + grace
+    }
+
+    /// Returns what a list of all pods of the namespace costs: the length of the last one, or 0.
+    #[must_use]
+    pub fn namespace_pods(&self, namespace: &str) -> usize {
+        self.lock()
+            .budgets
+            .accounts
+            .get(namespace)
+            .map_or(0, |account| account.pods)
+    }
+
+    /// Records that length, for as long as the namespace has configs.
+    pub fn namespace_pods_listed(&self, namespace: &str, pods: usize) {
+        if let Some(account) = self.lock().budgets.accounts.get_mut(namespace) {
+            account.pods = pods;
+        }
     }
 
     /// Charges a config to its namespace, before [`Store::config_applied`].

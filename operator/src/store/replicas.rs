@@ -22,8 +22,8 @@ const POD_LIST_PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::
 pub(super) struct PodListing {
     /// When the list was requested; `None` if a pod that is not on it has reported since.
     at: Option<Instant>,
-    /// The last pod that reported and is not on the list, and when it reported.
-    unlisted: Option<(String, Instant)>,
+    /// The pods that reported and are not on the list, and when they reported.
+    unlisted: BTreeMap<String, Instant>,
     /// When the pause after the list ends.
     pause_end: Option<Instant>,
     pods: Vec<Pod>,
@@ -119,7 +119,9 @@ impl Store {
         let listed = &mut entry.pods;
         if listed.pods.iter().all(|pod| pod.uid != replica.pod_uid) {
             listed.at = None;
-            listed.unlisted = Some((replica.pod_uid.clone(), Instant::now()));
+            listed
+                .unlisted
+                .insert(replica.pod_uid.clone(), Instant::now());
         }
         entry.listings.record(&replica.pod_uid, true);
         let known = entry.replicas.get(&replica.pod_uid);
@@ -139,6 +141,7 @@ impl Store {
             return;
         };
         entry.listings.record(pod_uid, false);
+        entry.pods.unlisted.remove(pod_uid);
         let was_known = entry.replicas.remove(pod_uid).is_some();
         if was_known && entry.config.is_some() {
             self.queue.add_after(key.clone(), REPORT_BATCH_DELAY);
@@ -239,14 +242,12 @@ impl Store {
         if listed.at.is_some_and(|at| at > began) {
             return;
         }
-        let unlisted = listed
-            .unlisted
-            .take()
-            .filter(|(uid, at)| *at >= began && pods.iter().all(|pod| pod.uid != *uid));
+        let mut unlisted = std::mem::take(&mut listed.unlisted);
+        unlisted.retain(|uid, at| *at >= began && pods.iter().all(|pod| pod.uid != *uid));
         let pause = POD_LIST_PAUSE.1 * u32::try_from(pods.len()).unwrap_or(u32::MAX);
         *listed = PodListing {
             pause_end: Some(Instant::now() + pause.max(POD_LIST_PAUSE.0)),
-            at: unlisted.is_none().then_some(began),
+            at: unlisted.is_empty().then_some(began),
             unlisted,
             pods,
             volume_pods,

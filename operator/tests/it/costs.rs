@@ -84,3 +84,46 @@ async fn copies_of_other_configs_count_as_sources() {
     // An operator that holds the config needs no copy.
     run(&server.operator(&[]), &web()).await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn few_reports_need_no_list_of_all_pods() {
+    let shop = Shop::new();
+    shop.change("web", |spec| spec["selector"] = json!(null))
+        .await;
+    for number in 0..100 {
+        shop.pod(&format!("p{number}"), "other");
+    }
+    let _operator = shop.operator().await;
+    shop.report("a", 1, "Applied").await;
+    shop.api.inject_faults(|call| {
+        (call.name == "list pods" && !call.query.contains("metadata.name"))
+            .then_some(Fault::Refused)
+    });
+    shop.api.edit(&format!("{PODS}/p1"), |pod| {
+        pod["status"]["phase"] = json!("Failed")
+    });
+    for pod in ["p0", "p1", "gone"] {
+        shop.report(pod, 1, "Applied").await;
+    }
+    assert_eq!(shop.status("web")["pods"]["desired"], 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_report_during_a_list_of_pods_is_lost() {
+    let shop = Shop::new();
+    shop.change("web", |spec| spec["selector"] = json!(null))
+        .await;
+    shop.pod("b", "web");
+    let _operator = shop.operator().await;
+    shop.api
+        .inject_faults(|call| (call.name == "list pods").then_some(Fault::Held));
+    for pod in ["b", "a", "b"] {
+        tokio::select! {
+            () = shop.report(pod, 1, "Stale") => {}
+            () = pass(1) => {}
+        }
+    }
+    shop.api.inject_faults(|_| None);
+    pass(5).await;
+    assert_eq!(shop.status("web")["pods"]["desired"], 2);
+}
