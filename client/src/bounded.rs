@@ -16,8 +16,7 @@ pub fn bounded(client: Client, mebibytes: usize) -> Client {
     let service = service_fn(move |request: Request<Body>| {
         let client = client.clone();
         let is_split = request.extensions().get::<Split>().is_some();
-        let query = request.uri().query().unwrap_or_default();
-        let is_watch = query.split('&').any(|pair| pair == "watch=true");
+        let is_watch = crate::is_watch(request.uri());
         async move {
             let response = client.send(request).await?;
             // The body of an error is read as a whole, whatever was requested.

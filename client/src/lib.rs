@@ -43,5 +43,6 @@ pub use kubeconfig::config_of;
 pub use list::list;
 pub use proxy::InvalidProxy;
 pub use raw::{MAX_OBJECT_WEIGHT, Raw, Unreadable};
-pub use watch::watch;
+pub use scanner::Scanner;
+pub use watch::{is_watch, watch};
 pub use wrap::wrap;

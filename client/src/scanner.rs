@@ -25,6 +25,12 @@ pub struct Scanner {
 }
 
 impl Scanner {
+    /// Reads more text. Returns whether all brackets are closed after it.
+    pub fn is_outside_after(&mut self, mut text: &[u8]) -> bool {
+        while self.next_bracket(&mut text).is_some() {}
+        self.depth == 0
+    }
+
     /// Advances `rest` to behind the next bracket or brace outside of strings, and returns that.
     pub fn next_bracket(&mut self, rest: &mut &[u8]) -> Option<u8> {
         while let [byte, tail @ ..] = *rest {

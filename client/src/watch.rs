@@ -58,6 +58,13 @@ pub fn watch<K: Resource + Clone + 'static>(
     events.boxed()
 }
 
+/// Returns whether a request with this URL starts a watch.
+#[must_use]
+pub fn is_watch(url: &http::Uri) -> bool {
+    url.query()
+        .is_some_and(|query| query.split('&').any(|pair| pair == "watch=true"))
+}
+
 enum State {
     Unlisted,
     Listing(Box<Listing>),

@@ -22,6 +22,7 @@ pub mod egress;
 pub mod gates;
 mod key;
 pub mod lock_reclaim;
+mod namespace_limit;
 pub mod observe;
 mod operator;
 pub mod options;
@@ -34,5 +35,6 @@ pub mod volume_refresh;
 
 pub use controller::{Settings, run};
 pub use key::Key;
+pub use namespace_limit::NamespaceLimit;
 pub use operator::Operator;
 pub use reason::Reason;

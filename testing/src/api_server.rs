@@ -19,12 +19,16 @@ use serde_json::{Value, json};
 use tokio::{sync::mpsc, time::sleep};
 
 /// The collections that exist, even without objects.
-const COLLECTIONS: [&str; 6] = [
+const COLLECTIONS: &[&str] = &[
     "acceptors",
+    "clusterquorums",
     "configmaps",
     "configreplicas",
     "distributedconfigs",
+    "distributedcounters",
+    "distributedqueues",
     "pods",
+    "queueitems",
     "secrets",
 ];
 

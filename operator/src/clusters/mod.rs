@@ -6,7 +6,7 @@ pub mod health;
 mod watch;
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -29,7 +29,7 @@ use tokio::{
 };
 
 use crate::{
-    Key, Operator,
+    Key, NamespaceLimit, Operator,
     api::{ApiError, call, in_scope, scopes},
     egress::{Allowlist, Connector, member_client},
 };
@@ -37,7 +37,7 @@ use crate::{
 /// The interval between two probes of the members.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The most ClusterQuorums that are probed at the same time.
+/// The most ClusterQuorums of a namespace that are probed at the same time.
 const CONCURRENT_PROBES: usize = 4;
 
 /// The ClusterQuorums with their clients.
@@ -132,9 +132,11 @@ impl Clusters {
     }
 }
 
-/// Probes all ClusterQuorums forever.
-pub async fn probe_all(operator: &Operator) {
+/// Probes all ClusterQuorums forever. Namespaces do not wait for one another.
+pub async fn probe_all(operator: &Arc<Operator>) {
+    let (turns, mut rounds) = (NamespaceLimit::<1>::new(), JoinSet::new());
     loop {
+        while rounds.try_join_next().is_some() {}
         for scope in scopes(&operator.namespaces) {
             let cluster_quorums: Api<ClusterQuorum> = in_scope(operator.client.clone(), scope);
             let (all, mut readable) = (ListParams::default(), Vec::new());
@@ -146,29 +148,41 @@ pub async fn probe_all(operator: &Operator) {
                 }),
                 Err(error) => tracing::debug!(%error, "a ClusterQuorum is not probed"),
             });
-            match call(|| "list ClusterQuorums".to_owned(), listed).await {
-                Ok(_) => probe_quorums(operator, scope, &readable).await,
-                Err(error) => tracing::debug!(%error, "the ClusterQuorums cannot be listed"),
+            if let Err(error) = call(|| "list ClusterQuorums".to_owned(), listed).await {
+                tracing::debug!(%error, "the ClusterQuorums cannot be listed");
+                continue;
+            }
+            let current: BTreeSet<Key> = readable.iter().map(Key::of).collect();
+            operator.clusters.lock().retain(|key, _| {
+                scope.is_some_and(|scope| key.namespace != scope) || current.contains(key)
+            });
+            let mut by_namespace: BTreeMap<String, Vec<_>> = BTreeMap::new();
+            for object in readable {
+                by_namespace
+                    .entry(Key::of(&object).namespace)
+                    .or_default()
+                    .push(object);
+            }
+            for (namespace, objects) in by_namespace {
+                if let Some(turn) = turns.try_take(&namespace, 1) {
+                    let operator = Arc::clone(operator);
+                    rounds.spawn(async move {
+                        probe_quorums(&operator, objects).await;
+                        drop(turn);
+                    });
+                }
             }
         }
         sleep(PROBE_INTERVAL).await;
     }
 }
 
-async fn probe_quorums(
-    operator: &Operator,
-    scope: Option<&str>,
-    cluster_quorums: &[ClusterQuorum],
-) {
-    let current: Vec<Key> = cluster_quorums.iter().map(Key::of).collect();
-    operator.clusters.lock().retain(|key, _| {
-        scope.is_some_and(|scope| key.namespace != scope) || current.contains(key)
-    });
+async fn probe_quorums(operator: &Operator, cluster_quorums: Vec<ClusterQuorum>) {
     stream::iter(cluster_quorums)
         .for_each_concurrent(CONCURRENT_PROBES, |cluster_quorum| async move {
-            if let Err(error) = probe_quorum(operator, cluster_quorum).await {
+            if let Err(error) = probe_quorum(operator, &cluster_quorum).await {
                 operator.metrics.error(&error);
-                tracing::warn!(cluster_quorum = %Key::of(cluster_quorum), %error, "the status of a ClusterQuorum could not be updated");
+                tracing::warn!(cluster_quorum = %Key::of(&cluster_quorum), %error, "the status of a ClusterQuorum could not be updated");
             }
         })
         .await;
@@ -251,14 +265,18 @@ async fn secret_versions(
 async fn probe_member(name: &str, client: &Client, namespace: &str) -> Probe {
     let response = timed(CALL_TIMEOUT, async {
         let began = Instant::now();
-        let version = client.apiserver_version().await?.git_version;
+        // Both texts are cut at once, since the member can delay its next response.
+        let version = format!("{:.128}", client.apiserver_version().await?.git_version);
         let round_trip = began.elapsed();
         let namespaces: Api<Namespace> = Api::all(client.clone());
-        let uid = namespaces
-            .get_metadata("kube-system")
-            .await?
-            .uid()
-            .unwrap_or_default();
+        let uid = format!(
+            "{:.128}",
+            namespaces
+                .get_metadata("kube-system")
+                .await?
+                .uid()
+                .unwrap_or_default()
+        );
         let acceptors: Api<Acceptor> = Api::namespaced(client.clone(), namespace);
         acceptors
             .list_metadata(&ListParams::default().limit(1))

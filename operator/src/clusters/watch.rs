@@ -4,7 +4,6 @@
 //! change before that, when a read still returns the previous decision, or much later.
 
 use std::{
-    pin::pin,
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -12,24 +11,18 @@ use std::{
 use futures::StreamExt;
 use kube::{
     Api,
-    api::{WatchEvent, WatchParams},
-    core::PartialObjectMeta,
+    api::ListParams,
+    core::{PartialObjectMeta, PartialObjectMetaExt},
+    runtime::watcher::Event,
 };
-use quorate_client::{Backoff, timed};
-use quorate_coordination::clusters::CALL_TIMEOUT;
 use quorate_crds::Acceptor;
-use tokio::{
-    task::JoinSet,
-    time::{Instant, sleep},
-};
+use tokio::task::JoinSet;
 
 use super::QuorumClients;
 use crate::Operator;
 
-/// A watch is replaced after this time, since its connection may have been dropped silently.
-const WATCH_TIME: Duration = Duration::from_secs(180);
-/// The first and the longest delay between two watches.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
+/// The longest delay before a broken watch is retried.
+const LONGEST_DELAY: Duration = Duration::from_secs(5);
 
 impl QuorumClients {
     /// Triggers a config whenever its acceptor changes in another member, until these clients are
@@ -38,40 +31,25 @@ impl QuorumClients {
         self.watches.get_or_init(|| {
             let mut watches = JoinSet::new();
             let own = self.own_member().unwrap_or_default();
-            for (member, client) in self.members.iter().filter(|(member, _)| member != own) {
+            for (_, client) in self.members.iter().filter(|(member, _)| member != own) {
                 let api = Api::namespaced(client.clone(), namespace);
-                let backoff =
-                    Backoff::new(BACKOFF.0, BACKOFF.1, &format!("{namespace} {own} {member}"));
-                watches.spawn(watch(Arc::downgrade(operator), api, backoff));
+                watches.spawn(watch(Arc::downgrade(operator), api));
             }
             watches
         });
     }
 }
 
-async fn watch(
-    operator: Weak<Operator>,
-    api: Api<PartialObjectMeta<Acceptor>>,
-    mut backoff: Backoff,
-) {
-    loop {
-        let began = Instant::now();
-        // From version 0, a watch first shows all acceptors, and so what happened before it. The
-        // probes report a member that fails.
-        if let Ok(events) = timed(CALL_TIMEOUT, api.watch(&WatchParams::default(), "0")).await {
-            let mut events = pin!(events.take_until(sleep(WATCH_TIME)));
-            while let Some(Ok(event)) = events.next().await {
-                if let WatchEvent::Added(acceptor) | WatchEvent::Modified(acceptor) = event
-                    && acceptor.metadata.namespace.as_deref() == api.namespace()
-                    && let Some(operator) = operator.upgrade()
-                {
-                    operator.store.agreement_changed(&acceptor);
-                }
-            }
+async fn watch(operator: Weak<Operator>, api: Api<PartialObjectMeta<Acceptor>>) {
+    let mut events = quorate_client::watch(api.clone(), ListParams::default(), LONGEST_DELAY);
+    // The probes report a member that fails.
+    while let Some(event) = events.next().await {
+        if let Ok(Event::Apply(raw) | Event::InitApply(raw)) = event
+            && raw.identity().namespace.as_deref() == api.namespace()
+            && let Some(operator) = operator.upgrade()
+        {
+            let acceptor = raw.identity().clone().into_response_partial::<Acceptor>();
+            operator.store.agreement_changed(&acceptor);
         }
-        if began.elapsed() > BACKOFF.1 {
-            backoff.reset();
-        }
-        sleep(backoff.next_delay()).await;
     }
 }

@@ -122,7 +122,7 @@ pub(super) fn assess_at_rest(
         return;
     }
     // This only saves time later, so it is left out while the namespace is busy.
-    let Some(turn) = store.assessments.try_take(&key.namespace) else {
+    let Some(turn) = store.assessments.try_take(&key.namespace, 1) else {
         return;
     };
     let (operator, config, mut snapshot) =
@@ -157,6 +157,15 @@ fn check_gates(
             step_state.clone(),
         );
         tokio::spawn(async move {
+            let _turn = operator.store.gate_checks.take(&key.namespace).await;
+            // The checks of steps that have ended must not pile up.
+            if operator
+                .store
+                .step_state(&key)
+                .is_none_or(|now| now.of != step_state.of)
+            {
+                return;
+            }
             let result = operator
                 .gates
                 .check(&operator.client, &key.namespace, &gate)

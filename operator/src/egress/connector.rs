@@ -21,7 +21,7 @@ use super::{Allowlist, lookup};
 #[derive(Clone, Debug)]
 pub struct Connector {
     allowed: Allowlist,
-    namespace: String,
+    pub(super) namespace: String,
 }
 
 /// Why no connection was tried.

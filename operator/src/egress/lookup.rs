@@ -3,19 +3,16 @@
 //! A lookup blocks its thread, even after its caller has given up. So it does not use the threads
 //! that resolve layers, and each namespace has its own limit.
 
-use std::{
-    collections::BTreeMap,
-    net::{IpAddr, SocketAddr, ToSocketAddrs},
-    sync::Arc,
-};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
-use parking_lot::Mutex;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
+
+use crate::NamespaceLimit;
 
 const THREADS_PER_NAMESPACE: usize = 4;
 
 /// The free threads of each namespace that has a lookup.
-static THREADS: Mutex<BTreeMap<String, Arc<Semaphore>>> = Mutex::new(BTreeMap::new());
+static THREADS: NamespaceLimit<THREADS_PER_NAMESPACE> = NamespaceLimit::new();
 
 /// Returns addresses with port 0, for which the HTTP connector takes the URL's port.
 pub async fn resolve(namespace: &str, host: &str) -> Option<Vec<SocketAddr>> {
@@ -35,13 +32,7 @@ async fn in_thread<T: Send + 'static>(
     namespace: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
-    let threads = {
-        let mut all = THREADS.lock();
-        all.retain(|_, threads| Arc::strong_count(threads) > 1);
-        let new = || Arc::new(Semaphore::new(THREADS_PER_NAMESPACE));
-        Arc::clone(all.entry(namespace.to_owned()).or_insert_with(new))
-    };
-    let permit = threads.acquire_owned().await.ok()?;
+    let permit = THREADS.take(namespace).await;
     let (sender, result) = oneshot::channel();
     let thread = std::thread::Builder::new().spawn(move || {
         let _ = sender.send(work());
@@ -68,7 +59,7 @@ mod tests {
             );
             sender
         });
-        assert_eq!(THREADS.lock()["slow"].available_permits(), 0);
+        assert!(THREADS.try_take("slow", 1).is_none());
         assert!(resolve("other", "localhost").await.is_some());
     }
 }

@@ -13,11 +13,15 @@ use hyper_util::{
 };
 use kube::{Client, Config, client::ConfigExt};
 use percent_encoding::percent_decode_str;
+use quorate_coordination::clusters::CALL_TIMEOUT;
 use serde_json::json;
-use tokio::net::TcpStream;
+use tokio::{net::TcpStream, time::timeout};
 use tower::{BoxError, ServiceBuilder, ServiceExt, service_fn};
 
-use super::{Connector, connector::DestinationError, describe_failure};
+use super::{Connector, buffers::charged_to, connector::DestinationError, describe_failure};
+
+/// The buffer of a connection, and so the longest head of a response.
+const BUFFER_BYTES: usize = 16 << 10;
 
 /// Returns a client that only connects to allowed addresses, and whose errors have no text of the
 /// server. kube's own builder takes no connector.
@@ -25,8 +29,12 @@ use super::{Connector, connector::DestinationError, describe_failure};
 /// # Errors
 /// TLS or the credentials cannot be set up.
 pub fn member_client(connector: &Connector, config: Config) -> kube::Result<Client> {
+    let namespace = &connector.namespace;
     let (connector, proxy) = (connector.clone(), config.proxy_url.clone());
-    let tcp = service_fn(move |url| connect(connector.clone(), proxy.clone(), url));
+    let tcp = service_fn(move |url| {
+        let connecting = connect(connector.clone(), proxy.clone(), url);
+        async { timeout(CALL_TIMEOUT, connecting).await? }
+    });
     let tls = config.rustls_https_connector_with_connector(tcp)?;
     let service = ServiceBuilder::new()
         .layer(config.base_uri_layer())
@@ -34,11 +42,13 @@ pub fn member_client(connector: &Connector, config: Config) -> kube::Result<Clie
         .layer(config.extra_headers_layer()?)
         .map_response(without_error_text)
         .map_err(|error: legacy::Error| BoxError::from(describe_failure(&error)))
-        .service(legacy::Client::builder(TokioExecutor::new()).build(tls));
-    Ok(quorate_client::wrap(Client::new(
-        service,
-        config.default_namespace,
-    )))
+        .service(
+            legacy::Client::builder(TokioExecutor::new())
+                .http1_max_buf_size(BUFFER_BYTES)
+                .build(tls),
+        );
+    let client = Client::new(service, config.default_namespace);
+    Ok(quorate_client::wrap(charged_to(namespace, client)))
 }
 
 async fn connect(

@@ -6,6 +6,7 @@
 //! Calls those addresses, but not its own API server.
 
 mod allowlist;
+mod buffers;
 mod connector;
 mod lookup;
 mod member;

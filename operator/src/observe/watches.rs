@@ -145,10 +145,7 @@ fn client_for_watch(operator: &Arc<Operator>, watch: &str) -> Client {
     let service = tower::service_fn(move |request: Request<Body>| {
         let (client, operator, watch) = (client.clone(), Arc::clone(&operator), Arc::clone(&watch));
         async move {
-            let starts = request
-                .uri()
-                .query()
-                .is_some_and(|query| query.split('&').any(|pair| pair == "watch=true"));
+            let starts = quorate_client::is_watch(request.uri());
             let response = client.send(request).await?;
             if starts && response.status().is_success() {
                 mark_up(&operator, &watch);

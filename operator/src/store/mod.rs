@@ -20,7 +20,6 @@ mod replicas;
 mod rollout;
 mod snapshot;
 mod sources;
-mod turns;
 pub mod volume_pods;
 mod work_queue;
 
@@ -44,7 +43,7 @@ use self::{
     replicas::{ActiveListings, PodListing},
     sources::ContentSlot,
 };
-use crate::Key;
+use crate::{Key, NamespaceLimit};
 
 pub use access::{AccessStatus, CachedAccess};
 pub(crate) use budget::is_same_spec;
@@ -58,7 +57,6 @@ pub use snapshot::{
     PublishedHead, Version,
 };
 pub use sources::{SourceChange, SourceContent, SourceSnapshot, Unfetched};
-pub use turns::Turns;
 pub use volume_pods::VolumePod;
 pub use work_queue::{MAX_RUNS_OF_NAMESPACE, Priority, WorkQueue};
 
@@ -71,11 +69,13 @@ pub struct Store {
     /// The work queue.
     pub queue: WorkQueue,
     /// The turns to resolve layers, which may take a thread and tens of megabytes for a second.
-    pub resolutions: Turns,
+    pub resolutions: NamespaceLimit<1>,
     /// The turns to list logs.
-    pub log_lists: Turns,
+    pub log_lists: NamespaceLimit<1>,
     /// The turns to assess published revisions in the background.
-    pub assessments: Turns,
+    pub assessments: NamespaceLimit<1>,
+    /// The turns to check gates, whose responses may take a megabyte each.
+    pub gate_checks: NamespaceLimit<4>,
     term: OnceLock<u64>,
     inner: Mutex<Inner>,
 }

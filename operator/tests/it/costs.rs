@@ -127,3 +127,24 @@ async fn no_report_during_a_list_of_pods_is_lost() {
     pass(5).await;
     assert_eq!(shop.status("web")["pods"]["desired"], 2);
 }
+
+#[tokio::test(start_paused = true)]
+async fn gates_of_a_namespace_take_turns() {
+    let shop = Shop::new();
+    let _operator = shop.operator().await;
+    shop.report("a", 1, "Applied").await;
+    shop.api
+        .inject_faults(|call| call.name.starts_with("get token").then_some(Fault::Ignored));
+    let gate = |number| {
+        json!({"name": format!("g{number}"), "http": {"url": "https://gate"},
+        "secretRef": {"name": format!("token{number}")}})
+    };
+    let rollout = json!({"strategy": "Canary", "steps": [{"pods": 1, "bakeTime": "10m"}],
+        "gates": (0..8).map(gate).collect::<Vec<_>>()});
+    shop.change("web", |spec| spec["rollout"] = rollout).await;
+    shop.set(2).await;
+    shop.report("a", 2, "Applied").await;
+    assert_eq!(shop.api.calls("get token"), 4, "{}", shop.status("web"));
+    pass(6).await;
+    assert_eq!(shop.api.calls("get token7"), 1);
+}

@@ -259,3 +259,30 @@ async fn unreadable_objects_stop_no_other() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn slow_probes_delay_no_other_namespace() {
+    let server = ApiServer::default();
+    server.inject_faults(|call| {
+        (call.method == Method::PUT && call.path.contains("/t0/")).then_some(Fault::Ignored)
+    });
+    let create = |namespace: &str, number: u8| {
+        let object = json!({"metadata": {"name": format!("q{number}"), "namespace": namespace},
+            "spec": {"members": [{"name": "a", "self": true}]}});
+        server.put(
+            &format!("/apis/quorate.io/v1alpha1/namespaces/{namespace}/clusterquorums"),
+            object,
+        );
+    };
+    for number in 0..100 {
+        create("t0", number);
+    }
+    with_operator(&server, None, async {
+        sleep(Duration::from_secs(1)).await;
+        create("shop", 0);
+        sleep(Duration::from_secs(6)).await;
+    })
+    .await;
+    assert!(server.under("/shop/clusterquorums/")[0]["status"].is_object());
+    assert_eq!(server.calls("put q"), 4 + 1);
+}
