@@ -7,12 +7,13 @@ use std::collections::BTreeSet;
 
 use futures::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Pod;
-use kube::{Api, Client};
-use tokio::{sync::mpsc, task::JoinSet};
+use kube::Client;
+use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
+use super::{ATTEMPTS, RETRY};
 use crate::{
     Key,
-    api::{call, found},
+    api::{call, found, get_raw},
 };
 
 /// The most pods that are read at the same time.
@@ -60,11 +61,22 @@ impl PodReads {
 }
 
 async fn read(client: Client, pod: Key, pods: mpsc::Sender<Pod>) {
-    let api: Api<Pod> = Api::namespaced(client, &pod.namespace);
-    match found(call(|| format!("get Pod {pod}"), api.get(&pod.name)).await) {
-        Ok(Some(pod)) => drop(pods.send(pod).await),
-        Ok(None) => {}
-        Err(error) => tracing::debug!(%error, "the pod of a claim cannot be read"),
+    for _ in 0..ATTEMPTS {
+        match found(call(|| format!("get Pod {pod}"), get_raw::<Pod>(&client, &pod)).await) {
+            Ok(raw) => {
+                if let Some(pod) = raw.and_then(|raw| raw.parse().ok()) {
+                    let _ = pods.send(pod).await;
+                }
+                return;
+            }
+            Err(error) => {
+                tracing::debug!(%error, "the pod of a claim cannot be read");
+                if error.is_rejection() {
+                    return;
+                }
+            }
+        }
+        sleep(RETRY).await;
     }
 }
 
@@ -75,13 +87,14 @@ mod tests {
 
     use http::{Request, Response};
     use kube::client::Body;
-    use tokio::time::sleep;
+
+    const POD: &[u8] = br#"{"metadata": {}}"#;
 
     #[tokio::test(start_paused = true)]
     async fn pods_of_new_claims_are_read_once_and_together() {
         let slow = tower::service_fn(|_: Request<Body>| async {
             sleep(Duration::from_secs(2)).await;
-            Ok::<_, Infallible>(Response::new(Body::from(b"{}".to_vec())))
+            Ok::<_, Infallible>(Response::new(Body::from(POD.to_vec())))
         });
         let (sender, pods) = mpsc::channel(1000);
         let mut reads = PodReads::new(Client::new(slow, "shop"), sender);
@@ -98,5 +111,21 @@ mod tests {
         assert!(reads.start(claims(513)));
         sleep(Duration::from_secs(60)).await;
         assert_eq!(pods.len(), 32 + 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_failed_read_of_a_pod_is_repeated() {
+        let mut codes = [500, 503, 200].into_iter();
+        let server = tower::service_fn(move |_: Request<Body>| {
+            let response = Response::builder().status(codes.next().unwrap());
+            async { response.body(Body::from(POD.to_vec())) }
+        });
+        let (sender, pods) = mpsc::channel(1);
+        let pod = Key {
+            namespace: "shop".into(),
+            name: "web".into(),
+        };
+        read(Client::new(server, "shop"), pod, sender).await;
+        assert_eq!(pods.len(), 1);
     }
 }
