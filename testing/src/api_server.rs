@@ -296,6 +296,13 @@ impl State {
         if let Some(object) = self.objects.get(&call.path) {
             return response(200, object);
         }
+        if call.path == "/version" {
+            let now = Timestamp::from_second(self.second).unwrap();
+            let date = now.strftime("%a, %d %b %Y %T GMT").to_string();
+            let mut answer = response(200, &json!({}));
+            answer.headers_mut().insert("date", date.parse().unwrap());
+            return answer;
+        }
         let last = call.path.rsplit('/').next().unwrap_or_default();
         if !COLLECTIONS.contains(&last) {
             return failure(404);
@@ -394,7 +401,9 @@ impl Selection {
             let terms = terms.split(',').filter_map(|term| term.split_once('='));
             terms.map(move |(name, value)| (kind, name, value))
         });
-        path.starts_with(&self.collection)
+        let namespace = object["metadata"]["namespace"].as_str().unwrap_or_default();
+        let in_any_namespace = path.replace(&format!("/namespaces/{namespace}/"), "/");
+        (path.starts_with(&self.collection) || in_any_namespace.starts_with(&self.collection))
             && terms.all(|(kind, name, value)| match kind {
                 "label" => object["metadata"]["labels"][name] == value,
                 _ => match name.strip_suffix('!') {

@@ -20,7 +20,7 @@ use quorate_client::{Raw, error_chain, timed, watch};
 use quorate_crds::{
     DistributedQueue, DistributedQueueSpec, QueueCounts, QueueItem, QueueItemState, QueueItemStatus,
 };
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{interval, timeout};
 
 use super::{
     item::{Heartbeat, Item},
@@ -29,7 +29,7 @@ use super::{
     state::QueueState,
 };
 use crate::{
-    KubeNamespace, KubeRegister, KubeState, Session, Step, Versioned, lock::observer_ttl,
+    KubeNamespace, KubeRegister, KubeState, Session, Versioned, lock::observer_ttl,
     server_time::server_time,
 };
 
@@ -37,6 +37,8 @@ use crate::{
 const LONGEST_DELAY: Duration = Duration::from_secs(15);
 /// The time between two rounds.
 const ROUND: Duration = Duration::from_secs(5);
+/// The time limit of a round, and so the most that one namespace can delay the others.
+const LONGEST_ROUND: Duration = Duration::from_secs(10);
 /// How long an acknowledged item without a name is kept. No request that could refer to it is
 /// older.
 pub const KEEP_UNNAMED: Duration = Duration::from_secs(120);
@@ -45,7 +47,7 @@ pub const KEEP_UNNAMED: Duration = Duration::from_secs(120);
 pub const MOST_ACKNOWLEDGED: usize = 10_000;
 /// How long consumers may take to redeliver an expired claim before garbage collection releases it.
 pub const GRACE: Duration = Duration::from_secs(5);
-/// The most tasks at a time.
+/// The most tasks of a namespace at a time.
 const AT_A_TIME: usize = 16;
 /// The most tasks of a queue in a round.
 const PER_ROUND: usize = 2000;
@@ -196,12 +198,15 @@ async fn clean(client: Client, namespace: Option<&str>, session: &Session) {
         listed: false,
     };
     let mut round = interval(ROUND);
-    round.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             Some(event) = queues.next() => gc.queue(event),
             Some(event) = items.next() => gc.item(event),
-            _ = round.tick() => gc.round().await,
+            _ = round.tick() => {
+                gc.round().await;
+                // The watches need their time after a long round too.
+                round.reset();
+            }
             else => return,
         }
     }
@@ -345,42 +350,55 @@ impl Collector<'_> {
                 .push((uid, &item.summary));
         }
         // Kubernetes itself deletes the items of a deleted queue.
+        let mut of_namespace: HashMap<&str, Vec<_>> = HashMap::new();
         for (uid, queue) in &self.queues {
             let items = of_queue.remove(uid.as_str()).unwrap_or_default();
-            let now = self.session.clock.now();
-            let due = cleanup_tasks(&queue.state.spec, items.iter().copied(), server, now);
-            let done = due
-                .into_iter()
-                .take(PER_ROUND)
-                .map(|(item, task)| self.run_task(queue, item, task));
-            stream::iter(done)
-                .for_each_concurrent(AT_A_TIME, |done| done)
-                .await;
-            let mut counts = counts(
-                items.into_iter().map(|(_, summary)| summary),
-                queue.state.status.sequence,
-            );
-            counts.sent_bytes = queue.state.status.sent_bytes;
-            if queue.state.status.counts != Some(counts) {
-                let namespace = self.cluster.sibling(&queue.namespace);
-                let register = KubeRegister::<QueueState>::new(&namespace, &queue.name, LIMIT);
-                let of_this = |at: &Versioned<QueueState, _>| {
-                    if at.state.uid == *uid {
-                        at.state.with_counts(counts)
-                    } else {
-                        Step::Answer(false)
-                    }
-                };
-                if let Err(error) = self
-                    .session
-                    .driver(LIMIT)
-                    .run(&register, None, of_this)
-                    .await
-                {
-                    tracing::debug!(%error, "the counts of a queue cannot be written");
+            of_namespace
+                .entry(&queue.namespace)
+                .or_default()
+                .push((queue, items));
+        }
+        let mut namespaces = Vec::new();
+        for mut queues in of_namespace.into_values() {
+            // A round that is cut off must not leave out the same queues each time.
+            queues.sort_by_cached_key(|_| self.session.random.bits());
+            namespaces.push(async move {
+                for (queue, items) in queues {
+                    self.clean_queue(queue, &items, server).await;
                 }
+            });
+        }
+        let _ = timeout(LONGEST_ROUND, join_all(namespaces)).await;
+    }
+
+    async fn clean_queue(
+        &self,
+        queue: &SeenQueue,
+        items: &[(&String, &ItemSummary)],
+        server: Timestamp,
+    ) {
+        let QueueState { uid, spec, status } = &queue.state;
+        let mut counts = counts(items.iter().map(|(_, summary)| *summary), status.sequence);
+        counts.sent_bytes = status.sent_bytes;
+        if status.counts != Some(counts) {
+            let namespace = self.cluster.sibling(&queue.namespace);
+            let register = KubeRegister::<QueueState>::new(&namespace, &queue.name, LIMIT);
+            let driver = self.session.driver(LIMIT);
+            let written = driver.run(&register, None, |at| at.state.with_counts(uid, counts));
+            if let Err(error) = written.await {
+                tracing::debug!(%error, "the counts of a queue cannot be written");
             }
         }
+        let due = cleanup_tasks(
+            spec,
+            items.iter().copied(),
+            server,
+            self.session.clock.now(),
+        );
+        stream::iter(due)
+            .take(PER_ROUND)
+            .for_each_concurrent(AT_A_TIME, |(item, task)| self.run_task(queue, item, task))
+            .await;
     }
 
     /// Runs a task. A later round repeats a failed one.

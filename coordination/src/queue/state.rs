@@ -80,10 +80,10 @@ impl QueueState {
         Step::Write(next, numbers)
     }
 
-    /// Records the counts. Returns whether they have changed.
+    /// Records the counts of the queue with this uid. Returns whether they have changed.
     #[must_use]
-    pub fn with_counts(&self, counts: QueueCounts) -> Step<Self, bool> {
-        if self.status.counts == Some(counts) {
+    pub fn with_counts(&self, uid: &str, counts: QueueCounts) -> Step<Self, bool> {
+        if self.uid != uid || self.status.counts == Some(counts) {
             return Step::Answer(false);
         }
         let mut next = self.clone();

@@ -10,6 +10,7 @@ mod lock_relay;
 mod lock_scope;
 mod lock_state;
 mod lock_waiters;
+mod maintenance;
 mod queue;
 mod quorum;
 mod quorum_histories;

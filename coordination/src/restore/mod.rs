@@ -4,34 +4,30 @@
 //! each object records its uid in an annotation, which backups keep. A restored object has a new
 //! uid, and rejects all operations until [`resume`] sets its number.
 
+mod recorder;
+
 use std::{
-    pin::pin,
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
 
-use futures::{StreamExt, future::join_all, stream::BoxStream};
+use futures::stream::BoxStream;
 use kube::{
-    Api, Client, Resource, ResourceExt,
+    Resource, ResourceExt,
     api::{ObjectMeta, Patch, PatchParams, PostParams},
-    core::PartialObjectMeta,
-    runtime::{WatchStreamExt, watcher},
 };
 use quorate_crds::names::RECORDED_UID;
 use serde_json::json;
-use tokio::time::sleep;
 
 use crate::{
-    CounterState, KubeNamespace, KubeRegister, KubeState, ObjectVersion, Register, RegisterError,
-    Versioned, kube_register::timed_call, queue::QueueState,
+    KubeNamespace, KubeRegister, KubeState, ObjectVersion, Register, RegisterError, Versioned,
+    kube_register::timed_call,
 };
+
+pub use recorder::record_uids;
 
 /// The time limit of a call to the API server.
 const LIMIT: Duration = Duration::from_secs(15);
-/// The wait after a call without an answer.
-const PAUSE: Duration = Duration::from_secs(1);
-/// How often the operator tries to record a uid. The object's next change starts anew.
-const ATTEMPTS: usize = 20;
 
 /// A state that hands out numbers: a counter, or a queue.
 pub trait Numbered: KubeState {
@@ -145,54 +141,6 @@ async fn record<S: Numbered>(
 
 fn is_unrecorded(metadata: &ObjectMeta) -> bool {
     recorded(metadata).is_none()
-}
-
-/// Records the uid of each new counter and queue, forever, in these namespaces or, if there are
-/// none, in all. It needs permission to get, list, watch and patch them.
-pub async fn record_uids(client: Client, namespaces: &[String]) {
-    let cluster = KubeNamespace::default_of(client);
-    let all = namespaces.is_empty().then_some(None);
-    let scopes = namespaces.iter().map(|name| Some(name.as_str())).chain(all);
-    let mut watches = Vec::new();
-    for scope in scopes {
-        watches.push(futures::future::join(
-            record_new::<CounterState>(&cluster, scope),
-            record_new::<QueueState>(&cluster, scope),
-        ));
-    }
-    join_all(watches).await;
-}
-
-async fn record_new<S: Numbered>(cluster: &KubeNamespace, namespace: Option<&str>) {
-    let api: Api<PartialObjectMeta<S::Object>> = match namespace {
-        Some(namespace) => cluster.sibling(namespace).api(),
-        None => Api::all(cluster.client().clone()),
-    };
-    let objects = watcher(api, watcher::Config::default()).default_backoff();
-    let mut objects = pin!(objects.applied_objects());
-    while let Some(event) = objects.next().await {
-        let object = match event {
-            Ok(object) if is_unrecorded(&object.metadata) => object,
-            Ok(_) => continue,
-            Err(error) => {
-                tracing::debug!(%error, kind = S::COMMAND, "a watch was interrupted; trying again");
-                continue;
-            }
-        };
-        let namespace = cluster.sibling(&object.namespace().unwrap_or_default());
-        let name = object.name_any();
-        for left in (0..ATTEMPTS).rev() {
-            match record::<S>(&namespace, &name, LIMIT, is_unrecorded).await {
-                // A conflict is followed by another event.
-                Ok(_) | Err(RegisterError::Conflict) => break,
-                Err(error) if left == 0 || matches!(error, RegisterError::Refused(_)) => {
-                    warn_unrecorded::<S>(&namespace, &name, &error);
-                    break;
-                }
-                Err(_) => sleep(PAUSE).await,
-            }
-        }
-    }
 }
 
 fn warn_unrecorded<S: Numbered>(namespace: &KubeNamespace, name: &str, error: &RegisterError) {

@@ -1,0 +1,54 @@
+//! Tests what the operator and people do for counters and queues, on an API server in memory.
+
+use std::time::Duration;
+
+use http::Method;
+use quorate_coordination::{
+    KubeNamespace, Session,
+    queue::{QueueState, gc},
+    restore,
+};
+use quorate_crds::names::RECORDED_UID;
+use quorate_testing::api_server::{ApiServer, Fault};
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+fn create(server: &ApiServer, namespace: &str, mut metadata: Value) {
+    metadata["namespace"] = json!(namespace);
+    let queues = format!("/apis/quorate.io/v1alpha1/namespaces/{namespace}/distributedqueues");
+    server.put(&queues, json!({"metadata": metadata, "spec": {}}));
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_namespace_stalls_no_others_maintenance() {
+    let server = ApiServer::default();
+    server.inject_faults(|call| {
+        (call.method != Method::GET && call.path.contains("/hangs/")).then_some(Fault::Ignored)
+    });
+    let unreadable = json!([{"time": "9999-12-31T23:59:59Z"}]);
+    create(
+        &server,
+        "hangs",
+        json!({"name": "odd", "managedFields": unreadable}),
+    );
+    for number in 0..20 {
+        for namespace in ["hangs", "shop"] {
+            create(&server, namespace, json!({"name": format!("q{number}")}));
+        }
+    }
+    let session = Session::new("operator").unwrap();
+    let both = futures::future::join(
+        restore::record_uids(server.client(), &[]),
+        gc::run(server.client(), &[], &session),
+    );
+    let _ = timeout(Duration::from_secs(9), Box::pin(both)).await;
+    for queue in server.under("/distributedqueues/") {
+        let metadata = &queue["metadata"];
+        let is_served = metadata["namespace"] == "shop";
+        assert_eq!(
+            metadata["annotations"][RECORDED_UID] == metadata["uid"],
+            is_served
+        );
+        assert_eq!(queue["status"]["counts"].is_object(), is_served, "{queue}");
+    }
+}
