@@ -38,10 +38,10 @@ spec:
   - name: oldAnnotations
     expression: 'oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})'
   # Other clients, such as client-go's leader election and kubectl, keep the signature as it is.
-  # That is allowed if what was signed stays the same: claims, a renewal, or the last write.
+  # That is allowed if what was signed stays the same: claims, a renewal, or the status.
   - name: keepsContent
     expression: >-
-      !variables.isLock ? object.?status.?lastWrite == oldObject.?status.?lastWrite :
+      !variables.isLock ? object.?status == oldObject.?status :
       oldObject != null && variables.oldAnnotations[?'quorate.io/writer'] == optional.of(variables.writer) &&
       ['quorate.io/lock', 'quorate.io/renewal'].all(key, object.metadata.?annotations[?key] == variables.oldAnnotations[?key])
   validations:

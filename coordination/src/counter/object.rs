@@ -84,6 +84,8 @@ impl Numbered for CounterState {
         // An old entry would deny a write that its writer made after the backup.
         self.status.writers.clear();
         self.status.next.clear();
+        // The new value is not the last writer's.
+        self.status.last_write = None;
     }
 }
 

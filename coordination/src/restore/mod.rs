@@ -100,9 +100,11 @@ pub async fn resume<S: Numbered>(
     }
     let metadata = object.meta().clone();
     object.annotations_mut().remove(RECORDED_UID);
-    let mut state =
-        S::from_object(&object).map_err(|invalid| RegisterError::Refused(invalid.to_string()))?;
+    let refused = |invalid: S::Error| RegisterError::Refused(invalid.to_string());
+    let mut state = S::from_object(&object).map_err(refused)?;
     state.resume(last);
+    // A number that no client reads could never be lowered again.
+    S::from_object(&state.to_object(object.meta().clone())).map_err(refused)?;
     // The number comes first: after a crash in between, the object still rejects operations.
     let (params, next) = (PostParams::default(), state.to_object(metadata));
     let written = timed_call(LIMIT, "update", api.replace_status(name, &params, &next)).await?;

@@ -52,3 +52,17 @@ async fn one_namespace_stalls_no_others_maintenance() {
         assert_eq!(queue["status"]["counts"].is_object(), is_served, "{queue}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_queue_is_not_resumed_beyond_its_limit() {
+    let server = ApiServer::default();
+    create(
+        &server,
+        "shop",
+        json!({"name": "q", "annotations": {RECORDED_UID: "old"}}),
+    );
+    let namespace = KubeNamespace::default_of(server.client());
+    let resume = |last| restore::resume::<QueueState>(&namespace, "q", last);
+    assert!(resume(i64::MAX).await.is_err());
+    resume(1000).await.unwrap();
+}

@@ -3,10 +3,10 @@
 use std::{fs, path::Path, time::Duration};
 
 use quorate_coordination::{
-    Counter, CounterError, Held, KubeNamespace, KubeRegister, Lock, LockError, LockState, Mode,
-    Process, Session, counter::Operation,
+    Counter, CounterError, CounterState, Held, KubeNamespace, KubeRegister, Lock, LockError,
+    LockState, Mode, Process, Session, counter::Operation, restore,
 };
-use quorate_crds::names::WRITER;
+use quorate_crds::names::{RECORDED_UID, WRITER};
 use quorate_harness::{
     cluster::client,
     test_env::TestEnv,
@@ -124,8 +124,16 @@ async fn a_person_can_write_after_a_pod() {
     let signature = || env.get("dctr", "signed")["status"]["lastWrite"]["uid"].clone();
     let _handle = pod.count().await.unwrap();
     assert_eq!(signature(), pod.uid());
-    person.count().await.unwrap();
+    let _other = person.count().await.unwrap();
     assert!(signature().is_null());
+
+    let _last = pod.count().await.unwrap();
+    let restored = format!("{RECORDED_UID}=old");
+    env.kubectl(&["annotate", "--overwrite", "dctr/signed", &restored])
+        .unwrap();
+    restore::resume::<CounterState>(&person.namespace, "signed", 100)
+        .await
+        .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -139,7 +147,18 @@ async fn a_pod_cannot_write_as_another_pod() {
         create_counter(&env, namespace);
         victim.cycle("signed").await.unwrap();
         let _handle = victim.count().await.unwrap();
-        let mut attempts = Vec::new();
+        // The victim's signature stays under another value.
+        let patch = r#"-p={"status": {"value": 7}}"#;
+        let patched = cluster.kubectl(&[
+            "-n",
+            namespace,
+            "patch",
+            "dctr/signed",
+            "--subresource=status",
+            "--type=merge",
+            patch,
+        ]);
+        let mut attempts = vec![patched.map(drop).map_err(|error| format!("{error:#}"))];
         for forger in [pod.posing_as(&victim), person.posing_as(&victim)] {
             attempts.push(forger.cycle("signed").await);
             attempts.push(forger.cycle("signed-new").await);
