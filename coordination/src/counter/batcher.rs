@@ -259,13 +259,22 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
             writer.sequence += 1;
             let writer = writer.clone();
             let mut sent = false;
-            let done = self.apply(batch(calls, &writer), &mut sent);
+            let mut done = self.apply(batch(calls, &writer), &mut sent).await;
+            let plain = calls.partition_point(|call| call.key.is_none());
+            if let Err(error @ OperationError::Refused { .. }) = &done
+                && !sent
+                && (1..calls.len()).contains(&plain)
+            {
+                // Only the lookup of keys may be refused, which the other calls do not need.
+                self.answer(calls.split_off(plain), Err(error.clone().into()));
+                done = self.apply(batch(calls, &writer), &mut sent).await;
+            }
             let Completed {
                 outcome,
                 at,
                 sent: since,
                 ..
-            } = done.await?;
+            } = done?;
             match outcome {
                 Some(outcomes) => {
                     self.wrote(&writer, &at, since);
@@ -325,7 +334,7 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
             return Ok(());
         };
         let (uid, driver) = (at.state.uid.clone(), self.session.driver(self.limit));
-        let copied = self.keys.copy(&at.state, now, &driver).await?;
+        let copied = self.keys.copy(&at.state, now, &driver).await;
         if copied.is_empty() {
             return Ok(());
         }

@@ -4,12 +4,13 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{
-    FutureExt, StreamExt, TryStreamExt,
+    FutureExt, StreamExt,
     future::BoxFuture,
     stream::{self, BoxStream},
 };
 use jiff::Timestamp;
 use parking_lot::Mutex;
+use tokio::time::sleep;
 
 use super::{
     bucket::{Bucket, KeyLookup, Keys, digits},
@@ -90,15 +91,16 @@ impl<B: Register<State = Bucket>> KeyStore<B> {
         Ok(open(&bucket_name(state, digits)).read().await?.state)
     }
 
-    /// Copies keys of the counter to their buckets, and returns those that it need not keep.
+    /// Copies keys of the counter to their buckets, and returns those that it need not keep. The
+    /// keys of a bucket that fails or is slow stay for the next move.
     pub(super) async fn copy(
         &self,
         state: &CounterState,
         now: Timestamp,
         driver: &Driver<'_>,
-    ) -> Result<Keys, OperationError> {
+    ) -> Keys {
         let Some((counter, open)) = &self.buckets else {
-            return Ok(Keys::new());
+            return Keys::new();
         };
         let mut groups: BTreeMap<String, Keys> = BTreeMap::new();
         for (hash, entry) in state.status.keys.iter().take(MAX_MOVE) {
@@ -111,13 +113,21 @@ impl<B: Register<State = Bucket>> KeyStore<B> {
             let done = driver
                 .run(&register, None, |at| at.state.merge(&moved, now))
                 .await?;
-            Ok(if done.outcome {
+            Ok::<_, OperationError>(if done.outcome {
                 moved.keys
             } else {
                 Keys::new()
             })
         });
-        copies.buffer_unordered(AT_A_TIME).try_concat().await
+        // The handle's callers wait meanwhile, and need the rest of their time.
+        let copies = copies
+            .buffer_unordered(AT_A_TIME)
+            .take_until(sleep(driver.limit / 3));
+        let copies: Vec<_> = copies.collect().await;
+        if let Some(Err(error)) = copies.iter().find(|copy| copy.is_err()) {
+            tracing::warn!(counter, "some idempotency keys cannot be moved: {error}");
+        }
+        copies.into_iter().flatten().flatten().collect()
     }
 }
 

@@ -15,7 +15,7 @@ use quorate_coordination::{
     counter::{Bucket, IdempotencyKey, KEY_LIFETIME, KeyStore, Operation},
 };
 use quorate_crds::MAX_BUCKET_KEYS;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{LIMIT, Sim, fault, free, handle, session, value};
 use crate::support::{cases, paused};
@@ -108,6 +108,27 @@ async fn a_full_bucket_rejects_keys_until_they_expire() {
             .len(),
         16
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_bucket_stops_no_other_move_or_call() {
+    let (register, server) = (free(), Server::default());
+    let broken = SimRegister::new(Bucket::default());
+    broken.inject(vec![Fault::LostRequest; 10_000]);
+    let name = format!(".{}", &key(0).hash()[..3]);
+    server.buckets.lock().unwrap().insert(name, broken);
+    let (counter, began) = (server.handle(&register, session("a")), Instant::now());
+    for number in 0..17 {
+        add(&counter, number).await.unwrap();
+    }
+    assert!(began.elapsed() < LIMIT / 2);
+    assert_eq!(register.now().state.status.keys.len(), 2);
+
+    // This handle cannot read buckets.
+    let blind = handle(register, "b");
+    let (keyed, plain) = tokio::join!(add(&blind, 99), blind.perform(Operation::Add(1), None));
+    assert!(keyed.is_err());
+    assert_eq!(plain.unwrap().after, 18);
 }
 
 struct HoursAhead(Virtual);
