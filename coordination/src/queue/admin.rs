@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use quorate_crds::QueueItemState;
+use quorate_crds::{QueueCounts, QueueItemState};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Item, Payload, Queue, QueueError,
+    Item, Payload, Queue, QueueError, gc,
     name::check_id,
     store::{MessageFilter, Store, VersionOf},
 };
@@ -125,7 +125,7 @@ impl<S: Store> Queue<S> {
     }
 
     /// Deletes dead letters: all of them, or only `id`. Returns how many. It needs permission to
-    /// delete QueueItems.
+    /// delete QueueItems. After all of them, it counts the queue's space anew, as the operator does.
     ///
     /// # Errors
     /// [`QueueError::NotDead`] if `id` is not dead; see [`QueueError`] for the rest.
@@ -134,7 +134,34 @@ impl<S: Store> Queue<S> {
         for (name, at) in self.dead(id).await? {
             purged += usize::from(self.delete(&name, &at.version).await?);
         }
+        if id.is_none()
+            && let Err(error) = self.recount().await
+        {
+            tracing::warn!("the freed space is not counted until the operator does so: {error}");
+        }
         Ok(purged)
+    }
+
+    async fn recount(&self) -> Result<(), QueueError> {
+        let queue = self.0.informer.store.queue();
+        // What is sent during the list may count twice, which is safe.
+        let before = self.driver().read(queue).await?.state;
+        let counted = self.fold_items(MessageFilter::All, |counts, _, at| {
+            gc::count(
+                counts,
+                at.state.state(),
+                Payload::of(&at.state.spec).stored_bytes(),
+            );
+        });
+        let counts = QueueCounts {
+            sequence: before.status.sequence,
+            sent_bytes: before.status.sent_bytes,
+            ..counted.await?
+        };
+        self.driver()
+            .run(queue, None, |at| at.state.with_counts(&before.uid, counts))
+            .await?;
+        Ok(())
     }
 
     /// Deletes an item unless its version has changed.

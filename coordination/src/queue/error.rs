@@ -27,7 +27,7 @@ pub enum QueueError {
     },
     /// The stored messages leave no space for this one.
     #[error(
-        "{queue}: it is full: its messages take {bytes} bytes, including dead and acknowledged ones, and spec.maxBytes is {max}: nothing was sent: try again later, purge dead letters, shorten spec.keepAcknowledged, or raise the limit; only the operator frees space"
+        "{queue}: it is full: its messages take {bytes} bytes, including dead and acknowledged ones, and spec.maxBytes is {max}: nothing was sent: try again later, purge dead letters, shorten spec.keepAcknowledged, or raise the limit; only the operator deletes acknowledged messages"
     )]
     NoSpace {
         /// Kind, namespace and name.

@@ -132,16 +132,21 @@ pub fn counts<'a>(items: impl IntoIterator<Item = &'a ItemSummary>, sequence: i6
         ..QueueCounts::default()
     };
     for item in items {
-        let of_state = match item.status.state {
-            QueueItemState::Ready => &mut counts.ready,
-            QueueItemState::Claimed => &mut counts.claimed,
-            QueueItemState::Dead => &mut counts.dead,
-            QueueItemState::Acknowledged => &mut counts.acknowledged,
-        };
-        *of_state += 1;
-        counts.bytes += item.bytes;
+        count(&mut counts, item.status.state, item.bytes);
     }
     counts
+}
+
+/// Adds an item of this state and size to the counts.
+pub(super) const fn count(counts: &mut QueueCounts, state: QueueItemState, bytes: i64) {
+    let of_state = match state {
+        QueueItemState::Ready => &mut counts.ready,
+        QueueItemState::Claimed => &mut counts.claimed,
+        QueueItemState::Dead => &mut counts.dead,
+        QueueItemState::Acknowledged => &mut counts.acknowledged,
+    };
+    *of_state += 1;
+    counts.bytes += bytes;
 }
 
 fn age(item: &ItemSummary, server: Timestamp) -> Duration {

@@ -59,10 +59,11 @@ impl KubeStore {
     /// Selects by fields, because users can change labels.
     fn selector(&self, filter: MessageFilter) -> String {
         let state = match filter {
-            MessageFilter::Live => "status.state!=Acknowledged,status.state!=Dead",
-            MessageFilter::Dead => "status.state=Dead",
+            MessageFilter::Live => ",status.state!=Acknowledged,status.state!=Dead",
+            MessageFilter::All => "",
+            MessageFilter::Dead => ",status.state=Dead",
         };
-        format!("spec.queue={},{state}", self.name)
+        format!("spec.queue={}{state}", self.name)
     }
 }
 

@@ -461,6 +461,7 @@ impl Store for SimStore {
 
 fn matches_filter(item: &Item, filter: MessageFilter) -> bool {
     match filter {
+        MessageFilter::All => true,
         MessageFilter::Live => item.is_live(),
         MessageFilter::Dead => item.state() == quorate_crds::QueueItemState::Dead,
     }

@@ -57,6 +57,8 @@ pub enum MessageFilter {
     Live,
     /// Dead letters.
     Dead,
+    /// All stored messages, also acknowledged ones.
+    All,
 }
 
 /// An event of a watch.

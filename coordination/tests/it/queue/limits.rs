@@ -38,6 +38,11 @@ async fn dead_and_acknowledged_messages_take_space() {
         "{error}"
     );
     small.unwrap();
+
+    // A purge frees the space of the dead letters, and no more, without an operator.
+    let purged = queue.purge_dead(None).await.unwrap();
+    let sent = join_all((0..30).map(|_| queue.send("x".repeat(MAX_QUEUE_PAYLOAD), None))).await;
+    assert_eq!((purged, sent.iter().flatten().count()), (8, 8));
 }
 
 #[test]
