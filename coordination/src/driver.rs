@@ -17,7 +17,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::{Clock, Random, Register, RegisterError, RetryPolicy, Version as _, Versioned};
+use crate::{
+    Clock, Random, Register, RegisterError, RetryPolicy, Version as _, Versioned,
+    throttle::OVERLOADED,
+};
 
 /// The effect of an operation on a state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -248,6 +251,12 @@ impl<'a, R: Register> Run<'a, R> {
         next: &R::State,
     ) -> Result<WriteOutcome<R>, OperationError> {
         loop {
+            // A write that is never sent has certainly not landed.
+            if let Some(wait) = self.register.retry_after()
+                && timeout_at(self.until, sleep(wait)).await.is_err()
+            {
+                return Err(self.timed_out(OVERLOADED));
+            }
             // Until the reply arrives, the write may have landed.
             let maybe_landed = std::mem::replace(&mut self.ambiguous, true);
             let Ok(answer) =

@@ -125,7 +125,7 @@ pub struct KubeRegister<S: KubeState> {
     labels: Option<String>,
     writer: Option<String>,
     limit: Duration,
-    throttle: Throttle,
+    throttle: Arc<Throttle>,
     /// The last version that was read or written. Older events are ignored.
     newest: Arc<AtomicU64>,
     state: PhantomData<fn() -> S>,
@@ -143,7 +143,7 @@ impl<S: KubeState> KubeRegister<S> {
             labels: None,
             writer: None,
             limit,
-            throttle: Throttle::default(),
+            throttle: namespace.throttle(),
             newest: Arc::default(),
             state: PhantomData,
         }
@@ -320,6 +320,10 @@ impl<S: KubeState> Register for KubeRegister<S> {
 
     fn is_selective(&self) -> bool {
         self.labels.is_some()
+    }
+
+    fn retry_after(&self) -> Option<Duration> {
+        self.throttle.remaining()
     }
 
     fn name(&self) -> String {

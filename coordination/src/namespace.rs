@@ -1,8 +1,10 @@
 //! A namespace on a cluster, which holds the objects of locks, counters and queues.
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 use kube::{Api, Client, Resource, core::NamespaceResourceScope};
+
+use crate::throttle::Throttle;
 
 /// A namespace on a cluster. Clones share the connection.
 ///
@@ -13,6 +15,7 @@ use kube::{Api, Client, Resource, core::NamespaceResourceScope};
 pub struct KubeNamespace {
     client: Client,
     name: String,
+    throttle: Option<Arc<Throttle>>,
 }
 
 impl KubeNamespace {
@@ -22,6 +25,7 @@ impl KubeNamespace {
         Self {
             client: quorate_client::wrap(client),
             name: name.to_owned(),
+            throttle: None,
         }
     }
 
@@ -39,6 +43,7 @@ impl KubeNamespace {
         Self {
             client: self.client.clone(),
             name: name.to_owned(),
+            throttle: None,
         }
     }
 
@@ -46,6 +51,20 @@ impl KubeNamespace {
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Returns a handle whose registers all wait when one of them is asked to. It is for registers
+    /// that last for one operation, and so cannot remember that themselves.
+    pub(crate) fn with_one_throttle(&self) -> Self {
+        Self {
+            throttle: Some(Arc::default()),
+            ..self.clone()
+        }
+    }
+
+    /// Returns the throttle for a new register.
+    pub(crate) fn throttle(&self) -> Arc<Throttle> {
+        self.throttle.clone().unwrap_or_default()
     }
 
     pub(crate) const fn client(&self) -> &Client {
@@ -85,7 +104,10 @@ mod tests {
     };
     use tower::{BoxError, retry::Retry, service_fn};
 
-    use crate::{KubeRegister, LockState, Session};
+    use crate::{
+        KubeRegister, LockState, ObjectVersion, OperationError, Session, Step, Versioned,
+        queue::{Item, KubeStore, Store},
+    };
 
     #[tokio::test(start_paused = true)]
     async fn retry_after_outlasts_the_limit_of_a_call() {
@@ -130,5 +152,39 @@ mod tests {
         };
         assert_eq!(write(Api::default_namespaced(client.clone())).await, 3);
         assert_eq!(write(KubeNamespace::default_of(client).api()).await, 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_throttled_write_is_known_to_be_unsent() {
+        let overloaded = service_fn(|_: Request<Body>| async {
+            Response::builder()
+                .status(429)
+                .header("retry-after", "30")
+                .body(Body::empty())
+        });
+        let namespace = KubeNamespace::default_of(Client::new(overloaded, "default"));
+        let store = KubeStore::new(&namespace, "q", Duration::from_secs(1));
+        let session = Session::new("a").unwrap();
+        let write = async |name| {
+            let known = Versioned {
+                state: Item::default(),
+                version: ObjectVersion::default(),
+            };
+            let driver = session.driver(Duration::from_secs(3));
+            driver
+                .run(&store.item(name), Some(known), |at| {
+                    Step::Write(at.state.clone(), ())
+                })
+                .await
+                .err()
+        };
+        assert!(matches!(
+            write("a").await,
+            Some(OperationError::Unknown { .. })
+        ));
+        assert!(matches!(
+            write("b").await,
+            Some(OperationError::TimedOut { .. })
+        ));
     }
 }

@@ -5,7 +5,7 @@
 //! object, [`crate::QuorumRegister`] spans several clusters, and `SimRegister` is in memory,
 //! for models and tests (feature `simulation`).
 
-use std::{fmt::Debug, future::Future};
+use std::{fmt::Debug, future::Future, time::Duration};
 
 use futures::stream::BoxStream;
 
@@ -57,6 +57,11 @@ pub trait Register: Send + Sync + 'static {
     /// reports `None` for the first version that does not.
     fn is_selective(&self) -> bool {
         false
+    }
+
+    /// Returns how much longer the server has asked to wait before the next call.
+    fn retry_after(&self) -> Option<Duration> {
+        None
     }
 
     /// Returns the register's kind, namespace and name, for error messages.

@@ -1,4 +1,4 @@
-//! Keeps the calls for one object from an API server that has asked to wait (`Retry-After`).
+//! Keeps the calls of one handle from an API server that has asked to wait (`Retry-After`).
 //!
 //! A failed call waits by itself, but only within its time limit, which is short for a short lock.
 
@@ -13,6 +13,9 @@ use crate::{RegisterError, kube_register::timed_call};
 /// The longest wait that is honoured. API servers ask for 32 s at most.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
+/// Why a call was not sent.
+pub const OVERLOADED: &str = "the API server is overloaded, and has asked to wait";
+
 /// The time before which no call is sent.
 #[derive(Default)]
 pub struct Throttle(Mutex<Option<Instant>>);
@@ -25,16 +28,19 @@ impl Throttle {
         verb: &str,
         call: impl Future<Output = kube::Result<T>>,
     ) -> Result<T, RegisterError> {
-        let not_before = *self.0.lock();
-        if let Some(wait) = not_before.and_then(|at| at.checked_duration_since(Instant::now())) {
+        if let Some(wait) = self.remaining() {
             sleep(wait.min(limit)).await;
             if wait > limit {
-                let why = "the API server is overloaded, and has asked to wait";
-                return Err(RegisterError::Unknown(why.to_owned()));
+                return Err(RegisterError::Unknown(OVERLOADED.to_owned()));
             }
         }
         let call = call.inspect_err(|error| self.record(error));
         timed_call(limit, verb, call).await
+    }
+
+    /// Returns the rest of the wait, if there is one.
+    pub fn remaining(&self) -> Option<Duration> {
+        (*self.0.lock())?.checked_duration_since(Instant::now())
     }
 
     fn record(&self, error: &kube::Error) {

@@ -204,6 +204,10 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Register fo
         self.register.watch(from).map(|_| None).boxed()
     }
 
+    fn retry_after(&self) -> Option<Duration> {
+        self.register.retry_after()
+    }
+
     fn name(&self) -> String {
         self.register.name()
     }

@@ -179,7 +179,7 @@ impl Counter {
         object_name(name)?;
         let call = (limit / 3).min(LONGEST_CALL);
         let register = RecordingRegister::<CounterState>::new(namespace, name, call);
-        let (client, namespace) = (namespace.client().clone(), namespace.clone());
+        let (client, namespace) = (namespace.client().clone(), namespace.with_one_throttle());
         let time = move || {
             let client = client.clone();
             async move { server_time(&client, call).await }

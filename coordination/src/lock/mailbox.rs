@@ -36,7 +36,7 @@ impl LeaseMailboxes {
     /// Returns the mailboxes of this lock. Each operation has the time limit `limit`.
     pub fn new(namespace: &KubeNamespace, lock: &str, session: &Session, limit: Duration) -> Self {
         Self {
-            namespace: namespace.clone(),
+            namespace: namespace.with_one_throttle(),
             key: hex(&Sha256::digest(lock)[..10]),
             session: session.clone(),
             limit,

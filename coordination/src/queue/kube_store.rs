@@ -39,7 +39,7 @@ impl KubeStore {
     #[must_use]
     pub fn new(namespace: &KubeNamespace, name: &str, limit: Duration) -> Self {
         Self {
-            namespace: namespace.clone(),
+            namespace: namespace.with_one_throttle(),
             items: namespace.api(),
             queue: RecordingRegister::new(namespace, name, limit),
             name: name.to_owned(),

@@ -217,6 +217,10 @@ impl<S: Numbered> Register for RecordingRegister<S> {
         self.register.watch_for(from, concerned)
     }
 
+    fn retry_after(&self) -> Option<Duration> {
+        self.register.retry_after()
+    }
+
     fn name(&self) -> String {
         self.register.name()
     }
