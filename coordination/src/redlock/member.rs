@@ -203,6 +203,18 @@ impl<R: Register<State = MemberState>> Member<R> {
         .await
     }
 
+    /// Raises the token of a member that takes part. Its holder stays.
+    pub async fn raise(&self, token: u64) -> Result<bool, MemberError> {
+        self.update(|known, state, _| {
+            let is_due = known.absent.is_none() && state.token < token;
+            write_or_decline(is_due.then(|| MemberState {
+                token,
+                ..state.clone()
+            }))
+        })
+        .await
+    }
+
     /// Applies a change to the cached state, and again to a fresh one if the cached state was
     /// outdated.
     async fn update(

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use super::{
     Inner, LONGEST_WAIT, MemberState, RedLock, RedLockError,
     member::{Member, MemberSnapshot, MemberStatus},
-    state::HIGHEST_TOKEN,
+    state::{HIGHEST_TOKEN, token_floor},
 };
 use crate::{Register, lock::observer_ttl};
 
@@ -35,6 +35,18 @@ impl<R: Register<State = MemberState>> Survey<'_, R> {
             MemberStatus::Free | MemberStatus::Held(_) => None,
         });
         absent.collect()
+    }
+
+    /// Raises the token of all members, since a new client cannot tell which were restored. Returns
+    /// the problems.
+    async fn raise(&self) -> Vec<String> {
+        let mut problems = Vec::new();
+        for (member, _) in &self.snapshots {
+            if let Err(why) = member.raise(self.token).await {
+                problems.push(format!("{}: {why}", member.name));
+            }
+        }
+        problems
     }
 
     /// Lets those members join that were absent for so long. Returns the problems.
@@ -83,14 +95,19 @@ impl<R: Register<State = MemberState>> RedLock<R> {
             let lock = inner.name.clone();
             return Err(RedLockError::Token { lock, token });
         }
+        let began = inner.session.clock.now();
         loop {
             let mut survey = inner.survey().await;
             inner.require_all(&survey.silent)?;
-            if survey.absent().is_empty() {
-                return Ok(());
+            // Running clients ignore a member below the last token that they saw. No resource may
+            // have seen that one, but it is below the floor by now.
+            let floor = token_floor(inner.session.clock.wall());
+            survey.token = survey.token.max(token).max(floor);
+            let wait = observer_ttl(survey.longest);
+            if survey.absent().is_empty() && began + wait <= survey.began {
+                return inner.require_all(&survey.raise().await);
             }
-            survey.token = survey.token.max(token);
-            inner.require_all(&survey.join(observer_ttl(survey.longest)).await)?;
+            inner.require_all(&survey.join(wait).await)?;
             sleep(LONGEST_WAIT).await;
         }
     }

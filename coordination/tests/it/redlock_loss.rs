@@ -102,3 +102,25 @@ fn a_redlock_dropped_outside_a_runtime_expires() {
     let next = async { next_token(&client(&clusters, "next", Arc::default())).await };
     assert!(runtime.block_on(next) > last);
 }
+
+#[tokio::test(start_paused = true)]
+async fn running_clients_continue_after_a_recovery() {
+    for (is_restored, seen_by_resources) in [(false, 0), (true, 0), (true, 1 << 50)] {
+        let (clusters, clock) = (clusters(3), Arc::<Virtual>::default());
+        let running = client(&clusters, "running", Arc::clone(&clock));
+        running.create().await.unwrap();
+        let backup = if is_restored {
+            clusters[0].register.now().state
+        } else {
+            MemberState::default()
+        };
+        let last = next_token(&running).await;
+        for cluster in &clusters {
+            cluster.restore(&backup).await;
+        }
+        assert!(running.acquire(Some(TTL)).await.is_err());
+        let person = client(&clusters, "person", clock);
+        person.recover(seen_by_resources).await.unwrap();
+        assert!(next_token(&running).await > last.max(seen_by_resources));
+    }
+}
