@@ -220,8 +220,17 @@ impl<'a> Opener<'a> {
     async fn reserve_others(&self, survey: &Survey<'_>, register: &FoundRegister) {
         let membership = &register.membership;
         for (cluster, found) in &survey.found {
-            if matches!(found, Ok(None))
-                && !membership.members.contains_key(cluster)
+            let is_unreserved = match (found, membership.members.get(cluster)) {
+                (Ok(None), None) => true,
+                // An attempt to forget the register has freed it during the creation.
+                (Ok(Some(acceptor)), Some(uid)) => {
+                    acceptor.spec.epoch == 0
+                        && acceptor.spec.first_members.is_empty()
+                        && acceptor.uid().as_ref() == Some(uid)
+                }
+                _ => false,
+            };
+            if is_unreserved
                 && let Err(why) = Box::pin(self.transport.reserve_for(cluster, membership)).await
             {
                 tracing::debug!(register = self.name, cluster, "reserving its name: {why}");

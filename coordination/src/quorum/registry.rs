@@ -10,7 +10,10 @@ use std::collections::BTreeMap;
 
 use quorate_crds::{Acceptor, MAX_ACCEPTOR_VALUE, names};
 
-use super::{AcceptorUids, KubeTransport, OpenError, QuorumClient, object::half_created};
+use super::{
+    AcceptorUids, KubeTransport, OpenError, QuorumClient,
+    object::{half_created, membership_of},
+};
 use crate::Step;
 
 /// Each read or change of the registry has time for this many calls.
@@ -96,6 +99,18 @@ impl QuorumClient<'_> {
             Step::Write(next, ())
         });
         done.await?;
+        // A creation reserves its acceptors before it looks at the record. So one that relies on the
+        // removed record shows by now.
+        for (cluster, found) in transport.get_all().await {
+            if let Ok(Some(acceptor)) = found
+                && let Ok(membership) = membership_of(&acceptor)
+                && !membership.first.is_empty()
+            {
+                Box::pin(self.record(register, membership.first)).await?;
+                let why = format!("a client has just created one in {cluster}");
+                return Err(ForgetError::StillExists { why });
+            }
+        }
         Ok(was_there)
     }
 

@@ -277,3 +277,38 @@ async fn an_abandoned_write_blocks_no_other_writer() {
     }
     assert_eq!(increment(&next).await, 8);
 }
+
+#[tokio::test(start_paused = true)]
+async fn forgetting_beside_a_creation_keeps_the_record() {
+    let (clusters, began) = (Clusters::new(), tokio::time::Instant::now());
+    for server in clusters.servers.values() {
+        server.inject_faults(move |call| {
+            (call.name.contains("registry") && began.elapsed().is_zero()).then_some(Fault::Held)
+        });
+    }
+    let create = async {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        clusters.open("abc").await.unwrap()
+    };
+    let (forgotten, _) = tokio::join!(clusters.forget("abc", "orders"), create);
+    assert!(matches!(forgotten, Err(ForgetError::StillExists { .. })));
+    for name in 'a'..='c' {
+        clusters.servers[&name].remove(&format!("{ACCEPTORS}/orders"));
+    }
+    assert!(matches!(
+        clusters.open("abc").await,
+        Err(OpenError::Lost { .. })
+    ));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_freed_during_the_creation_joins() {
+    let clusters = Clusters::new();
+    clusters.open("abc").await.unwrap();
+    clusters.servers[&'a'].edit(&format!("{ACCEPTORS}/orders"), |acceptor| {
+        acceptor["spec"] = json!(quorate_crds::AcceptorSpec::default());
+    });
+    let register = clusters.open("abc").await.unwrap();
+    clusters.servers[&'b'].inject_faults(|_| Some(Fault::Refused));
+    assert_eq!(increment(&register).await, 1);
+}
