@@ -91,13 +91,13 @@ pub async fn run() -> Result<()> {
     neighbour.measure(|samples| samples < 30).await?;
     check("operator after a restart", &operator, operator_limit)?;
 
-    let of_api_server = (abused_floor - calm_floor).max(0.0);
-    let own = (abused - of_api_server) / calm;
-    println!(
-        "p99: {:.2} times the undisturbed one; {own:.2} times without the {of_api_server:.0} ms that the floor rose by",
-        abused / calm
+    let (ratio, of_floor) = (abused / calm, abused_floor / calm_floor);
+    println!("p99: {ratio:.2} times the undisturbed one; of the floor: {of_floor:.2} times");
+    ensure!(
+        ratio <= 2.0 || of_floor <= 2.0,
+        "inconclusive: the API server alone took more than twice as long: use a larger machine"
     );
-    ensure!(own <= 2.0, "the changes took more than twice as long");
+    ensure!(ratio <= 2.0, "the changes took more than twice as long");
     Ok(())
 }
 

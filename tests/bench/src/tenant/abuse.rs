@@ -187,7 +187,8 @@ impl Tenant {
                 json!({"data": {"a.json": self.value().to_string()}}),
             ),
             2 => {
-                let type_ = self.one_of(&["Opaque", names::HEAD_TYPE, names::REVISION_TYPE]);
+                let long = self.text(700_000);
+                let type_ = self.one_of(&["Opaque", &long, names::HEAD_TYPE, names::REVISION_TYPE]);
                 (
                     "v1",
                     "Secret",
