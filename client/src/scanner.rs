@@ -25,10 +25,14 @@ pub struct Scanner {
 }
 
 impl Scanner {
-    /// Reads more text. Returns whether all brackets are closed after it.
-    pub fn is_outside_after(&mut self, mut text: &[u8]) -> bool {
-        while self.next_bracket(&mut text).is_some() {}
-        self.depth == 0
+    /// Reads more text. Returns whether an outermost object or array ends in it.
+    pub fn ends_value(&mut self, mut text: &[u8]) -> bool {
+        let (mut before, mut has_ended) = (self.depth, false);
+        while self.next_bracket(&mut text).is_some() {
+            has_ended |= before > 0 && self.depth == 0;
+            before = self.depth;
+        }
+        has_ended
     }
 
     /// Advances `rest` to behind the next bracket or brace outside of strings, and returns that.

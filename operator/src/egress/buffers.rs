@@ -71,7 +71,7 @@ impl Buffer {
                 );
             }
             // A line break within an event frees nothing.
-            if self.is_watch && self.scanner.is_outside_after(part) {
+            if self.is_watch && self.scanner.ends_value(part) {
                 self.length = 0;
             }
         }

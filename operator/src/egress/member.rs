@@ -13,12 +13,12 @@ use hyper_util::{
 };
 use kube::{Client, Config, client::ConfigExt};
 use percent_encoding::percent_decode_str;
-use quorate_coordination::clusters::CALL_TIMEOUT;
 use serde_json::json;
 use tokio::{net::TcpStream, time::timeout};
 use tower::{BoxError, ServiceBuilder, ServiceExt, service_fn};
 
 use super::{Connector, buffers::charged_to, connector::DestinationError, describe_failure};
+use crate::api::CALL_LIMIT;
 
 /// The buffer of a connection, and so the longest head of a response.
 const BUFFER_BYTES: usize = 16 << 10;
@@ -31,15 +31,14 @@ const BUFFER_BYTES: usize = 16 << 10;
 pub fn member_client(connector: &Connector, config: Config) -> kube::Result<Client> {
     let namespace = &connector.namespace;
     let (connector, proxy) = (connector.clone(), config.proxy_url.clone());
-    let tcp = service_fn(move |url| {
-        let connecting = connect(connector.clone(), proxy.clone(), url);
-        async { timeout(CALL_TIMEOUT, connecting).await? }
-    });
+    let tcp = service_fn(move |url| in_time(connect(connector.clone(), proxy.clone(), url)));
     let tls = config.rustls_https_connector_with_connector(tcp)?;
     let service = ServiceBuilder::new()
         .layer(config.base_uri_layer())
         .option_layer(config.auth_layer()?)
         .layer(config.extra_headers_layer()?)
+        // A watch has no time limit of its caller.
+        .map_future(in_time)
         .map_response(without_error_text)
         .map_err(|error: legacy::Error| BoxError::from(describe_failure(&error)))
         .service(
@@ -49,6 +48,10 @@ pub fn member_client(connector: &Connector, config: Config) -> kube::Result<Clie
         );
     let client = Client::new(service, config.default_namespace);
     Ok(quorate_client::wrap(charged_to(namespace, client)))
+}
+
+async fn in_time<T>(step: impl Future<Output = Result<T, BoxError>>) -> Result<T, BoxError> {
+    timeout(CALL_LIMIT, step).await?
 }
 
 async fn connect(
