@@ -9,6 +9,7 @@ import zlib
 import schemathesis
 
 EXISTING = {"counters": "orders", "queues": "mails", "configs": "web"}
+NUMBER = r"-?[0-9]+(\.[0-9]+)?(e-?[0-9]+)?"
 
 
 @schemathesis.hook
@@ -16,6 +17,13 @@ def before_call(context, case, kwargs):
     wait = case.body.get("wait") if isinstance(case.body, dict) else None
     if type(wait) in (int, float) and 0 < wait <= 300:
         case.body["wait"] = 0
+    # A short `ttl` or `maxAge` would be over before a busy API server responds.
+    for values, name, least in ((case.body, "ttl", 1), (case.query, "maxAge", 0)):
+        seconds = values.get(name) if isinstance(values, dict) else None
+        if name == "maxAge" and isinstance(seconds, str) and re.fullmatch(NUMBER, seconds):
+            seconds = float(seconds)
+        if type(seconds) in (int, float) and least <= seconds < 60:
+            values[name] = 60
     parameters = case.path_parameters or {}
     # After a change, schemathesis would validate a parameter in its percent-encoded form.
     if "%" in str(parameters.get("receipt")):
