@@ -205,12 +205,13 @@ pub fn is_same_spec(a: &ObjectMeta, b: &ObjectMeta) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_crds::{DistributedConfig, DistributedConfigSpec};
+    use quorate_crds::DistributedConfig;
 
     #[test]
     fn a_full_namespace_has_room_for_a_pin() {
         let (store, full) = (Store::with_budget(1), 1 << 20);
-        let config = DistributedConfig::new("web", DistributedConfigSpec::default());
+        let spec = serde_json::from_str(r#"{"layers": [], "files": []}"#).unwrap();
+        let config = DistributedConfig::new("web", spec);
         let mut changed = config.metadata.clone();
         store.admit(&Key::of(&config), full);
         store.config_applied(config);

@@ -100,7 +100,7 @@ async fn few_reports_need_no_list_of_all_pods() {
             .then_some(Fault::Refused)
     });
     shop.api.edit(&format!("{PODS}/p1"), |pod| {
-        pod["status"]["phase"] = json!("Failed")
+        pod["status"]["phase"] = json!("Failed");
     });
     for pod in ["p0", "p1", "gone"] {
         shop.report(pod, 1, "Applied").await;
