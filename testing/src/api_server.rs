@@ -27,6 +27,7 @@ const COLLECTIONS: &[&str] = &[
     "distributedconfigs",
     "distributedcounters",
     "distributedqueues",
+    "leases",
     "pods",
     "queueitems",
     "secrets",

@@ -37,7 +37,7 @@ use tokio::{
 
 use self::allowance::Allowance;
 use crate::{
-    Key, Operator,
+    Key, NamespaceLimit, Operator,
     api::{call, found, in_scope, scopes},
 };
 use pod_reads::PodReads;
@@ -52,8 +52,11 @@ const LONGEST_DELAY: Duration = Duration::from_secs(15);
 /// between costs no call.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The most claims that are released at the same time.
-const MAX_CONCURRENT: usize = 16;
+/// The claims of a namespace that are released at the same time.
+static RELEASES: NamespaceLimit<16> = NamespaceLimit::new();
+
+/// The claims of a namespace that wait for their release. Further ones expire by themselves.
+static BACKLOG: NamespaceLimit<1024> = NamespaceLimit::new();
 
 /// The delay between two attempts to release a claim.
 const RETRY: Duration = Duration::from_secs(1);
@@ -107,7 +110,7 @@ pub async fn run(client: &Client, operator: &Arc<Operator>) {
                     tracing::debug!(error, "the watch on Leases was interrupted; retrying");
                 }
             },
-            Some(pod) = pods.recv() => reclaimer.pod_changed(&pod).await,
+            Some(pod) = pods.recv() => reclaimer.pod_changed(&pod),
             _ = lookups.tick(), if !is_current => is_current = reclaimer.look_up_pods(),
             else => std::future::pending().await,
         }
@@ -204,7 +207,7 @@ impl LeaseReclaimer<'_> {
         });
     }
 
-    async fn pod_changed(&mut self, pod: &Pod) {
+    fn pod_changed(&mut self, pod: &Pod) {
         let (namespace, uid) = (
             pod.namespace().unwrap_or_default(),
             pod.uid().unwrap_or_default(),
@@ -233,15 +236,16 @@ impl LeaseReclaimer<'_> {
             })
             .collect();
         for (key, claim) in ended {
-            self.reclaim_in_background(&key, &claim, pod).await;
+            self.reclaim_in_background(&key, &claim, pod);
         }
     }
 
     /// Releases a claim in a task of its own, so that one which hangs does not delay the others.
-    async fn reclaim_in_background(&mut self, key: &Key, claim: &Claim, pod: &Pod) {
-        if self.reclaims.len() >= MAX_CONCURRENT {
-            self.reclaims.join_next().await;
-        }
+    fn reclaim_in_background(&mut self, key: &Key, claim: &Claim, pod: &Pod) {
+        while self.reclaims.try_join_next().is_some() {}
+        let Some(place) = BACKLOG.try_take(&key.namespace, 1) else {
+            return;
+        };
         let node = pod
             .spec
             .as_ref()
@@ -255,8 +259,11 @@ impl LeaseReclaimer<'_> {
             node,
         };
         let operator = Arc::clone(self.operator);
-        self.reclaims
-            .spawn(async move { ended.release_with_retries(&operator).await });
+        self.reclaims.spawn(async move {
+            let _permits = (place, RELEASES.take(&ended.lock.namespace).await);
+            // Boxed so that a claim that waits is small.
+            Box::pin(ended.release_with_retries(&operator)).await;
+        });
     }
 }
 

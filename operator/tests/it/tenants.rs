@@ -3,6 +3,7 @@
 use std::{future::pending, time::Duration};
 
 use http::Method;
+use quorate_coordination::{KubeNamespace, Lock, Mode, Process, Session};
 use quorate_operator::Settings;
 use quorate_testing::api_server::{ApiServer, Fault};
 use serde_json::{Value, json};
@@ -285,4 +286,46 @@ async fn slow_probes_delay_no_other_namespace() {
     .await;
     assert!(server.under("/shop/clusterquorums/")[0]["status"].is_object());
     assert_eq!(server.calls("put q"), 4 + 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn hanging_releases_delay_no_other_namespace() {
+    let server = ApiServer::default();
+    let node = json!({"metadata": {"name": "n"},
+        "status": {"conditions": [{"type": "Ready", "status": "True"}]}});
+    server.put("/api/v1/nodes", node);
+    let mut session = Session::new("job").unwrap();
+    session.process = Some(Process::of_pod("job".into(), "u".into(), None));
+    let lock = |namespace, number: u8| {
+        let namespace = KubeNamespace::new(server.client(), namespace);
+        Lock::on_lease(
+            &namespace,
+            &format!("l{number}"),
+            session.clone(),
+            Duration::from_secs(3600),
+        )
+        .unwrap()
+    };
+    let locks: Vec<_> = (0..40)
+        .map(|number| lock(if number == 0 { "shop" } else { "t1" }, number))
+        .collect();
+    let _held =
+        futures::future::try_join_all(locks.iter().map(|lock| lock.acquire(Mode::Exclusive, None)))
+            .await
+            .unwrap();
+    server.inject_faults(|call| {
+        (call.method == Method::PUT && call.path.contains("/t1/")).then_some(Fault::Ignored)
+    });
+    with_operator(&server, None, async {
+        for namespace in ["t1", "shop"] {
+            sleep(Duration::from_secs(3)).await;
+            let ended = json!({"metadata": {"name": "job", "namespace": namespace, "uid": "u"},
+                "spec": {"nodeName": "n", "containers": []}, "status": {"phase": "Failed"}});
+            server.put(&format!("/api/v1/namespaces/{namespace}/pods"), ended);
+        }
+        sleep(Duration::from_secs(1)).await;
+    })
+    .await;
+    let holder = |path| server.under(path)[0]["spec"]["holderIdentity"].to_string();
+    assert!(holder("/t1/leases/").contains("job") && !holder("/shop/leases/").contains("job"));
 }
