@@ -279,7 +279,10 @@ fn the_decision_table() {
         (
             "unpinned",
             &free,
-            &owned(head(3, "a", Some(1))),
+            &owned(Head {
+                hash: "sha256:3".into(),
+                ..head(3, "a", Some(1))
+            }),
             log(&[1, 3]),
             Ok("c"),
             "publish",

@@ -346,7 +346,8 @@ mod tests {
             uid: "h".into(),
             resource_version: "1".into(),
         };
-        let head = Head::next(None, *revisions.end(), Bundle::default(), at(0));
+        let mut head = Head::next(None, *revisions.end(), Bundle::default(), at(0));
+        head.hash = format!("sha256:{}", head.revision);
         let entry = |revision: i64| {
             let entry = LogEntry {
                 hash: format!("sha256:{revision}"),
