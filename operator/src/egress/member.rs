@@ -1,7 +1,7 @@
 //! The client for the API server of a ClusterQuorum's member.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use http::{HeaderValue, Response, Uri, header::CONTENT_TYPE};
+use http::{HeaderValue, Response, StatusCode, Uri, header::CONTENT_TYPE};
 use http_body_util::{Either, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper_util::{
@@ -94,6 +94,10 @@ fn without_error_text(mut response: Response<Incoming>) -> Response<Either<Incom
     let code = response.status();
     if code.is_success() {
         return response.map(Either::Left);
+    }
+    // kube would parse the body of a redirect as the object that it asked for.
+    if !code.is_client_error() && !code.is_server_error() {
+        *response.status_mut() = StatusCode::BAD_GATEWAY;
     }
     // Without this header, the client takes the delay from `Retry-After`.
     response.headers_mut().remove(CONTENT_TYPE);
