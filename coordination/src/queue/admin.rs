@@ -125,7 +125,8 @@ impl<S: Store> Queue<S> {
     }
 
     /// Deletes dead letters: all of them, or only `id`. Returns how many. It needs permission to
-    /// delete QueueItems. After all of them, it counts the queue's space anew, as the operator does.
+    /// delete QueueItems. After all of them, it counts the queue's space anew, as the operator
+    /// does.
     ///
     /// # Errors
     /// [`QueueError::NotDead`] if `id` is not dead; see [`QueueError`] for the rest.

@@ -99,8 +99,8 @@ impl QuorumClient<'_> {
             Step::Write(next, ())
         });
         done.await?;
-        // A creation reserves its acceptors before it looks at the record. So one that relies on the
-        // removed record shows by now.
+        // A creation reserves its acceptors before it looks at the record. So one that relies on
+        // the removed record shows by now.
         for (cluster, found) in transport.get_all().await {
             if let Ok(Some(acceptor)) = found
                 && let Ok(membership) = membership_of(&acceptor)
