@@ -37,7 +37,7 @@ MEASURED := -p quorate-operator -p quorate-sidecar -p quorate-bench -p quorate-h
 
 .PHONY: help tools restored demo demo-stop test test-pure test-cluster test-node readers images bench \
   bench-resolve soak repeat chart-check manifest crds cluster lint docs book deny \
-  advisories build-test soak-tenant package
+  advisories fuzz build-test soak-tenant package
 
 help: ## lists the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -105,6 +105,9 @@ soak: $(if $(PART),soak-$(PART),build-test) ## runs property tests and tests wit
 soak-tenant: tools restored
 	@$(TOGETHER) '$(KUBE) && $(HELM_PROGRAM)' '$(CARGO) build --release $(MEASURED)'
 	@QUORATE_SEED=$${QUORATE_SEED:-$$RANDOM} target/release/bench tenant
+
+fuzz: restored ## fuzzes every parser for FOR=120 seconds; TEST=NAME selects a target
+	@tests/fuzz/run.sh $(or $(FOR),120) $(TEST)
 
 chart-check: build-test ## tests the chart: lint, every value toggle on a real API server, install, upgrade, uninstall
 	@$(RUN) --package quorate-tests --filter chart:: $(MESSAGES)

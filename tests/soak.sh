@@ -35,6 +35,7 @@ soak PROPTEST_CASES=20000 quorate-coordination redlock:: quorum::
 soak EXAMPLES=1000 quorate-tests local_api::document::schemathesis
 soak QUORATE_SOAK=600 quorate-tests \
   coordination_lock:: coordination_election:: coordination_queue:: etcd_members:: quorum_chaos::
+tests/fuzz/run.sh 120 || failed+=("make fuzz")
 
 echo
 [ ${#failed[@]} != 0 ] || { echo "all passed with QUORATE_SEED=$QUORATE_SEED"; exit; }

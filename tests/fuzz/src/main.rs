@@ -1,0 +1,17 @@
+//! Runs libFuzzer on the target that `FUZZ_TARGET` names.
+#![no_main]
+#![allow(missing_docs, clippy::expect_used)]
+
+use std::sync::LazyLock;
+
+use quorate_fuzz::{TARGETS, Target};
+
+static TARGET: LazyLock<Target> = LazyLock::new(|| {
+    let wanted = std::env::var("FUZZ_TARGET").unwrap_or_default();
+    let found = TARGETS.into_iter().find(|(name, _)| *name == wanted);
+    found.expect("FUZZ_TARGET names a target").1
+});
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    TARGET(input);
+});
