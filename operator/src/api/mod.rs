@@ -2,11 +2,7 @@
 
 use std::{future::Future, time::Duration};
 
-use kube::{
-    Api, Client, Resource,
-    api::GetParams,
-    core::{NamespaceResourceScope, Request},
-};
+use kube::{Api, Client, Resource, core::NamespaceResourceScope};
 use quorate_client::Raw;
 
 use crate::Key;
@@ -31,15 +27,11 @@ pub async fn call<T>(
 ///
 /// # Errors
 /// Those of the API server.
-pub async fn get_raw<K: Resource<DynamicType = ()>>(
+pub async fn get_raw<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
     client: &Client,
     key: &Key,
 ) -> kube::Result<Raw<K>> {
-    let collection = Request::new(K::url_path(&(), Some(&key.namespace)));
-    let request = collection.get(&key.name, &GetParams::default());
-    client
-        .request(request.map_err(kube::Error::BuildRequest)?)
-        .await
+    quorate_client::get(Api::namespaced(client.clone(), &key.namespace), &key.name).await
 }
 
 /// The scopes to list or watch for these namespaces: each of them, or for none a single scope
