@@ -109,7 +109,7 @@ pub fn reports(input: &[u8]) -> Option<()> {
         let reports: Api<ConfigReplica> = Api::all(api_server(input));
         let mut last = None;
         quorate_client::list(&reports, &ListParams::default(), |raw| {
-            last = raw.parse().ok()
+            last = raw.parse().ok();
         })
         .await
         .ok()?;
