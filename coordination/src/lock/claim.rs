@@ -6,7 +6,10 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::expiry::provisional_ttl;
-use crate::Process;
+use crate::{Process, Random};
+
+/// The random bits at the end of a renewal's number, unless the claim is exclusive.
+const NONCE_BITS: u32 = 32;
 
 /// How much of the lock a claim takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -23,6 +26,21 @@ pub enum Mode {
         /// All permits of the semaphore. Claims with different numbers never hold it together.
         of: u32,
     },
+}
+
+impl Mode {
+    /// Returns the number of the renewal after `last`. A relay copies any number that it finds in a
+    /// mailbox. So only a number that nobody could guess proves that the lock did not show it
+    /// earlier. An exclusive holder has no relay.
+    pub(super) fn next_renewal(self, last: u64, random: &Random) -> u64 {
+        match self {
+            Self::Exclusive => last.saturating_add(1),
+            Self::Shared | Self::Permits { .. } => {
+                let count = (last >> NONCE_BITS) + 1;
+                (count << NONCE_BITS) | (random.bits() >> (u64::BITS - NONCE_BITS))
+            }
+        }
+    }
 }
 
 /// A client's request for the lock.
@@ -65,7 +83,8 @@ pub struct Holder {
     /// The claim.
     #[serde(flatten)]
     pub claim: Claim,
-    /// The number of renewals. If it does not change for the claim's TTL, others may take the lock.
+    /// The number of the last renewal. If it does not rise for the claim's TTL, others may take the
+    /// lock.
     pub renewals: u64,
     /// Whether the claim was granted while it waited, and has not been renewed since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -83,6 +102,15 @@ impl Holder {
             (self.renewals, self.provisional) = (number, false);
         }
         is_new
+    }
+
+    /// Returns how often the claim was renewed, for people.
+    #[must_use]
+    pub const fn renewal_count(&self) -> u64 {
+        match self.renewals >> NONCE_BITS {
+            0 => self.renewals,
+            count => count,
+        }
     }
 
     /// Returns the TTL of its current heartbeat.
@@ -110,7 +138,7 @@ pub struct Foreign {
 /// A client's heartbeat, which changes with every sign of life.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Heartbeat {
-    /// The claim's id and its number of renewals.
+    /// The claim's id and the number of its last renewal.
     Claim(String, u64),
     /// A foreign holder's state.
     Foreign(Foreign),

@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use super::{
-    Claim, Inner, LockError, Mode, Repair,
+    Claim, DEFAULT_TTL, Inner, LockError, Mode, RenewalRequest, Repair,
     claim_guard::ClaimGuard,
     expiry::{holder_ttl, poll_interval},
     held::Held,
@@ -18,8 +18,8 @@ use super::{
 };
 use crate::{Completed, OperationError, Register, RetryPolicy, Step, Version, Versioned};
 
-/// How long the withdrawal of a claim may delay the error after the time to wait has passed.
-const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a write may delay the result after the time to wait has passed.
+const OVERTIME: Duration = Duration::from_secs(2);
 /// The wait after a failed read or repair.
 const RETRY: Duration = Duration::from_millis(500);
 /// A grant with less than this percentage of its TTL left is renewed before it is used. A waiter
@@ -57,6 +57,13 @@ impl Deadline {
         self.until.map_or(unlimited, |until| {
             until.saturating_duration_since(Instant::now())
         })
+    }
+
+    /// Returns the time limit of a write. Even a client that does not wait, or not any longer,
+    /// gives the API server time for a reply.
+    fn write_limit(self, ttl: Duration) -> Duration {
+        let least = if self.waits() { OVERTIME } else { DEFAULT_TTL };
+        self.left_or(ttl).max(least).min(ttl)
     }
 
     async fn over(self) {
@@ -153,9 +160,8 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
     async fn submit(&mut self) -> Result<Progress<R>, LockError> {
         let (inner, replaces) = (self.inner, self.replaces.take());
         let mut guard = ClaimGuard::new(Arc::clone(inner), inner.new_claim(self.mode));
-        // Even a client that does not wait gives the API server time for a reply.
         let limit = match self.deadline.left_or(inner.ttl) {
-            Duration::ZERO => inner.ttl,
+            Duration::ZERO => self.deadline.write_limit(inner.ttl),
             left => left,
         };
         let done = inner.run(limit, RetryPolicy::default(), |state, now| {
@@ -259,11 +265,22 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
         if let Some(holder) = at.state.holder(guard.id())
             && (since + holder_ttl(holder.ttl()) < needed_until || token(&at).is_none())
         {
-            let renewed = inner.run(inner.ttl, RetryPolicy::urgent(), |state, now| {
-                state.renew(guard.id(), 1, now)
+            let request = RenewalRequest {
+                claim: guard.id().to_owned(),
+                number: self
+                    .mode
+                    .next_renewal(holder.renewals, &inner.session.random),
+            };
+            let limit = self.deadline.write_limit(inner.ttl);
+            let renewed = inner.run(limit, RetryPolicy::urgent(), |state, now| {
+                state.renew(guard.id(), request.number, now)
             });
             let renewed = renewed.await?;
             (at, since) = (renewed.at, renewed.sent);
+            // The heartbeat is a forged one, of unknown age. The guard withdraws the claim.
+            if at.state.holds(guard.id()) && !at.state.shows(&request) {
+                return Ok(Progress::Lost);
+            }
         }
         let Some(holder) = at.state.holder(guard.id()) else {
             guard.disarm();
@@ -365,7 +382,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
             _ => state.held_by(),
         };
         // This usually withdraws the claim before the error is returned. Otherwise the guard does.
-        let limit = WITHDRAWAL_TIMEOUT.min(inner.ttl);
+        let limit = OVERTIME.min(inner.ttl);
         if inner.release(claim.guard.id(), limit).await.is_ok() {
             claim.guard.disarm();
         }
@@ -409,7 +426,8 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
             Repair::Answer | Repair::Ask(_) => RetryPolicy::default(),
             Repair::Expire(_) | Repair::Announce | Repair::PassOver(_) => RetryPolicy::urgent(),
         };
-        let done = self.inner.run(self.inner.ttl, retry, |state, now| {
+        let limit = self.deadline.write_limit(self.inner.ttl);
+        let done = self.inner.run(limit, retry, |state, now| {
             if state.holds(&claim.id) {
                 return Step::Answer(false);
             }

@@ -36,6 +36,7 @@ impl<R: Register<State = LockState>> Held<R> {
         let lease = HeldLease {
             inner: Arc::clone(&guard.inner),
             claim: guard.id().to_owned(),
+            mode: guard.claim.mode,
             token,
         };
         Self {
@@ -141,6 +142,7 @@ impl<R: Register<State = LockState>> Held<R> {
 struct HeldLease<R: Register<State = LockState>> {
     inner: Arc<Inner<R>>,
     claim: String,
+    mode: Mode,
     token: u64,
 }
 
@@ -154,13 +156,11 @@ impl<R: Register<State = LockState>> Renewable for HeldLease<R> {
     }
 
     fn interval(&self) -> Duration {
-        // The other holders wait at least a sixth of the TTL for the relay.
-        self.ttl()
-            / if self.inner.is_relay(&self.claim) {
-                8
-            } else {
-                3
-            }
+        self.inner.renewal_interval(&self.claim)
+    }
+
+    fn next_number(&self, last: u64) -> u64 {
+        self.mode.next_renewal(last, &self.inner.session.random)
     }
 
     async fn renew(&self, number: u64, limit: Duration) -> Renewal {

@@ -2,7 +2,12 @@
 //! again, and the lock's Lease owns them. So their number is bounded, and nobody has to delete
 //! them.
 
-use std::{collections::HashMap, convert::Infallible, time::Duration};
+use std::{
+    collections::HashMap,
+    convert::Infallible,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use futures::{FutureExt, future::BoxFuture};
 use k8s_openapi::{
@@ -13,7 +18,7 @@ use kube::{
     api::{ListParams, ObjectMeta},
 };
 use parking_lot::Mutex;
-use quorate_client::timed;
+use quorate_client::{Cause, timed};
 use quorate_crds::head::hex;
 use quorate_crds::names;
 use sha2::{Digest, Sha256};
@@ -30,6 +35,8 @@ pub struct LeaseMailboxes {
     limit: Duration,
     /// The last write to each slot. It saves a read.
     written: Mutex<HashMap<u32, Versioned<Mailbox, ObjectVersion>>>,
+    /// Whether the last list was forbidden. Holders with the same rights have no relay then.
+    forbidden: AtomicBool,
 }
 
 impl LeaseMailboxes {
@@ -41,10 +48,14 @@ impl LeaseMailboxes {
             session: session.clone(),
             limit,
             written: Mutex::default(),
+            forbidden: AtomicBool::new(false),
         }
     }
 
     async fn write(&self, slot: u32, next: Mailbox) -> bool {
+        if self.forbidden.load(Ordering::Relaxed) {
+            return false;
+        }
         let name = format!("quorate-renewal-{}-{slot}", self.key);
         let register =
             KubeRegister::new(&self.namespace, &name, self.limit).with_writer(&self.session);
@@ -73,6 +84,14 @@ impl LeaseMailboxes {
         let selector = format!("{}={}", names::RENEWAL_OF, self.key);
         let params = ListParams::default().labels(&selector).limit(MOST_PERMITS);
         let listed = timed(self.limit, self.namespace.api::<Lease>().list(&params)).await;
+        let status = listed.as_ref().err().and_then(Cause::status);
+        let forbidden = status.is_some_and(|status| status.code == 403);
+        if !self.forbidden.swap(forbidden, Ordering::Relaxed) && forbidden {
+            tracing::warn!(
+                namespace = self.namespace.name(),
+                "the holders of a lock cannot combine their renewals: allow them to list Leases"
+            );
+        }
         let listed = listed.inspect_err(|error| tracing::debug!("listing renewals: {error}"));
         Some(listed.ok()?.iter().filter_map(request_in).collect())
     }
@@ -153,4 +172,44 @@ impl KubeState for Mailbox {
 
 fn request_in(lease: &Lease) -> Option<RenewalRequest> {
     serde_json::from_str(lease.annotations().get(names::RENEWAL)?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::{Arc, atomic::AtomicU16};
+
+    use http::{Method, Request, Response};
+    use kube::{Client, client::Body};
+    use serde_json::json;
+
+    #[tokio::test(start_paused = true)]
+    async fn nothing_is_posted_while_lists_are_forbidden() {
+        let of_lists = Arc::new(AtomicU16::new(0));
+        let code = Arc::clone(&of_lists);
+        let server = tower::service_fn(move |request: Request<Body>| {
+            let (code, body) = if request.uri().path().ends_with("/leases") {
+                let code = code.load(Ordering::SeqCst);
+                (code, json!({"code": code, "metadata": {}, "items": []}))
+            } else {
+                let version = if request.method() == Method::GET {
+                    "1"
+                } else {
+                    "2"
+                };
+                (200, json!({"metadata": {"resourceVersion": version}}))
+            };
+            let body = Body::from(body.to_string().into_bytes());
+            async move { Response::builder().status(code).body(body) }
+        });
+        let namespace = KubeNamespace::default_of(Client::new(server, "default"));
+        let session = Session::new("a").unwrap();
+        let mailboxes = LeaseMailboxes::new(&namespace, "l", &session, Duration::from_secs(1));
+        for (code, posts) in [(500, true), (403, false), (200, true)] {
+            of_lists.store(code, Ordering::SeqCst);
+            mailboxes.collect().await;
+            let posted = mailboxes.post(&ObjectVersion::default(), 0, RenewalRequest::default());
+            assert_eq!(posted.await, posts, "{code}");
+        }
+    }
 }

@@ -5,7 +5,8 @@
 //! itself, and so becomes the relay.
 //!
 //! **Why this is safe.** A renewal counts only once the lock shows it, and from before it was
-//! posted. So observers and client-go need nothing but the lock, and mailboxes may fail in any way.
+//! posted. Nobody can post it earlier, since its number is partly random. So observers and
+//! client-go need nothing but the lock, and no lost or forged request makes two holders.
 
 use std::time::Duration;
 
@@ -88,10 +89,19 @@ impl<R: Register<State = LockState>> Inner<R> {
     }
 
     /// Returns whether this claim writes the renewals of the others.
-    pub(super) fn is_relay(&self, claim: &str) -> bool {
+    fn is_relay(&self, claim: &str) -> bool {
         self.mailboxes_in_use().is_some()
             && (self.cache.latest.borrow().as_ref())
                 .is_some_and(|at| at.state.relay.as_deref() == Some(claim))
+    }
+
+    /// Returns the time between two renewals of a claim. Those that wait for a relay begin earlier.
+    pub(super) fn renewal_interval(&self, claim: &str) -> Duration {
+        match self.mailboxes_in_use() {
+            Some(_) if self.is_relay(claim) => self.ttl / 8,
+            Some(_) => self.ttl / 4,
+            None => self.ttl / 3,
+        }
     }
 
     /// Renews a claim within `limit`, by the relay or by a write.
@@ -100,16 +110,20 @@ impl<R: Register<State = LockState>> Inner<R> {
         let began = clock.now();
         let mut others = None;
         if let Some(mailboxes) = mailboxes {
-            // The reserve is for the holder's own write, before it has to prepare for a loss. The
-            // jitter lets one holder replace a dead relay before the others try.
-            let reserve = self.ttl * 3 / 10 + self.session.random.up_to(self.ttl / 20);
+            // Half of the TTL is left for the holder's own write, or 40 % after a late grant: soon
+            // after that, it has to prepare for a loss. The jitter lets one holder replace a dead
+            // relay before the others try.
+            let before = |percent: u32| limit.saturating_sub(self.ttl * percent / 100);
+            let jitter = self.session.random.up_to(self.ttl / 20);
+            // Longer than the relay's interval if possible, or new holders would replace a live
+            // one.
+            let least = before(30).min(self.ttl * 3 / 20).saturating_sub(jitter / 3);
+            let patience = before(40).saturating_sub(jitter).max(least);
             let relayed = self.by_relay(mailboxes, request);
-            if !self.is_relay(&request.claim)
-                && timeout(limit.saturating_sub(reserve), relayed).await == Ok(Some(()))
-            {
+            if !self.is_relay(&request.claim) && timeout(patience, relayed).await == Ok(Some(())) {
                 return Renewal::Done(began);
             }
-            let collected = timeout((self.ttl / 10).min(limit / 2), mailboxes.collect());
+            let collected = timeout((self.ttl / 15).min(limit / 2), mailboxes.collect());
             others = collected.await.ok().flatten();
         }
         let limit = (began + limit).saturating_sub(clock.now());

@@ -35,6 +35,11 @@ pub trait Renewable: Send + Sync + 'static {
         self.ttl() / 3
     }
 
+    /// Returns the number of the renewal after `last`.
+    fn next_number(&self, last: u64) -> u64 {
+        last.saturating_add(1)
+    }
+
     /// Writes the renewal with this number within `limit`.
     fn renew(&self, number: u64, limit: Duration) -> impl Future<Output = Renewal> + Send;
 
@@ -176,7 +181,7 @@ async fn renew(lease: &impl Renewable, validity: &Validity, mut renewals: u64) -
         }
         // Each attempt has its own number. Otherwise the write of a failed attempt could land late,
         // and its heartbeat would count from an unknown time.
-        renewals += 1;
+        renewals = lease.next_number(renewals);
         match lease.renew(renewals, limit).await {
             Renewal::Done(sent) => {
                 validity.extend(sent, ttl);

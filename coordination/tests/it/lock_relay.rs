@@ -3,7 +3,7 @@
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use quorate_coordination::{
-    Held, Mode,
+    Held, LockState, Mode,
     lock::{FEW_HOLDERS, holder_ttl, observer_ttl},
 };
 use tokio::time::{Instant, sleep};
@@ -35,7 +35,7 @@ async fn keep(lease: &SimLease, crowd: &Crowd) -> (u64, usize) {
         }
         for (_, held) in crowd {
             let valid = held.valid_for();
-            assert!(valid > TTL * 39 / 100, "{valid:?}");
+            assert!(valid > TTL * 42 / 100, "{valid:?}");
             assert!(changed.elapsed() + valid <= holder_ttl(TTL));
         }
     }
@@ -102,4 +102,60 @@ async fn a_relay_does_not_keep_a_dead_holder_alive() {
     assert_eq!(waiting.await.unwrap().slots(), held.slots());
     assert!(held.valid_for().is_zero());
     assert!(died.elapsed() < TTL / 8 + observer_ttl(TTL) + Duration::from_millis(200));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hanging_list_leaves_time_to_renew() {
+    let lease = SimLease::new();
+    let crowd = crowd(&lease, 12, Mode::Shared).await;
+    lease.lists_hang.store(true, Relaxed);
+    keep(&lease, &crowd).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_forged_renewal_does_not_extend_a_validity() {
+    for step in [1, 1 << 32] {
+        let lease = SimLease::new();
+        let mut crowd = crowd(&lease, 12, Mode::Shared).await;
+        let _relay = take_relay(&lease, &mut crowd);
+        let held = &crowd[0].1;
+        let shown = |state: &LockState| state.holder(held.claim()).unwrap().renewals;
+        let before = shown(&lease.state());
+        lease.until(|state| shown(state) > before).await;
+        // A relay copies a guess of the next number, before the holder posts that renewal.
+        let forge = |state: &mut LockState| {
+            let own = state
+                .holders
+                .iter_mut()
+                .find(|h| h.claim.id == held.claim());
+            own.unwrap().renewals += step;
+        };
+        lease.change(forge).await;
+        let (mut heartbeat, mut changed) = (0, Instant::now());
+        for _ in 0..100 {
+            if std::mem::replace(&mut heartbeat, shown(&lease.state())) != heartbeat {
+                changed = Instant::now();
+            }
+            assert!(held.valid_for() <= holder_ttl(TTL).saturating_sub(changed.elapsed()));
+            sleep(TTL / 100).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_grant_does_not_trust_a_forged_renewal() {
+    let lease = SimLease::new();
+    let held = lease.client("writer").hold(Mode::Exclusive).await;
+    let slow = lease.client("slow");
+    let waiting = lease.enqueue(&slow, Mode::Shared).await;
+    slow.set_online(false);
+    sleep(TTL).await;
+    held.release().await.unwrap();
+    let claim = lease.state().holders[0].claim.id.clone();
+    lease
+        .change(|state| state.holders[0].renewals = u64::MAX)
+        .await;
+    sleep(TTL / 2).await;
+    slow.set_online(true);
+    assert_ne!(waiting.await.unwrap().claim(), claim);
 }

@@ -26,7 +26,9 @@ async fn crash(dead: usize, phase: Duration, mode: Mode) -> Instant {
     lease.add_dead(dead, mode).await;
     sleep(phase).await;
     let waiting = lease.client("live").spawn(mode);
-    let renewed = lease.until(|state| state.holders[0].renewals == 2).await;
+    let renewed = lease
+        .until(|state| state.holders[0].renewal_count() == 2)
+        .await;
     holder.set_online(false);
     waiting.await.unwrap();
     assert!(renewed.elapsed() >= observer_ttl(TTL));
@@ -175,4 +177,19 @@ async fn a_hand_over_is_one_write_after_any_wait() {
             assert!(held.valid_for() > TTL * 2 / 5);
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_repair_ends_with_the_time_to_wait() {
+    let lease = SimLease::new();
+    lease.add_dead(1, Exclusive).await;
+    let (client, began, limit) = (lease.client("live"), Instant::now(), TTL * 11 / 10);
+    let cut = async {
+        // After its last read, and before the holder expires.
+        sleep(TTL * 103 / 100).await;
+        client.set_online(false);
+    };
+    let (busy, ()) = tokio::join!(client.lock.acquire(Exclusive, Some(limit)), cut);
+    assert!(matches!(busy, Err(LockError::Busy { .. })));
+    assert!(began.elapsed() <= limit + Duration::from_secs(4));
 }

@@ -8,7 +8,7 @@ rules:
 # Locks. resourceNames can restrict all verbs but create to some locks.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
-  verbs: [get, watch, create, update]
+  verbs: [get, list, watch, create, update]
 # Counters. Create the DistributedCounters yourself.
 - apiGroups: [quorate.io]
   resources: [distributedcounters]

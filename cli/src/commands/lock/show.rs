@@ -169,7 +169,7 @@ impl LockView {
             holders: state
                 .holders
                 .iter()
-                .map(|holder| claim(&holder.claim, Some(holder.renewals)))
+                .map(|holder| claim(&holder.claim, Some(holder.renewal_count())))
                 .collect(),
             waiters: state
                 .waiters

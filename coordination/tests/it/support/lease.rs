@@ -36,6 +36,7 @@ pub struct SimLease {
     pub conflicts: Arc<AtomicUsize>,
     pub mailboxes: Arc<Mutex<BTreeMap<u32, RenewalRequest>>>,
     pub forbids_mailboxes: Arc<AtomicBool>,
+    pub lists_hang: Arc<AtomicBool>,
 }
 
 /// A client of the lock.
@@ -62,6 +63,7 @@ impl SimLease {
             conflicts: Arc::default(),
             mailboxes: Arc::default(),
             forbids_mailboxes: Arc::default(),
+            lists_hang: Arc::default(),
         }
     }
 
@@ -217,6 +219,9 @@ impl Mailboxes<u64> for Connection {
     }
 
     fn collect(&self) -> BoxFuture<'_, Option<Vec<RenewalRequest>>> {
+        if self.lease.lists_hang.load(Ordering::Relaxed) {
+            return Box::pin(std::future::pending());
+        }
         Box::pin(async { Some(self.mailboxes().await?.values().cloned().collect()) })
     }
 }
