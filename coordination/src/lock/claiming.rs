@@ -10,6 +10,7 @@ use tokio::{
 
 use super::{
     Claim, DEFAULT_TTL, Inner, LockError, Mode, RenewalRequest, Repair,
+    anonymous::claim_id,
     claim_guard::ClaimGuard,
     expiry::{holder_ttl, poll_interval},
     held::Held,
@@ -168,7 +169,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
             // A claim that was removed before its writer knew of it must not reappear under its old
             // id, or observers would miss the change.
             if !state.has(guard.id()) {
-                guard.claim.id = inner.session.random.id();
+                guard.claim.id = claim_id(&inner.session);
             }
             match &replaces {
                 Some(held) => state.pass_on(held.id(), &guard.claim, now),

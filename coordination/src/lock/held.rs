@@ -8,7 +8,7 @@ use std::{
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    Heartbeat, Holder, Inner, LockError, Mode, RenewalRequest, Repair,
+    Claim, Heartbeat, Holder, Inner, LockError, Mode, RenewalRequest, Repair,
     claim_guard::ClaimGuard,
     renewer::{LeaseRenewer, Renewable, Renewal},
     state::LockState,
@@ -37,6 +37,7 @@ impl<R: Register<State = LockState>> Held<R> {
             inner: Arc::clone(&guard.inner),
             claim: guard.id().to_owned(),
             mode: guard.claim.mode,
+            introduction: holder.claim.is_anonymous().then(|| guard.claim.clone()),
             token,
         };
         Self {
@@ -143,6 +144,8 @@ struct HeldLease<R: Register<State = LockState>> {
     inner: Arc<Inner<R>>,
     claim: String,
     mode: Mode,
+    /// The whole claim, if the lock has it as an anonymous one.
+    introduction: Option<Box<Claim>>,
     token: u64,
 }
 
@@ -187,8 +190,24 @@ impl<R: Register<State = LockState>> Renewable for HeldLease<R> {
         }
     }
 
-    /// Watches the lock. A read confirms a loss.
     async fn watch(&self) -> String {
+        let introduce = async {
+            if let Some(claim) = &self.introduction {
+                Box::pin(self.inner.introduce(claim)).await;
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            reason = self.revoked() => reason,
+            never = introduce => never,
+        }
+    }
+}
+
+impl<R: Register<State = LockState>> HeldLease<R> {
+    /// Watches the lock. A read confirms a loss.
+    async fn revoked(&self) -> String {
         sleep(WATCH_AFTER).await;
         let inner = &self.inner;
         let mut updates = inner.subscribe();

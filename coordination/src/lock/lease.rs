@@ -34,8 +34,7 @@ struct LockAnnotation {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[serde(deserialize_with = "limits::holders")]
     holders: Vec<Holder>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[serde(deserialize_with = "limits::waiters")]
+    #[serde(flatten, with = "super::anonymous")]
     waiters: Vec<Claim>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(deserialize_with = "limits::probes")]

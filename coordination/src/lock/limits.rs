@@ -113,13 +113,6 @@ pub(super) fn holders<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Holder>,
     Ok(holders)
 }
 
-pub(super) fn waiters<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Claim>, D::Error> {
-    let waiters = Vec::deserialize(from)?;
-    at_most(MAX_WAITERS, waiters.len(), "waiters")?;
-    waiters.iter().try_for_each(claim)?;
-    Ok(waiters)
-}
-
 pub(super) fn probes<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<BTreeMap<String, Probe>, D::Error> {
@@ -128,7 +121,7 @@ pub(super) fn probes<'de, D: Deserializer<'de>>(
     Ok(probes)
 }
 
-fn claim<E: Error>(claim: &Claim) -> Result<(), E> {
+pub(super) fn claim<E: Error>(claim: &Claim) -> Result<(), E> {
     let longest = claim.id.len().max(claim.client.len());
     at_most(LONGEST_ID, longest, "bytes in an id")?;
     ttl(claim.ttl())
@@ -137,7 +130,7 @@ fn claim<E: Error>(claim: &Claim) -> Result<(), E> {
         .map_err(|invalid| E::custom(format_args!("claim {:?}: {invalid}", claim.id)))
 }
 
-fn at_most<E: Error>(limit: usize, count: usize, what: &str) -> Result<(), E> {
+pub(super) fn at_most<E: Error>(limit: usize, count: usize, what: &str) -> Result<(), E> {
     if count > limit {
         return Err(E::custom(format_args!("{count} {what}, more than {limit}")));
     }

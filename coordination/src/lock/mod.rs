@@ -17,6 +17,7 @@
 //! suspended in the middle of a write.** A resource that must never be written by two holders has
 //! to check the fencing token.
 
+mod anonymous;
 mod claim;
 mod claim_guard;
 mod claiming;
@@ -47,6 +48,7 @@ use crate::{
     Completed, Driver, KubeNamespace, KubeRegister, OperationError, Register, RetryPolicy, Session,
     Step, Version, Versioned,
 };
+pub use anonymous::{FEW_WAITERS, address};
 pub use claim::{Claim, Foreign, Heartbeat, Holder, Mode};
 use claiming::{Claiming, Deadline};
 pub use expiry::{DRIFT_PERCENT, Observer, holder_ttl, observer_ttl, poll_interval};
@@ -82,9 +84,7 @@ pub enum LockError {
         waited: Duration,
     },
     /// The queue of waiters was full until the time to wait had passed.
-    #[error(
-        "lock {lock}: its queue is full (at most {MAX_WAITERS} claims, fewer if their names are long): try again later"
-    )]
+    #[error("lock {lock}: its queue is full (at most {MAX_WAITERS} claims): try again later")]
     Full {
         /// Namespace and name.
         lock: String,
@@ -159,6 +159,11 @@ impl<R: Register<State = LockState>> Drop for Inner<R> {
     }
 }
 
+/// Returns the values of [`LockState::granted`] that notify this client.
+fn recipients(session: &Session) -> [&str; 3] {
+    [&session.id, address(&session.id), MANY]
+}
+
 impl Lock<KubeRegister<LockState>> {
     /// Creates a lock on this Lease, which the first claim creates. After a crash of the holder,
     /// others wait for `ttl`.
@@ -172,7 +177,11 @@ impl Lock<KubeRegister<LockState>> {
         ttl: Duration,
     ) -> Result<Self, LockError> {
         object_name(name)?;
-        let concern = format!("{} in ({},{MANY})", names::LOCK_GRANTED, session.id);
+        let concern = format!(
+            "{} in ({})",
+            names::LOCK_GRANTED,
+            recipients(&session).join(",")
+        );
         let register = KubeRegister::new(namespace, name, call_limit(ttl)).with_writer(&session);
         let mailboxes = LeaseMailboxes::new(namespace, name, &session, call_limit(ttl));
         let lock = Self::new(
@@ -282,17 +291,12 @@ impl<R: Register<State = LockState>> Lock<R> {
 
 impl<R: Register<State = LockState>> Inner<R> {
     fn new_claim(&self, mode: Mode) -> Claim {
-        let Session {
-            id,
-            identity,
-            random,
-            ..
-        } = &self.session;
+        let Session { id, identity, .. } = &self.session;
         let ttl_millis = u64::try_from(self.ttl.as_millis()).unwrap_or(u64::MAX);
         let (client, identity, process) =
             (id.clone(), identity.clone(), self.session.process.clone());
         Claim {
-            id: random.id(),
+            id: anonymous::claim_id(&self.session),
             client,
             identity,
             mode,
@@ -393,7 +397,7 @@ impl<R: Register<State = LockState>> Inner<R> {
         let concerned = state
             .granted
             .as_ref()
-            .is_some_and(|to| *to == self.session.id || to == MANY);
+            .is_some_and(|to| recipients(&self.session).contains(&to.as_str()));
         concerned && self.is_watched()
     }
 

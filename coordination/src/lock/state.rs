@@ -37,7 +37,7 @@ pub struct LockState {
     #[serde(deserialize_with = "limits::holders")]
     pub holders: Vec<Holder>,
     /// The waiters, in the order of their arrival.
-    #[serde(deserialize_with = "limits::waiters")]
+    #[serde(flatten, with = "super::anonymous")]
     pub waiters: Vec<Claim>,
     /// The unanswered probes, by the id of the waiter's claim.
     #[serde(deserialize_with = "limits::probes")]
@@ -258,10 +258,11 @@ impl LockState {
     }
 
     fn enqueue(mut self, before: &Self, claim: &Claim, now: Timestamp) -> Step<Self, Claimed> {
-        if self.is_full(claim) {
+        let entry = self.entry(claim);
+        if self.is_full_for(&entry) {
             return Step::Answer(Claimed::Full);
         }
-        self.waiters.push(claim.clone());
+        self.waiters.push(entry);
         self.hand_over(before, now);
         if let Some(own) = self.holders.last_mut().filter(|h| h.claim.id == claim.id) {
             own.provisional = false;
@@ -360,21 +361,16 @@ impl LockState {
     /// Returns whether there is no room for this claim. Waiters that are passed over never keep it
     /// from a free lock.
     pub(super) fn is_full(&self, claim: &Claim) -> bool {
+        self.is_full_for(&self.entry(claim))
+    }
+
+    fn is_full_for(&self, claim: &Claim) -> bool {
         let too_large = || self.bytes() + claim.bytes() > MAX_BYTES;
         if self.is_available(claim.mode) {
             !self.is_free() && too_large()
         } else {
             self.waiters.len() >= MAX_WAITERS || too_large()
         }
-    }
-
-    fn bytes(&self) -> usize {
-        self.holders
-            .iter()
-            .map(|holder| &holder.claim)
-            .chain(&self.waiters)
-            .map(Claim::bytes)
-            .sum()
     }
 
     /// Returns whether the current holders allow another one with this mode.

@@ -349,6 +349,21 @@ proptest! {
 }
 
 #[test]
+fn anonymous_claims_are_safe_despite_faults() {
+    let modes = vec![Mode::Permits { take: 1, of: 3 }];
+    let (simulation, ended) = play(&Plan {
+        clients: 56,
+        modes,
+        ..crowd(0)
+    });
+    assert_eq!(check(&simulation), Ok(()));
+    assert!(ended);
+    let versions = simulation.versions();
+    let mut holders = versions.iter().flat_map(|seen| &seen.state.holders);
+    assert!(holders.any(|holder| holder.claim.is_anonymous()));
+}
+
+#[test]
 fn a_validity_beyond_the_heartbeat_is_detected() {
     let variant = Variant::WholeTtl;
     assert_detected(

@@ -3,6 +3,7 @@
 
 mod counter;
 mod lock;
+mod lock_crowd;
 mod lock_histories;
 mod lock_lease;
 mod lock_modes;

@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use quorate_coordination::{
     Held, Lock, LockState, Mode, Random, Register, RegisterError, Session, SimRegister, Step,
     Versioned, Virtual,
-    lock::{Claim, MANY, Mailboxes, RenewalRequest},
+    lock::{Claim, MANY, Mailboxes, RenewalRequest, address},
 };
 use tokio::{
     sync::watch,
@@ -37,12 +37,14 @@ pub struct SimLease {
     pub mailboxes: Arc<Mutex<BTreeMap<u32, RenewalRequest>>>,
     pub forbids_mailboxes: Arc<AtomicBool>,
     pub lists_hang: Arc<AtomicBool>,
+    /// If set, the server handles one request at a time, for a millisecond each.
+    pub processor: Option<Arc<tokio::sync::Mutex<()>>>,
 }
 
 /// A client of the lock.
 pub struct Client {
     pub lock: Lock<Connection>,
-    name: String,
+    id: String,
     online: watch::Sender<bool>,
 }
 
@@ -64,6 +66,7 @@ impl SimLease {
             mailboxes: Arc::default(),
             forbids_mailboxes: Arc::default(),
             lists_hang: Arc::default(),
+            processor: None,
         }
     }
 
@@ -81,10 +84,10 @@ impl SimLease {
             online: online.clone(),
         };
         Client {
+            id: session.id.clone(),
             lock: Lock::new(connection.clone(), session, "n/l", TTL)
                 .unwrap()
                 .with_mailboxes(connection),
-            name: name.to_owned(),
             online,
         }
     }
@@ -122,7 +125,7 @@ impl SimLease {
     /// Lets a client wait for the lock, and returns once it is in the queue.
     pub async fn enqueue(&self, client: &Client, mode: Mode) -> JoinHandle<Held<Connection>> {
         let waiting = client.spawn(mode);
-        let is_own = |claim: &Claim| claim.identity == client.name;
+        let is_own = |claim: &Claim| client.id.starts_with(&claim.client);
         self.until(|state| state.waiters.iter().any(is_own)).await;
         waiting
     }
@@ -169,6 +172,10 @@ impl Connection {
 
     async fn until_online(&self) {
         self.online.subscribe().wait_for(|is| *is).await.unwrap();
+        if let Some(processor) = &self.lease.processor {
+            let _busy = processor.lock().await;
+            sleep(Duration::from_millis(1)).await;
+        }
     }
 }
 
@@ -193,7 +200,7 @@ impl Register for Connection {
     fn watch(&self, from: &u64) -> BoxStream<'static, Option<Versioned<LockState, u64>>> {
         let (client, mut matched) = (self.client.clone(), false);
         let events = self.lease.register.watch(from).filter_map(move |at| {
-            let named = |to: &String| to == MANY || *to == client;
+            let named = |to: &String| to == MANY || *to == client || to == address(&client);
             let at = at.filter(|at| at.state.granted.as_ref().is_some_and(named));
             let matched_before = std::mem::replace(&mut matched, at.is_some());
             ready((matched || matched_before).then_some(at))

@@ -1,0 +1,206 @@
+//! Tests locks with more than a few waiters: their size, their order and their cost.
+
+use std::{sync::Arc, time::Duration};
+
+use jiff::Timestamp;
+use kube::api::ObjectMeta;
+use quorate_coordination::{
+    KubeState, LockState,
+    Mode::{self, Exclusive, Shared},
+    Process, Step,
+    lock::{Claim, FEW_WAITERS, Holder, MAX_HOLDERS, MAX_WAITERS, Probe, address},
+};
+use serde_json::json;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::support::lease::{SimLease, TTL};
+
+const NOW: Timestamp = Timestamp::UNIX_EPOCH;
+
+/// Returns the claim of a pod with the longest name that a Deployment gives.
+fn of_pod(number: usize, mode: Mode) -> Claim {
+    let pod = format!("{number:063}");
+    Claim {
+        id: format!("{number:04x}{:016}", 1),
+        client: format!("{number:04x}{:016}", 2),
+        identity: pod.clone(),
+        mode,
+        ttl_millis: 15_000,
+        process: Some(Process {
+            pod,
+            uid: "u".repeat(36),
+            container: Some("quorate-sidecar".to_owned()),
+            instance: Some("i".repeat(20)),
+        }),
+    }
+}
+
+#[track_caller]
+fn written<O>(step: Step<LockState, O>) -> LockState {
+    let Step::Write(next, _) = step else {
+        panic!("not written")
+    };
+    next
+}
+
+/// Returns the size of the Lease's annotations, and checks that both stored forms lose nothing.
+fn stored_bytes(state: &LockState) -> usize {
+    let lease = state.to_object(ObjectMeta::default());
+    assert!(LockState::from_object(&lease).unwrap() == *state);
+    assert!(serde_json::from_value::<LockState>(json!(state)).unwrap() == *state);
+    lease
+        .metadata
+        .annotations
+        .unwrap()
+        .values()
+        .map(String::len)
+        .sum()
+}
+
+#[test]
+fn a_lease_has_room_for_1024_pods() {
+    let claim = |number| of_pod(number, Mode::Permits { take: 1, of: 512 });
+    // Each claim measures all others, so most are added directly.
+    let holder = |slot: u32| Holder {
+        claim: claim(slot as usize),
+        renewals: u64::MAX,
+        provisional: false,
+        slots: vec![slot],
+    };
+    let mut state = LockState {
+        holders: (0..400).map(holder).collect(),
+        ..LockState::default()
+    };
+    for number in 400..MAX_HOLDERS + MAX_WAITERS {
+        if (520..1020).contains(&number) {
+            let Claim { id, .. } = claim(number);
+            let (client, last) = (address(&id).to_owned(), state.waiters[7].clone());
+            state.waiters.push(Claim { id, client, ..last });
+        } else {
+            state = written(state.acquire(&claim(number), true, NOW));
+        }
+    }
+    // The last holders have no room for their names.
+    assert!(state.holders[511].claim.is_anonymous());
+    assert!(state.introduce(&claim(511)) == Step::Answer(()));
+    let ids = state.waiters.iter().map(|claim| claim.id.clone());
+    state.probes = ids.map(|id| (id, Probe::Passed(u32::MAX))).collect();
+    assert!(stored_bytes(&state) < 250 * 1024);
+}
+
+#[test]
+fn a_far_waiter_takes_21_bytes() {
+    let (mut state, mut sizes) = (LockState::default(), Vec::new());
+    for number in 0..FEW_WAITERS + 4 {
+        state = written(state.acquire(&of_pod(number, Exclusive), true, NOW));
+        sizes.push(stored_bytes(&state));
+    }
+    assert!(sizes[FEW_WAITERS] - sizes[FEW_WAITERS - 1] > 300);
+    assert_eq!(sizes[FEW_WAITERS + 3] - sizes[FEW_WAITERS + 2], 21);
+}
+
+#[test]
+fn named_and_anonymous_waiters_keep_their_order() {
+    let mut state = LockState::default();
+    for number in 0..80 {
+        let claim = Claim {
+            ttl_millis: if number % 7 == 0 { 1000 } else { 2000 },
+            ..of_pod(number, if number % 5 == 0 { Exclusive } else { Shared })
+        };
+        state = written(state.acquire(&claim, true, NOW));
+        if state.waiters.len() == FEW_WAITERS + 4 {
+            state.waiters.drain(..6);
+        }
+        stored_bytes(&state);
+    }
+    assert!(!state.waiters.is_sorted_by_key(Claim::is_anonymous));
+}
+
+#[test]
+fn anonymous_waiters_are_checked_when_read() {
+    let read = |count: usize, ttl: u64| {
+        let ids = vec!["a"; count].join(" ");
+        let run = json!({"at": 9999, "mode": "shared", "ttlMillis": ttl, "ids": ids});
+        serde_json::from_value::<LockState>(json!({"anonymous": [run]})).is_ok()
+    };
+    assert!(read(MAX_WAITERS, 1000) && !read(MAX_WAITERS + 1, 1000) && !read(1, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn far_waiters_are_served_in_order_by_one_write() {
+    let lease = SimLease::new();
+    let mut held = lease.client("holder").hold(Exclusive).await;
+    let mut queue = Vec::new();
+    for number in 0..FEW_WAITERS * 2 {
+        queue.push(lease.client(&format!("w{number}")).spawn(Exclusive));
+        lease.until(|state| state.waiters.len() > number).await;
+    }
+    queue.remove(FEW_WAITERS + 5).abort();
+    lease
+        .until(|state| state.waiters.len() == queue.len())
+        .await;
+    for waiting in queue {
+        let (version, began) = (lease.register.now().version, Instant::now());
+        held.release().await.unwrap();
+        held = waiting.await.unwrap();
+        assert_eq!(lease.register.now().version, version + 1);
+        assert!(began.elapsed() < Duration::from_millis(50));
+    }
+    assert!(lease.state().holders[0].claim.is_anonymous());
+    sleep(Duration::from_millis(450)).await;
+    assert_eq!(lease.state().held_by(), "w63");
+    sleep(TTL * 2).await;
+    held.release().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn readers_granted_at_once_all_get_their_names() {
+    let lease = SimLease::new();
+    let held = lease.client("writer").hold(Exclusive).await;
+    let readers: Vec<_> = (0..FEW_WAITERS + 16)
+        .map(|number| lease.client(&format!("r{number}")).spawn(Shared))
+        .collect();
+    lease
+        .until(|state| state.waiters.len() == readers.len())
+        .await;
+    held.release().await.unwrap();
+    let is_named = |state: &LockState| state.holders.iter().all(|h| !h.claim.is_anonymous());
+    assert!(!is_named(&lease.state()));
+    lease.until(is_named).await;
+    for reader in readers {
+        assert!(reader.await.unwrap().valid_for() > TTL * 2 / 5);
+    }
+}
+
+/// Lets clients start at once, and take turns on a server that conflicts slow down. Returns the
+/// turns of each one in four seconds, after `warm_up` seconds.
+async fn turns(clients: usize, warm_up: u64) -> Vec<usize> {
+    let lease = SimLease {
+        processor: Some(Arc::default()),
+        ..SimLease::new()
+    };
+    let from = Instant::now() + Duration::from_secs(warm_up);
+    let until = from + Duration::from_secs(4);
+    let compete = |number| {
+        let lock = lease.client(&format!("c{number}")).lock;
+        tokio::spawn(async move {
+            let mut turns = 0;
+            while let Ok(held) = timeout_at(until, lock.acquire(Exclusive, None)).await {
+                held.unwrap().release().await.unwrap();
+                turns += usize::from(Instant::now() >= from);
+            }
+            turns
+        })
+    };
+    futures::future::try_join_all((0..clients).map(compete))
+        .await
+        .unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crowd_keeps_the_rate_and_starves_nobody() {
+    let (few, many) = (turns(32, 2).await, turns(96, 6).await);
+    let rate = |turns: &[usize]| turns.iter().sum::<usize>();
+    assert!(rate(&many) * 10 >= rate(&few) * 7, "{few:?} {many:?}");
+    assert!(!few.contains(&0) && !many.contains(&0), "{few:?} {many:?}");
+}
