@@ -1,7 +1,9 @@
 //! Hundreds of clients on one lock, one semaphore or one counter, beside the naive ways.
-//! `CONTENDERS=32,512` selects the sizes.
+//! `CONTENDERS=32,512` selects the sizes, and `ONLY=lock-quorate` or a part of it the rows.
 
 mod cost;
+mod etcd;
+mod failover;
 pub mod steady;
 
 use std::{
@@ -16,11 +18,16 @@ use anyhow::{Result, ensure};
 use futures::future::try_join_all;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, Client, api::PostParams};
-use quorate_coordination::{Counter, KubeNamespace, KubeRegister, Lock, LockState, Mode, Session};
+use quorate_coordination::{
+    Counter, KubeNamespace, KubeRegister, Lock, LockState, Mode, Session, lock::MAX_WAITERS,
+};
 use quorate_crds::{DistributedCounter, DistributedCounterSpec};
 use quorate_harness::{Cluster, cluster::Options};
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, sleep_until},
+};
 
 use crate::{
     counter,
@@ -29,15 +36,36 @@ use crate::{
     results::{Round, rounded, throughput},
 };
 use cost::Cost;
+use etcd::EtcdMutex;
 
-const NAME: &str = "crowd";
 const TTL: Duration = Duration::from_secs(15);
-/// The time between the starts of two clients.
-const ARRIVAL: Duration = Duration::from_millis(20);
-/// The time from the start of the last client to the measurement.
-const WARM_UP: Duration = Duration::from_secs(3);
-/// The duration of one measurement: several turns of the largest crowd.
-const TIME: Duration = Duration::from_secs(15);
+/// The time between the starts of two clients. A burst of all at once is not measured.
+const ARRIVAL: Duration = Duration::from_millis(8);
+/// About the time of one operation.
+const TURN: Duration = Duration::from_millis(10);
+
+/// One measurement.
+#[derive(Clone)]
+struct Crowd {
+    primitive: Primitive,
+    /// `quorate`, `naive` or `etcd`.
+    peer: &'static str,
+    size: u32,
+    /// The name of its object.
+    name: String,
+}
+
+impl Crowd {
+    /// Returns the time in which each client has its first turn.
+    fn warm_up(&self) -> Duration {
+        Duration::from_secs(1) + TURN * self.size
+    }
+
+    /// Returns the duration of the measurement: about two turns of the largest crowd.
+    fn time(&self) -> Duration {
+        Duration::from_secs(4) + TURN * self.size * 3 / 2
+    }
+}
 
 #[derive(Clone, Copy)]
 enum Primitive {
@@ -45,33 +73,69 @@ enum Primitive {
     Counter,
 }
 
-const PRIMITIVES: [(&str, Primitive); 3] = [
-    ("lock", Primitive::Lock { permits: 1 }),
-    ("semaphore", Primitive::Lock { permits: 64 }),
-    ("counter", Primitive::Counter),
+const PRIMITIVES: [(&str, Primitive, &[&str]); 3] = [
+    (
+        "lock",
+        Primitive::Lock { permits: 1 },
+        &["quorate", "etcd", "naive"],
+    ),
+    (
+        "semaphore",
+        Primitive::Lock { permits: 64 },
+        &["quorate", "naive"],
+    ),
+    ("counter", Primitive::Counter, &["quorate", "naive"]),
 ];
 
+/// Returns the value of an environment variable, or `default`.
+fn setting(name: &str, default: &str) -> String {
+    std::env::var(name).unwrap_or_else(|_| default.to_owned())
+}
+
+async fn control_plane() -> Result<Cluster> {
+    Cluster::with(Options {
+        fsync: true,
+        ..Options::default()
+    })
+    .await
+}
+
 pub async fn measure() -> Result<Vec<Value>> {
-    let sizes = std::env::var("CONTENDERS").unwrap_or_else(|_| "32,128,512".to_owned());
-    println!(
-        "\n| crowd | | per s | mean, ms | p99, ms | fewest of a client | most | failed | bytes each | conflicts each | API server CPU each, ms |"
-    );
-    println!("|---|---|---|---|---|---|---|---|---|---|---|");
+    let (sizes, only) = (setting("CONTENDERS", "32,128,512"), setting("ONLY", ""));
     let mut rows = Vec::new();
-    for (kind, primitive) in PRIMITIVES {
-        for size in sizes.split(',') {
-            for name in ["quorate", "naive"] {
+    if "failover".contains(&only) {
+        rows.push(failover::measure(&control_plane().await?).await?);
+    }
+    println!(
+        "\n| crowd | | per s | mean, ms | p99, ms | longest open wait, ms | fewest of a client | most | failed | bytes each | conflicts each | API server CPU each, ms |"
+    );
+    println!("|---|---|---|---|---|---|---|---|---|---|---|---|");
+    for (kind, primitive, peers) in PRIMITIVES {
+        for &peer in peers {
+            if !format!("{kind}-{peer}").contains(&only) {
+                continue;
+            }
+            let cluster = Arc::new(control_plane().await?);
+            if let Primitive::Counter = primitive {
+                cluster.install_crds().await?;
+            }
+            for size in sizes.split(',') {
                 let (bench, size) = (format!("crowd-{kind}-{size}"), size.parse()?);
-                // Ending a runtime ends what the clients have left running.
-                let run = move || {
-                    tokio::runtime::Runtime::new()?.block_on(run(primitive, name == "naive", size))
+                let crowd = Crowd {
+                    primitive,
+                    peer,
+                    size,
+                    name: bench.clone(),
                 };
-                let (round, cost) = tokio::task::spawn_blocking(run).await??;
-                let row = row(&bench, name, round, &cost)?;
+                let cluster = Arc::clone(&cluster);
+                // Ending a runtime ends what the clients have left running.
+                let run = move || tokio::runtime::Runtime::new()?.block_on(run(&cluster, &crowd));
+                let row = tokio::task::spawn_blocking(run).await??;
                 let fields = [
                     "value",
                     "mean",
                     "p99",
+                    "longest_open",
                     "client_min",
                     "client_max",
                     "failures",
@@ -80,7 +144,7 @@ pub async fn measure() -> Result<Vec<Value>> {
                     "api_cpu_ms",
                 ];
                 println!(
-                    "| {bench} | {name} | {} |",
+                    "| {bench} | {peer} | {} |",
                     fields.map(|field| row[field].to_string()).join(" | ")
                 );
                 rows.push(row);
@@ -90,10 +154,15 @@ pub async fn measure() -> Result<Vec<Value>> {
     Ok(rows)
 }
 
-fn row(bench: &str, name: &str, round: Round, cost: &Cost) -> Result<Value> {
+fn row(crowd: &Crowd, round: Round, cost: &Cost) -> Result<Value> {
     let count = f64::from(u32::try_from(round.latencies.len())?);
     let (waited, failures) = (round.latencies.iter().sum(), round.failures);
-    let mut row = throughput((bench, name, "operations/s"), "client", TIME, &[round]);
+    let mut row = throughput(
+        (&crowd.name, crowd.peer, "operations/s"),
+        "client",
+        crowd.time(),
+        &[round],
+    );
     row["failures"] = json!(failures);
     for (field, total) in [
         ("mean", waited),
@@ -106,59 +175,70 @@ fn row(bench: &str, name: &str, round: Round, cost: &Cost) -> Result<Value> {
     Ok(row)
 }
 
-/// Measures one crowd on a control plane of its own. Each client has its own connections.
-async fn run(primitive: Primitive, is_naive: bool, size: u32) -> Result<(Round, Cost)> {
-    let cluster = Cluster::with(Options {
-        fsync: true,
-        ..Options::default()
-    })
-    .await?;
-    create(&cluster, primitive).await?;
+/// Measures one crowd. Each client has its own connections.
+async fn run(cluster: &Cluster, crowd: &Crowd) -> Result<Value> {
+    create(cluster, crowd).await?;
     let mut contenders = Vec::new();
-    for number in 0..usize::try_from(size)? {
-        contenders
-            .push(Contender::new(cluster.client().await?, number, primitive, is_naive).await?);
+    for number in 0..usize::try_from(crowd.size)? {
+        contenders.push(Contender::new(cluster, crowd, number).await?);
     }
-    let from = Instant::now() + ARRIVAL * size + WARM_UP;
-    let holders = Arc::new(Holders::default());
-    let tasks: Vec<_> = (0..)
-        .zip(contenders)
-        .map(|(number, contender)| {
-            let holders = Arc::clone(&holders);
-            tokio::spawn(async move {
-                sleep(ARRIVAL * number).await;
-                contender.compete(from, &holders).await
-            })
-        })
-        .collect();
-    sleep_until(from).await;
-    let before = Cost::so_far(&cluster).await?;
-    sleep_until(from + TIME).await;
-    let cost = Cost::so_far(&cluster).await?.since(&before);
+    // A new connection would have to wait for its handshake behind the crowd.
+    let observer = cluster.client().await?;
+    observer.apiserver_version().await?;
+    let (holders, window) = (Arc::new(Holders::default()), watch::Sender::new(None));
+    // Our lock is held while its queue forms, one client after the other.
+    let gate = match contenders.first() {
+        Some(Contender::Lock(lock, _)) => {
+            Some((lock.clone(), lock.acquire(Mode::Exclusive, None).await?))
+        }
+        _ => None,
+    };
+    let mut tasks = Vec::new();
+    for contender in contenders {
+        tasks.push(tokio::spawn(
+            contender.compete(window.subscribe(), Arc::clone(&holders)),
+        ));
+        sleep(ARRIVAL).await;
+        while let Some((lock, _)) = &gate
+            && lock.state().await?.state.waiters.len() < tasks.len().min(MAX_WAITERS)
+        {
+            sleep(ARRIVAL).await;
+        }
+    }
+    drop(gate);
+    sleep(crowd.warm_up()).await;
+    let before = Cost::so_far(cluster, &observer).await?;
+    let until = Instant::now() + crowd.time();
+    window.send_replace(Some(until));
+    sleep_until(until).await;
+    let cost = Cost::so_far(cluster, &observer).await?.since(&before);
     let mut all = Round::default();
-    for own in try_join_all(tasks).await? {
+    let mut longest_open = Duration::ZERO;
+    for (own, open) in try_join_all(tasks).await? {
+        longest_open = longest_open.max(open);
         all.clients.push(own.latencies.len());
         all.latencies.extend(own.latencies);
         all.failures += own.failures;
     }
-    if let Primitive::Lock { permits } = primitive {
+    if let Primitive::Lock { permits } = crowd.primitive {
         let most = holders.most.load(Ordering::SeqCst);
         ensure!(most <= permits, "{most} held {permits} permits at once");
     }
-    Ok((all, cost))
+    let mut row = row(crowd, all, &cost)?;
+    row["longest_open"] = json!(rounded(longest_open.as_secs_f64() * 1e3));
+    Ok(row)
 }
 
-async fn create(cluster: &Cluster, primitive: Primitive) -> Result<()> {
+async fn create(cluster: &Cluster, crowd: &Crowd) -> Result<()> {
     let (client, params) = (cluster.client().await?, PostParams::default());
-    if let Primitive::Counter = primitive {
-        cluster.install_crds().await?;
-        let counter = DistributedCounter::new(NAME, DistributedCounterSpec::default());
+    if let Primitive::Counter = crowd.primitive {
+        let counter = DistributedCounter::new(&crowd.name, DistributedCounterSpec::default());
         Api::default_namespaced(client)
             .create(&params, &counter)
             .await?;
     } else {
         let lease = Lease {
-            metadata: named(NAME),
+            metadata: named(&crowd.name),
             spec: None,
         };
         Api::default_namespaced(client)
@@ -188,51 +268,72 @@ enum Contender {
     Lock(Lock<KubeRegister<LockState>>, Mode),
     NaiveLock(Box<NaiveLock>),
     Counter(Counter),
-    NaiveCounter(Client),
+    NaiveCounter(Client, String),
+    Etcd(EtcdMutex),
 }
 
 impl Contender {
-    async fn new(
-        client: Client,
-        number: usize,
-        primitive: Primitive,
-        is_naive: bool,
-    ) -> Result<Self> {
+    async fn new(cluster: &Cluster, crowd: &Crowd, number: usize) -> Result<Self> {
+        let name = &crowd.name;
+        if crowd.peer == "etcd" {
+            return Ok(Self::Etcd(EtcdMutex::new(cluster, name).await?));
+        }
+        let client = cluster.client().await?;
+        // Connects before the crowd starts.
+        client.apiserver_version().await?;
         let session = Session::new(&format!("client-{number}"))?;
         let namespace = KubeNamespace::new(client.clone(), "default");
-        Ok(match (primitive, is_naive) {
+        Ok(match (crowd.primitive, crowd.peer == "naive") {
             (Primitive::Lock { permits }, true) => Self::NaiveLock(Box::new(
-                NaiveLock::new(client, NAME, number, permits.try_into()?).await?,
+                NaiveLock::new(client, name, number, permits.try_into()?).await?,
             )),
             (Primitive::Lock { permits }, false) => {
                 let mode = match permits {
                     1 => Mode::Exclusive,
                     of => Mode::Permits { take: 1, of },
                 };
-                Self::Lock(Lock::on_lease(&namespace, NAME, session, TTL)?, mode)
+                Self::Lock(Lock::on_lease(&namespace, name, session, TTL)?, mode)
             }
-            (Primitive::Counter, true) => Self::NaiveCounter(client),
+            (Primitive::Counter, true) => Self::NaiveCounter(client, name.clone()),
             (Primitive::Counter, false) => {
-                Self::Counter(Counter::on_object(&namespace, NAME, session, 4 * TTL)?)
+                Self::Counter(Counter::on_object(&namespace, name, session, 4 * TTL)?)
             }
         })
     }
 
-    /// Repeats the operation, and records those that end within the measurement.
-    async fn compete(mut self, from: Instant, holders: &Holders) -> Round {
-        let mut round = Round::default();
-        loop {
-            let began = Instant::now();
-            match timeout_at(from + TIME, self.operate(holders)).await {
-                Err(_) => return round,
-                Ok(Err(_)) => {
+    /// Repeats the operation, and records those that end within the measurement. Also returns how
+    /// long the last one has waited in vain. `window` has the measurement's end, once it has begun.
+    async fn compete(
+        mut self,
+        window: watch::Receiver<Option<Instant>>,
+        holders: Arc<Holders>,
+    ) -> (Round, Duration) {
+        let (mut round, mut began, mut end) = (Round::default(), Instant::now(), window.clone());
+        let over = async {
+            let until = end
+                .wait_for(Option::is_some)
+                .await
+                .ok()
+                .and_then(|until| *until);
+            sleep_until(until.unwrap_or_else(Instant::now)).await;
+        };
+        let repeat = async {
+            loop {
+                began = Instant::now();
+                if self.operate(&holders).await.is_err() {
                     round.failures += 1;
                     sleep(Duration::from_secs(1)).await;
+                } else if window.borrow().is_some() {
+                    round.latencies.push(began.elapsed().as_secs_f64() * 1e3);
                 }
-                Ok(Ok(())) if Instant::now() < from => {}
-                Ok(Ok(())) => round.latencies.push(began.elapsed().as_secs_f64() * 1e3),
             }
+        };
+        tokio::select! {
+            biased;
+            () = over => {}
+            () = repeat => {}
         }
+        (round, began.elapsed())
     }
 
     async fn operate(&mut self, holders: &Holders) -> Result<()> {
@@ -248,7 +349,12 @@ impl Contender {
                 lock.release(held).await
             }
             Self::Counter(counter) => Ok(counter.add(1).await.map(drop)?),
-            Self::NaiveCounter(client) => counter::naive(client, NAME).await,
+            Self::NaiveCounter(client, name) => counter::naive(client, name).await,
+            Self::Etcd(mutex) => {
+                let key = mutex.lock().await?;
+                holders.hold().await;
+                mutex.unlock(key).await
+            }
         }
     }
 }

@@ -57,9 +57,16 @@ const BESIDE: &str = "BESIDE";
 #[tokio::main]
 async fn main() -> Result<()> {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    // It stores no results, so it may be tried with any build.
+    // These store no results, so they may be tried with any build.
     if args == ["tenant"] {
         return Box::pin(tenant::run()).await;
+    }
+    if args == ["steady"] {
+        return Box::pin(crowd::steady::measure()).await;
+    }
+    if args == ["crowd"] && images::own_profile() != images::SHIPPED {
+        println!("This is a debug build: its figures are not stored.");
+        return crowd::measure().await.map(drop);
     }
     // Only release builds are measured. The programs that this one starts are built together with
     // it.
@@ -70,8 +77,6 @@ async fn main() -> Result<()> {
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => measure(&PARTS).await,
         [part] if PARTS.contains(&part) => measure(&[part]).await,
-        // It takes 25 minutes, so it only runs when it is named.
-        ["steady"] => crowd::steady::measure().await,
         // Processes that the parts start.
         ["relay", kubeconfig] => propagation::relay(&client(Path::new(kubeconfig)).await?).await,
         ["mirror", kubeconfig, file] => {

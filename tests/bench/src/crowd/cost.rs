@@ -17,13 +17,13 @@ pub struct Cost {
 }
 
 impl Cost {
-    pub async fn so_far(cluster: &Cluster) -> Result<Self> {
+    pub async fn so_far(cluster: &Cluster, client: &kube::Client) -> Result<Self> {
         let cpu_seconds = cluster.api_servers[0]
             .cpu_seconds()
             .context("the API server has ended")?;
         let (_, etcd) = http_get(cluster.etcd_address(), "/metrics").await?;
         let request = http::Request::get("/metrics").body(Vec::new())?;
-        let api = cluster.client().await?.request_text(request).await?;
+        let api = client.request_text(request).await?;
         let of_etcd =
             |name: &str| sum(&etcd, name).with_context(|| format!("etcd has no metric {name}"));
         Ok(Self {

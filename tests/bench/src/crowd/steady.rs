@@ -1,6 +1,9 @@
 //! What a full semaphore costs while nothing happens: 512 holders, and 512 waiters behind them.
 //!
 //! The API server compacts etcd every five minutes, so the database's size settles after ten.
+//!
+//! `PERMITS`, `MINUTES` and `PODS` change the sizes. The claims of a pod share a watch, and write
+//! as if each had its own pod. With `PODS=1024`, this process has to parse over 100 MB a second.
 
 use std::{
     sync::{
@@ -11,36 +14,43 @@ use std::{
 };
 
 use anyhow::{Result, bail};
-use quorate_coordination::{KubeNamespace, Lock, Mode, Session};
+use futures::StreamExt;
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::{
+    Api, Client,
+    runtime::{WatchStreamExt, watcher},
+};
+use quorate_coordination::{KubeNamespace, Lock, Mode, Process, Session};
 use quorate_harness::Cluster;
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{NAME, TTL, cost::Cost};
+use super::{TTL, cost::Cost, setting};
 
-const PERMITS: u32 = 512;
-const MINUTES: u32 = 25;
 /// The time between the starts of two clients.
 const ARRIVAL: Duration = Duration::from_millis(100);
 
 pub async fn measure() -> Result<()> {
+    let permits: u32 = setting("PERMITS", "512").parse()?;
+    let minutes: u32 = setting("MINUTES", "25").parse()?;
+    let pods: u32 = setting("PODS", "64").parse()?;
+    println!("{permits} holders and as many waiters, in {pods} pods. All writes are renewals.\n");
     let cluster = Cluster::start().await?;
+    let observer = cluster.client().await?;
+    let mut locks = Vec::new();
+    for number in 0..pods {
+        let namespace = KubeNamespace::new(cluster.client().await?, "default");
+        locks.push(Lock::on_lease(&namespace, "steady", pod(number)?, TTL)?);
+    }
     let granted = Arc::new(AtomicU32::new(0));
     let mut clients: JoinSet<Result<()>> = JoinSet::new();
-    for number in 0..2 * PERMITS {
-        let namespace = KubeNamespace::new(cluster.client().await?, "default");
-        let lock = Lock::on_lease(
-            &namespace,
-            NAME,
-            Session::new(&format!("client-{number}"))?,
-            TTL,
-        )?;
+    for (number, lock) in (0..2 * permits).zip(locks.into_iter().cycle()) {
         let granted = Arc::clone(&granted);
         clients.spawn(async move {
             let held = lock
                 .acquire(
                     Mode::Permits {
                         take: 1,
-                        of: PERMITS,
+                        of: permits,
                     },
                     None,
                 )
@@ -51,19 +61,19 @@ pub async fn measure() -> Result<()> {
         sleep(ARRIVAL).await;
     }
     println!(
-        "| minute | holders | writes/s | bytes each, mean | conflicts | API server CPU, s | etcd in use, MiB |"
+        "| minute | holders | writes/s | bytes each, mean | p50, as JSON | conflicts | API server CPU, s | etcd in use, MiB |"
     );
-    println!("|---|---|---|---|---|---|---|");
-    let mut before = Cost::so_far(&cluster).await?;
-    for minute in 1..=MINUTES {
-        tokio::select! {
+    println!("|---|---|---|---|---|---|---|---|");
+    let mut before = Cost::so_far(&cluster, &observer).await?;
+    for minute in 1..=minutes {
+        let median = tokio::select! {
             Some(ended) = clients.join_next() => return ended?,
-            () = sleep(Duration::from_secs(60)) => {}
-        }
-        let now = Cost::so_far(&cluster).await?;
+            median = median_write(observer.clone()) => median,
+        };
+        let now = Cost::so_far(&cluster, &observer).await?;
         let cost = now.since(&before);
         println!(
-            "| {minute} | {} | {:.0} | {:.0} | {} | {:.1} | {:.1} |",
+            "| {minute} | {} | {:.0} | {:.0} | {median} | {} | {:.1} | {:.1} |",
             granted.load(Ordering::SeqCst),
             cost.writes / 60.0,
             cost.bytes / cost.writes,
@@ -74,4 +84,35 @@ pub async fn measure() -> Result<()> {
         before = now;
     }
     Ok(())
+}
+
+/// Returns a session whose claims are as large as those of a Deployment's pod.
+fn pod(number: u32) -> Result<Session> {
+    let pod = format!("checkout-7d9c5b6f48-{number:05}");
+    Ok(Session::new(&pod)?.with_process(Process {
+        pod,
+        uid: format!("{number:036}"),
+        container: Some("quorate".to_owned()),
+        instance: Some(format!("{number:020}")),
+    }))
+}
+
+/// Returns the median size of the Leases that are written in the next minute.
+async fn median_write(client: Client) -> usize {
+    let leases = Api::<Lease>::default_namespaced(client);
+    let events = watcher(leases, watcher::Config::default()).default_backoff();
+    let sizes = events.filter_map(|event| {
+        std::future::ready(match event {
+            Ok(watcher::Event::Apply(lease)) => {
+                serde_json::to_vec(&lease).ok().map(|json| json.len())
+            }
+            _ => None,
+        })
+    });
+    let mut sizes: Vec<_> = sizes
+        .take_until(sleep(Duration::from_secs(60)))
+        .collect()
+        .await;
+    sizes.sort_unstable();
+    sizes.get(sizes.len() / 2).copied().unwrap_or_default()
 }
