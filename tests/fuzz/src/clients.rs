@@ -32,7 +32,7 @@ fn run<T>(work: impl Future<Output = Option<T>>) -> Option<()> {
     runtime.block_on(async { timeout(2 * TTL, work).await.ok()?.map(drop) })
 }
 
-/// Returns a client whose reads get `stored`, whose writes replace it, and whose watches are silent.
+/// Returns a client that reads and replaces `stored`. Its watches are silent.
 fn api_server(stored: impl Into<Vec<u8>>) -> Client {
     let stored = Arc::new(tokio::sync::Mutex::new(stored.into()));
     let respond = move |request: Request<Body>| {
