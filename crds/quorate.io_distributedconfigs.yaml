@@ -366,6 +366,88 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              outputs:
+                description: |-
+                  ConfigMaps and Secrets that get published files or their variables, for envFrom and for
+                  programs that read such objects. Requires the chart's value outputs.enabled.
+                items:
+                  description: A ConfigMap or Secret with published files or their variables. The config owns it.
+                  properties:
+                    files:
+                      description: The published files that become keys.
+                      items:
+                        description: A file of an output.
+                        properties:
+                          key:
+                            description: The file's key, by default the last part of its path.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[-._a-zA-Z0-9]+$
+                            type: string
+                          path:
+                            description: A path of spec.files.
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                        required:
+                        - path
+                        type: object
+                      maxItems: 128
+                      minItems: 1
+                      type: array
+                      x-kubernetes-list-map-keys:
+                      - path
+                      x-kubernetes-list-type: map
+                    kind:
+                      description: The object's kind.
+                      enum:
+                      - ConfigMap
+                      - Secret
+                      type: string
+                    labels:
+                      additionalProperties:
+                        maxLength: 32768
+                        type: string
+                      description: The object's labels.
+                      maxProperties: 32
+                      type: object
+                    name:
+                      description: The object's name. An object that somebody else made is never overwritten.
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                      type: string
+                    type:
+                      description: |-
+                        The type of a Secret: Opaque (the default), kubernetes.io/tls, kubernetes.io/basic-auth or
+                        kubernetes.io/dockerconfigjson.
+                      maxLength: 63
+                      pattern: ^(Opaque|kubernetes[.]io/(tls|basic-auth|dockerconfigjson))$
+                      type: string
+                    variablesFrom:
+                      description: The path of a published .env file. Each of its variables becomes a key, as envFrom needs it.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                  required:
+                  - kind
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: an output needs files or variablesFrom
+                    rule: has(self.files) || has(self.variablesFrom)
+                  - message: type requires kind Secret
+                    rule: '!has(self.type) || self.kind == ''Secret'''
+                  - message: 'names that end in .quorate or .quorate-… are those of Quorate''s own Secrets: choose another'
+                    rule: '!self.name.matches(''[.]quorate(-[a-z0-9]+)?$'')'
+                  - message: 'labels that begin with quorate.io/ are Quorate''s own: choose others'
+                    rule: '!has(self.labels) || self.labels.all(key, !key.startsWith(''quorate.io/''))'
+                maxItems: 8
+                type: array
+                x-kubernetes-list-map-keys:
+                - kind
+                - name
+                x-kubernetes-list-type: map
               pin:
                 description: |-
                   Pins the config to the content of a revision in the history, regardless of the layers.
@@ -378,6 +460,56 @@ spec:
                     type: integer
                 required:
                 - revision
+                type: object
+              restart:
+                description: |-
+                  Restarts workloads that cannot reload their files. Requires the chart's value
+                  workloads.enabled.
+                properties:
+                  maxConcurrent:
+                    description: How many workloads restart at a time, 1 by default.
+                    format: int32
+                    maximum: 64.0
+                    minimum: 1.0
+                    type: integer
+                  settleTime:
+                    description: |-
+                      How long a revision must stay published before the first restart, 5s by default. Other
+                      configs that change in this time share the restart.
+                    maxLength: 32
+                    pattern: ^([0-9]{1,6}[hms]){1,3}$
+                    type: string
+                  workloads:
+                    description: |-
+                      Workloads of this namespace, in the order of their restarts. Those that name the config in
+                      their annotation quorate.io/restart-on follow.
+                    items:
+                      description: A workload of the same namespace.
+                      properties:
+                        kind:
+                          description: The workload's kind.
+                          enum:
+                          - Deployment
+                          - StatefulSet
+                          - DaemonSet
+                          - Rollout
+                          type: string
+                        name:
+                          description: The workload's name.
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                          type: string
+                      required:
+                      - kind
+                      - name
+                      type: object
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - kind
+                    - name
+                    x-kubernetes-list-type: map
                 type: object
               revisionHistoryLimit:
                 default: 10
@@ -875,6 +1007,36 @@ spec:
                   conditions, which name their own generation.
                 format: int64
                 type: integer
+              outputs:
+                description: The ConfigMaps and Secrets of spec.outputs.
+                items:
+                  description: The state of an output.
+                  properties:
+                    kind:
+                      description: The object's kind.
+                      enum:
+                      - ConfigMap
+                      - Secret
+                      type: string
+                    message:
+                      description: Why the object is not as the spec says.
+                      maxLength: 32768
+                      type: string
+                    name:
+                      description: The object's name.
+                      maxLength: 32768
+                      type: string
+                    revision:
+                      description: The revision that was last written to it.
+                      format: int64
+                      type: integer
+                  required:
+                  - kind
+                  - name
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
               phase:
                 description: |-
                   The state of the rollout. RolledBack: pods or gates rejected the last content, and the last good
@@ -889,6 +1051,33 @@ spec:
                 - Pinned
                 - Failed
                 type: string
+              pins:
+                description: The pod templates that pin a revision, which is kept beyond the history limit.
+                items:
+                  description: A version of a pod template that pins a revision.
+                  properties:
+                    missing:
+                      description: Whether the log lacks the revision, so that no pod of the template can start.
+                      type: boolean
+                    pods:
+                      description: How many pods it has, if it counts them.
+                      format: int64
+                      type: integer
+                    revision:
+                      description: The pinned revision.
+                      format: int64
+                      type: integer
+                    template:
+                      description: The object that stores the template, such as ReplicaSet/web-5d9c.
+                      maxLength: 32768
+                      type: string
+                  required:
+                  - revision
+                  - template
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
               pods:
                 description: The pods' reports on the published revision.
                 properties:
@@ -906,6 +1095,10 @@ spec:
                     description: |-
                       How many pods read this config: those that spec.selector matches, or without a selector,
                       those that report. Pods that have ended do not count.
+                    format: int32
+                    type: integer
+                  pinned:
+                    description: How many pods of spec.selector are pinned to a revision. They are in no other count.
                     format: int32
                     type: integer
                   rejected:
@@ -929,6 +1122,84 @@ spec:
                 - stale
                 - summary
                 type: object
+              restarts:
+                description: The workloads that the config restarts, in their order.
+                items:
+                  description: What the operator has done to a workload. The next leader continues from it.
+                  properties:
+                    due:
+                      description: The newest later revision that a restart was due for.
+                      format: int64
+                      type: integer
+                    hash:
+                      description: The hash of that revision's content.
+                      maxLength: 32768
+                      type: string
+                    message:
+                      description: Why the restart could not begin.
+                      maxLength: 32768
+                      type: string
+                    pinned:
+                      description: The revision that the pod template pins.
+                      format: int64
+                      type: integer
+                    revision:
+                      description: The last revision that needs no further restart.
+                      format: int64
+                      type: integer
+                    since:
+                      description: When this state began.
+                      format: date-time
+                      pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                      type: string
+                    state:
+                      description: The state of its restart.
+                      enum:
+                      - Unchanged
+                      - Pending
+                      - Restarting
+                      - Paused
+                      - Restarted
+                      - Failed
+                      - Held
+                      - Missing
+                      type: string
+                    uid:
+                      description: The workload's uid; empty if it is missing.
+                      maxLength: 32768
+                      type: string
+                    workload:
+                      description: The workload.
+                      properties:
+                        kind:
+                          description: The workload's kind.
+                          enum:
+                          - Deployment
+                          - StatefulSet
+                          - DaemonSet
+                          - Rollout
+                          type: string
+                        name:
+                          description: The workload's name.
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                          type: string
+                      required:
+                      - kind
+                      - name
+                      type: object
+                  required:
+                  - hash
+                  - revision
+                  - since
+                  - state
+                  - uid
+                  - workload
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
               revision:
                 description: |-
                   The published revision. Numbers only increase: a rollback publishes old content under a new

@@ -279,3 +279,15 @@ volumeRefresh:
   # Annotates selected pods without a sidecar after each publication, so that kubelet updates their
   # volumes at once: docs/plain-volumes.md. Gives the operator the right to patch pods.
   enabled: false
+
+outputs:
+  # Allows spec.outputs: docs/workloads.md. Gives the operator the right to write ConfigMaps and
+  # ordinary Secrets that a config owns.
+  enabled: false
+
+workloads:
+  # Restarts workloads, and keeps the revisions that they pin: docs/workloads.md. Gives the operator
+  # the right to read workloads, and to change the pins of their pod templates.
+  enabled: false
+  # Add Rollout if Argo Rollouts is installed.
+  kinds: [Deployment, StatefulSet, DaemonSet]

@@ -8,6 +8,7 @@
 
 pub mod cluster;
 pub mod commands;
+pub mod delivery;
 pub mod exit;
 pub mod format;
 pub mod identity;

@@ -5,7 +5,7 @@ use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::{Agreement, DistributedConfigStatus, Freshness, Rollout};
+use crate::{Agreement, DistributedConfigStatus, Freshness, Output, Restart, Rollout};
 
 /// A JSON object of any shape, stored as written.
 pub type Object = Map<String, Value>;
@@ -64,6 +64,17 @@ pub struct DistributedConfigSpec {
     /// How a new revision reaches the pods. By default, all pods get it at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Rollout>,
+
+    /// ConfigMaps and Secrets that get published files or their variables, for envFrom and for
+    /// programs that read such objects. Requires the chart's value outputs.enabled.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["kind", "name"]))]
+    pub outputs: Vec<Output>,
+
+    /// Restarts workloads that cannot reload their files. Requires the chart's value
+    /// workloads.enabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restart: Option<Restart>,
 
     /// The clusters that decide on the next revision together. Without it, this cluster decides
     /// alone.

@@ -80,6 +80,17 @@ pub const ABORT: &str = "quorate.io/abort";
 /// Annotation on a config: the revision that was rolled back and whose content is proposed again.
 pub const RETRY: &str = "quorate.io/retry";
 
+/// Value of [`LABEL_KIND`] on the ConfigMaps and Secrets of `spec.outputs`.
+pub const KIND_OUTPUT: &str = "output";
+/// Annotation on an output: the keys of the labels that the spec gave it, with commas between.
+pub const OUTPUT_LABELS: &str = "quorate.io/output-labels";
+/// Annotation on a workload: the configs whose changes restart it, with commas between.
+pub const RESTART_ON: &str = "quorate.io/restart-on";
+/// The start of the annotations that [`pin`] names.
+pub const PIN_PREFIX: &str = "quorate.io/revision.";
+/// The longest name of a config that fits into such an annotation's key.
+pub const MAX_PINNED_NAME: usize = 54;
+
 /// Annotation on a Lease: the lock's holders and waiters, as JSON.
 pub const LOCK: &str = "quorate.io/lock";
 /// Annotation on a Lease: the state of one member of a `RedLock`. The member's token is in
@@ -102,6 +113,19 @@ pub const NAME_PATTERN: &str = "^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$";
 pub const MANIFEST_KEY: &str = "quorate.manifest.json";
 /// Data key of the provenance.
 pub const PROVENANCE_KEY: &str = "quorate.provenance.json";
+
+/// The annotation that pins a pod to a revision of a config.
+#[must_use]
+pub fn pin(config: &str) -> String {
+    format!("{PIN_PREFIX}{config}")
+}
+
+/// The revision in the value of such an annotation: at most 18 digits, without a leading zero.
+#[must_use]
+pub fn pinned_revision(value: &str) -> Option<i64> {
+    let is_plain = value.len() <= 18 && !value.starts_with(['0', '+', '-']);
+    value.parse().ok().filter(|_| is_plain)
+}
 
 /// The name of a config's head.
 #[must_use]

@@ -38,6 +38,14 @@ fn lost<'a>(stored: &'a RawValue, kept: &'a RawValue) -> Option<String> {
     })
 }
 
+/// Reads a list of a status without the items that have an unknown value.
+pub(crate) fn known_items<'de, D: Deserializer<'de>, T: DeserializeOwned>(
+    deserializer: D,
+) -> Result<Vec<T>, D::Error> {
+    let items = Vec::<serde_json::Value>::deserialize(deserializer)?.into_iter();
+    Ok(items.filter_map(|item| T::deserialize(item).ok()).collect())
+}
+
 /// Reads a field of a status as absent if it has an unknown value. The operator computes it anew.
 pub(crate) fn if_known<'de, D: Deserializer<'de>, T: DeserializeOwned>(
     deserializer: D,

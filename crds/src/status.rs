@@ -5,7 +5,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{AgreementStatus, Strategy};
+use crate::{AgreementStatus, OutputStatus, PinStatus, RestartStatus, Strategy};
 
 /// The last observed state. The conditions follow kstatus.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -58,6 +58,24 @@ pub struct DistributedConfigStatus {
     /// The pods' reports on the published revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods: Option<PodCounts>,
+
+    /// The ConfigMaps and Secrets of spec.outputs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "crate::skew::known_items")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub outputs: Vec<OutputStatus>,
+
+    /// The workloads that the config restarts, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "crate::skew::known_items")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub restarts: Vec<RestartStatus>,
+
+    /// The pod templates that pin a revision, which is kept beyond the history limit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "crate::skew::known_items")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub pins: Vec<PinStatus>,
 
     /// The published revisions that are kept, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -162,6 +180,9 @@ pub struct PodCounts {
     /// have no sidecar, so they never confirm it.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub delivered: i32,
+    /// How many pods of spec.selector are pinned to a revision. They are in no other count.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub pinned: i32,
     /// The pods that applied the revision, of all: 97/100. Pods with a plain volume are added:
     /// 97/100 (3 delivered).
     pub summary: String,

@@ -6,7 +6,7 @@
 //!
 //! Calls the API server.
 
-use std::{fmt::Debug, time::Duration};
+use std::{collections::BTreeSet, fmt::Debug, time::Duration};
 
 use futures::TryFutureExt;
 use k8s_openapi::api::rbac::v1::{PolicyRule, Role, RoleBinding, RoleRef, Subject};
@@ -24,6 +24,7 @@ use crate::{
     observe::read_config,
     revisions::{is_of_a_config, is_owned},
     store::{AccessStatus, CachedAccess},
+    workloads::pins,
 };
 
 /// How often Role and RoleBinding are checked for changes by others.
@@ -39,7 +40,11 @@ pub async fn reconcile(
     config: &DistributedConfig,
 ) -> (Option<AccessStatus>, Option<Duration>) {
     let key = Key::of(config);
-    let of = (config.uid(), accounts(config));
+    let of = (
+        config.uid(),
+        accounts(config),
+        pins::pinned(&operator.store, config),
+    );
     let cached = operator
         .store
         .access(&key)
@@ -58,7 +63,7 @@ pub async fn reconcile(
     let done = if of.1.is_empty() {
         revoke(operator, config).await
     } else {
-        grant(operator, config, &of.1).await
+        grant(operator, config, &of.1, &of.2).await
     };
     let (status, next_check) = match done {
         Ok(status) => {
@@ -113,6 +118,7 @@ async fn grant(
     operator: &Operator,
     config: &DistributedConfig,
     accounts: &[String],
+    pinned: &BTreeSet<i64>,
 ) -> Result<Option<AccessStatus>, ApiError> {
     // A revocation writes no head, so only a read keeps an operator that lags from undoing it.
     let current = Box::pin(read_config(operator, &Key::of(config))).await?;
@@ -125,7 +131,7 @@ async fn grant(
         }));
     }
     // The Role comes first, since a binding to a missing Role is rejected.
-    if let Err(conflict) = ensure(operator, config, role(config)).await? {
+    if let Err(conflict) = ensure(operator, config, role(config, pinned)).await? {
         return Ok(Some(conflict));
     }
     if let Err(conflict) = ensure(operator, config, binding(config, accounts)).await? {
@@ -275,7 +281,7 @@ fn change<K: ManagedObject>(
 }
 
 /// The rights of a sidecar, the same as in docs/examples/rbac-sidecar.yaml.
-fn role(config: &DistributedConfig) -> Role {
+fn role(config: &DistributedConfig, pinned: &BTreeSet<i64>) -> Role {
     let name = config.name_any();
     let rule = |group: &str, resource: &str, of: Option<String>, verbs: &[&str]| PolicyRule {
         api_groups: Some(vec![group.to_owned()]),
@@ -285,7 +291,7 @@ fn role(config: &DistributedConfig) -> Role {
         ..PolicyRule::default()
     };
     let replicas = ConfigReplica::plural(&());
-    let rules = vec![
+    let mut rules = vec![
         rule(
             "",
             "secrets",
@@ -302,6 +308,14 @@ fn role(config: &DistributedConfig) -> Role {
             &["get", "create", "update"],
         ),
     ];
+    // A rule without names would cover all Secrets.
+    if !pinned.is_empty() {
+        let entries = pinned.iter().map(|pin| names::revision_name(&name, *pin));
+        rules.push(PolicyRule {
+            resource_names: Some(entries.collect()),
+            ..rule("", "secrets", None, &["list", "watch"])
+        });
+    }
     Role {
         metadata: metadata(config),
         rules: Some(rules),
@@ -457,7 +471,7 @@ mod tests {
 
     #[test]
     fn the_role_covers_one_head_and_one_candidate() {
-        let rules = serde_json::to_value(role(&config(&["web"])).rules).unwrap();
+        let rules = serde_json::to_value(role(&config(&["web"]), &BTreeSet::new()).rules).unwrap();
         let expected = json!([
             {"apiGroups": [""], "resources": ["secrets"], "resourceNames": ["web.quorate"], "verbs": ["list", "watch"]},
             {"apiGroups": [""], "resources": ["secrets"], "resourceNames": ["web.quorate-next"], "verbs": ["get"]},
@@ -505,15 +519,15 @@ mod tests {
     #[test]
     fn a_role_of_another_owner_is_not_changed() {
         let config = config(&["web"]);
-        let mut current = role(&config);
+        let mut current = role(&config, &BTreeSet::new());
         current.owner_references_mut()[0].uid = "of a config before".into();
         assert_eq!(
-            change(&config, Some(&current), role(&config)),
+            change(&config, Some(&current), role(&config, &BTreeSet::new())),
             RbacChange::AwaitDeletion
         );
         current.metadata.owner_references = None;
         assert_eq!(
-            change(&config, Some(&current), role(&config)),
+            change(&config, Some(&current), role(&config, &BTreeSet::new())),
             RbacChange::NameTaken
         );
     }

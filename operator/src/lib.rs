@@ -26,12 +26,14 @@ mod namespace_limit;
 pub mod observe;
 mod operator;
 pub mod options;
+pub mod outputs;
 mod reason;
 pub mod revisions;
 pub mod server;
 pub mod status;
 pub mod store;
 pub mod volume_refresh;
+pub mod workloads;
 
 pub use controller::{Settings, run};
 pub use key::Key;

@@ -55,6 +55,7 @@ fn run() -> anyhow::Result<()> {
         let settings = Settings {
             namespaces,
             refresh_volumes: options.refresh_volumes,
+            workload_kinds: options.workload_kinds.clone(),
             disable_coordination: options.disable_coordination,
             allowed_destinations: options.allowed_destinations.clone(),
             reveal_gate_values: options.reveal_gate_values,

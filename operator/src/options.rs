@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, net::SocketAddr};
 
 use quorate_coordination::Process;
-use quorate_crds::Span;
+use quorate_crds::{Span, WorkloadKind};
 use quorate_telemetry::LogFormat;
 
 use crate::{controller::leader::Election, egress::Allowlist, store::DEFAULT_BUDGET_MIB};
@@ -24,6 +24,11 @@ pub struct Options {
     /// and requires the right to patch pods.
     #[arg(long, env = "QUORATE_REFRESH_VOLUMES")]
     pub refresh_volumes: bool,
+
+    /// Kinds of workloads to restart, and whose pinned revisions to keep, separated by commas:
+    /// `Deployment`, `StatefulSet`, `DaemonSet`, `Rollout`. Default: none.
+    #[arg(long, env = "QUORATE_WORKLOAD_KINDS", value_delimiter = ',')]
+    pub workload_kinds: Vec<WorkloadKind>,
 
     /// Neither clean up queues nor release the locks of ended processes.
     #[arg(long, env = "QUORATE_DISABLE_COORDINATION")]

@@ -67,6 +67,18 @@ pub enum Reason {
     AccessDenied,
     /// Accounts that `spec.access` does not name may still have access.
     AccessNotRevoked,
+    /// All outputs are written, or no restart is due.
+    Delivered,
+    /// Outputs are not written yet.
+    OutputPending,
+    /// An output cannot be written or deleted.
+    OutputFailed,
+    /// Restarts are due or in progress.
+    Restarting,
+    /// A restarted workload was not available in time.
+    RestartFailed,
+    /// A workload cannot be restarted.
+    RestartBlocked,
 }
 
 impl Reason {
@@ -110,6 +122,12 @@ impl Reason {
             Self::AccessNameTaken => "AccessNameTaken",
             Self::AccessDenied => "AccessDenied",
             Self::AccessNotRevoked => "AccessNotRevoked",
+            Self::Delivered => "Delivered",
+            Self::OutputPending => "OutputPending",
+            Self::OutputFailed => "OutputFailed",
+            Self::Restarting => "Restarting",
+            Self::RestartFailed => "RestartFailed",
+            Self::RestartBlocked => "RestartBlocked",
         }
     }
 }

@@ -36,7 +36,7 @@ pub use flat::{Entry, Part, entries};
 pub use format::{FormatError, FormatOptions, render, to_yaml};
 pub use graph::{references, required};
 pub use layers::merge;
-pub use parse::{ParseError, Syntax, parse, position_of};
+pub use parse::{ParseError, Syntax, parse, position_of, variables};
 pub use paths::check as check_paths;
 pub use position::Position;
 pub use problem::{Location, Problem, ProblemKind, Problems};

@@ -9,6 +9,7 @@ pub mod health;
 pub mod hooks;
 pub mod metrics;
 pub mod options;
+mod pins;
 pub mod report;
 mod serve;
 
@@ -113,10 +114,11 @@ pub struct ConfigContext {
 /// When a listener or a task fails.
 pub async fn run(
     client: Client,
-    options: Options,
+    mut options: Options,
     listener: TcpListener,
     shutdown: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
+    options.pins = pins::read(&options.pod_annotations)?;
     let shared = Arc::new(Shared::new(options, Arc::new(Boottime)));
     let address = listener.local_addr()?;
     let (pod, uid) = (&shared.options.pod_name, &shared.options.pod_uid);
@@ -219,7 +221,8 @@ pub fn start<D: Disk + Send + Sync + 'static>(
     tasks.spawn(notifier.run());
     let (report_sender, reports) = watch::channel(None);
     let (created_at_sender, created_at) = watch::channel(None);
-    if shared.reports() {
+    // A pinned pod takes no part in rollouts.
+    if shared.reports() && !shared.options.pins.contains_key(config) {
         tasks.spawn(Reporter::new(context.clone(), reports, created_at_sender).run());
     }
     tasks.spawn(HeadWatcher::new(context, content, report_sender, created_at).run());

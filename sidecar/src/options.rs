@@ -2,7 +2,7 @@
 // The doc comments are the help text, in which backticks would be noise.
 #![allow(clippy::doc_markdown)]
 
-use std::{env, net::SocketAddr, path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, env, net::SocketAddr, path::PathBuf, time::Duration};
 
 use clap::{CommandFactory, FromArgMatches, builder::Resettable};
 use quorate_crds::Span;
@@ -91,6 +91,19 @@ pub struct Options {
     /// Name of the pod's node, for the ConfigReplica.
     #[arg(long, env = "NODE_NAME", default_value = "")]
     pub node_name: String,
+
+    /// File of the downward API with the pod's annotations, if it exists. With the annotation
+    /// quorate.io/revision.CONFIG, the pod gets this revision and no other.
+    #[arg(
+        long,
+        env = "QUORATE_POD_ANNOTATIONS",
+        default_value = "/var/run/secrets/kubernetes.io/serviceaccount/annotations"
+    )]
+    pub pod_annotations: PathBuf,
+
+    /// The pinned revisions in that file, by config.
+    #[arg(skip)]
+    pub pins: BTreeMap<String, i64>,
 
     /// Format of log lines.
     #[arg(long, env = "QUORATE_LOG_FORMAT", default_value = "text")]

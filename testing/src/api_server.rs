@@ -24,12 +24,15 @@ const COLLECTIONS: &[&str] = &[
     "clusterquorums",
     "configmaps",
     "configreplicas",
+    "controllerrevisions",
+    "deployments",
     "distributedconfigs",
     "distributedcounters",
     "distributedqueues",
     "leases",
     "pods",
     "queueitems",
+    "replicasets",
     "secrets",
 ];
 
@@ -365,6 +368,11 @@ impl State {
             object["status"] = sent["status"].clone();
         } else if call.method == Method::PATCH {
             merge(&mut object, sent);
+            if let Some(generation) = old["metadata"]["generation"].as_i64()
+                && object["spec"] != old["spec"]
+            {
+                object["metadata"]["generation"] = json!(generation + 1);
+            }
         } else {
             object = sent.clone();
             object["metadata"]["uid"] = old["metadata"]["uid"].clone();

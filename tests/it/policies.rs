@@ -5,6 +5,7 @@
 mod cluster_quorums;
 mod operator;
 mod votes;
+mod workloads;
 mod writers;
 
 use std::{
@@ -36,6 +37,7 @@ use serde_json::{Value, json};
 use writers::Writer;
 
 const OPERATOR: &str = "system:serviceaccount:quorate-system:quorate-operator";
+const FEATURES: &str = "volumeRefresh.enabled=true,outputs.enabled=true,workloads.enabled=true";
 const RECOVERY: [&str; 2] = ["--as-group=system:masters", "--as-group=quorate:recovery"];
 /// A namespace without the policies, since the operator does not serve it.
 const UNSERVED: &str = "elsewhere";
@@ -57,15 +59,18 @@ async fn shared() -> Arc<Fixture> {
             cluster.kubectl(&["create", "namespace", UNSERVED]).unwrap();
             // Permissions apply to the whole cluster, and policies only to the tests' namespaces.
             // So a request that fails there and succeeds elsewhere was denied by a policy.
-            helm::give_operator_rights(&cluster, &["--set", "volumeRefresh.enabled=true"]).unwrap();
+            helm::give_operator_rights(&cluster, &["--set", FEATURES]).unwrap();
             let namespaces: Vec<String> = (0..60).map(|n| format!("test-{n}")).collect();
             let namespaces = format!("operator.namespaces={{{}}}", namespaces.join(","));
             let policies = [
                 "clusterquorums",
+                "delegation",
                 "fencing",
                 "heads",
                 "locks",
                 "operator",
+                "pins",
+                "restarts",
                 "references",
                 "replica-identity",
                 "volume-refresh",
@@ -76,13 +81,20 @@ async fn shared() -> Arc<Fixture> {
             helm::apply(
                 &cluster,
                 &policies,
-                &["--set", "volumeRefresh.enabled=true", "--set", &namespaces],
+                &["--set", FEATURES, "--set", &namespaces],
             )
             .unwrap();
             in_force(&TestEnv::new(&cluster)).await;
-            let operator = programs::operator(&kubeconfig, &["--refresh-volumes"], &log)
-                .await
-                .unwrap();
+            let operator = programs::operator(
+                &kubeconfig,
+                &[
+                    "--refresh-volumes",
+                    "--workload-kinds=Deployment,StatefulSet,DaemonSet",
+                ],
+                &log,
+            )
+            .await
+            .unwrap();
             operator.ready().await.unwrap();
             Fixture {
                 cluster,

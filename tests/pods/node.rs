@@ -1,6 +1,8 @@
 //! The main features on a real node. Helm installs the chart, and the operator, sidecars and
 //! applications are pods. All tests share one cluster in turns, since most of them disrupt it.
 
+mod workloads;
+
 use std::{
     fs,
     net::Ipv4Addr,

@@ -1,6 +1,8 @@
 # Turns on everything that is off by default, and fills every list.
 commonAnnotations: {example.com/owner: platform}
 volumeRefresh: {enabled: true}
+outputs: {enabled: true}
+workloads: {enabled: true, kinds: [Deployment, StatefulSet, DaemonSet, Rollout]}
 resources: {requests: {cpu: 1, memory: 1Gi}, limits: {cpu: 2, memory: 1Gi}}
 podSecurityContext: {fsGroup: 65532}
 podDisruptionBudget: {maxUnavailable: 50%}

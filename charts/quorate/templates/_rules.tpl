@@ -79,6 +79,24 @@
   resources: [pods]
   verbs: [patch]
 {{- end }}
+{{- if .Values.outputs.enabled }}
+# (outputs.enabled) Writes spec.outputs. A policy restricts this to objects that a config owns.
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [create, update, delete]
+{{- end }}
+{{- if .Values.workloads.enabled }}
+{{- range .Values.workloads.kinds }}
+# (workloads.enabled) Restarts them. A policy restricts the patch to the pins of the pod template.
+- apiGroups: [{{ eq . "Rollout" | ternary "argoproj.io" "apps" }}]
+  resources: [{{ lower . }}s]
+  verbs: [get, list, watch, patch]
+{{- end }}
+# Keeps the revisions that earlier pod templates pin.
+- apiGroups: [apps]
+  resources: [replicasets, controllerrevisions]
+  verbs: [list, watch]
+{{- end }}
 # Emits events.
 - apiGroups: [events.k8s.io]
   resources: [events]

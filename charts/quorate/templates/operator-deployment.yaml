@@ -57,6 +57,9 @@ spec:
         {{- range .Values.operator.namespaces }}
         - --namespace={{ . }}
         {{- end }}
+        {{- if .Values.workloads.enabled }}
+        - --workload-kinds={{ join "," .Values.workloads.kinds }}
+        {{- end }}
         {{- if .Values.volumeRefresh.enabled }}
         - --refresh-volumes
         {{- end }}

@@ -13,7 +13,7 @@ spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
-    - {apiGroups: [""], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [secrets]}
+    - {apiGroups: [""], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [secrets, configmaps]}
     - {apiGroups: [rbac.authorization.k8s.io], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [roles, rolebindings]}
     - {apiGroups: [coordination.k8s.io], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [leases]}
   matchConditions:
@@ -29,12 +29,21 @@ spec:
     expression: '[dyn(object)].filter(version, version != null)'
   - name: name
     expression: string(variables.versions[0].metadata.?name.orValue(''))
+  - name: isOutput
+    expression: >-
+      {{ .Values.outputs.enabled }} && variables.versions.all(version,
+      version.metadata.?labels[?'quorate.io/kind'].orValue('') == 'output' &&
+      version.metadata.?ownerReferences.orValue([]).exists(owner, owner.apiVersion.startsWith('quorate.io/') && owner.kind == 'DistributedConfig') &&
+      version.?type.orValue('Opaque') in ['Opaque', 'kubernetes.io/tls', 'kubernetes.io/basic-auth', 'kubernetes.io/dockerconfigjson'])
   validations:
+  - expression: variables.resource != 'configmaps' || variables.isOutput
+    message: Quorate's operator may only write ConfigMaps that are outputs of a config
+    reason: Forbidden
   # The name matters, since a pod may mount a Secret that does not exist yet.
   - expression: >-
       variables.resource != 'secrets' || variables.name.matches('[.]quorate(-[a-z0-9]+)?$') &&
-      variables.versions.all(secret, secret.?type.orValue('').startsWith('quorate.io/'))
-    message: Quorate's operator may only write Secrets of the types quorate.io/…, named CONFIG.quorate…
+      variables.versions.all(secret, secret.?type.orValue('').startsWith('quorate.io/')) || variables.isOutput
+    message: Quorate's operator may only write Secrets of the types quorate.io/…, named CONFIG.quorate…{{ if .Values.outputs.enabled }}, and outputs of a config{{ end }}
     reason: Forbidden
   - expression: >-
       !(variables.resource in ['roles', 'rolebindings']) ||
@@ -47,8 +56,9 @@ spec:
       variables.resource != 'roles' || variables.written.all(role, role.rules.all(rule,
       rule.apiGroups == ['quorate.io'] && rule.resources == ['configreplicas'] ||
       rule.apiGroups == [''] && rule.resources == ['secrets'] && rule.verbs.all(verb, verb in ['get', 'list', 'watch']) &&
-      has(rule.resourceNames) && rule.resourceNames.all(name, name in [variables.name, variables.name + '-next'])))
-    message: a Role of Quorate's operator may only allow reading the config's published Secret and candidate, and reporting
+      has(rule.resourceNames) && rule.resourceNames.all(name, name in [variables.name, variables.name + '-next'] ||
+      {{ .Values.workloads.enabled }} && name.startsWith(variables.name) && name.substring(variables.name.size()).matches('^-r[0-9]+$'))))
+    message: a Role of Quorate's operator may only allow reading the config's published Secret, candidate and log, and reporting
     reason: Forbidden
   - expression: >-
       variables.resource != 'rolebindings' || variables.written.all(binding,

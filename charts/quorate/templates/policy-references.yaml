@@ -45,6 +45,8 @@ spec:
       has(object.spec.access) && (oldObject == null || object.spec.?access != oldObject.spec.?access) ||
       has(object.spec.sharedWith) && (oldObject == null || object.spec.?sharedWith != oldObject.spec.?sharedWith) ||
       has(object.spec.agreement) && (oldObject == null || object.spec.?agreement != oldObject.spec.?agreement) ||
+      has(object.spec.outputs) && (oldObject == null || object.spec.?outputs != oldObject.spec.?outputs) ||
+      has(object.spec.restart) && (oldObject == null || object.spec.?restart != oldObject.spec.?restart) ||
       has(object.spec.pin) && (oldObject == null || object.spec.?pin != oldObject.spec.?pin)
   - name: ownHead
     expression: "variables.exposesHead ? [object.metadata.?name.orValue('') + '.quorate'] : []"

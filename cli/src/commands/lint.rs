@@ -711,6 +711,7 @@ mod tests {
         for text in [
             include_str!("../../../docs/examples/first.yaml"),
             include_str!("../../../docs/examples/hello.yaml"),
+            include_str!("../../../docs/examples/restart.yaml"),
             include_str!("../../../docs/examples/rollout.yaml"),
             include_str!("../../../docs/examples/shared-defaults.yaml"),
         ] {

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::{
     cluster::{Cluster, list_readable},
+    delivery::DeliveryView,
     exit::{Exit, Result},
     format::{Cell, Fields, Style, Tone, age, count, printable, short_hash, table},
     options,
@@ -158,6 +159,9 @@ pub struct StatusDetail {
     pub rolled_back: Option<RolledBack>,
     /// The reports of the pods, rejections first.
     pub replicas: Vec<PodStatus>,
+    /// Outputs, restarts and pins.
+    #[serde(flatten)]
+    pub delivery: DeliveryView,
 }
 
 impl StatusDetail {
@@ -180,6 +184,7 @@ impl StatusDetail {
             conditions: config.status.clone().unwrap_or_default().conditions,
             rolled_back: head.rollout_state.rolled_back.clone(),
             replicas: pods,
+            delivery: DeliveryView::of(config),
         }
     }
 }
@@ -389,6 +394,7 @@ pub fn detail_text(style: Style, detail: &StatusDetail, now: Timestamp) -> Strin
             )
         );
     }
+    text += &detail.delivery.text(style, now);
     if !detail.replicas.is_empty() {
         text += &format!("\n{}", pods_text(style, &detail.replicas, now));
     }

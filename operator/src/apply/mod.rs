@@ -6,12 +6,14 @@ mod archive;
 mod cas;
 mod report;
 
+use std::collections::BTreeSet;
+
 use kube::{Client, ResourceExt};
 use quorate_crds::{DistributedConfig, head::Head};
 use quorate_resolve::Problems;
 
 use crate::{
-    Key,
+    Key, Operator,
     api::ApiError,
     decide::{
         Action, ApplyOutcome, BlockReason, Desired, NextHead, NoOpReason, RestoreReason,
@@ -323,14 +325,15 @@ fn no_content_to_restore(
 
 /// Deletes the log entries beyond `spec.revisionHistoryLimit`.
 pub async fn prune(
-    client: &Client,
-    store: &Store,
+    operator: &Operator,
     config: &DistributedConfig,
     snapshot: &HeadSnapshot,
+    retained: &BTreeSet<i64>,
 ) {
-    let key = Key::of(config);
+    let (client, store, key) = (&operator.client, &operator.store, Key::of(config));
     for revision in prunable_revisions(&config.spec, &snapshot.observed, &snapshot.log) {
-        let Some(entry) = snapshot.log.get(&revision) else {
+        let entry = snapshot.log.get(&revision);
+        let Some(entry) = entry.filter(|_| !retained.contains(&revision)) else {
             continue;
         };
         if let Err(error) = revisions::log::delete(client, &key, revision, &entry.uid).await {

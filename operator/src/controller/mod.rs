@@ -2,6 +2,7 @@
 //!
 //! Calls the API server, mostly through the other modules.
 
+mod deliver;
 mod evaluate;
 mod failure;
 pub mod leader;
@@ -16,6 +17,7 @@ use std::{collections::HashMap, future::Future, sync::Arc, time::Duration};
 use kube::Client;
 use quorate_client::{Backoff, Jitter, bounded};
 use quorate_coordination::{Session, queue::gc, restore};
+use quorate_crds::WorkloadKind;
 use quorate_http_server::Server;
 use tokio::{net::TcpListener, task::JoinSet};
 
@@ -29,6 +31,7 @@ use crate::{
     observe::watches,
     server::{self, health::Health, metrics::Metrics},
     store::{Priority, Store},
+    workloads,
 };
 
 pub use run_error::RunError;
@@ -49,6 +52,8 @@ pub struct Settings {
     pub namespaces: Vec<String>,
     /// Whether pods without a sidecar are annotated after each publication.
     pub refresh_volumes: bool,
+    /// The kinds of workloads that are watched and restarted.
+    pub workload_kinds: Vec<WorkloadKind>,
     /// Whether queues and locks are left alone.
     pub disable_coordination: bool,
     /// Where gates and the members of ClusterQuorums may be.
@@ -84,6 +89,7 @@ pub async fn run(
     let Settings {
         namespaces,
         refresh_volumes,
+        workload_kinds,
         disable_coordination,
         allowed_destinations,
         reveal_gate_values,
@@ -113,6 +119,7 @@ pub async fn run(
     tokio::select! {
         () = http.run() => Ok(()),
         () = watches::run(Arc::clone(&operator)) => Ok(()),
+        () = workloads::watch(&operator, &workload_kinds) => Ok(()),
         // This does not depend on leadership, since the lock to reclaim may be that of the leader.
         () = Box::pin(lock_reclaim::run(&client, &operator)), if operator.serves_coordination => Ok(()),
         finished = Box::pin(run_as_leader(client.clone(), &operator, &leader, election.as_ref())) => finished,

@@ -7,6 +7,7 @@ use quorate_crds::DistributedConfig;
 
 use super::{
     RunError,
+    deliver::deliver,
     evaluate::{PODS_AGE, assess_at_rest},
     failure::Attempt,
     publish::{Run, publish},
@@ -18,6 +19,7 @@ use crate::{
     observe::{ReadError, pods},
     status,
     store::{AccessStatus, STATUS_INTERVAL, has_same_spec, shows_failure},
+    workloads::pins,
 };
 
 /// How often every config is reconciled without any event.
@@ -71,7 +73,8 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
             next = next.min(STATUS_INTERVAL);
         }
         // Pruning comes after the events, which are derived from the log.
-        apply::prune(&operator.client, store, &config, &run.snapshot).await;
+        let retained = pins::retained(store, &config, &run.snapshot.log);
+        apply::prune(operator, &config, &run.snapshot, &retained).await;
     }
     assess_at_rest(operator, &config, &run.snapshot);
     Ok(Some(next))
@@ -101,11 +104,14 @@ async fn take_steps(
     let next_access_check;
     (*access, next_access_check) = access::reconcile(operator, config).await;
     let run = result?;
+    attempt.step("writing outputs and restarting workloads");
+    let next_delivery = deliver(operator, config, &run).await;
     attempt.step("counting pods, and writing events and status");
     let next = finish(operator, config, &run, access.as_ref()).await?;
     let next = next
         .into_iter()
         .chain(next_access_check)
+        .chain(next_delivery)
         .fold(next_run(config, &run), Duration::min);
     Ok(Some((run, next)))
 }

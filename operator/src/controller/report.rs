@@ -12,9 +12,10 @@ use crate::{
     api::ApiError,
     apply::{self, emit_events},
     observe::{pods, read_config},
-    status::{self, ConditionSet, StatusInputs},
+    status::{self, ConditionSet, DeliveryInputs, StatusInputs},
     store::{AccessStatus, HeadSnapshot, STATUS_INTERVAL, has_same_spec},
     volume_refresh,
+    workloads::pins,
 };
 
 /// How long the warning about a failed run may delay its status.
@@ -85,7 +86,13 @@ impl Report<'_> {
         let rollout =
             snapshot.map(|snapshot| pods::rollout_inputs(&operator.store, config, snapshot));
         let agreement = config.spec.agreement.as_ref();
+        let store = &operator.store;
         let inputs = StatusInputs {
+            delivery: snapshot.map(|snapshot| DeliveryInputs {
+                delivery: store.delivery(config),
+                templates: store.templates(&Key::of(config), &[]),
+                retained: pins::retained(store, config, &snapshot.log),
+            }),
             conditions: self.conditions,
             access: self.access,
             snapshot,

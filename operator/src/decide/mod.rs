@@ -8,6 +8,7 @@
 mod archive;
 mod inputs_hash;
 mod next_head;
+pub mod restart;
 pub mod rollout;
 mod types;
 
@@ -18,7 +19,7 @@ use quorate_crds::{
     head::Head,
 };
 
-use self::rollout::RolloutOutcome;
+use self::{restart::RestartOutcome, rollout::RolloutOutcome};
 use crate::store::{Log, LogEntry, ObservedCandidate, ObservedHead, PublishedHead};
 
 pub use archive::good_revisions;
@@ -437,12 +438,16 @@ fn roll_back(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
         .and_then(|good| good_revisions(good, log).next())
         .filter(|good| log.get(good).is_some_and(|entry| entry.hash != head.hash));
     let rollout = rollout_of(spec);
-    let reason = match rollout.strategy {
-        Strategy::Immediate => {
+    let reason = match (rollout.strategy, &inputs.restarts) {
+        (_, RestartOutcome::Failed(workload)) if head.restored.is_none() => {
+            let deadline = rollout.progress_deadline();
+            format!("{workload} was not available within {deadline} of its restart")
+        }
+        (Strategy::Immediate, _) => {
             rollout::immediate::rejection(&rollout, head, last_good.is_some(), inputs)?
         }
         // The pods accepted the revision before it was published.
-        Strategy::Quorum | Strategy::Canary => return None,
+        (Strategy::Quorum | Strategy::Canary, _) => return None,
     };
     Some(match last_good {
         _ if !inputs.relisted => Action::Relist,

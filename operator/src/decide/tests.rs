@@ -80,6 +80,8 @@ fn inputs() -> RolloutInputs {
     RolloutInputs {
         pods: Vec::new(),
         replicas: BTreeMap::new(),
+        pinned_pods: 0,
+        restarts: RestartOutcome::NoWorkloads,
         notified_revisions: BTreeMap::new(),
         eligible_voters: BTreeSet::new(),
         gates: BTreeMap::new(),

@@ -20,6 +20,7 @@ use crate::{
     Key,
     api::{ApiError, call},
     decide::{
+        restart::RestartOutcome,
         rollout::{self, RolloutInputs},
         rollout_of,
     },
@@ -75,6 +76,11 @@ pub fn rollout_inputs(
         pods,
         replicas,
         notified_revisions,
+        pinned_pods: store.pinned_pods(&key),
+        restarts: snapshot
+            .head()
+            .map(|head| RestartOutcome::of(&store.delivery(config).restarts, &head.hash))
+            .unwrap_or_default(),
         eligible_voters,
         gates: step_state.gates,
         baking_since: step_state.baking_since,
@@ -228,6 +234,7 @@ async fn list_pods(
     let began = Instant::now();
     let head = names::head_name(&key.name);
     let (mut living, mut volume_pods) = (Vec::new(), Vec::new());
+    let (pin, reports, mut pinned) = (names::pin(&key.name), store.replicas(&key), 0);
     let listed = quorate_client::list(&pods, &params, |raw| {
         // An unreadable pod exists all the same, and counts as not ready.
         let object = raw.parse().unwrap_or_else(|_| PodObject {
@@ -237,12 +244,17 @@ async fn list_pods(
             status: None,
         });
         if let Some(pod) = living_pod(&object) {
-            living.push(pod);
+            // A sidecar that reports does not know of the pin, and follows the head.
+            if object.annotations().contains_key(&pin) && !reports.contains_key(&pod.uid) {
+                pinned += usize::from(!pod.terminating);
+            } else {
+                living.push(pod);
+            }
             volume_pods.extend(object.spec.mount(&head).then(|| VolumePod::of(&object)));
         }
     });
     call(|| format!("list the pods of {key}"), listed).await?;
-    store.pods_listed(&key, began, (living, volume_pods));
+    store.pods_listed(&key, began, (living, volume_pods, pinned));
     Ok(())
 }
 

@@ -406,6 +406,9 @@ impl<'a> SourceListing<'a> {
             namespace: o.metadata.namespace.clone().unwrap_or_default(),
             name: o.metadata.name.clone().unwrap_or_default(),
         };
+        if let Event::InitApply(object) | Event::Apply(object) | Event::Delete(object) = event {
+            store.output_changed(&Key::from(&object.metadata));
+        }
         match event {
             Event::Init => self.listed.clear(),
             Event::InitApply(object) => {

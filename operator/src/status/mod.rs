@@ -3,12 +3,14 @@
 //! Does not call the API server.
 
 mod conditions;
+mod delivery;
 mod events;
 mod pods;
 mod withheld;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};
+use kube::ResourceExt;
 use quorate_crds::{
     ActiveRollout, AgreementStatus, CandidateStatus, DistributedConfig, DistributedConfigStatus,
     HistoryEntry, RolloutMode, RolloutState,
@@ -26,6 +28,7 @@ use crate::{
 };
 
 pub use conditions::{ConditionSet, conditions, run_failed};
+pub use delivery::DeliveryInputs;
 pub use events::{
     access_warning, archive_warning, condition_warning, publication_events, rollout_events,
     volume_refresh_warning,
@@ -57,6 +60,8 @@ pub struct StatusInputs<'a> {
     pub rollout: Option<&'a RolloutInputs>,
     /// The progress of the active rollout.
     pub progress: Option<&'a Progress>,
+    /// Outputs and workloads; `None` after a failed run.
+    pub delivery: Option<DeliveryInputs>,
     /// What the ClusterQuorum decided.
     pub agreement: Option<AgreementStatus>,
     /// The current time.
@@ -149,14 +154,27 @@ pub fn new_status(
                 .rollout
                 .and_then(|inputs| pod_counts(config, head, inputs));
         }
-        status.history = history(config, snapshot);
+        status.history = history(config, snapshot, inputs.delivery.as_ref());
+        if let Some(known) = &inputs.delivery {
+            status.outputs.clone_from(&known.delivery.outputs);
+            status.restarts.clone_from(&known.delivery.restarts);
+            status.pins = known
+                .pins(&config.name_any(), &snapshot.log)
+                .unwrap_or(status.pins);
+        }
     }
     (status != old).then_some(status)
 }
 
 /// The newest revisions, without those that are about to be deleted.
-fn history(config: &DistributedConfig, snapshot: &HeadSnapshot) -> Vec<HistoryEntry> {
-    let prunable_revisions = prunable_revisions(&config.spec, &snapshot.observed, &snapshot.log);
+fn history(
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+    delivery: Option<&DeliveryInputs>,
+) -> Vec<HistoryEntry> {
+    let mut prunable_revisions =
+        prunable_revisions(&config.spec, &snapshot.observed, &snapshot.log);
+    prunable_revisions.retain(|old| delivery.is_none_or(|known| !known.retained.contains(old)));
     let kept = snapshot
         .log
         .iter()
@@ -237,10 +255,29 @@ fn condition_list(config: &DistributedConfig, inputs: &StatusInputs<'_>) -> Vec<
             )
         })
         .or_else(|| kept(ARCHIVE_CONDITION));
+    let published = inputs.snapshot.and_then(HeadSnapshot::published);
+    let delivered = inputs
+        .delivery
+        .as_ref()
+        .zip(published)
+        .map(|(known, revision)| known.conditions(config, revision));
+    let of_delivery = delivery::CONDITIONS
+        .into_iter()
+        .zip(delivered.unwrap_or_default())
+        .filter_map(|(type_, new)| match new {
+            Some((reason, message)) => Some(condition(
+                type_,
+                Some(reason == Reason::Delivered),
+                reason,
+                &message,
+            )),
+            None => kept(type_),
+        });
     of_run
         .into_iter()
         .chain(of_access)
         .chain(of_archive)
+        .chain(of_delivery)
         .collect()
 }
 
@@ -290,6 +327,7 @@ mod tests {
         now: Timestamp,
     ) -> Option<DistributedConfigStatus> {
         let inputs = StatusInputs {
+            delivery: None,
             conditions,
             access: None,
             snapshot,

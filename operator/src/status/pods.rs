@@ -42,6 +42,10 @@ pub(super) fn pod_counts(
     if delivered > 0 {
         summary += &format!(" ({delivered} delivered)");
     }
+    let pinned = count(inputs.pinned_pods);
+    if pinned > 0 {
+        summary += &format!(" ({pinned} pinned)");
+    }
     let is_unknown = |state| state == ReplicaState::Unknown;
     let unknown = inputs
         .reporting()
@@ -56,6 +60,7 @@ pub(super) fn pod_counts(
         rejected,
         stale,
         delivered,
+        pinned,
         summary,
     };
     (desired > 0 || config.spec.selector.is_some()).then_some(counts)

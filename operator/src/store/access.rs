@@ -1,6 +1,6 @@
 //! Caches what `spec.access` has granted.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use tokio::time::Instant;
 
@@ -21,8 +21,8 @@ pub struct AccessStatus {
 /// The result of the last check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CachedAccess {
-    /// The config's uid, and the `ServiceAccounts`.
-    pub of: (Option<String>, Vec<String>),
+    /// The config's uid, the `ServiceAccounts`, and the pinned revisions.
+    pub of: (Option<String>, Vec<String>, BTreeSet<i64>),
     /// The condition, if the config needs one.
     pub status: Option<AccessStatus>,
 }

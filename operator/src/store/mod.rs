@@ -13,6 +13,7 @@
 
 mod access;
 mod budget;
+mod delivery;
 mod failures;
 mod heads;
 mod pods;
@@ -22,6 +23,7 @@ mod snapshot;
 mod sources;
 pub mod volume_pods;
 mod work_queue;
+mod workloads;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
@@ -48,6 +50,7 @@ use crate::{Key, NamespaceLimit};
 pub use access::{AccessStatus, CachedAccess};
 pub(crate) use budget::is_same_spec;
 pub use budget::{DEFAULT_BUDGET_MIB, Withheld, WithheldReason};
+pub use delivery::{Delivery, OUTPUT_INTERVAL, OutputPass, SteadyClock};
 pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
 pub use pods::{Pod, ReplicaReport};
 pub use replicas::ReplicaListing;
@@ -59,6 +62,7 @@ pub use snapshot::{
 pub use sources::{SourceChange, SourceContent, SourceSnapshot, Unfetched};
 pub use volume_pods::VolumePod;
 pub use work_queue::{MAX_RUNS_OF_NAMESPACE, Priority, WorkQueue};
+pub use workloads::{Availability, Template, TemplateKind, Templates, WorkloadsUnknown};
 
 /// How many events are remembered for each config. A status that shows an event ends the need.
 const REMEMBERED_EVENTS: usize = 16;
@@ -76,6 +80,8 @@ pub struct Store {
     pub assessments: NamespaceLimit<1>,
     /// The turns to check gates, whose responses may take a megabyte each.
     pub gate_checks: NamespaceLimit<4>,
+    /// The clock of restarts.
+    pub clock: SteadyClock,
     term: OnceLock<u64>,
     inner: Mutex<Inner>,
 }
@@ -90,6 +96,9 @@ struct Inner {
     contents: HashMap<SourceRef, ContentSlot>,
     content_bytes: usize,
     budgets: Budgets,
+    /// Only configs with outputs or restarts have one. Events search those of their namespace.
+    deliveries: BTreeMap<Key, Delivery>,
+    workloads: workloads::Workloads,
     /// A counter for epochs and cache uses.
     ticks: u64,
 }
@@ -217,6 +226,7 @@ impl Store {
         }
         self.charge(&mut inner, key, (0, None));
         inner.set_references(key, BTreeSet::new());
+        inner.deliveries.remove(key);
         let entry = inner.entry(key);
         *entry = ConfigEntry {
             replicas: std::mem::take(&mut entry.replicas),

@@ -29,6 +29,8 @@ pub(super) struct PodListing {
     pods: Vec<Pod>,
     /// The pods that mount the head as a plain volume.
     volume_pods: Vec<VolumePod>,
+    /// How many further pods are pinned to a revision.
+    pinned: usize,
 }
 
 /// The lists of a config's ConfigReplicas that are in progress.
@@ -38,6 +40,13 @@ pub(super) struct ActiveListings {
     /// The pods that a watch event arrived for meanwhile. True: the pod reported; false: its report
     /// was deleted.
     meanwhile: BTreeMap<String, bool>,
+}
+
+impl PodListing {
+    /// Has the pods listed again, after the pause.
+    pub(super) const fn expire(&mut self) {
+        self.at = None;
+    }
 }
 
 impl ActiveListings {
@@ -202,6 +211,15 @@ impl Store {
         entry.map_or_else(Vec::new, |entry| entry.pods.pods.clone())
     }
 
+    /// How many further pods of that list are pinned to a revision.
+    #[must_use]
+    pub fn pinned_pods(&self, key: &Key) -> usize {
+        self.lock()
+            .entries
+            .get(key)
+            .map_or(0, |entry| entry.pods.pinned)
+    }
+
     /// The age of that list; `None` if there is none, or a pod that is not on it has reported
     /// since.
     #[must_use]
@@ -231,7 +249,7 @@ impl Store {
         &self,
         key: &Key,
         began: Instant,
-        (pods, volume_pods): (Vec<Pod>, Vec<VolumePod>),
+        (pods, volume_pods, pinned): (Vec<Pod>, Vec<VolumePod>, usize),
     ) {
         let mut inner = self.lock();
         let Some(entry) = inner.live_entry(key) else {
@@ -244,13 +262,14 @@ impl Store {
         }
         let mut unlisted = std::mem::take(&mut listed.unlisted);
         unlisted.retain(|uid, at| *at >= began && pods.iter().all(|pod| pod.uid != *uid));
-        let pause = POD_LIST_PAUSE.1 * u32::try_from(pods.len()).unwrap_or(u32::MAX);
+        let pause = POD_LIST_PAUSE.1 * u32::try_from(pods.len() + pinned).unwrap_or(u32::MAX);
         *listed = PodListing {
             pause_end: Some(Instant::now() + pause.max(POD_LIST_PAUSE.0)),
             at: unlisted.is_empty().then_some(began),
             unlisted,
             pods,
             volume_pods,
+            pinned,
         };
     }
 

@@ -65,6 +65,15 @@ impl HeadSnapshot {
         }
     }
 
+    /// The published head, without its files.
+    #[must_use]
+    pub fn head(&self) -> Option<&Head> {
+        match &self.observed {
+            ObservedHead::Owned(published) => Some(&published.head),
+            _ => None,
+        }
+    }
+
     /// The published head, if the log lacks its entry.
     #[must_use]
     pub fn unarchived(&self) -> Option<&Head> {

@@ -296,7 +296,7 @@ async fn a_run_that_outlives_its_config_leaves_nothing() {
             ready: true,
             terminating: false,
         };
-        store.pods_listed(&key, Instant::now(), (vec![pod], Vec::new()));
+        store.pods_listed(&key, Instant::now(), (vec![pod], Vec::new(), 0));
         store.keep_step_state(&key, StepState::default());
         store.record_emitted(&key, "e");
         store.run_failed(&key, Instant::now());

@@ -549,6 +549,8 @@ impl Simulation {
             replicas: replicas
                 .map(|(uid, replica)| (uid.clone(), replica.clone()))
                 .collect(),
+            pinned_pods: 0,
+            restarts: quorate_operator::decide::restart::RestartOutcome::NoWorkloads,
             notified_revisions: BTreeMap::new(),
             eligible_voters: self
                 .candidate

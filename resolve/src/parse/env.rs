@@ -64,6 +64,13 @@ pub fn lines(text: &str) -> Result<Vec<Line>, ParseError> {
     }
 }
 
+/// Returns the names and values of an .env file's variables, or `None` if it is no such file.
+#[must_use]
+pub fn variables(file: &[u8]) -> Option<impl Iterator<Item = (String, String)>> {
+    let lines = lines(std::str::from_utf8(file).ok()?).ok()?;
+    Some(lines.into_iter().map(|line| (line.key, line.value)))
+}
+
 /// Counts the line breaks before `rest`, which is the end of the text.
 fn newlines(text: &str, rest: &str) -> usize {
     text[..text.len() - rest.len()].matches('\n').count()

@@ -7,7 +7,7 @@ pub mod number;
 mod properties;
 mod toml;
 
-pub use env::is_identifier;
+pub use env::{is_identifier, variables};
 
 use indexmap::{IndexMap, map::Entry};
 

@@ -171,6 +171,19 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         }
     }
 
+    /// The revision that the pod is pinned to.
+    fn pin(&self) -> Option<i64> {
+        self.shared.options.pins.get(&self.config).copied()
+    }
+
+    /// The Secret to follow. A pinned pod takes a log entry for its head, which never changes.
+    fn secret_name(&self) -> String {
+        match self.pin() {
+            Some(revision) => names::revision_name(&self.config, revision),
+            None => names::head_name(&self.config),
+        }
+    }
+
     /// Whether `--once` is set and fulfilled.
     fn is_done(&self) -> bool {
         self.shared.options.once && self.content.active().is_some()
@@ -203,7 +216,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
     /// Lists rather than gets the head: a list has a version to watch from even without a head.
     async fn list(&mut self) -> Result<String, WatchError> {
         let sent = self.shared.health.now();
-        let name = names::head_name(&self.config);
+        let name = self.secret_name();
         let selector = format!("metadata.name={name}");
         let params = ListParams::default().fields(&selector);
         // During a canary, the same head may select this pod later.
@@ -244,7 +257,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
     }
 
     async fn watch(&mut self, version: &str) -> Result<SessionEnd, WatchError> {
-        let name = names::head_name(&self.config);
+        let name = self.secret_name();
         let selector = format!("metadata.name={name}");
         let seconds = self.schedule.watch_seconds();
         // The clock of the API server may be a little faster.
@@ -533,6 +546,11 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
 
     fn api_error(&self, name: &str, verbs: &str, cause: &Cause) -> WatchError {
         let reason = match (cause, cause.status()) {
+            (_, Some(status)) if status.code == 403 && self.pin().is_some() => format!(
+                "forbidden: the service account needs {verbs} on it (RBAC): spec.access grants \
+                 the revisions that workloads pin, with the chart's workloads.enabled: {}",
+                status.message
+            ),
             (_, Some(status)) if status.code == 403 => format!(
                 "forbidden: the service account needs {verbs} on it (RBAC): \
                  name it in the config's spec.access.serviceAccounts: {}",
@@ -564,10 +582,13 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
 
     /// Reports that a quorum read found no head.
     fn handle_missing_head(&self) {
-        let name = self.with_namespace(&names::head_name(&self.config));
+        let name = self.with_namespace(&self.secret_name());
+        let remedy = match self.pin() {
+            Some(_) => "pin the pod to a revision of the config's history",
+            None => "waiting for the operator to publish",
+        };
         self.set_problem(&format!(
-            "Secret {name} does not exist: waiting for the operator to publish; the files stay as \
-             they are"
+            "Secret {name} does not exist: {remedy}; the files stay as they are"
         ));
         if let Some(active) = self.content.active() {
             let content = ContentRef {
@@ -595,13 +616,16 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
     }
 
     fn verify(&self, secret: &Secret) -> Option<Head> {
+        let type_ = self
+            .pin()
+            .map_or(names::HEAD_TYPE, |_| names::REVISION_TYPE);
         let reason = match Head::from_secret(secret) {
-            Ok(head) if secret.type_.as_deref() == Some(names::HEAD_TYPE) => return Some(head),
-            Ok(_) => format!("it is not of type {}", names::HEAD_TYPE),
+            Ok(head) if secret.type_.as_deref() == Some(type_) => return Some(head),
+            Ok(_) => format!("it is not of type {type_}"),
             Err(error) => error.to_string(),
         };
         self.shared.metrics.error(Category::Content);
-        let name = self.with_namespace(&names::head_name(&self.config));
+        let name = self.with_namespace(&self.secret_name());
         self.set_problem(&format!(
             "Secret {name} is not a valid head: {reason}; the files stay as they are"
         ));

@@ -9,6 +9,7 @@ mod crash;
 mod head_reads;
 mod head_watcher;
 mod hooks;
+mod pins;
 mod reporter;
 mod rollout;
 mod support;

@@ -4,7 +4,7 @@
 use quorate_crds::{ReplicaState, Rollout, head::Head};
 
 use super::{RolloutInputs, inputs::rejection_reasons};
-use crate::store::ReplicaReport;
+use crate::{decide::restart::RestartOutcome, store::ReplicaReport};
 
 /// Why the published revision must be rolled back, or `None`.
 ///
@@ -35,16 +35,25 @@ pub fn rejection(
 /// All pods must run it, or have left it for the candidate, except for the tolerated number of
 /// rejections. Not having rejected it yet is not enough, since pods may not have read it yet. Pods
 /// that cannot follow the head do not count. Without any pods, a revision is good when its deadline
-/// has passed. Restored content was good before.
+/// has passed. Restored content was good before. Restarts must have succeeded.
 #[must_use]
 pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     let (total, rejections) = rejections(head, inputs);
     if head.restored.is_some() {
         return rejections.len() <= rollout.max_rejected().at_most(total);
     }
+    if matches!(
+        inputs.restarts,
+        RestartOutcome::Unfinished | RestartOutcome::Failed(_)
+    ) {
+        return false;
+    }
     let following: Vec<_> = inputs.following().collect();
     if following.is_empty() {
-        return !within_deadline(rollout, head, inputs);
+        return match inputs.restarts {
+            RestartOutcome::NoWorkloads => !within_deadline(rollout, head, inputs),
+            _ => inputs.restarts == RestartOutcome::Succeeded,
+        };
     }
     let proposed = head
         .rollout_state

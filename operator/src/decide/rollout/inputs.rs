@@ -6,7 +6,10 @@ use jiff::Timestamp;
 use quorate_coordination::Lamport;
 use quorate_crds::{RolloutControl, rank};
 
-use crate::store::{GateState, Pod, ReplicaReport};
+use crate::{
+    decide::restart::RestartOutcome,
+    store::{GateState, Pod, ReplicaReport},
+};
 
 /// Everything that a rollout decision depends on, except the spec and the stored objects.
 #[derive(Clone, Debug)]
@@ -17,6 +20,10 @@ pub struct RolloutInputs {
     pub replicas: BTreeMap<String, ReplicaReport>,
     /// By pod uid, the published revision that the operator announced to pods without a sidecar.
     pub notified_revisions: BTreeMap<String, i64>,
+    /// How many further pods are pinned to a revision. They take no part in rollouts.
+    pub pinned_pods: usize,
+    /// What restarted workloads say about the published revision.
+    pub restarts: RestartOutcome,
     /// The pods that were ready when the candidate was created, as [`encode_voters`] writes them.
     pub eligible_voters: BTreeSet<String>,
     /// The gate results of the current step.

@@ -13,6 +13,8 @@ use jiff::Timestamp;
 use quorate_crds::{ActiveRollout, ContentRef, Rollout, RolloutMode, Strategy, head::hex};
 use sha2::{Digest, Sha256};
 
+use super::restart::RestartOutcome;
+
 pub use inputs::RolloutInputs;
 
 /// The clock difference between operators that is tolerated, in seconds. A start time further in
@@ -116,6 +118,14 @@ pub fn evaluate(rollout: &Rollout, active: &ActiveRollout, inputs: &RolloutInput
         progress.recheck_after = None;
         progress.gates_due.clear();
         return (RolloutOutcome::Wait, progress);
+    }
+    // Pinned pods can neither vote nor be canaries, so their restarts try the revision instead.
+    // Gates are never skipped.
+    let is_for_restarts = inputs.pods.is_empty()
+        && inputs.pinned_pods > 0
+        && inputs.restarts != RestartOutcome::NoWorkloads;
+    if is_for_restarts && rollout.gates.is_empty() {
+        return (RolloutOutcome::Accept, progress);
     }
     (outcome, progress)
 }

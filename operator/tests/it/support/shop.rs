@@ -35,12 +35,18 @@ impl Shop {
 
     /// Starts an operator, which ends when the result is dropped.
     pub async fn operator(&self) -> JoinSet<anyhow::Result<()>> {
+        self.operator_with(vec!["shop".to_owned()].into()).await
+    }
+
+    pub async fn operator_with(
+        &self,
+        settings: quorate_operator::Settings,
+    ) -> JoinSet<anyhow::Result<()>> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (client, namespaces) = (self.api.client(), vec!["shop".to_owned()]);
         let mut task = JoinSet::new();
         task.spawn(quorate_operator::run(
-            client,
-            namespaces,
+            self.api.client(),
+            settings,
             listener,
             std::future::pending(),
         ));

@@ -1,0 +1,41 @@
+{{- if and .Values.workloads.enabled .Values.policies.operator.enabled }}
+# RBAC has no rights for single fields: an operator that may patch workloads could run any image
+# under any service account. This policy restricts it to the pins of the pod template.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "quorate.fullname" . }}-restarts
+  {{- include "quorate.annotations" (list .) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [apps], apiVersions: ["*"], operations: [UPDATE], resources: [deployments, statefulsets, daemonsets]}
+    - {apiGroups: [argoproj.io], apiVersions: ["*"], operations: [UPDATE], resources: [rollouts]}
+  matchConditions:
+  - name: by-the-operator
+    expression: request.userInfo.username == '{{ include "quorate.operatorUser" . }}'
+  variables:
+  # Both directions, for fields that are added and fields that are removed.
+  - name: pairs
+    expression: '[[dyn(object), dyn(oldObject)], [dyn(oldObject), dyn(object)]]'
+  validations:
+  # The API server itself counts the templates of a DaemonSet in an annotation.
+  {{- range $path, $free := dict
+    "metadata" "key in ['annotations', 'generation', 'managedFields']"
+    "metadata.?annotations" "key == 'deprecated.daemonset.template.generation'"
+    "spec" "key == 'template'"
+    "spec.?template" "key == 'metadata'"
+    "spec.?template.?metadata" "key == 'annotations'"
+    "spec.?template.?metadata.?annotations" "key.startsWith('quorate.io/revision.')" }}
+  - expression: >-
+      variables.pairs.all(pair, pair[0].?{{ $path }}.orValue({}).all(key, {{ $free }} ||
+      pair[0].?{{ $path }}[?key] == pair[1].?{{ $path }}[?key]))
+    message: Quorate's operator may only change the annotations quorate.io/revision.CONFIG of a pod template, not {{ replace "?" "" $path }}
+    reason: Forbidden
+  {{- end }}
+---
+{{ include "quorate.policyBinding" (list . "restarts") }}
+{{- end }}

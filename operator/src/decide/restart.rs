@@ -1,0 +1,269 @@
+//! Decides which workloads restart, and what their restarts say about the published revision.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use quorate_crds::{
+    DistributedConfigSpec,
+    RestartState::{
+        self, Failed, Held, Missing, Paused, Pending, Restarted, Restarting, Unchanged,
+    },
+    RestartStatus, Span, WorkloadRef,
+    head::Head,
+};
+
+use super::rollout_of;
+use crate::store::{Availability, Log, Template, TemplateKind, Templates};
+
+/// The most workloads that one config restarts.
+pub const MAX_WORKLOADS: usize = 64;
+
+const DEFAULT_SETTLE_TIME: Span = Span::of_seconds(5);
+
+/// What the restarts say about the published revision.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum RestartOutcome {
+    /// The config restarts no workload.
+    #[default]
+    NoWorkloads,
+    /// Restarts are due or in progress.
+    Unfinished,
+    /// All workloads are paused, or held at other revisions.
+    Untried,
+    /// Workloads run the revision.
+    Succeeded,
+    /// A workload was not available in time.
+    Failed(WorkloadRef),
+}
+
+impl RestartOutcome {
+    /// The outcome for the content with this hash.
+    #[must_use]
+    pub fn of(restarts: &[RestartStatus], hash: &str) -> Self {
+        let all = || restarts.iter().filter(|restart| restart.state != Missing);
+        if let Some(failed) = all().find(|r| r.state == Failed && r.hash == hash) {
+            Self::Failed(failed.workload.clone())
+        } else if all().any(|r| r.hash != hash || matches!(r.state, Pending | Restarting)) {
+            Self::Unfinished
+        } else if all().any(|r| matches!(r.state, Restarted | Unchanged)) {
+            Self::Succeeded
+        } else if all().next().is_some() {
+            Self::Untried
+        } else {
+            Self::NoWorkloads
+        }
+    }
+}
+
+/// The workloads in `spec.restart`.
+#[must_use]
+pub fn named(spec: &DistributedConfigSpec) -> &[WorkloadRef] {
+    spec.restart
+        .as_ref()
+        .map_or(&[], |restart| &restart.workloads)
+}
+
+/// All workloads of a config, in the order of their restarts.
+#[must_use]
+pub fn workloads(
+    config: &str,
+    spec: &DistributedConfigSpec,
+    templates: &Templates,
+) -> Vec<WorkloadRef> {
+    let annotated = templates.iter().filter_map(|((kind, name), template)| {
+        let TemplateKind::Workload(kind) = *kind else {
+            return None;
+        };
+        let workload = WorkloadRef {
+            kind,
+            name: name.clone(),
+        };
+        let asks = template.restart_on.iter().any(|name| name == config);
+        (asks && !named(spec).contains(&workload)).then_some(workload)
+    });
+    named(spec).iter().cloned().chain(annotated).collect()
+}
+
+/// Everything that restarts depend on, besides their own state.
+pub struct RestartInputs<'a> {
+    /// The config's name.
+    pub config: &'a str,
+    /// When the config was created. Older templates pin the revisions of its predecessor.
+    pub created_at: Option<Timestamp>,
+    /// The config's spec.
+    pub spec: &'a DistributedConfigSpec,
+    /// The published revision.
+    pub head: &'a Head,
+    /// The revision log.
+    pub log: &'a Log,
+    /// The workloads, and the versions of their templates.
+    pub templates: Templates,
+    /// The current time.
+    pub now: Timestamp,
+}
+
+impl RestartInputs<'_> {
+    /// What is known of a workload.
+    #[must_use]
+    pub fn template(&self, workload: &WorkloadRef) -> Option<&Template> {
+        let kind = TemplateKind::Workload(workload.kind);
+        self.templates.get(&(kind, workload.name.clone()))
+    }
+
+    /// The next state of all restarts.
+    #[must_use]
+    pub fn advance(&self, before: &[RestartStatus]) -> Vec<RestartStatus> {
+        let advance = |workload: WorkloadRef| {
+            let template = self.template(&workload);
+            let uid = template.map_or("", |template| &template.uid);
+            let known = before
+                .iter()
+                .find(|r| r.workload == workload && r.uid == uid);
+            let mut restart = known.cloned().unwrap_or_else(|| self.first_sight(workload));
+            // The clock of the last leader may have been ahead.
+            restart.since.0 = restart.since.0.min(self.now);
+            if let Some(template) = template {
+                self.follow_pin(&mut restart, template);
+                self.follow_head(&mut restart, template.availability);
+                self.follow_pods(&mut restart, template.availability);
+            }
+            restart
+        };
+        let all = workloads(self.config, self.spec, &self.templates);
+        all.into_iter().take(MAX_WORKLOADS).map(advance).collect()
+    }
+
+    fn first_sight(&self, workload: WorkloadRef) -> RestartStatus {
+        let template = self.template(&workload);
+        let pinned = template.and_then(|template| template.pin(self.config));
+        RestartStatus {
+            workload,
+            uid: template.map(|t| t.uid.clone()).unwrap_or_default(),
+            state: template.map_or(Missing, |_| self.at_rest(pinned)),
+            since: MicroTime(self.now),
+            revision: self.head.revision,
+            hash: self.head.hash.clone(),
+            due: None,
+            pinned,
+            message: None,
+        }
+    }
+
+    /// Notices a changed pin: the operator's own write, whose response may have been lost, or
+    /// somebody's choice.
+    fn follow_pin(&self, restart: &mut RestartStatus, workload: &Template) {
+        let pinned = workload.pin(self.config);
+        let was_due = |pin: &i64| *pin > restart.revision && Some(*pin) <= restart.due;
+        // A restart that was undone while no operator ran has left a version of the template.
+        let versions = self.templates.values();
+        let undone = versions
+            .filter(|version| version.created_at >= self.created_at)
+            .filter(|version| version.owner.as_ref() == Some(&workload.uid))
+            .filter_map(|version| version.pin(self.config).filter(was_due))
+            .max();
+        let (done, state) = match pinned.filter(was_due) {
+            Some(own) => (Some(own), Restarting),
+            None if pinned != restart.pinned => {
+                (restart.due.filter(|_| restart.state == Pending), Held)
+            }
+            None if undone.is_some() => (undone, Held),
+            None => return,
+        };
+        if let Some(done) = done {
+            restart.revision = done;
+            restart.hash = self.hash_of(done).cloned().unwrap_or_default();
+        }
+        (restart.pinned, restart.due) = (pinned, None);
+        self.enter(restart, state);
+    }
+
+    /// Makes a restart due if the content has changed, and cancels it if the content is back.
+    fn follow_head(&self, restart: &mut RestartStatus, availability: Availability) {
+        let Head { revision, hash, .. } = self.head;
+        // A pin says nothing about the outputs that the pods have started with.
+        let has_content = self.spec.outputs.is_empty()
+            && restart
+                .pinned
+                .is_some_and(|pin| self.hash_of(pin) == Some(hash));
+        if restart.hash == *hash {
+            if restart.state == Pending {
+                // The restart for this content may never have succeeded.
+                let is_unfinished = restart.pinned == Some(restart.revision)
+                    && availability != Availability::Available;
+                let state = if is_unfinished {
+                    Restarting
+                } else {
+                    self.at_rest(restart.pinned)
+                };
+                self.enter(restart, state);
+            }
+        } else if has_content {
+            (restart.revision, restart.hash) = (*revision, hash.clone());
+            self.enter(restart, Unchanged);
+        } else if restart.due != Some(*revision) {
+            restart.due = Some(*revision);
+            self.enter(restart, Pending);
+        }
+    }
+
+    fn follow_pods(&self, restart: &mut RestartStatus, availability: Availability) {
+        let state = match (restart.state, availability) {
+            (Restarting | Paused | Failed, Availability::Available) => Restarted,
+            (Restarting, Availability::Paused) => Paused,
+            (Paused, Availability::Progressing) => Restarting,
+            (Restarting, _) if self.time_left(restart).is_none() => Failed,
+            _ => return,
+        };
+        self.enter(restart, state);
+    }
+
+    /// The restarts whose turn it is.
+    #[must_use]
+    pub fn next<'r>(&self, restarts: &'r [RestartStatus]) -> Vec<&'r RestartStatus> {
+        let limit = self.spec.restart.as_ref().and_then(|r| r.max_concurrent);
+        let limit = usize::try_from(limit.unwrap_or(1)).unwrap_or(1);
+        let running = restarts.iter().filter(|r| r.state == Restarting).count();
+        let mut pending: Vec<_> = restarts.iter().filter(|r| r.state == Pending).collect();
+        // A workload that is still busy with the last revision comes before one that is well.
+        pending.sort_by_key(|restart| {
+            let availability = self.template(&restart.workload).map(|t| t.availability);
+            restart.pinned.is_none() || availability != Some(Availability::Progressing)
+        });
+        pending.truncate(limit.saturating_sub(running));
+        pending.retain(|restart| self.time_left(restart).is_none());
+        pending
+    }
+
+    /// The rest of the settle time or of the deadline.
+    #[must_use]
+    pub fn time_left(&self, restart: &RestartStatus) -> Option<Duration> {
+        let settle_time = self.spec.restart.as_ref().and_then(|r| r.settle_time);
+        let limit = match restart.state {
+            Pending => settle_time.unwrap_or(DEFAULT_SETTLE_TIME),
+            Restarting => rollout_of(self.spec).progress_deadline(),
+            _ => return None,
+        };
+        let passed = self.now.duration_since(restart.since.0).unsigned_abs();
+        Duration::from(limit)
+            .checked_sub(passed)
+            .filter(|left| !left.is_zero())
+    }
+
+    fn at_rest(&self, pinned: Option<i64>) -> RestartState {
+        if pinned.is_none_or(|pin| self.hash_of(pin) == Some(&self.head.hash)) {
+            Unchanged
+        } else {
+            Held
+        }
+    }
+
+    fn hash_of(&self, revision: i64) -> Option<&String> {
+        let published = (revision == self.head.revision).then_some(&self.head.hash);
+        published.or_else(|| Some(&self.log.get(&revision)?.hash))
+    }
+
+    fn enter(&self, restart: &mut RestartStatus, state: RestartState) {
+        (restart.state, restart.since, restart.message) = (state, MicroTime(self.now), None);
+    }
+}

@@ -1,0 +1,71 @@
+//! Computes the keys of an output from the published files. Pure.
+
+use std::collections::BTreeMap;
+
+use quorate_crds::{Dialect, DistributedConfigSpec, Output, OutputKind, head::Bundle};
+
+/// Why an output cannot be made. No variant has a part of a file's content.
+#[derive(Debug, thiserror::Error)]
+pub enum ContentError {
+    #[error("the published revision has no file {0}: name a path of spec.files")]
+    NoFile(String),
+    #[error("file {0} has a value from a Secret: write it to an output of kind Secret")]
+    Secret(String),
+    #[error("variablesFrom: {0} is not an .env file of the dialect Dotenv or Shell")]
+    NoVariables(String),
+    #[error("file {0} has the key of another file or variable: give it a key of its own")]
+    KeyTaken(String),
+    #[error(
+        "the config reads this object, so each revision could cause another: rename the output"
+    )]
+    Cycle,
+}
+
+/// The keys of an output, and their values.
+pub fn keys(
+    spec: &DistributedConfigSpec,
+    output: &Output,
+    bundle: &Bundle,
+) -> Result<BTreeMap<String, Vec<u8>>, ContentError> {
+    if is_source(spec, output) {
+        return Err(ContentError::Cycle);
+    }
+    let bytes = |path: &String| match bundle.files.get(path) {
+        None => Err(ContentError::NoFile(path.clone())),
+        Some(file) if file.secret && output.kind != OutputKind::Secret => {
+            Err(ContentError::Secret(path.clone()))
+        }
+        Some(file) => Ok(&file.bytes),
+    };
+    let mut keys = BTreeMap::new();
+    if let Some(path) = &output.variables_from {
+        // In that dialect, quotes are a part of the value.
+        let mut files = spec.files.iter();
+        let is_docker = files.any(|f| f.path == *path && f.dialect == Some(Dialect::Docker));
+        let variables = quorate_resolve::variables(bytes(path)?)
+            .filter(|_| !is_docker)
+            .ok_or_else(|| ContentError::NoVariables(path.clone()))?;
+        keys.extend(variables.map(|(name, value)| (name, value.into_bytes())));
+    }
+    for file in &output.files {
+        let name = file.path.rsplit('/').next().unwrap_or_default();
+        let key = file.key.as_deref().unwrap_or(name).to_owned();
+        if keys.insert(key, bytes(&file.path)?.clone()).is_some() {
+            return Err(ContentError::KeyTaken(file.path.clone()));
+        }
+    }
+    Ok(keys)
+}
+
+fn is_source(spec: &DistributedConfigSpec, output: &Output) -> bool {
+    let layers = spec.layers.iter().filter_map(|layer| match output.kind {
+        OutputKind::ConfigMap => layer.config_map_ref.as_ref(),
+        OutputKind::Secret => layer.secret_ref.as_ref(),
+    });
+    let files = spec.files.iter().filter_map(|file| match output.kind {
+        OutputKind::ConfigMap => file.config_map_key_ref.as_ref(),
+        OutputKind::Secret => file.secret_key_ref.as_ref(),
+    });
+    let mut sources = layers.map(|of| &of.name).chain(files.map(|of| &of.name));
+    sources.any(|name| *name == output.name)
+}

@@ -1,0 +1,158 @@
+//! Holds how far the published revision has reached outputs and workloads. The status is its
+//! durable copy.
+
+use std::{sync::OnceLock, time::Duration};
+
+use jiff::Timestamp;
+use quorate_crds::{DistributedConfig, OutputStatus, RestartState, RestartStatus};
+use tokio::time::Instant;
+
+use super::{Inner, Store, Template};
+use crate::Key;
+
+/// The shortest time between two passes over a config's outputs. Configs that read one another's
+/// outputs, or a program that overwrites one, would otherwise keep the operator busy.
+pub const OUTPUT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The outputs and restarts of a config.
+#[derive(Clone, Debug, Default)]
+pub struct Delivery {
+    config_uid: Option<String>,
+    /// The outputs of the spec, and former ones that may still exist.
+    pub outputs: Vec<OutputStatus>,
+    /// The last pass over them.
+    pub pass: Option<OutputPass>,
+    /// The generation and the revision of the last complete pass.
+    pub passed: Option<(Option<i64>, i64)>,
+    /// The workloads, in the order of their restarts.
+    pub restarts: Vec<RestartStatus>,
+    /// Whether pending restarts may begin, also together with those of another config.
+    pub may_restart: bool,
+}
+
+/// A pass over the outputs of a config.
+#[derive(Clone, Copy, Debug)]
+pub struct OutputPass {
+    /// When it began.
+    pub began: Instant,
+    /// Whether it is unfinished.
+    pub is_open: bool,
+    /// Whether an object with the name of an output has changed since it began.
+    pub is_outdated: bool,
+}
+
+impl Delivery {
+    fn from_status(config: &DistributedConfig) -> Self {
+        let status = config.status.as_ref();
+        Self {
+            config_uid: config.metadata.uid.clone(),
+            outputs: status.map(|s| s.outputs.clone()).unwrap_or_default(),
+            restarts: status.map(|s| s.restarts.clone()).unwrap_or_default(),
+            ..Self::default()
+        }
+    }
+
+    /// Whether all outputs are as the spec says, and have this revision.
+    #[must_use]
+    pub fn has_outputs_of(&self, config: &DistributedConfig, revision: i64) -> bool {
+        self.outputs.is_empty() && config.spec.outputs.is_empty()
+            || self.passed == Some((config.metadata.generation, revision))
+                && self.outputs.iter().all(|output| output.message.is_none())
+    }
+}
+
+/// The time of day, which does not jump: a corrected system clock must not fail a restart.
+#[derive(Default)]
+pub struct SteadyClock(OnceLock<(Timestamp, Instant)>);
+
+impl SteadyClock {
+    /// The time, as precise as a status stores it.
+    #[must_use]
+    pub fn now(&self) -> Timestamp {
+        let (start, started) = self.0.get_or_init(|| (Timestamp::now(), Instant::now()));
+        let now = start.checked_add(started.elapsed()).unwrap_or(*start);
+        Timestamp::from_microsecond(now.as_microsecond()).unwrap_or(now)
+    }
+}
+
+impl Store {
+    /// The outputs and restarts of a config: from memory, or after a start from its status.
+    #[must_use]
+    pub fn delivery(&self, config: &DistributedConfig) -> Delivery {
+        let known = self.lock().deliveries.get(&Key::of(config)).cloned();
+        known
+            .filter(|known| known.config_uid == config.metadata.uid)
+            .unwrap_or_else(|| Delivery::from_status(config))
+    }
+
+    /// Changes them, unless the config is gone.
+    pub fn amend_delivery(&self, config: &DistributedConfig, amend: impl FnOnce(&mut Delivery)) {
+        let (mut inner, key) = (self.lock(), Key::of(config));
+        if inner.config(&key).is_some() {
+            let known = inner.deliveries.entry(key).or_default();
+            if known.config_uid != config.metadata.uid {
+                *known = Delivery::from_status(config);
+            }
+            amend(known);
+        }
+    }
+
+    /// Triggers the configs that have an output with the name of a changed ConfigMap or Secret.
+    pub fn output_changed(&self, object: &Key) {
+        let mut inner = self.lock();
+        let from = inner.deliveries.range_mut(first_key(&object.namespace)..);
+        for (key, delivery) in from.take_while(|(key, _)| key.namespace == object.namespace) {
+            if delivery.outputs.iter().any(|of| of.name == object.name)
+                && let Some(pass) = &mut delivery.pass
+            {
+                pass.is_outdated = true;
+                self.queue.add_after(key.clone(), OUTPUT_INTERVAL);
+            }
+        }
+    }
+
+    /// The configs that wait to restart a workload, and their revisions.
+    #[must_use]
+    pub fn due_pins(&self, namespace: &str, workload: &Template) -> Vec<(String, i64)> {
+        let inner = self.lock();
+        let due = inner
+            .deliveries_in(namespace)
+            .filter_map(|(key, delivery)| {
+                let is_pending = |restart: &&RestartStatus| {
+                    restart.uid == workload.uid
+                        && restart.state == RestartState::Pending
+                        && restart.pinned == workload.pin(&key.name)
+                };
+                let due = delivery.restarts.iter().find(is_pending)?.due?;
+                // The status comes first, so that the next leader knows of every restart.
+                let stored = &inner.config(key)?.status.as_ref()?.restarts;
+                let is_stored = stored.iter().find(is_pending)?.due == Some(due);
+                (delivery.may_restart && is_stored).then(|| (key.name.clone(), due))
+            });
+        due.collect()
+    }
+
+    /// Whether the config or a source has changed since its run began.
+    #[must_use]
+    pub fn is_triggered(&self, key: &Key) -> bool {
+        let inner = self.lock();
+        inner
+            .entries
+            .get(key)
+            .is_some_and(|entry| entry.triggered_at.is_some())
+    }
+}
+
+impl Inner {
+    pub(super) fn deliveries_in(&self, namespace: &str) -> impl Iterator<Item = (&Key, &Delivery)> {
+        let from = self.deliveries.range(first_key(namespace)..);
+        from.take_while(move |(key, _)| key.namespace == namespace)
+    }
+}
+
+fn first_key(namespace: &str) -> Key {
+    Key {
+        namespace: namespace.to_owned(),
+        name: String::new(),
+    }
+}

@@ -1,0 +1,196 @@
+//! Restarts workloads, by pinning their pod templates to the published revision.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use kube::{
+    ResourceExt,
+    api::{GetParams, Patch, PatchParams},
+    core::Request,
+};
+use quorate_crds::{DistributedConfig, RestartState, RolloutControl, WorkloadRef, names};
+use serde_json::{Value, json};
+
+use super::{api, record};
+use crate::{
+    Key, Operator,
+    api::{ApiError, call, found},
+    decide::restart::{RestartInputs, RestartOutcome, named},
+    store::{HeadSnapshot, STATUS_INTERVAL, Template, TemplateKind, WorkloadsUnknown},
+};
+
+/// The delay after a failed call.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The controller adds minutes of jitter to long waits, by which a deadline would be missed.
+const LONGEST_WAIT: Duration = Duration::from_secs(120);
+
+/// The restarts of one run.
+pub struct Restarter<'a> {
+    /// The operator.
+    pub operator: &'a Operator,
+    /// The config.
+    pub config: &'a DistributedConfig,
+    /// Its head and log.
+    pub snapshot: &'a HeadSnapshot,
+    /// Whether pods reject the published revision.
+    pub is_rejected: bool,
+}
+
+impl Restarter<'_> {
+    /// Follows the restarts, and begins the next ones. Returns when to look again.
+    pub async fn reconcile(&self) -> Option<Duration> {
+        self.advance().await.unwrap_or_else(|error| {
+            self.operator.metrics.error(&error);
+            tracing::warn!(config = %Key::of(self.config), %error, "a restart is delayed");
+            Some(RETRY_INTERVAL)
+        })
+    }
+
+    fn inputs(&self) -> Option<RestartInputs<'_>> {
+        let (store, config) = (&self.operator.store, self.config);
+        let templates = store.templates(&Key::of(config), named(&config.spec));
+        if templates == Err(WorkloadsUnknown::Disabled)
+            && !store.delivery(config).restarts.is_empty()
+        {
+            store.amend_delivery(config, |known| known.restarts.clear());
+        }
+        Some(RestartInputs {
+            config: config.metadata.name.as_deref()?,
+            created_at: config.creation_timestamp().map(|time| time.0),
+            spec: &config.spec,
+            head: self.snapshot.head()?,
+            log: &self.snapshot.log,
+            templates: templates.ok()?,
+            now: store.clock.now(),
+        })
+    }
+
+    async fn advance(&self) -> Result<Option<Duration>, ApiError> {
+        let (store, config) = (&self.operator.store, self.config);
+        let before = store.delivery(config);
+        let Some(cached) = self.inputs() else {
+            return Ok(None);
+        };
+        // A lagging watch can look like a failure, or like somebody's choice.
+        for restart in cached.advance(&before.restarts) {
+            let is_final = matches!(restart.state, RestartState::Failed | RestartState::Held);
+            if is_final && !before.restarts.contains(&restart) {
+                self.send(&restart.workload, None).await?;
+            }
+        }
+        let Some(inputs) = self.inputs().map(|read| RestartInputs {
+            now: cached.now,
+            ..read
+        }) else {
+            return Ok(None);
+        };
+        let (head, restarts) = (inputs.head, inputs.advance(&before.restarts));
+        if restarts.is_empty() && before.restarts.is_empty() {
+            return Ok(None);
+        }
+        let outcome = RestartOutcome::of(&restarts, &head.hash);
+        let has_failed = matches!(outcome, RestartOutcome::Failed(_));
+        let is_rollback = head.restored.is_some() && config.spec.pin.is_none();
+        let is_halted = self.is_rejected
+            // A rollback must reach all workloads, even if one stays broken.
+            || has_failed && !is_rollback
+            || config.spec.suspend
+            || RolloutControl::from_annotations(config.annotations()).paused;
+        // New pods read the log entry and the outputs. Restored content may lack a file that an
+        // output names by now, which must not keep workloads on the bad revision.
+        let mut outputs = before.outputs.iter().take(config.spec.outputs.len());
+        let has_outputs = config.spec.outputs.is_empty()
+            || before.passed == Some((config.metadata.generation, head.revision))
+                && (head.restored.is_some() || outputs.all(|output| output.message.is_none()));
+        let is_granted = self.is_granted(head.revision);
+        let is_readable = self.snapshot.unarchived().is_none() && is_granted && has_outputs;
+        let may_restart =
+            is_readable && !is_halted && inputs.config.len() <= names::MAX_PINNED_NAME;
+        store.amend_delivery(config, |known| {
+            (known.restarts, known.may_restart) = (restarts.clone(), may_restart);
+        });
+        if has_failed && outcome != RestartOutcome::of(&before.restarts, &head.hash) {
+            return Ok(Some(Duration::ZERO));
+        }
+        // The next run grants the revision that has become due.
+        if !is_granted && restarts != before.restarts {
+            return Ok(Some(STATUS_INTERVAL));
+        }
+        let next = inputs.next(&restarts);
+        if !may_restart || next.is_empty() {
+            let left = restarts.iter().filter_map(|r| inputs.time_left(r)).min();
+            return Ok(left.map(|left| left.min(LONGEST_WAIT)));
+        }
+        for restart in next {
+            if let Some(template) = inputs.template(&restart.workload) {
+                self.restart(&restart.workload, template).await?;
+            }
+        }
+        Ok(Some(STATUS_INTERVAL))
+    }
+
+    /// Whether the accounts of `spec.access`, if any, may read the log entry of a revision.
+    fn is_granted(&self, revision: i64) -> bool {
+        let access = self.config.spec.access.as_ref();
+        let cached = self.operator.store.access(&Key::of(self.config));
+        access.is_none_or(|access| access.service_accounts.is_empty())
+            || cached.is_some_and(|(cached, _)| {
+                cached.of.2.contains(&revision)
+                    && cached.status.is_some_and(|status| status.granted)
+            })
+    }
+
+    /// Pins the due revisions of all configs by one write, unless the workload has changed.
+    async fn restart(&self, workload: &WorkloadRef, template: &Template) -> Result<(), ApiError> {
+        let (store, key) = (&self.operator.store, Key::of(self.config));
+        let due = store.due_pins(&key.namespace, template);
+        if due.iter().all(|(config, _)| *config != key.name) {
+            return Ok(());
+        }
+        let pins: BTreeMap<_, _> = due
+            .iter()
+            .map(|(config, revision)| (names::pin(config), revision.to_string()))
+            .collect();
+        let patch = json!({
+            "metadata": {"uid": template.uid, "resourceVersion": template.version.to_string()},
+            "spec": {"template": {"metadata": {"annotations": pins}}},
+        });
+        match self.send(workload, Some(&patch)).await {
+            Err(error) if error.code() == Some(409) => self.send(workload, None).await,
+            sent => sent.inspect_err(|error| {
+                store.amend_delivery(self.config, |known| {
+                    for restart in known.restarts.iter_mut().filter(|r| r.uid == template.uid) {
+                        restart.message = Some(format!("{:.512}", error.to_string()));
+                    }
+                });
+            }),
+        }
+    }
+
+    /// Patches a workload, or reads it by quorum, and records the response.
+    async fn send(&self, workload: &WorkloadRef, patch: Option<&Value>) -> Result<(), ApiError> {
+        let (operator, kind) = (self.operator, TemplateKind::Workload(workload.kind));
+        let key = Key {
+            name: workload.name.clone(),
+            ..Key::of(self.config)
+        };
+        let collection = Request::new(api(operator, Some(&key.namespace), kind).resource_url());
+        let params = PatchParams::apply("quorate-operator");
+        let (verb, request) = match patch {
+            Some(patch) => (
+                "patch",
+                collection.patch(&key.name, &params, &Patch::Merge(patch)),
+            ),
+            None => ("get", collection.get(&key.name, &GetParams::default())),
+        };
+        let response = async {
+            let request = request.map_err(kube::Error::BuildRequest)?;
+            operator.client.request(request).await
+        };
+        match found(call(|| format!("{verb} {workload}"), response).await)? {
+            Some(object) => record(operator, kind, &object),
+            None => operator.store.template_changed(kind, &key, None),
+        }
+        Ok(())
+    }
+}

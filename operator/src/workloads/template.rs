@@ -1,0 +1,196 @@
+//! Reads the few fields of a workload that restarts and pins need. Pure.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::{apis::meta::v1::Time, util::intstr::IntOrString};
+use quorate_crds::{WorkloadKind, names};
+use serde::Deserialize;
+
+use crate::store::{Availability, Template, TemplateKind};
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Object {
+    metadata: Metadata,
+    spec: Spec,
+    status: Status,
+    /// A `ControllerRevision` has a part of its workload here.
+    data: Option<Box<Object>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Metadata {
+    uid: String,
+    resource_version: String,
+    generation: i64,
+    creation_timestamp: Option<Time>,
+    annotations: BTreeMap<String, String>,
+    owner_references: Vec<Owner>,
+}
+
+#[derive(Deserialize)]
+struct Owner {
+    uid: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Spec {
+    replicas: Option<i64>,
+    paused: bool,
+    template: Option<PodTemplate>,
+    update_strategy: UpdateStrategy,
+    /// With it, an Argo Rollout takes the template of a Deployment.
+    workload_ref: Option<serde::de::IgnoredAny>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct PodTemplate {
+    metadata: Metadata,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct UpdateStrategy {
+    r#type: String,
+    rolling_update: RollingUpdate,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct RollingUpdate {
+    partition: i64,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Status {
+    /// Argo writes it as a string.
+    observed_generation: Option<IntOrString>,
+    phase: String,
+    #[serde(alias = "currentNumberScheduled")]
+    replicas: i64,
+    #[serde(alias = "updatedNumberScheduled")]
+    updated_replicas: i64,
+    #[serde(alias = "numberAvailable")]
+    available_replicas: i64,
+    desired_number_scheduled: Option<i64>,
+}
+
+/// Reads an object. Returns `None` if it has no readable pod template, or is a version of a
+/// template without pins.
+pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
+    let object: Object = serde_json::from_str(json).ok()?;
+    let spec = &object.data.as_deref().unwrap_or(&object).spec;
+    let pods = spec
+        .template
+        .as_ref()
+        .filter(|_| spec.workload_ref.is_none())?;
+    let pins = pods.metadata.annotations.iter().filter_map(|(key, value)| {
+        let config = key.strip_prefix(names::PIN_PREFIX)?;
+        Some((config.to_owned(), names::pinned_revision(value)?))
+    });
+    let metadata = &object.metadata;
+    let mut template = Template {
+        uid: metadata.uid.clone(),
+        version: metadata.resource_version.parse().ok()?,
+        // The API server accepts any text as the uid of an owner.
+        owner: metadata
+            .owner_references
+            .first()
+            .map(|of| format!("{:.36}", of.uid)),
+        created_at: metadata.creation_timestamp.as_ref().map(|time| time.0),
+        pins: pins.collect(),
+        pods: (kind == TemplateKind::ReplicaSet).then_some(object.status.replicas),
+        ..Template::default()
+    };
+    let TemplateKind::Workload(kind) = kind else {
+        return Some(template).filter(|template| !template.pins.is_empty());
+    };
+    if let Some(configs) = metadata.annotations.get(names::RESTART_ON) {
+        template.restart_on = configs
+            .split(',')
+            .map(|name| name.trim().to_owned())
+            .filter(|name| !name.is_empty())
+            .collect();
+    }
+    template.availability = availability(kind, &object);
+    Some(template)
+}
+
+/// Judges as `kubectl rollout status` does.
+fn availability(kind: WorkloadKind, object: &Object) -> Availability {
+    let Object { spec, status, .. } = object;
+    let observed = match &status.observed_generation {
+        Some(IntOrString::Int(number)) => Some(i64::from(*number)),
+        Some(IntOrString::String(text)) => text.parse().ok(),
+        None => None,
+    };
+    let desired = status
+        .desired_number_scheduled
+        .or(spec.replicas)
+        .unwrap_or(1);
+    let is_complete = if kind == WorkloadKind::Rollout {
+        status.phase == "Healthy"
+    } else {
+        let left_out = spec.update_strategy.rolling_update.partition;
+        status.updated_replicas.saturating_add(left_out) >= desired.max(status.replicas)
+            && status.available_replicas >= desired
+    };
+    if observed < Some(object.metadata.generation) {
+        Availability::Progressing
+    } else if is_complete {
+        Availability::Available
+    } else if spec.paused || status.phase == "Paused" || spec.update_strategy.r#type == "OnDelete" {
+        Availability::Paused
+    } else {
+        Availability::Progressing
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Availability::*, WorkloadKind::*, *};
+
+    #[test]
+    fn long_owners_and_empty_names_are_not_kept() {
+        let object = serde_json::json!({"spec": {"template": {}}, "metadata": {
+            "resourceVersion": "1", "ownerReferences": [{"uid": "u".repeat(9999)}],
+            "annotations": {names::RESTART_ON: ",, web,"}}});
+        let template = parse(TemplateKind::Workload(Deployment), &object.to_string()).unwrap();
+        assert_eq!(template.owner.unwrap().len(), 36);
+        assert_eq!(template.restart_on, ["web"]);
+    }
+
+    #[test]
+    fn each_kind_is_judged_by_its_own_status() {
+        let one_of_two = r#"2, "replicas": 2, "updatedReplicas": 1, "availableReplicas": 2"#;
+        let partition = r#", "updateStrategy": {"rollingUpdate": {"partition": 1}}"#;
+        #[rustfmt::skip]
+        let cases = [
+            (Deployment, "", r#"2, "updatedReplicas": 2, "availableReplicas": 2"#, Available),
+            (Deployment, "", r#"1, "updatedReplicas": 2, "availableReplicas": 2"#, Progressing),
+            (Deployment, "", r#"2, "replicas": 3, "updatedReplicas": 2, "availableReplicas": 2"#, Progressing),
+            (Deployment, r#", "paused": true"#, one_of_two, Paused),
+            (StatefulSet, "", one_of_two, Progressing),
+            (StatefulSet, partition, one_of_two, Available),
+            (StatefulSet, r#", "updateStrategy": {"type": "OnDelete"}"#, one_of_two, Paused),
+            (DaemonSet, "", r#"2, "desiredNumberScheduled": 3, "updatedNumberScheduled": 3, "numberAvailable": 2"#, Progressing),
+            (DaemonSet, "", r#"2, "desiredNumberScheduled": 3, "updatedNumberScheduled": 3, "numberAvailable": 3"#, Available),
+            (Rollout, "", r#""1", "phase": "Healthy""#, Progressing),
+            (Rollout, "", r#""2", "phase": "Healthy""#, Available),
+            (Rollout, "", r#""2", "phase": "Paused""#, Paused),
+        ];
+        for (kind, spec, status, expected) in cases {
+            let json = format!(
+                r#"{{"metadata": {{"generation": 2, "resourceVersion": "1"}},
+                "spec": {{"replicas": 2, "template": {{}}{spec}}},
+                "status": {{"observedGeneration": {status}}}}}"#
+            );
+            let template = parse(TemplateKind::Workload(kind), &json).unwrap();
+            assert_eq!(template.availability, expected, "{json}");
+        }
+    }
+}

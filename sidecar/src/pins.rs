@@ -1,0 +1,46 @@
+//! Reads the revisions that this pod is pinned to, from its annotations.
+//!
+//! They come from a file of the downward API, since a restart changes nothing of a pod template but
+//! an annotation, also in manifests that were injected ahead.
+
+use std::{collections::BTreeMap, fs, io, path::Path};
+
+use anyhow::Context;
+use quorate_crds::names;
+
+/// Returns the pinned revisions by config. Without the file, there are none.
+///
+/// # Errors
+/// The file or a pin cannot be read. Following the head instead would give the pod other files.
+pub fn read(path: &Path) -> anyhow::Result<BTreeMap<String, i64>> {
+    match fs::read_to_string(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
+        text => parse(&text.with_context(|| format!("cannot read {}", path.display()))?),
+    }
+}
+
+/// Parses lines of the form `KEY="VALUE"`, in which kubelet has escaped all line breaks.
+fn parse(text: &str) -> anyhow::Result<BTreeMap<String, i64>> {
+    text.lines()
+        .filter_map(|line| line.strip_prefix(names::PIN_PREFIX)?.split_once('='))
+        .map(|(config, value)| {
+            let revision = names::pinned_revision(value.trim_matches('"'))
+                .with_context(|| format!("{} must be a revision such as 7", names::pin(config)))?;
+            Ok((config.to_owned(), revision))
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse;
+
+    #[test]
+    fn only_a_revision_number_is_a_pin() {
+        let text = "quorate.io/revision=\"web=3\"\nquorate.io/revision.web=\"7\"";
+        assert_eq!(parse(text).unwrap(), [("web".to_owned(), 7)].into());
+        for value in ["", "0", "07", "+7", "latest"] {
+            assert!(parse(&format!("quorate.io/revision.web=\"{value}\"")).is_err());
+        }
+    }
+}

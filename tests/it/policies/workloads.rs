@@ -1,0 +1,215 @@
+//! Outputs, restarts and pins give nobody a right: neither their writers nor the operator.
+
+use quorate_harness::{
+    test_env::{TestEnv, condition},
+    wait::wait_for,
+};
+use serde_json::{Value, json};
+
+use super::{INLINE, OPERATOR, UNSERVED, assert_denied, create, grant, shared};
+
+const AS_DEV: [&str; 2] = ["--as=dev", "--dry-run=server"];
+const GET_HEAD: &str =
+    "{apiGroups: [''], resources: [secrets], resourceNames: [web.quorate], verbs: [get]}";
+
+fn config(env: &TestEnv<'_>, more: &str) -> Value {
+    serde_yaml::from_str(&env.config("web", &format!("{{{INLINE}, {more}}}"))).unwrap()
+}
+
+/// A workload without pods, on a cluster without nodes.
+fn workload(kind: &str) -> Value {
+    let labels = json!({"app": kind});
+    let mut workload = json!({"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "app"},
+        "spec": {"selector": {"matchLabels": labels}, "template": {
+            "metadata": {"labels": labels},
+            "spec": {"containers": [{"name": "app", "image": "none"}]}}}});
+    if kind != "DaemonSet" {
+        workload["spec"]["replicas"] = json!(0);
+    }
+    workload
+}
+
+/// Waits until `dev` gets this error, or none: grants and policies apply with a delay.
+async fn until_dev_gets(env: &TestEnv<'_>, object: &Value, error: Option<&str>) {
+    wait_for(&format!("{error:?} for {object}"), || async {
+        match (create(env, &env.namespace, &AS_DEV, object), error) {
+            (Ok(()), None) => Ok(()),
+            (Err(message), Some(error)) if message.contains(error) => Ok(()),
+            (other, _) => Err(format!("{other:?}")),
+        }
+    })
+    .await
+    .unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn outputs_and_restarts_need_the_writers_rights() {
+    let cluster = &shared().await.cluster;
+    let env = TestEnv::new(cluster);
+    let output = |kind| {
+        config(
+            &env,
+            &format!("outputs: [{{kind: {kind}, name: o, files: [{{path: f.yaml}}]}}]"),
+        )
+    };
+    let own = "{apiGroups: [quorate.io], resources: ['*'], verbs: [create]}, \
+        {apiGroups: [''], resources: [configmaps], verbs: [create, update]}";
+    grant(&env, "own", own, &["--user=dev"]);
+    let cases = [
+        (output("ConfigMap"), "Secret web.quorate", GET_HEAD),
+        (
+            output("Secret"),
+            "you may not create Secrets",
+            "{apiGroups: [''], resources: [secrets], verbs: [create, update]}",
+        ),
+        (
+            config(
+                &env,
+                "restart: {workloads: [{kind: StatefulSet, name: db}]}",
+            ),
+            "a workload that you may not patch",
+            "{apiGroups: [apps], resources: [statefulsets], resourceNames: [db], verbs: [patch]}",
+        ),
+    ];
+    for (index, (config, error, right)) in cases.iter().enumerate() {
+        until_dev_gets(&env, config, Some(error)).await;
+        grant(&env, &format!("right-{index}"), right, &["--user=dev"]);
+        until_dev_gets(&env, config, None).await;
+    }
+    for (fields, error) in [
+        (
+            "kind: Secret, name: o, type: kubernetes.io/service-account-token",
+            "outputs[0].type",
+        ),
+        ("kind: Secret, name: db.quorate-r1", "Quorate's own Secrets"),
+        (
+            "kind: ConfigMap, name: o, type: Opaque",
+            "type requires kind Secret",
+        ),
+        (
+            "kind: Secret, name: o, labels: {quorate.io/kind: head}",
+            "labels that begin",
+        ),
+    ] {
+        let config = config(
+            &env,
+            &format!("outputs: [{{{fields}, variablesFrom: a.env}}]"),
+        );
+        until_dev_gets(&env, &config, Some(error)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pin_needs_the_right_to_get_the_head() {
+    let cluster = &shared().await.cluster;
+    let env = TestEnv::new(cluster);
+    grant(
+        &env,
+        "own",
+        "{apiGroups: [apps], resources: ['*'], verbs: [create]}",
+        &["--user=dev"],
+    );
+    let pinned = |kind, revision| {
+        let mut object = workload(kind);
+        object["spec"]["template"]["metadata"]["annotations"] =
+            json!({"quorate.io/revision.web": revision});
+        object
+    };
+    let version = |data: Value| {
+        json!({"apiVersion": "apps/v1", "kind": "ControllerRevision", "metadata": {"name": "a"},
+            "revision": 1, "data": data})
+    };
+    let mut restarted = workload("Deployment");
+    restarted["metadata"]["annotations"] = json!({"quorate.io/restart-on": "web"});
+    let attempts = [
+        pinned("Deployment", "1"),
+        pinned("ReplicaSet", "1"),
+        version(pinned("StatefulSet", "1")),
+        restarted,
+    ];
+    for attempt in &attempts {
+        until_dev_gets(&env, attempt, Some("its published Secret, web.quorate")).await;
+    }
+    // Other controllers store data of any shape.
+    let odd = [
+        json!({"spec": {"template": "a"}}),
+        json!({"spec": {"template": {"metadata": {"annotations": null}}}}),
+    ];
+    for harmless in odd.map(version).into_iter().chain([workload("Deployment")]) {
+        assert_eq!(create(&env, &env.namespace, &AS_DEV, &harmless), Ok(()));
+    }
+    grant(&env, "head", GET_HEAD, &["--user=dev"]);
+    for attempt in &attempts {
+        until_dev_gets(&env, attempt, None).await;
+    }
+    until_dev_gets(
+        &env,
+        &pinned("Deployment", "new"),
+        Some("must be a revision"),
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_operator_writes_only_outputs_and_pins() {
+    let cluster = &shared().await.cluster;
+    let env = TestEnv::new(cluster);
+    let kinds = ["Deployment", "StatefulSet", "DaemonSet"];
+    let workloads = json!({"apiVersion": "v1", "kind": "List", "items": kinds.map(workload)});
+    env.apply(&workloads.to_string());
+    let mut config = config(
+        &env,
+        "access: {serviceAccounts: [web]}, outputs: [{kind: ConfigMap, name: o, files: [{path: f.yaml}]}, \
+         {kind: Secret, name: o, type: kubernetes.io/basic-auth, files: [{path: f.yaml, key: password}]}]",
+    );
+    let named = kinds.map(|kind| json!({"kind": kind, "name": "app"}));
+    config["spec"]["restart"] = json!({"settleTime": "0s", "workloads": named});
+    for (x, pins) in [("one", 0), ("two", 3)] {
+        config["spec"]["layers"][0]["inline"]["x"] = json!(x);
+        env.apply(&config.to_string());
+        env.until("web", "outputs and restarts", |config| {
+            let conditions = ["OutputsWritten", "WorkloadsRestarted", "AccessGranted"];
+            conditions
+                .iter()
+                .all(|type_| condition(config, type_)["status"] == "True")
+                && config["status"]["pins"].as_array().map_or(0, Vec::len) == pins
+        })
+        .await;
+    }
+    let written = env.kubectl(&["get", "configmap/o", "-o=jsonpath={.data}"]);
+    assert!(written.unwrap().contains("x: two"));
+
+    create(&env, UNSERVED, &[], &workload("Deployment")).unwrap();
+    let options = ["--as", OPERATOR, "--dry-run=server"];
+    for patch in [
+        "{spec: {replicas: 1}}",
+        "{spec: {template: {spec: {serviceAccountName: admin}}}}",
+        "{spec: {template: {metadata: {labels: {a: b}}}}}",
+        "{spec: {template: {metadata: {annotations: {quorate.io/config: db}}}}}",
+        "{metadata: {finalizers: [a.b/c]}}",
+        "{metadata: {annotations: {a: b}}}",
+    ] {
+        let patch = serde_yaml::from_str::<Value>(patch).unwrap().to_string();
+        let attempt = |namespace| {
+            cluster.kubectl(
+                &[
+                    &["-n", namespace, "patch", "deployment/app", "-p", &patch],
+                    &options[..],
+                ]
+                .concat(),
+            )
+        };
+        let message = assert_denied("restarts", attempt(&env.namespace));
+        assert!(message.contains("may only change"), "{message}");
+        attempt(UNSERVED).unwrap();
+    }
+    let written = env.get("secret", "o");
+    let token = json!({"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/service-account-token",
+        "metadata": {"name": "token", "annotations": {"kubernetes.io/service-account.name": "default"},
+            "labels": written["metadata"]["labels"], "ownerReferences": written["metadata"]["ownerReferences"]}});
+    let unowned = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "unowned"}});
+    for object in [token, unowned] {
+        assert_denied("operator", create(&env, &env.namespace, &options, &object));
+        create(&env, UNSERVED, &options, &object).unwrap();
+    }
+}

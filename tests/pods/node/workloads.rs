@@ -1,0 +1,71 @@
+//! Outputs, restarts and pins, as the pods of docs/examples/restart.yaml see them.
+
+use quorate_harness::{Cluster, node::BUSYBOX, programs, wait::wait_for};
+
+use super::{TestApp, cluster};
+
+const EXAMPLE: &str = include_str!("../../../docs/examples/restart.yaml");
+
+/// Waits until the only pod has started with this variable and this file.
+async fn started_with(app: &TestApp, cluster: &Cluster, variable: &str, file: &str) {
+    let expected = format!("{variable}, greeting: {file}\n");
+    wait_for(&expected, || async {
+        let pods = app.pods(cluster)?;
+        let [pod] = &pods[..] else {
+            return Err(format!("{pods:?}"));
+        };
+        match app.kubectl(cluster, &["logs", &pod.name, "-c", "app"]) {
+            Ok(log) if log == expected => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    })
+    .await
+    .unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_restart_and_roll_back_with_the_code() {
+    let Some(cluster) = cluster().await else {
+        return;
+    };
+    let app = TestApp::new(&cluster);
+    let (config, deployment) = EXAMPLE.split_once("---\n").unwrap();
+    app.apply(&cluster, config);
+    app.status(&cluster, "the output", |status| {
+        status["outputs"][0]["revision"] == 1
+    })
+    .await;
+    app.apply(&cluster, &deployment.replace("busybox:1.37", BUSYBOX));
+    started_with(&app, &cluster, "hello", "hello").await;
+    for greeting in ["two", "three"] {
+        app.apply(&cluster, &config.replace("hello", greeting));
+        started_with(&app, &cluster, greeting, greeting).await;
+    }
+
+    // Files come back with the template. An output has one name, and stays with the head.
+    app.kubectl(&cluster, &["rollout", "undo", "deployment/web"])
+        .unwrap();
+    started_with(&app, &cluster, "three", "two").await;
+    app.status(&cluster, "the undo to be left alone", |status| {
+        status["restarts"][0]["state"] == "Held"
+            && status["pods"]["summary"] == "0/0 (1 pinned)"
+            && status["pins"][0]["pods"] == 0
+    })
+    .await;
+    let plugin = programs::path_of("kubectl-quorate").unwrap();
+    let arguments = ["status", "web", "-n", &app.namespace];
+    let shown =
+        quorate_harness::cluster::kubectl(&plugin, &cluster.kubeconfig(0), &arguments).unwrap();
+    let rows: Vec<String> = shown
+        .lines()
+        .filter(|line| line.starts_with("ReplicaSet/web-"))
+        .map(|line| {
+            line.split_whitespace()
+                .skip(1)
+                .collect::<Vec<_>>()
+                .join(" ")
+        })
+        .collect();
+    assert_eq!(rows, ["3 0", "2 1"], "{shown}");
+    app.close(&cluster);
+}
