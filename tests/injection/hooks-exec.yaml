@@ -145,6 +145,9 @@ spec:
           - fieldRef:
               fieldPath: metadata.namespace
             path: namespace
+          - fieldRef:
+              fieldPath: metadata.annotations
+            path: annotations
   - image:
       pullPolicy: IfNotPresent
       reference: shop/tools:1

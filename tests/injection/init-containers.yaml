@@ -149,3 +149,6 @@ spec:
           - fieldRef:
               fieldPath: metadata.namespace
             path: namespace
+          - fieldRef:
+              fieldPath: metadata.annotations
+            path: annotations

@@ -150,5 +150,8 @@ spec:
           - fieldRef:
               fieldPath: metadata.namespace
             path: namespace
+          - fieldRef:
+              fieldPath: metadata.annotations
+            path: annotations
   - emptyDir: {}
     name: run

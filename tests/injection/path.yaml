@@ -131,3 +131,6 @@ spec:
           - fieldRef:
               fieldPath: metadata.namespace
             path: namespace
+          - fieldRef:
+              fieldPath: metadata.annotations
+            path: annotations

@@ -129,3 +129,6 @@ spec:
           - fieldRef:
               fieldPath: metadata.namespace
             path: namespace
+          - fieldRef:
+              fieldPath: metadata.annotations
+            path: annotations

@@ -1,4 +1,4 @@
-# The operator's annotation is valid.
+# The operator's annotations are valid.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -7,6 +7,7 @@ metadata:
   annotations:
     quorate.io/config: web
     quorate.io/revision: "7"
+    quorate.io/revision.web: "7"
 spec:
   containers:
   - {name: web, image: nginx}
@@ -17,6 +18,7 @@ metadata:
   annotations:
     quorate.io/config: web
     quorate.io/revision: "7"
+    quorate.io/revision.web: "7"
   labels:
     app: web
     quorate.io/inject: "true"
@@ -131,3 +133,6 @@ spec:
           - fieldRef:
               fieldPath: metadata.namespace
             path: namespace
+          - fieldRef:
+              fieldPath: metadata.annotations
+            path: annotations

@@ -148,6 +148,9 @@ spec:
           - fieldRef:
               fieldPath: metadata.namespace
             path: namespace
+          - fieldRef:
+              fieldPath: metadata.annotations
+            path: annotations
   - emptyDir: {}
     name: cache
   - configMap:

@@ -47,9 +47,11 @@
 # The reasons why the pod cannot get a sidecar.
 - name: problems
   expression: >-
-    variables.annotations.transformList(name, _, !(name in ['config', 'tools-volume', 'check-http', 'check-exec', 'notify-http',
+    variables.annotations.transformList(name, _, !name.startsWith('revision.') && !(name in ['config', 'tools-volume', 'check-http', 'check-exec', 'notify-http',
     'notify-signal', 'notify-exec', 'hook-timeout', 'api', 'revision', 'fencing-token'] || name in variables.settings), name).sort()
     .map(name, 'quorate.io/' + name + ' is not an injection annotation')
+    + variables.annotations.transformList(name, text, name.startsWith('revision.') && !text.matches('^[1-9][0-9]{0,17}$'), name).sort()
+    .map(name, 'quorate.io/' + name + ' must be a revision such as 7')
     + variables.invalidQuantities.map(name, 'quorate.io/' + name + ' must be a quantity such as '
     + (name.startsWith('cpu-') ? '500m' : '64Mi'))
     + (variables.invalidQuantities.size() > 0 ? [] :

@@ -44,7 +44,9 @@ spec:
         Object.spec.volumes.projected.sources{
         downwardAPI: Object.spec.volumes.projected.sources.downwardAPI{items: [
         Object.spec.volumes.projected.sources.downwardAPI.items{path: 'namespace',
-        fieldRef: Object.spec.volumes.projected.sources.downwardAPI.items.fieldRef{fieldPath: 'metadata.namespace'}}]}}]}}},
+        fieldRef: Object.spec.volumes.projected.sources.downwardAPI.items.fieldRef{fieldPath: 'metadata.namespace'}},
+        Object.spec.volumes.projected.sources.downwardAPI.items{path: 'annotations',
+        fieldRef: Object.spec.volumes.projected.sources.downwardAPI.items.fieldRef{fieldPath: 'metadata.annotations'}}]}}]}}},
         JSONPatch{op: 'add', path: '/spec/volumes/0', value: Object.spec.volumes{
         name: 'quorate',
         emptyDir: Object.spec.volumes.emptyDir{medium: 'Memory', sizeLimit: variables.settings['volume-size']}}}]

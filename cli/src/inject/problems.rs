@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_crds::names::pinned_revision;
 use regex::Regex;
 use serde_json::Value;
 
@@ -29,6 +30,9 @@ const OTHERS: [&str; 11] = [
 /// Paths that the system or the sidecar uses.
 const RESERVED: [&str; 5] = ["/dev", "/proc", "/sys", "/tools", TOKEN_PATH];
 
+/// The start of the annotations that pin a revision.
+const PIN: &str = "revision.";
+
 /// The pattern of a quantity of memory.
 const MEMORY: &str = "[1-9][0-9]{0,11}(Ki|Mi|Gi|k|M|G)?";
 
@@ -36,6 +40,7 @@ const MEMORY: &str = "[1-9][0-9]{0,11}(Ki|Mi|Gi|k|M|G)?";
 #[must_use]
 pub fn of(request: &Request<'_>) -> Vec<InjectionProblem> {
     let mut problems = unknown(request);
+    problems.extend(pins(request));
     problems.extend(quantities(request));
     problems.extend(hooks(request));
     let rules = [
@@ -56,8 +61,19 @@ pub fn of(request: &Request<'_>) -> Vec<InjectionProblem> {
     problems
 }
 
+fn pins(request: &Request<'_>) -> Vec<InjectionProblem> {
+    let pins = request
+        .annotations
+        .keys()
+        .filter(|name| name.starts_with(PIN));
+    pins.filter(|name| request.annotation(name).and_then(pinned_revision).is_none())
+        .map(|name| InjectionProblem::of(name, "must be a revision such as 7"))
+        .collect()
+}
+
 fn unknown(request: &Request<'_>) -> Vec<InjectionProblem> {
-    let is_known = |name: &str| OTHERS.contains(&name) || SETTINGS.contains(&name);
+    let is_known =
+        |name: &str| OTHERS.contains(&name) || SETTINGS.contains(&name) || name.starts_with(PIN);
     let names = request.annotations.keys().filter(|name| !is_known(name));
     names
         .map(|name| InjectionProblem::of(name, "is not an injection annotation"))
