@@ -75,7 +75,7 @@ impl Target<'_> {
             };
             match self.call("create", api.create(&dry_run, &next)).await {
                 Err(OutputError::Api(error)) if error.code() == Some(409) => {
-                    self.delete_version(&old).await?
+                    self.delete_version(&old).await?;
                 }
                 other => drop(other?),
             }

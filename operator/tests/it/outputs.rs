@@ -32,7 +32,7 @@ async fn an_output_has_only_published_content() {
     let _operator = shop.operator().await;
     assert_eq!(data(&shop), json!({"X": "1", "f.yaml": "x: 1\n"}));
     shop.change("web", |spec| {
-        spec["rollout"] = json!({"strategy": "Quorum"})
+        spec["rollout"] = json!({"strategy": "Quorum"});
     })
     .await;
     shop.set(2).await;
@@ -60,7 +60,7 @@ async fn outputs_are_repaired_relabelled_and_deleted() {
     pass(3).await;
     assert_eq!(data(&shop)["X"], "1");
     shop.change("web", |spec| {
-        spec["outputs"][0]["labels"] = json!({"b": "1"})
+        spec["outputs"][0]["labels"] = json!({"b": "1"});
     })
     .await;
     let labels = &shop.api.get(MAP).unwrap()["metadata"]["labels"];
@@ -104,7 +104,7 @@ async fn values_from_secrets_reach_only_secrets() {
         json!({"metadata": {"name": "db", "namespace": "shop"}, "data": {"x": "c2VjcmV0"}});
     shop.api.put(SECRETS, source);
     shop.change("web", |spec| {
-        spec["layers"] = json!([{"name": "a", "secretRef": {"name": "db"}}])
+        spec["layers"] = json!([{"name": "a", "secretRef": {"name": "db"}}]);
     })
     .await;
     shop.shows("OutputsWritten", "file f.env has a value from a Secret");

@@ -55,7 +55,7 @@ impl Shop {
     /// Somebody changes the Deployment `one`.
     fn choose(&self, spec: Value) {
         self.api.edit(&format!("{DEPLOYMENTS}/one"), |object| {
-            object["spec"] = spec
+            object["spec"] = spec;
         });
     }
 
@@ -123,11 +123,11 @@ async fn only_changed_content_restarts_a_workload() {
 async fn workloads_restart_in_order_and_in_turns() {
     let shop = Shop::with_deployments(&["b", "c", "z"]);
     shop.api.edit(&format!("{DEPLOYMENTS}/z"), |z| {
-        z["metadata"]["annotations"] = json!({})
+        z["metadata"]["annotations"] = json!({});
     });
     let named = ["z", "gone"].map(|name| json!({"kind": "Deployment", "name": name}));
     shop.change("web", |spec| {
-        spec["restart"] = json!({"maxConcurrent": 2, "workloads": named})
+        spec["restart"] = json!({"maxConcurrent": 2, "workloads": named});
     })
     .await;
     drop(shop.operator().await);
