@@ -249,8 +249,15 @@ impl<D: Disk> AtomicWriter<D> {
             .create_dir(path)
             .map_err(io_error("mkdir", path))?;
         let folder = File::open(path).map_err(io_error("open", path))?;
+        // The inherited set-group-ID bit gives files the pod's fsGroup, also one that the platform
+        // assigned after the injection.
+        let inherited = folder
+            .metadata()
+            .map_err(io_error("stat", path))?
+            .permissions()
+            .mode();
         self.disk
-            .set_mode(&folder, 0o755)
+            .set_mode(&folder, 0o755 | (inherited & 0o2000))
             .map_err(io_error("chmod", path))
     }
 
