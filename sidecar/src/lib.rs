@@ -32,7 +32,7 @@ use files::{
     disk::{Disk, RealDisk},
 };
 use head::{strong_reads::StrongReads, watcher::HeadWatcher};
-use hooks::notify::Notifier;
+use hooks::notify::{LimitedHook, Notifier};
 use options::Options;
 use report::reporter::Reporter;
 
@@ -50,6 +50,8 @@ pub struct Shared {
     pub hlc: Arc<Hlc>,
     /// Events for the application.
     pub events: events::Events,
+    /// The reload hooks.
+    pub reload_hooks: Vec<LimitedHook>,
     /// Pending strong reads.
     pub strong_reads: StrongReads,
 }
@@ -62,6 +64,11 @@ impl Shared {
         let strong_reads = StrongReads::new(&options.config);
         let (metrics, events) = (metrics::Metrics::default(), events::Events::default());
         Self {
+            reload_hooks: options
+                .reload_hooks()
+                .cloned()
+                .map(LimitedHook::new)
+                .collect(),
             options,
             metrics,
             health,

@@ -4,12 +4,15 @@
 
 use std::{collections::BTreeMap, env, net::SocketAddr, path::PathBuf, time::Duration};
 
-use clap::{CommandFactory, FromArgMatches, builder::Resettable};
+use clap::{CommandFactory, FromArgMatches, builder::Resettable, error::ErrorKind};
 use quorate_crds::Span;
 use quorate_http_server::MAX_CONNECTIONS;
 use quorate_telemetry::LogFormat;
 
-use crate::api::{is_label, listen::Address};
+use crate::{
+    api::{is_label, listen::Address},
+    hooks::reload_hook::{Action, ReloadHook, ReloadHooks},
+};
 
 /// Mirrors the published Secrets (heads) of DistributedConfigs into files. Connects to the API
 /// server of KUBECONFIG, or to that of its own cluster.
@@ -56,24 +59,43 @@ pub struct Options {
     #[arg(long, env = "QUORATE_CHECK_EXEC")]
     pub check_exec: Option<String>,
 
-    /// Pre-publish check: an http:// address that must answer a POST with 2xx before files are
+    /// Pre-publish check: an HTTP(S) address that must answer a POST with 2xx before files are
     /// published.
     #[arg(long, env = "QUORATE_CHECK_HTTP")]
     pub check_http: Option<http::Uri>,
 
-    /// Reload hook: an http:// address that gets a POST after each change.
-    #[arg(long, env = "QUORATE_NOTIFY_HTTP")]
-    pub notify_http: Option<http::Uri>,
+    /// Folder with the credentials of --check-http: the files ca.crt, and token or username and
+    /// password.
+    #[arg(long, env = "QUORATE_CHECK_CREDENTIALS", value_name = "FOLDER")]
+    pub check_credentials: Option<PathBuf>,
+
+    /// Reload hook: an HTTP(S) address that gets a POST after each change. Each line of a reload
+    /// hook's option is one hook. It may begin with the configs or files that it is for:
+    /// "db, web/*.conf -> ACTION".
+    #[arg(long, env = "QUORATE_NOTIFY_HTTP", value_parser = ReloadHooks::parser(Action::Http))]
+    pub notify_http: Vec<ReloadHooks>,
+
+    /// Folder with the credentials of --notify-http, as for --check-credentials.
+    #[arg(long, env = "QUORATE_NOTIFY_CREDENTIALS", value_name = "FOLDER")]
+    pub notify_credentials: Option<PathBuf>,
 
     /// Reload hook: a signal to send after each change, and the program that gets it, such as
     /// HUP:nginx. The pod must set shareProcessNamespace.
-    #[arg(long, env = "QUORATE_NOTIFY_SIGNAL")]
-    pub notify_signal: Option<SignalTo>,
+    #[arg(long, env = "QUORATE_NOTIFY_SIGNAL", value_parser = ReloadHooks::parser(Action::Signal))]
+    pub notify_signal: Vec<ReloadHooks>,
 
     /// Reload hook: a program to run after each change. Its environment has QUORATE_CONFIG and
     /// QUORATE_REVISION.
-    #[arg(long, env = "QUORATE_NOTIFY_EXEC")]
-    pub notify_exec: Option<String>,
+    #[arg(long, env = "QUORATE_NOTIFY_EXEC", value_parser = ReloadHooks::parser(Action::Exec))]
+    pub notify_exec: Vec<ReloadHooks>,
+
+    /// Time from a change to its reload hooks. Changes of the config in that time join the call.
+    #[arg(long, env = "QUORATE_NOTIFY_DELAY", default_value = "0s")]
+    pub notify_delay: Span,
+
+    /// Shortest time between two calls of one reload hook.
+    #[arg(long, env = "QUORATE_NOTIFY_INTERVAL", default_value = "0s")]
+    pub notify_interval: Span,
 
     /// Time limit of each check and reload hook, from 1s to 45s.
     #[arg(long, env = "QUORATE_HOOK_TIMEOUT", default_value = "10s", value_parser = hook_timeout)]
@@ -124,10 +146,46 @@ impl Options {
             _ => arg,
         });
         let matches = command.get_matches();
-        Self {
+        let options = Self {
             salt: quorate_client::random_seed(),
             ..Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+        };
+        if let Some(problem) = options.hook_problem() {
+            Self::command()
+                .error(ErrorKind::ValueValidation, problem)
+                .exit();
         }
+        options
+    }
+
+    /// Returns all reload hooks.
+    pub fn reload_hooks(&self) -> impl Iterator<Item = &ReloadHook> {
+        let lists = [&self.notify_http, &self.notify_signal, &self.notify_exec];
+        lists.into_iter().flatten().flat_map(|hooks| &hooks.0)
+    }
+
+    /// Finds what the parser of one value cannot: it sees no other option, and its errors repeat
+    /// the value, which may have a password.
+    fn hook_problem(&self) -> Option<String> {
+        let addresses = self.reload_hooks().filter_map(|hook| match &hook.action {
+            Action::Http(uri) => Some(uri),
+            Action::Signal(_) | Action::Exec(_) => None,
+        });
+        let mut hosts = addresses
+            .chain(&self.check_http)
+            .filter_map(http::Uri::authority);
+        if hosts.any(|host| host.as_str().contains('@')) {
+            return Some(
+                "the address of a hook must not contain credentials: use --notify-credentials or \
+                 --check-credentials"
+                    .into(),
+            );
+        }
+        let mut named = self.reload_hooks().flat_map(ReloadHook::configs);
+        let unknown = named.find(|name| !self.config.iter().any(|config| config == name))?;
+        Some(format!(
+            "a reload hook is for the config {unknown}, which --config does not name"
+        ))
     }
 }
 

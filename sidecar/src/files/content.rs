@@ -328,7 +328,8 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             hooks::exec(command, &payload, options.hook_timeout).await?;
         }
         if let Some(uri) = &options.check_http {
-            hooks::post(uri, &payload, options.hook_timeout).await?;
+            let credentials = options.check_credentials.as_deref();
+            hooks::post(uri, credentials, &payload, options.hook_timeout).await?;
         }
         Ok(())
     }

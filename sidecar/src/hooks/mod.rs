@@ -1,19 +1,18 @@
 //! The user's hooks: pre-publish checks and reload hooks.
 
+mod credentials;
 pub mod notify;
+mod pattern;
+mod post;
+pub mod reload_hook;
+mod tls;
 
-use std::{collections::BTreeSet, fmt::Display, fs, path::Path, process::Stdio, time::Duration};
+pub use post::post;
 
-use http::{Request, Uri};
-use http_body_util::Full;
-use hyper::body::Bytes;
+use std::{collections::BTreeSet, fs, path::Path, process::Stdio, time::Duration};
+
 use rustix::process::{Pid, kill_process};
-use tokio::{
-    net::TcpStream,
-    process::Command,
-    task::spawn_blocking,
-    time::{Instant, timeout, timeout_at},
-};
+use tokio::{process::Command, task::spawn_blocking, time::timeout};
 
 use crate::{files::atomic_writer::FileSet, options::SignalTo};
 
@@ -98,84 +97,6 @@ pub async fn exec(
             "{program} ended with {status}"
         ))),
     }
-}
-
-/// Posts the payload as JSON to an `http://` address of this pod, which must answer 2xx.
-///
-/// # Errors
-/// The answer's status, or why there is no answer.
-pub async fn post(
-    uri: &Uri,
-    payload: &HookPayload<'_>,
-    time_limit: Duration,
-) -> Result<(), HookError> {
-    let deadline = Instant::now() + time_limit;
-    let unreachable =
-        |why: &dyn Display| HookError::Unavailable(format!("{uri} cannot be reached: {why}"));
-    let connected = timeout_at(deadline, connect(uri)).await;
-    let stream = connected
-        .map_err(|_| unreachable(&format!("no connection within {} s", time_limit.as_secs())))?
-        .map_err(|error| unreachable(&error))?;
-    let response = timeout_at(deadline, exchange(stream, uri, payload)).await;
-    let status = response
-        .map_err(|_| {
-            HookError::NoAnswer(format!(
-                "{uri} did not answer within {} s",
-                time_limit.as_secs()
-            ))
-        })?
-        .map_err(|error| HookError::NoAnswer(format!("{uri} gave no answer: {error}")))?;
-    if status.is_success() {
-        Ok(())
-    } else {
-        Err(HookError::Rejected(format!("{uri} answered {status}")))
-    }
-}
-
-async fn connect(uri: &Uri) -> anyhow::Result<TcpStream> {
-    anyhow::ensure!(uri.scheme_str() == Some("http"), "only http:// is possible");
-    let authority = uri
-        .authority()
-        .ok_or_else(|| anyhow::anyhow!("the address has no host"))?;
-    // Brackets enclose an IPv6 address in a URI only.
-    let host = authority
-        .host()
-        .trim_start_matches('[')
-        .trim_end_matches(']');
-    Ok(TcpStream::connect((host, authority.port_u16().unwrap_or(80))).await?)
-}
-
-async fn exchange(
-    stream: TcpStream,
-    uri: &Uri,
-    payload: &HookPayload<'_>,
-) -> anyhow::Result<http::StatusCode> {
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(hyper_util::rt::TokioIo::new(stream)).await?;
-    let body = serde_json::json!({
-        "config": payload.config,
-        "namespace": payload.namespace,
-        "revision": payload.revision,
-        "hash": payload.hash,
-        "changed": payload.changed,
-        "staged": payload.staged,
-    });
-    let request = Request::post(uri.path_and_query().map_or("/", |path| path.as_str()))
-        .header(
-            "host",
-            uri.authority().map_or("", |authority| authority.as_str()),
-        )
-        .header("content-type", "application/json")
-        .body(Full::new(Bytes::from(body.to_string())))?;
-    // The connection ends when the sender is dropped with the response.
-    let exchange = async move {
-        sender
-            .send_request(request)
-            .await
-            .map(|answer| answer.status())
-    };
-    let (status, _) = tokio::join!(exchange, connection);
-    Ok(status?)
 }
 
 /// Sends a signal to every process with the program's name.

@@ -373,7 +373,7 @@ async fn hook_errors_are_distinguished() {
     let exec_within =
         async |limit, command: &str| hooks::exec(command, &payload, limit).await.unwrap_err();
     let post_within = async |limit, uri: &str| {
-        hooks::post(&uri.parse().unwrap(), &payload, limit)
+        hooks::post(&uri.parse().unwrap(), None, &payload, limit)
             .await
             .unwrap_err()
     };
@@ -442,7 +442,7 @@ async fn hook_errors_are_distinguished() {
         post(&format!("http://{gone}/")).await,
         "cannot be reached: Connection refused",
     );
-    unavailable(post("https://localhost/").await, "only http:// is possible");
+    unavailable(post("ftp://localhost/").await, "only http:// and https://");
 }
 
 #[test]

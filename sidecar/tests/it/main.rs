@@ -9,6 +9,8 @@ mod crash;
 mod head_reads;
 mod head_watcher;
 mod hooks;
+mod hooks_https;
+mod hooks_timing;
 mod pins;
 mod reporter;
 mod rollout;

@@ -1,0 +1,139 @@
+//! Calls a hook by HTTP or HTTPS.
+
+use std::{fmt::Display, net::IpAddr, path::Path, time::Duration};
+
+use anyhow::{Context, bail, ensure};
+use http::{HeaderValue, Request, StatusCode, Uri, header::AUTHORIZATION};
+use http_body_util::Full;
+use hyper::body::Bytes;
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+    time::{Instant, timeout_at},
+};
+
+use super::{HookError, HookPayload, credentials::Credentials, tls};
+
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+/// A connection, and the header that may be sent over it.
+struct Connection {
+    stream: Box<dyn Stream>,
+    authorization: Option<HeaderValue>,
+}
+
+/// Posts the payload as JSON to an address, which must answer 2xx. `credentials` is a folder.
+///
+/// # Errors
+/// The answer's status, or why there is no answer.
+pub async fn post(
+    uri: &Uri,
+    credentials: Option<&Path>,
+    payload: &HookPayload<'_>,
+    time_limit: Duration,
+) -> Result<(), HookError> {
+    let (deadline, seconds) = (Instant::now() + time_limit, time_limit.as_secs());
+    let unreachable =
+        |why: &dyn Display| HookError::Unavailable(format!("{uri} cannot be reached: {why:#}"));
+    let connection = timeout_at(deadline, connect(uri, credentials))
+        .await
+        .map_err(|_| unreachable(&format!("no connection within {seconds} s")))?
+        .map_err(|error| unreachable(&error))?;
+    let answer = timeout_at(deadline, exchange(connection, uri, payload))
+        .await
+        .map_err(|_| HookError::NoAnswer(format!("{uri} did not answer within {seconds} s")))?;
+    match answer {
+        Ok(status) if status.is_success() => Ok(()),
+        // A wrong password must not roll a revision back.
+        Ok(status @ StatusCode::UNAUTHORIZED) => Err(HookError::Unavailable(format!(
+            "{uri} answered {status}: correct the hook's credentials"
+        ))),
+        Ok(status) => Err(HookError::Rejected(format!("{uri} answered {status}"))),
+        Err(error) => Err(HookError::NoAnswer(format!(
+            "{uri} gave no answer: {error}"
+        ))),
+    }
+}
+
+async fn connect(uri: &Uri, credentials: Option<&Path>) -> anyhow::Result<Connection> {
+    let (is_tls, default_port) = match uri.scheme_str() {
+        Some("http") => (false, 80),
+        Some("https") => (true, 443),
+        _ => bail!("only http:// and https:// are possible"),
+    };
+    let Credentials {
+        authorization,
+        authorities,
+    } = match credentials {
+        Some(folder) => Credentials::read(folder).await?,
+        None => Credentials::default(),
+    };
+    // Brackets enclose an IPv6 address in a URI only.
+    let host = uri
+        .host()
+        .context("the address has no host")?
+        .trim_matches(['[', ']']);
+    let stream = TcpStream::connect((host, uri.port_u16().unwrap_or(default_port))).await?;
+    // Both must agree, so that no answer of a name server decides what is verified.
+    let is_this_pod = stream.peer_addr()?.ip().is_loopback()
+        && (host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()));
+    let stream: Box<dyn Stream> = if is_tls {
+        let connector = tls::connector(authorities, is_this_pod)?;
+        Box::new(
+            connector
+                .connect(host.to_owned().try_into()?, stream)
+                .await?,
+        )
+    } else {
+        ensure!(
+            is_this_pod || authorization.is_none(),
+            "credentials are not sent to another host unencrypted: use https"
+        );
+        Box::new(stream)
+    };
+    Ok(Connection {
+        stream,
+        authorization,
+    })
+}
+
+async fn exchange(
+    Connection {
+        stream,
+        authorization,
+    }: Connection,
+    uri: &Uri,
+    payload: &HookPayload<'_>,
+) -> anyhow::Result<StatusCode> {
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(hyper_util::rt::TokioIo::new(stream)).await?;
+    let body = serde_json::json!({
+        "config": payload.config,
+        "namespace": payload.namespace,
+        "revision": payload.revision,
+        "hash": payload.hash,
+        "changed": payload.changed,
+        "staged": payload.staged,
+    });
+    let mut request = Request::post(uri.path_and_query().map_or("/", |path| path.as_str()))
+        .header(
+            "host",
+            uri.authority().map_or("", |authority| authority.as_str()),
+        )
+        .header("content-type", "application/json")
+        .body(Full::new(Bytes::from(body.to_string())))?;
+    request
+        .headers_mut()
+        .extend(authorization.map(|value| (AUTHORIZATION, value)));
+    // The connection ends when the sender is dropped with the response.
+    let exchange = async move {
+        sender
+            .send_request(request)
+            .await
+            .map(|answer| answer.status())
+    };
+    let (status, _) = tokio::join!(exchange, connection);
+    Ok(status?)
+}
