@@ -223,8 +223,13 @@ injection:
     order: first
     # Port for probes and metrics. An application in the same pod must not use it.
     port: 8281
-    # The sidecar's UID.
+    # The sidecar's UID, and the group of the files in pods without an fsGroup. "" leaves each to
+    # the platform. The policy does so by itself in namespaces of OpenShift.
     user: 65532
+    group: 65532
+    # How containers join that group. fsGroup also changes the pod's other volumes, and
+    # supplementalGroups does not.
+    groupAs: fsGroup
     # Size limit of the volume with the files, which is in memory.
     volumeSize: 32Mi
 

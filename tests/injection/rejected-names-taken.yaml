@@ -7,7 +7,7 @@ metadata:
     quorate.io/config: web
 spec:
   containers:
-  - {name: web, image: nginx}
+  - {name: web, image: nginx, volumeMounts: [{name: quorate, mountPath: /cache}]}
   volumes:
   - {name: quorate, emptyDir: {}}
 ---

@@ -1,6 +1,8 @@
 //! The chart's injection policy and the kubectl plugin must produce the same pod, or reject it with
 //! the same messages, for every case in `injection/`.
 
+mod platforms;
+
 use std::{fs, path::PathBuf, process::Command};
 
 use quorate_harness::{
@@ -257,6 +259,10 @@ async fn policy_and_plugin_inject_identically() {
     let configs: Vec<String> = (0..50).map(|n| format!("config-{n}")).collect();
     let mut large: Value =
         serde_json::from_str(&pod("large", &[("config", &configs.join(","))])).unwrap();
+    for n in 0..4 {
+        large["metadata"]["annotations"][format!("quorate.io/mount.config-{n}")] =
+            format!("/etc/{n}").into();
+    }
     large["spec"]["containers"] = items(40, &container);
     large["spec"]["initContainers"] = items(40, &|n| container(40 + n));
     large["spec"]["volumes"] = items(60, &|v| json!({"name": format!("v{v}"), "emptyDir": {}}));
@@ -277,6 +283,8 @@ async fn policy_and_plugin_inject_identically() {
         rejection.contains("PodSecurity") && !rejection.contains("quorate-sidecar"),
         "{rejection}"
     );
+
+    platforms::assigned_ids_are_left_out(&cluster).await;
 
     // A controller creates the pods of a workload, whether or not the plugin has injected it.
     let deployment = |name: &str| {

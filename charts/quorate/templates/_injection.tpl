@@ -8,11 +8,13 @@
   expression: >-
     object.metadata.?annotations.orValue({})
     .transformMapEntry(name, text, name.startsWith('quorate.io/'), {name.substring(11): string(text)})
-# The values of the annotations, or their defaults.
+# The values of the annotations, or their defaults. OpenShift assigns users and groups by itself.
 - name: settings
   expression: >-
-    ['path', 'order', 'port', 'user', 'memory-request', 'memory-limit', 'cpu-request', 'cpu-limit', 'volume-size']
-    .transformMapEntry(_, name, {name: variables.annotations[?name].orValue(string(params.data[name]))})
+    ['path', 'order', 'port', 'user', 'group', 'group-as', 'memory-request', 'memory-limit', 'cpu-request', 'cpu-limit', 'volume-size']
+    .transformMapEntry(_, name, {name: variables.annotations[?name].orValue(name in ['user', 'group']
+    && has(namespaceObject.metadata.annotations) && 'openshift.io/sa.scc.uid-range' in namespaceObject.metadata.annotations ?
+    '' : string(params.data[name]))})
 - name: configs
   expression: variables.annotations[?'config'].orValue('').split(',').map(name, name.trim())
 - name: initContainers
@@ -23,20 +25,9 @@
   expression: variables.initContainers.exists(container, container.name == 'quorate-sidecar')
 - name: isFirst
   expression: variables.settings['order'] == 'first'
-# The containers that can read the files: all that run after the sidecar has started.
-- name: readers
-  expression: >-
-    variables.initContainers.filter(container, container.name != 'quorate-sidecar'
-    && (variables.isFirst || container.?restartPolicy.orValue('') == 'Always')) + object.spec.containers
-# The native sidecars that start before this one.
-- name: earlierSidecars
-  expression: >-
-    variables.initContainers.filter(container, container.name != 'quorate-sidecar' && !variables.isFirst
-    && container.?restartPolicy.orValue('') == 'Always')
-- name: execHooks
-  expression: "['check-exec', 'notify-exec'].filter(name, name in variables.annotations)"
-- name: toolsVolumes
-  expression: variables.volumes.filter(volume, volume.name == variables.annotations[?'tools-volume'].orValue(''))
+{{ include "quorate.injection.files" . }}
+{{ include "quorate.injection.hooks" . }}
+{{ include "quorate.injection.platform" . }}
 - name: invalidQuantities
   expression: >-
     {{- $memory := "[1-9][0-9]{0,11}(Ki|Mi|Gi|k|M|G)?" }}
@@ -47,8 +38,10 @@
 # The reasons why the pod cannot get a sidecar.
 - name: problems
   expression: >-
-    variables.annotations.transformList(name, _, !name.startsWith('revision.') && !(name in ['config', 'tools-volume', 'check-http', 'check-exec', 'notify-http',
-    'notify-signal', 'notify-exec', 'hook-timeout', 'api', 'revision', 'fencing-token'] || name in variables.settings), name).sort()
+    variables.annotations.transformList(name, _, !(name in ['config', 'tools-volume', 'check-http', 'check-exec', 'notify-http',
+    'check-credentials', 'notify-credentials', 'notify-delay', 'notify-interval', 'containers',
+    'notify-signal', 'notify-exec', 'hook-timeout', 'api', 'revision', 'fencing-token'] || name in variables.settings
+    || name.startsWith('mount.') || name.startsWith('revision.')), name).sort()
     .map(name, 'quorate.io/' + name + ' is not an injection annotation')
     + variables.annotations.transformList(name, text, name.startsWith('revision.') && !text.matches('^[1-9][0-9]{0,17}$'), name).sort()
     .map(name, 'quorate.io/' + name + ' must be a revision such as 7')
@@ -59,33 +52,16 @@
     .filter(pair, pair.all(name, variables.settings[name] != '')
     && quantity(variables.settings[pair[0]]).isGreaterThan(quantity(variables.settings[pair[1]])))
     .map(pair, 'quorate.io/' + pair[0] + ' must not be above quorate.io/' + pair[1]))
-    + ['check-http', 'notify-http'].filter(name, name in variables.annotations
-    && !variables.annotations[name].matches('^http://[A-Za-z0-9.:_\\[\\]-]+(/[A-Za-z0-9._~:/?&=%+,;@!*-]*)?$'))
-    .map(name, 'quorate.io/' + name + ' must be an address such as http://host:8080/path')
-    + variables.execHooks.filter(name, !variables.annotations[name].matches('^/tools/[!-~]+( +[!-~]+)*$'))
-    .map(name, 'quorate.io/' + name + ' must be a program below /tools, where quorate.io/tools-volume is mounted,'
-    + ' and its arguments')
     + [
     variables.configs == [''] ? 'quorate.io/config is missing: it names the configs to mount, such as web,db' :
     !variables.configs.all(name, name.matches('^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$'))
     || variables.configs.distinct().size() < variables.configs.size() ?
     'quorate.io/config must be names of DistributedConfigs, each once, with commas between' : '',
 
-    !variables.settings['path'].matches('^(/[A-Za-z0-9_.-]+)+$') || variables.settings['path'].matches('/[.][.]?(/|$)')
-    || ['/dev', '/proc', '/sys', '/tools', '/var/run/secrets/kubernetes.io/serviceaccount']
-    .exists(other, (other + '/').startsWith(variables.settings['path'] + '/')
-    || (variables.settings['path'] + '/').startsWith(other + '/')) ?
-    'quorate.io/path must be an absolute path such as /etc/quorate, and none that the system or the sidecar uses' : '',
-
     !(variables.settings['order'] in ['first', 'last']) ? 'quorate.io/order must be first or last' : '',
 
     !variables.settings['port'].matches('^[1-9][0-9]{3,4}$') || int(variables.settings['port']) > 65535
     || int(variables.settings['port']) < 1024 ? 'quorate.io/port must be 1024 to 65535' : '',
-
-    !variables.settings['user'].matches('^[1-9][0-9]{0,8}$') ? 'quorate.io/user must be a UID other than 0' : '',
-
-    !variables.annotations[?'hook-timeout'].orValue('10s').matches('^([1-9]|[123][0-9]|4[0-5])s$') ?
-    'quorate.io/hook-timeout must be 1s to 45s' : '',
 
     !('api' in variables.annotations) ? '' : variables.annotations['api'] == 'unix' ?
     (variables.settings['path'].size() > 90 ? 'quorate.io/api as a socket needs a quorate.io/path of at most 90 characters' : '') :
@@ -95,36 +71,11 @@
     || variables.annotations['api'].substring(10) == variables.settings['port'] ?
     'quorate.io/api must be unix, or 127.0.0.1 and a port from 1024 to 65535 other than quorate.io/port, such as 127.0.0.1:8082' : '',
 
-    variables.annotations[?'check-http'].orValue('').matches('^http://(localhost|127[.][0-9.]+|\\[::1\\])(:|/|$)')
-    && variables.earlierSidecars.size() == 0 ? 'quorate.io/check-http calls this pod itself, whose containers start only after'
-    + ' the first check: call another pod, or a native sidecar that starts earlier (quorate.io/order: last)' : '',
-
-    !('notify-signal' in variables.annotations) ? '' :
-    !variables.annotations['notify-signal'].matches('^(SIG)?(HUP|INT|QUIT|TERM|USR1|USR2|WINCH):[!-~]+$') ?
-    'quorate.io/notify-signal must be a signal and a program such as HUP:nginx' :
-    !object.spec.?shareProcessNamespace.orValue(false) ?
-    'quorate.io/notify-signal needs shareProcessNamespace: true in the spec of the pod' :
-    !variables.readers.exists(container, string(container.?securityContext.?runAsUser
-    .orValue(object.spec.?securityContext.?runAsUser.orValue(0))) == variables.settings['user']) ?
-    'quorate.io/notify-signal reaches only processes of the same user, and no container has runAsUser '
-    + variables.settings['user'] + ': give the UID of the program as quorate.io/user, and as runAsUser of its container' : '',
-
-    'tools-volume' in variables.annotations ?
-    (variables.toolsVolumes.size() == 0 ? 'quorate.io/tools-volume names no volume of the pod' :
-    variables.isFirst && has(variables.toolsVolumes[0].emptyDir) ? 'quorate.io/tools-volume is an emptyDir, which is empty when the'
-    + ' sidecar starts: fill it in an init container with quorate.io/order: last, or use an image volume' : '') :
-    variables.execHooks.size() > 0 ? 'quorate.io/' + variables.execHooks[0] + ' needs quorate.io/tools-volume: the image of the'
-    + ' sidecar has no programs, so name a volume of the pod with yours, such as an image volume' : '',
-
     !variables.isInjected && (object.spec.containers.exists(container, container.name == 'quorate-sidecar')
-    || variables.volumes.exists(volume, volume.name in ['quorate', 'quorate-token'])) ?
-    'the names quorate-sidecar (of a container), quorate and quorate-token (of volumes) are those of injection: use others' : '',
-
-    !variables.isInjected && variables.readers.exists(container, container.?volumeMounts.orValue([]).exists(mount,
-    mount.mountPath != '/var/run/secrets/kubernetes.io/serviceaccount'
-    && (mount.mountPath + '/').startsWith(variables.settings['path'] + '/'))) ?
-    'a container mounts something at or below ' + variables.settings['path'] + ' already: choose another quorate.io/path' : ''
+    || variables.volumes.exists(volume, volume.name == 'quorate-token' || volume.name == 'quorate' && !variables.hasPlaceholder)) ?
+    'the names quorate-sidecar (of a container), quorate and quorate-token (of volumes) are those of injection: use others' : ''
     ].filter(problem, problem != '')
+    + variables.fileProblems + variables.hookProblems + variables.platformProblems
 {{- end }}
 
 {{/* The parameters. Pods can override those from path on, by annotations of the same names. */}}
@@ -137,7 +88,10 @@ log-format: {{ .Values.injection.log.format | quote }}
 path: {{ .path | quote }}
 order: {{ .order | quote }}
 port: {{ .port | toString | quote }}
-user: {{ .user | toString | quote }}
+{{- /* Helm reads numbers as floats, and would write large ones with an exponent. */}}
+user: "{{ with .user }}{{ int64 . }}{{ end }}"
+group: "{{ with .group }}{{ int64 . }}{{ end }}"
+group-as: {{ .groupAs | quote }}
 volume-size: {{ .volumeSize | quote }}
 {{- end }}
 {{- range $name := list "cpu" "memory" }}

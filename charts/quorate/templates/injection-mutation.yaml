@@ -17,8 +17,13 @@ spec:
     expression: object.spec.?initContainers.orValue([]).all(container, container.name != 'quorate-sidecar')
   variables:
   {{- include "quorate.injection.variables" . | nindent 2 }}
-  - name: fsGroup
-    expression: object.spec.?securityContext.?fsGroup.orValue(65532)
+  - name: hasFsGroup
+    expression: object.spec.?securityContext.?fsGroup.hasValue()
+  # The group of the files. Empty: the platform assigns one.
+  - name: group
+    expression: "variables.hasFsGroup ? string(object.spec.securityContext.fsGroup) : variables.settings['group']"
+  - name: credentials
+    expression: "['check-credentials', 'notify-credentials'].filter(name, name in variables.annotations)"
   mutations:
   - patchType: JSONPatch
     jsonPatch:
@@ -28,10 +33,15 @@ spec:
       expression: >-
         variables.problems.size() > 0 ? [] :
 
-        [has(object.spec.securityContext) ?
-        JSONPatch{op: 'add', path: '/spec/securityContext/fsGroup', value: variables.fsGroup} :
-        JSONPatch{op: 'add', path: '/spec/securityContext', value: Object.spec.securityContext{fsGroup: variables.fsGroup}}]
+        (variables.hasFsGroup || variables.group == '' ? [] :
+        (has(object.spec.securityContext) ? [] : [JSONPatch{op: 'add', path: '/spec/securityContext', value: Object.spec.securityContext{}}])
+        + [variables.settings['group-as'] == 'fsGroup' ?
+        JSONPatch{op: 'add', path: '/spec/securityContext/fsGroup', value: int(variables.group)} :
+        JSONPatch{op: 'add', path: '/spec/securityContext/supplementalGroups', value: [int(variables.group)]
+        + object.spec.?securityContext.?supplementalGroups.orValue([]).filter(other, other != int(variables.group))}])
 
+        + variables.volumes.transformList(index, volume, volume.name == 'quorate',
+        JSONPatch{op: 'remove', path: '/spec/volumes/' + string(index)})
         + (has(object.spec.volumes) ? [] : [JSONPatch{op: 'add', path: '/spec/volumes', value: []}])
         + [JSONPatch{op: 'add', path: '/spec/volumes/0', value: Object.spec.volumes{
         name: 'quorate-token',
@@ -51,16 +61,13 @@ spec:
         name: 'quorate',
         emptyDir: Object.spec.volumes.emptyDir{medium: 'Memory', sizeLimit: variables.settings['volume-size']}}}]
 
-        + object.spec.containers.transformList(index, container, !has(container.volumeMounts),
-        JSONPatch{op: 'add', path: '/spec/containers/' + string(index) + '/volumeMounts', value: []})
-        + object.spec.containers.transformList(index, container,
-        JSONPatch{op: 'add', path: '/spec/containers/' + string(index) + '/volumeMounts/0', value:
-        Object.spec.containers.volumeMounts{name: 'quorate', mountPath: variables.settings['path'], readOnly: true}})
-        + variables.initContainers.transformList(index, container, container in variables.readers && !has(container.volumeMounts),
-        JSONPatch{op: 'add', path: '/spec/initContainers/' + string(index) + '/volumeMounts', value: []})
-        + variables.initContainers.transformList(index, container, container in variables.readers,
-        JSONPatch{op: 'add', path: '/spec/initContainers/' + string(index) + '/volumeMounts/0', value:
-        Object.spec.initContainers.volumeMounts{name: 'quorate', mountPath: variables.settings['path'], readOnly: true}})
+        {{- range $list := list "containers" "initContainers" }}
+        + object.spec.?{{ $list }}.orValue([]).transformList(index, container, container.name in variables.readerNames,
+        (has(container.volumeMounts) ? [] : [JSONPatch{op: 'add', path: '/spec/{{ $list }}/' + string(index) + '/volumeMounts', value: []}])
+        + variables.mounts.transformList(place, mount, place == 0 || !(container.name in variables.earlier),
+        JSONPatch{op: 'add', path: '/spec/{{ $list }}/' + string(index) + '/volumeMounts/' + string(place), value:
+        Object.spec.{{ $list }}.volumeMounts{name: 'quorate', mountPath: mount[1], subPath: mount[2], readOnly: true}})).flatten()
+        {{- end }}
 
         + (has(object.spec.initContainers) ? [] : [JSONPatch{op: 'add', path: '/spec/initContainers', value: []}])
         + [JSONPatch{op: 'add', path: '/spec/initContainers/' + (variables.isFirst ? '0' : '-'),
@@ -76,7 +83,8 @@ spec:
         fieldRef: Object.spec.initContainers.env.valueFrom.fieldRef{fieldPath: pair[1]}}})
         + ([['CONFIG', variables.configs.join(',')], ['DIRECTORY', variables.settings['path']],
         ['LISTEN', string(params.data['listen']) + ':' + variables.settings['port']], ['LOG_FORMAT', string(params.data['log-format'])]]
-        + ['check-exec', 'check-http', 'notify-exec', 'notify-http', 'notify-signal', 'hook-timeout', 'api']
+        + variables.credentials.map(name, [name.upperAscii().replace('-', '_'), '/var/run/secrets/quorate.io/' + name])
+        + ['check-exec', 'check-http', 'notify-exec', 'notify-http', 'notify-signal', 'notify-delay', 'notify-interval', 'hook-timeout', 'api']
         .filter(name, name in variables.annotations)
         .map(name, [name.upperAscii().replace('-', '_'), name == 'api' && variables.annotations[name] == 'unix' ?
         'unix:' + variables.settings['path'] + '/.api.sock' : variables.annotations[name]]))
@@ -95,8 +103,8 @@ spec:
         httpGet: Object.spec.initContainers.readinessProbe.httpGet{path: '/readyz', port: 'quorate'}},
         securityContext: Object.spec.initContainers.securityContext{
         runAsNonRoot: true,
-        runAsUser: int(variables.settings['user']),
-        runAsGroup: variables.fsGroup,
+        ?runAsUser: optional.ofNonZeroValue(variables.settings['user']).optMap(id, int(id)),
+        ?runAsGroup: optional.ofNonZeroValue(variables.group).optMap(id, int(id)),
         readOnlyRootFilesystem: true,
         allowPrivilegeEscalation: false,
         capabilities: Object.spec.initContainers.securityContext.capabilities{drop: ['ALL']},
@@ -108,6 +116,8 @@ spec:
         mountPath: '/var/run/secrets/kubernetes.io/serviceaccount', readOnly: true}]
         + variables.toolsVolumes.map(volume, Object.spec.initContainers.volumeMounts{name: string(volume.name), mountPath: '/tools',
         readOnly: true})
+        + variables.credentials.map(name, Object.spec.initContainers.volumeMounts{name: variables.annotations[name],
+        mountPath: '/var/run/secrets/quorate.io/' + name, readOnly: true})
         }}]
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -9,7 +9,9 @@ use crate::{
     commands::lint::{Diagnostic, diagnostics_text},
     exit::{CliError, Exit, Result},
     format::Style,
-    inject::{InjectOutcome, InjectionProblem, Parameters, inject, request, workload},
+    inject::{
+        InjectOutcome, InjectionProblem, Parameters, inject, request, warning, workload::Places,
+    },
     manifest::{
         files::{self, ManifestText},
         yaml::{self, Node, Position},
@@ -18,6 +20,10 @@ use crate::{
     pointer,
     printer::{Printer, note, write_stdout},
 };
+
+const UNSUPPORTED: &str = "not injected: this label is in no pod template (metadata beside \
+    spec.containers); add the sidecar by hand, or leave it to the cluster's policy with \
+    --skip-unsupported";
 
 /// Runs the command.
 ///
@@ -30,7 +36,12 @@ pub fn run(printer: Printer, options: &options::InjectArgs) -> Result {
         ));
     }
     let parameters = parameters(options)?;
-    let injection = inject_files(&files::read(&options.manifests.filename)?, &parameters);
+    let mut injection = inject_files(&files::read(&options.manifests.filename)?, &parameters);
+    if options.skip_unsupported {
+        injection.notes.append(&mut injection.unsupported);
+    } else {
+        injection.problems.append(&mut injection.unsupported);
+    }
     let diagnostics = if injection.problems.is_empty() {
         &injection.notes
     } else {
@@ -91,6 +102,8 @@ struct Injection {
     text: String,
     problems: Vec<Diagnostic>,
     notes: Vec<Diagnostic>,
+    /// Labels that ask for a sidecar where no pod template is.
+    unsupported: Vec<Diagnostic>,
 }
 
 fn inject_files(texts: &[ManifestText], parameters: &Parameters) -> Injection {
@@ -121,7 +134,13 @@ impl Injection {
         let (mut documents, mut changed) = (Vec::new(), false);
         for node in &nodes {
             let mut document = node.value();
-            for path in workload::pod_paths(&document) {
+            let places = Places::of(&document);
+            self.unsupported
+                .extend(places.unsupported.iter().map(|path| Diagnostic {
+                    object: Some(object(node, path)),
+                    ..at(node.walk(path).0, UNSUPPORTED.to_owned())
+                }));
+            for path in places.pods {
                 let Some(pod) = document.pointer_mut(&pointer::of(&path)) else {
                     continue;
                 };
@@ -129,8 +148,15 @@ impl Injection {
                     object: Some(object(node, &path)),
                     ..line
                 };
+                let line = |problem: InjectionProblem| {
+                    let position = position_of(&problem, node, &path);
+                    whose(at(position, problem.to_string()))
+                };
                 match inject(pod, parameters) {
-                    Ok(InjectOutcome::Injected) => changed = true,
+                    Ok(InjectOutcome::Injected) => {
+                        changed = true;
+                        self.notes.extend(warning(pod, parameters).map(line));
+                    }
                     Ok(InjectOutcome::AlreadyInjected) => {}
                     Ok(InjectOutcome::NotRequested) => {
                         self.notes.extend(
@@ -139,10 +165,6 @@ impl Injection {
                         );
                     }
                     Err(problems) => {
-                        let line = |problem: InjectionProblem| {
-                            let position = position_of(&problem, node, &path);
-                            whose(at(position, problem.to_string()))
-                        };
                         self.problems.extend(problems.into_iter().map(line));
                     }
                 }
@@ -248,7 +270,7 @@ fn missing_label_note(node: &Node, path: &[String]) -> Option<(Position, String)
 
 /// The path to the object that a pod or template belongs to, which may be an item of a list.
 fn path_of_object(path: &[String]) -> &[String] {
-    let is_item = path.first().is_some_and(|token| token == "items");
+    let is_item = matches!(path, [first, _, ..] if first == "items");
     &path[..if is_item { 2 } else { 0 }]
 }
 
@@ -349,6 +371,20 @@ spec:
             diagnostics(&run(&text).notes)
                 .starts_with("web.yaml:3:32: Deployment web: not injected")
         );
+    }
+
+    #[test]
+    fn a_hidden_container_with_a_token_gets_a_note() {
+        let text = DEPLOYMENT.replace(
+            "config: web",
+            "config: web\n        quorate.io/containers: web",
+        );
+        assert!(run(&text).notes.is_empty());
+        let text = text + "      - {name: exporter, image: exporter}\n";
+        let notes = diagnostics(&run(&text).notes);
+        assert!(notes.starts_with("web.yaml:10:9: Deployment web: quorate.io/containers hides"));
+        let text = text + "      automountServiceAccountToken: false\n";
+        assert!(run(&text).notes.is_empty());
     }
 
     #[test]

@@ -2,13 +2,17 @@
 //!
 //! [`request`] reads the annotations of a pod, [`problems`] validates them, [`sidecar`] builds the
 //! container and its volumes, and [`parameters`] has the settings of the installation. [`workload`]
-//! finds the pod templates of workloads.
+//! finds the pod templates of workloads. [`files`], [`hooks`] and [`platform`] have the rules of
+//! one subject each.
 //!
 //! The admission policy implements the same in CEL, with the same names and messages:
-//! `_injection.tpl` and `injection-mutation.yaml` in `charts/quorate/templates`. The cases in
+//! `_injection*.tpl` and `injection-mutation.yaml` in `charts/quorate/templates`. The cases in
 //! `tests/injection` run through both. Change both together, and add a case.
 
+pub mod files;
+pub mod hooks;
 pub mod parameters;
+pub mod platform;
 pub mod problems;
 pub mod request;
 pub mod sidecar;
@@ -52,6 +56,12 @@ pub fn inject(
     let patch = sidecar::sidecar_patch(&request, parameters);
     patch.apply(&mut pod["spec"]);
     Ok(InjectOutcome::Injected)
+}
+
+/// Returns what the user should know about a pod that got its sidecar.
+#[must_use]
+pub fn warning(pod: &Value, parameters: &Parameters) -> Option<InjectionProblem> {
+    files::warning(&Request::of(pod, parameters).ok()?)
 }
 
 #[cfg(test)]

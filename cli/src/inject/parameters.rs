@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 /// The parameters that a pod can override by an annotation of the same name.
-pub const SETTINGS: [&str; 9] = [
+pub const SETTINGS: [&str; 11] = [
     "path",
     "order",
     "port",
     "user",
+    "group",
+    "group-as",
     "memory-request",
     "memory-limit",
     "cpu-request",
@@ -46,6 +48,8 @@ impl Default for Parameters {
             ("order", "first"),
             ("port", "8281"),
             ("user", "65532"),
+            ("group", "65532"),
+            ("group-as", "fsGroup"),
             ("memory-request", "16Mi"),
             ("memory-limit", "64Mi"),
             ("cpu-request", "5m"),

@@ -4,17 +4,22 @@ use std::collections::BTreeSet;
 
 use quorate_crds::names::pinned_revision;
 use regex::Regex;
-use serde_json::Value;
 
 use super::{
+    files, hooks,
     parameters::SETTINGS,
-    request::{InjectionProblem, PREFIX, Request, list},
-    sidecar::TOKEN_PATH,
+    platform,
+    request::{InjectionProblem, PREFIX, Request},
 };
 
 /// The annotations without a default. The last two are for other parts of Quorate.
-const OTHERS: [&str; 11] = [
+const OTHERS: [&str; 16] = [
     "config",
+    "containers",
+    "check-credentials",
+    "notify-credentials",
+    "notify-delay",
+    "notify-interval",
     "tools-volume",
     "check-http",
     "check-exec",
@@ -26,9 +31,6 @@ const OTHERS: [&str; 11] = [
     "revision",
     "fencing-token",
 ];
-
-/// Paths that the system or the sidecar uses.
-const RESERVED: [&str; 5] = ["/dev", "/proc", "/sys", "/tools", TOKEN_PATH];
 
 /// The start of the annotations that pin a revision.
 const PIN: &str = "revision.";
@@ -42,22 +44,11 @@ pub fn of(request: &Request<'_>) -> Vec<InjectionProblem> {
     let mut problems = unknown(request);
     problems.extend(pins(request));
     problems.extend(quantities(request));
-    problems.extend(hooks(request));
-    let rules = [
-        configs,
-        path,
-        order,
-        port,
-        user,
-        hook_timeout,
-        api,
-        check_target,
-        signal,
-        tools,
-        names,
-        mounts,
-    ];
+    let rules = [configs, order, port, api, names];
     problems.extend(rules.into_iter().filter_map(|rule| rule(request)));
+    problems.extend(files::problems(request));
+    problems.extend(hooks::problems(request));
+    problems.extend(platform::problems(request));
     problems
 }
 
@@ -72,8 +63,12 @@ fn pins(request: &Request<'_>) -> Vec<InjectionProblem> {
 }
 
 fn unknown(request: &Request<'_>) -> Vec<InjectionProblem> {
-    let is_known =
-        |name: &str| OTHERS.contains(&name) || SETTINGS.contains(&name) || name.starts_with(PIN);
+    let is_known = |name: &str| {
+        OTHERS.contains(&name)
+            || SETTINGS.contains(&name)
+            || name.starts_with(files::MOUNT)
+            || name.starts_with(PIN)
+    };
     let names = request.annotations.keys().filter(|name| !is_known(name));
     names
         .map(|name| InjectionProblem::of(name, "is not an injection annotation"))
@@ -115,32 +110,6 @@ fn quantities(request: &Request<'_>) -> Vec<InjectionProblem> {
         .collect()
 }
 
-fn hooks(request: &Request<'_>) -> Vec<InjectionProblem> {
-    let address = r"^http://[A-Za-z0-9.:_\[\]-]+(/[A-Za-z0-9._~:/?&=%+,;@!*-]*)?$";
-    let is_invalid = |name: &&str| {
-        request
-            .annotation(name)
-            .is_some_and(|text| !matches(text, address))
-    };
-    let addresses = ["check-http", "notify-http"]
-        .into_iter()
-        .filter(is_invalid)
-        .map(|name| InjectionProblem::of(name, "must be an address such as http://host:8080/path"));
-    let is_elsewhere = |name: &&str| {
-        !matches(
-            request.annotation(name).unwrap_or_default(),
-            "^/tools/[!-~]+( +[!-~]+)*$",
-        )
-    };
-    let programs = request.exec_hooks().filter(is_elsewhere).map(|name| {
-        InjectionProblem::of(
-            name,
-            "must be a program below /tools, where quorate.io/tools-volume is mounted, and its arguments",
-        )
-    });
-    addresses.chain(programs).collect()
-}
-
 fn configs(request: &Request<'_>) -> Option<InjectionProblem> {
     let configs = &request.configs;
     if configs.len() == 1 && configs.iter().all(String::is_empty) {
@@ -160,18 +129,6 @@ fn configs(request: &Request<'_>) -> Option<InjectionProblem> {
     )
 }
 
-fn path(request: &Request<'_>) -> Option<InjectionProblem> {
-    let path = request.setting("path");
-    let is_used = |other: &&str| is_at_or_below(other, path) || is_at_or_below(path, other);
-    problem_if(
-        !matches(path, "^(/[A-Za-z0-9_.-]+)+$")
-            || matches(path, "/[.][.]?(/|$)")
-            || RESERVED.iter().any(is_used),
-        "path",
-        "must be an absolute path such as /etc/quorate, and none that the system or the sidecar uses",
-    )
-}
-
 fn order(request: &Request<'_>) -> Option<InjectionProblem> {
     problem_if(
         !["first", "last"].contains(&request.setting("order")),
@@ -187,23 +144,6 @@ fn port(request: &Request<'_>) -> Option<InjectionProblem> {
         .ok()
         .filter(|port| matches(text, "^[1-9]") && (1024..=65535).contains(port));
     problem_if(port.is_none(), "port", "must be 1024 to 65535")
-}
-
-fn user(request: &Request<'_>) -> Option<InjectionProblem> {
-    problem_if(
-        !matches(request.setting("user"), "^[1-9][0-9]{0,8}$"),
-        "user",
-        "must be a UID other than 0",
-    )
-}
-
-fn hook_timeout(request: &Request<'_>) -> Option<InjectionProblem> {
-    let timeout = request.annotation("hook-timeout").unwrap_or("10s");
-    problem_if(
-        !matches(timeout, "^([1-9]|[123][0-9]|4[0-5])s$"),
-        "hook-timeout",
-        "must be 1s to 45s",
-    )
 }
 
 fn api(request: &Request<'_>) -> Option<InjectionProblem> {
@@ -236,76 +176,15 @@ fn api(request: &Request<'_>) -> Option<InjectionProblem> {
     )
 }
 
-/// The containers start after the first pre-publish check, so none of them can answer it.
-fn check_target(request: &Request<'_>) -> Option<InjectionProblem> {
-    let this_pod = r"^http://(localhost|127[.][0-9.]+|\[::1\])(:|/|$)";
-    problem_if(
-        request
-            .annotation("check-http")
-            .is_some_and(|text| matches(text, this_pod))
-            && !request.has_earlier_sidecar(),
-        "check-http",
-        "calls this pod itself, whose containers start only after the first check: call another pod, or a native sidecar \
-         that starts earlier (quorate.io/order: last)",
-    )
-}
-
-fn signal(request: &Request<'_>) -> Option<InjectionProblem> {
-    let signal = request.annotation("notify-signal")?;
-    let problem = |reason: &str| Some(InjectionProblem::of("notify-signal", reason));
-    if !matches(signal, "^(SIG)?(HUP|INT|QUIT|TERM|USR1|USR2|WINCH):[!-~]+$") {
-        return problem("must be a signal and a program such as HUP:nginx");
-    }
-    if request.spec["shareProcessNamespace"] != true {
-        return problem("needs shareProcessNamespace: true in the spec of the pod");
-    }
-    let user = request.setting("user");
-    let user_of = |value: &Value| value["securityContext"]["runAsUser"].as_i64();
-    let of_pod = user_of(request.spec).unwrap_or_default();
-    problem_if(
-        !request
-            .readers()
-            .any(|container| user_of(container).unwrap_or(of_pod).to_string() == user),
-        "notify-signal",
-        &format!(
-            "reaches only processes of the same user, and no container has runAsUser {user}: give the UID of the program \
-             as quorate.io/user, and as runAsUser of its container"
-        ),
-    )
-}
-
-/// Programs need a volume: the image of the sidecar has none, not even a shell.
-fn tools(request: &Request<'_>) -> Option<InjectionProblem> {
-    if request.annotation("tools-volume").is_none() {
-        return Some(InjectionProblem::of(
-            request.exec_hooks().next()?,
-            "needs quorate.io/tools-volume: the image of the sidecar has no programs, so name a volume of the pod with \
-             yours, such as an image volume",
-        ));
-    }
-    let Some(volume) = request.tools() else {
-        return Some(InjectionProblem::of(
-            "tools-volume",
-            "names no volume of the pod",
-        ));
-    };
-    problem_if(
-        request.is_first() && !volume["emptyDir"].is_null(),
-        "tools-volume",
-        "is an emptyDir, which is empty when the sidecar starts: fill it in an init container with \
-         quorate.io/order: last, or use an image volume",
-    )
-}
-
 fn names(request: &Request<'_>) -> Option<InjectionProblem> {
     let is_taken = request
         .containers()
         .iter()
         .any(|container| container["name"] == super::request::SIDECAR)
-        || request
-            .volumes()
-            .iter()
-            .any(|volume| volume["name"] == "quorate" || volume["name"] == "quorate-token");
+        || request.volumes().iter().any(|volume| {
+            volume["name"] == "quorate" && !files::is_placeholder(request, volume)
+                || volume["name"] == "quorate-token"
+        });
     (!request.is_injected() && is_taken).then(|| {
         InjectionProblem::of_spec(
             "the names quorate-sidecar (of a container), quorate and quorate-token (of volumes) are those of injection: \
@@ -314,32 +193,15 @@ fn names(request: &Request<'_>) -> Option<InjectionProblem> {
     })
 }
 
-fn mounts(request: &Request<'_>) -> Option<InjectionProblem> {
-    let path = request.setting("path");
-    let is_conflicting = |mount: &Value| {
-        // Every container has the token mount, and `path` cannot overlap it.
-        let other = mount["mountPath"].as_str().unwrap_or_default();
-        other != TOKEN_PATH && is_at_or_below(other, path)
-    };
-    let is_taken = request
-        .readers()
-        .any(|container| list(&container["volumeMounts"]).iter().any(is_conflicting));
-    (!request.is_injected() && is_taken).then(|| {
-        InjectionProblem::of_spec(format!(
-            "a container mounts something at or below {path} already: choose another quorate.io/path"
-        ))
-    })
-}
-
-fn is_at_or_below(path: &str, other: &str) -> bool {
-    format!("{path}/").starts_with(&format!("{other}/"))
-}
-
-fn problem_if(is_invalid: bool, annotation: &str, reason: &str) -> Option<InjectionProblem> {
+pub(super) fn problem_if(
+    is_invalid: bool,
+    annotation: &str,
+    reason: &str,
+) -> Option<InjectionProblem> {
     is_invalid.then(|| InjectionProblem::of(annotation, reason))
 }
 
-fn matches(text: &str, pattern: &str) -> bool {
+pub(super) fn matches(text: &str, pattern: &str) -> bool {
     Regex::new(pattern).is_ok_and(|pattern| pattern.is_match(text))
 }
 

@@ -131,6 +131,12 @@ impl<'v> Request<'v> {
             .unwrap_or_default()
     }
 
+    /// Whether the pod mounts this config.
+    #[must_use]
+    pub fn has_config(&self, name: &str) -> bool {
+        self.configs.iter().any(|config| config == name)
+    }
+
     /// The containers of the pod.
     #[must_use]
     pub fn containers(&self) -> &'v [Value] {
@@ -163,31 +169,6 @@ impl<'v> Request<'v> {
         self.setting("order") == "first"
     }
 
-    /// Whether an init container can read the files: it runs while or after the sidecar starts.
-    #[must_use]
-    pub fn reads(&self, init_container: &Value) -> bool {
-        init_container["name"] != SIDECAR
-            && (self.is_first() || init_container["restartPolicy"] == "Always")
-    }
-
-    /// All containers that can read the files, without the sidecar.
-    pub fn readers(&self) -> impl Iterator<Item = &'v Value> {
-        self.init_containers()
-            .iter()
-            .filter(|container| self.reads(container))
-            .chain(self.containers())
-    }
-
-    /// Whether another native sidecar starts before this one.
-    #[must_use]
-    pub fn has_earlier_sidecar(&self) -> bool {
-        !self.is_first()
-            && self
-                .init_containers()
-                .iter()
-                .any(|container| self.reads(container))
-    }
-
     /// The annotations of hooks that run a program.
     pub fn exec_hooks(&self) -> impl Iterator<Item = &'static str> {
         ["check-exec", "notify-exec"]
@@ -200,14 +181,6 @@ impl<'v> Request<'v> {
     pub fn tools(&self) -> Option<&'v Value> {
         let name = self.annotation("tools-volume")?;
         self.volumes().iter().find(|volume| volume["name"] == name)
-    }
-
-    /// The `fsGroup` of the pod, or else the default group.
-    #[must_use]
-    pub fn fs_group(&self) -> i64 {
-        self.spec["securityContext"]["fsGroup"]
-            .as_i64()
-            .unwrap_or(65532)
     }
 }
 

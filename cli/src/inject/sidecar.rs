@@ -4,30 +4,37 @@ use serde_json::{Map, Value, json};
 
 use super::{
     Parameters,
+    files::{self, Mount},
+    hooks::CREDENTIALS_PATH,
+    platform,
     request::{Request, SIDECAR},
 };
 
 /// The annotations that become environment variables unchanged.
-const OPTIONS: [&str; 7] = [
+const OPTIONS: [&str; 9] = [
     "check-exec",
     "check-http",
     "notify-exec",
     "notify-http",
     "notify-signal",
+    "notify-delay",
+    "notify-interval",
     "hook-timeout",
     "api",
 ];
+
+/// The annotations that name a volume with credentials.
+const CREDENTIALS: [&str; 2] = ["check-credentials", "notify-credentials"];
 
 /// The path where Kubernetes clients read their token.
 pub const TOKEN_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// The additions to a pod.
 pub struct SidecarPatch {
-    fs_group: i64,
+    membership: Option<(&'static str, Value)>,
     volumes: [Value; 2],
-    mount: Value,
-    /// Indices of the init containers that get the mount; all containers get it.
-    init_readers: Vec<usize>,
+    /// The mounts, each with the place of its container.
+    mounts: Vec<((&'static str, usize), Value)>,
     sidecar: Value,
     is_first: bool,
 }
@@ -35,16 +42,15 @@ pub struct SidecarPatch {
 /// Builds the additions for a request without problems.
 #[must_use]
 pub fn sidecar_patch(request: &Request<'_>, parameters: &Parameters) -> SidecarPatch {
-    let readers = request
-        .init_containers()
-        .iter()
-        .enumerate()
-        .filter(|(_, container)| request.reads(container));
+    let (wanted, mut mounts) = (files::mounts(request), Vec::new());
+    for peer in files::peers(request) {
+        let own = wanted.iter().filter(|mount| peer.gets(mount));
+        mounts.extend(own.map(|mount| (peer.place, files_mount(mount))));
+    }
     SidecarPatch {
-        fs_group: request.fs_group(),
+        membership: platform::membership(request),
         volumes: [files_volume(request), token_volume()],
-        mount: json!({"name": "quorate", "mountPath": request.setting("path"), "readOnly": true}),
-        init_readers: readers.map(|(index, _)| index).collect(),
+        mounts,
         sidecar: sidecar(request, parameters),
         is_first: request.is_first(),
     }
@@ -54,19 +60,18 @@ impl SidecarPatch {
     /// Applies the additions to the spec of a pod. They come first in each list, so that the result
     /// does not depend on when other admission plugins append theirs.
     pub fn apply(self, spec: &mut Value) {
-        spec["securityContext"]["fsGroup"] = self.fs_group.into();
+        if let Some((field, value)) = self.membership {
+            spec["securityContext"][field] = value;
+        }
+        if let Some(volumes) = spec["volumes"].as_array_mut() {
+            // Removes the placeholder.
+            volumes.retain(|volume| volume["name"] != "quorate");
+        }
         for volume in self.volumes.into_iter().rev() {
             insert(&mut spec["volumes"], true, volume);
         }
-        for container in spec["containers"].as_array_mut().into_iter().flatten() {
-            insert(&mut container["volumeMounts"], true, self.mount.clone());
-        }
-        for index in self.init_readers {
-            insert(
-                &mut spec["initContainers"][index]["volumeMounts"],
-                true,
-                self.mount.clone(),
-            );
+        for ((list, index), mount) in self.mounts.into_iter().rev() {
+            insert(&mut spec[list][index]["volumeMounts"], true, mount);
         }
         insert(&mut spec["initContainers"], self.is_first, self.sidecar);
     }
@@ -85,6 +90,21 @@ fn files_volume(request: &Request<'_>) -> Value {
     json!({"name": "quorate", "emptyDir": {"medium": "Memory", "sizeLimit": request.setting("volume-size")}})
 }
 
+/// A `subPath` follows changes here: the sidecar switches the files within a config's directory,
+/// and never replaces that directory.
+fn files_mount(mount: &Mount<'_>) -> Value {
+    without_nulls(json!({
+        "name": "quorate", "mountPath": mount.path, "subPath": mount.config, "readOnly": true,
+    }))
+}
+
+fn without_nulls(mut object: Value) -> Value {
+    if let Some(fields) = object.as_object_mut() {
+        fields.retain(|_, value| !value.is_null());
+    }
+    object
+}
+
 /// The token of the sidecar, so that the pod can set `automountServiceAccountToken: false`.
 fn token_volume() -> Value {
     json!({"name": "quorate-token", "projected": {"defaultMode": 0o644, "sources": [
@@ -99,7 +119,7 @@ fn token_volume() -> Value {
 }
 
 fn sidecar(request: &Request<'_>, parameters: &Parameters) -> Value {
-    let number = |name: &str| request.setting(name).parse::<i64>().unwrap_or_default();
+    let number = |name: &str| request.setting(name).parse::<i64>().ok();
     let probe = |path: &str, period: u32, failures: u32| {
         json!({"httpGet": {"path": path, "port": "quorate"}, "periodSeconds": period, "timeoutSeconds": 5,
             "failureThreshold": failures})
@@ -115,17 +135,15 @@ fn sidecar(request: &Request<'_>, parameters: &Parameters) -> Value {
         "startupProbe": probe("/readyz", 1, 600),
         "livenessProbe": probe("/livez", 30, 3),
         "readinessProbe": probe("/readyz", 5, 2),
-        "securityContext": {
+        "securityContext": without_nulls(json!({
             "runAsNonRoot": true,
             "runAsUser": number("user"),
-            // Gives files the group of the pod: folders lose their set-group ID bit with their
-            // mode.
-            "runAsGroup": request.fs_group(),
+            "runAsGroup": platform::group(request),
             "readOnlyRootFilesystem": true,
             "allowPrivilegeEscalation": false,
             "capabilities": {"drop": ["ALL"]},
             "seccompProfile": {"type": "RuntimeDefault"},
-        },
+        })),
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": mounts(request),
     })
@@ -155,13 +173,15 @@ fn env(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
     let settings = settings
         .into_iter()
         .map(|(name, value)| json!({"name": format!("QUORATE_{name}"), "value": value}));
-    let options = OPTIONS
+    let options = CREDENTIALS
         .into_iter()
+        .chain(OPTIONS)
         .filter_map(|name| Some((name, request.annotation(name)?)));
     let options = options.map(|(name, value)| {
         let value = match (name, value) {
             // No config's name begins with a dot.
             ("api", "unix") => format!("unix:{}/.api.sock", request.setting("path")),
+            _ if CREDENTIALS.contains(&name) => format!("{CREDENTIALS_PATH}/{name}"),
             _ => value.to_owned(),
         };
         let name = name.to_ascii_uppercase().replace('-', "_");
@@ -190,5 +210,12 @@ fn mounts(request: &Request<'_>) -> Vec<Value> {
     if let Some(tools) = request.tools() {
         mounts.push(json!({"name": tools["name"], "mountPath": "/tools", "readOnly": true}));
     }
+    mounts.extend(CREDENTIALS.into_iter().filter_map(|name| {
+        let (volume, path) = (
+            request.annotation(name)?,
+            format!("{CREDENTIALS_PATH}/{name}"),
+        );
+        Some(json!({"name": volume, "mountPath": path, "readOnly": true}))
+    }));
     mounts
 }

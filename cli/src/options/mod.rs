@@ -400,6 +400,9 @@ pub struct InjectArgs {
     /// Image of the sidecar.
     #[arg(long)]
     pub image: Option<String>,
+    /// Only note labels that are in no pod template, such as those of an Argo Workflow.
+    #[arg(long)]
+    pub skip_unsupported: bool,
 }
 
 #[cfg(test)]

@@ -1,0 +1,70 @@
+{{/* Which containers get the files, and where. In Rust: cli/src/inject/files.rs. */}}
+{{- define "quorate.injection.files" -}}
+- name: ownInitContainers
+  expression: variables.initContainers.filter(container, container.name != 'quorate-sidecar')
+# The names of the init containers that start before the sidecar.
+- name: earlier
+  expression: variables.ownInitContainers.filter(container, !variables.isFirst).map(container, string(container.name))
+# The containers that run while the sidecar does.
+- name: peers
+  expression: >-
+    variables.ownInitContainers.filter(container, variables.isFirst || container.?restartPolicy.orValue('') == 'Always')
+    + object.spec.containers
+- name: readerNames
+  expression: >-
+    'containers' in variables.annotations ? variables.annotations['containers'].split(',').map(name, name.trim()) :
+    variables.peers.map(container, string(container.name))
+- name: readers
+  expression: variables.peers.filter(container, container.name in variables.readerNames)
+# The UID that the spec gives to each peer, or 0.
+- name: users
+  expression: >-
+    variables.peers.map(container, [string(container.name), string(container.?securityContext.?runAsUser
+    .orValue(object.spec.?securityContext.?runAsUser.orValue(0)))])
+# The mounts of the files: annotation, path, and the config if it is only one.
+- name: mounts
+  expression: >-
+    [['path', variables.settings['path'], '']]
+    + variables.annotations.transformList(name, _, name.startsWith('mount.'), string(name)).sort()
+    .map(name, [name, variables.annotations[name], name.substring(6)])
+# A workload must declare the volume that its fileKeyRef names. Injection replaces that volume.
+- name: hasPlaceholder
+  expression: >-
+    variables.volumes.exists(volume, volume.name == 'quorate' && has(volume.emptyDir))
+    && (variables.initContainers + object.spec.containers).all(container,
+    container.?volumeMounts.orValue([]).all(mount, mount.name != 'quorate'))
+- name: fileProblems
+  expression: >-
+    (variables.mounts.transformList(index, mount,
+    index > 0 && !(mount[2] in variables.configs) ? 'quorate.io/' + mount[0] + ' names no config of quorate.io/config' :
+    !mount[1].matches('^(/[A-Za-z0-9_.-]+)+$') || mount[1].matches('/[.][.]?(/|$)')
+    || ['/dev', '/proc', '/sys', '/tools', '/var/run/secrets/kubernetes.io/serviceaccount', '/var/run/secrets/quorate.io']
+    .exists(other, (other + '/').startsWith(mount[1] + '/') || (mount[1] + '/').startsWith(other + '/')) ?
+    'quorate.io/' + mount[0] + ' must be an absolute path such as /etc/quorate, and none that the system or the sidecar uses' :
+    variables.mounts.exists(before, other, before < index
+    && ((other[1] + '/').startsWith(mount[1] + '/') || (mount[1] + '/').startsWith(other[1] + '/'))) ?
+    'quorate.io/' + mount[0] + ' overlaps quorate.io/path or the mount of another config: each needs a directory of its own' :
+    !variables.isInjected && variables.readers.exists(container, (index == 0 || !(container.name in variables.earlier))
+    && container.?volumeMounts.orValue([]).exists(other, (other.mountPath + '/').startsWith(mount[1] + '/'))) ?
+    'a container mounts something at or below ' + mount[1] + ' already: choose another quorate.io/' + mount[0] : '')
+
+    + [!('containers' in variables.annotations) ? '' :
+    !variables.readerNames.all(name, variables.peers.exists(container, container.name == name)) ?
+    'quorate.io/containers must be names of containers that run while the sidecar does, with commas between' :
+    variables.annotations[?'api'].orValue('unix') != 'unix' ?
+    'quorate.io/containers needs quorate.io/api to be unix: every container could read the files from a port' :
+    !variables.isInjected && object.spec.?shareProcessNamespace.orValue(false)
+    && variables.users.exists(hidden, !(hidden[0] in variables.readerNames)
+    && variables.users.exists(reader, reader[1] == hidden[1] && reader[0] in variables.readerNames)) ?
+    'quorate.io/containers hides nothing from a container of the same user in a pod with shareProcessNamespace:'
+    + ' give the other containers a runAsUser of their own' : '']
+
+    + (variables.ownInitContainers + object.spec.containers).map(container, container.?env.orValue([])
+    .filter(variable, variable.?valueFrom.?fileKeyRef.?volumeName.orValue('') == 'quorate')
+    .map(variable, container.name in variables.earlier ?
+    'the variable ' + string(variable.name) + ' is read before the sidecar starts: set quorate.io/order: first' :
+    !variables.configs.exists(config, variable.valueFrom.fileKeyRef.path.startsWith(config + '/')) ?
+    'the fileKeyRef of the variable ' + string(variable.name) + ' needs a path that begins with a config of quorate.io/config,'
+    + ' such as web/app.env' : '')).flatten()
+    ).filter(problem, problem != '')
+{{- end }}

@@ -1,0 +1,19 @@
+apiVersion: v1
+kind: Pod
+metadata:
+  name: rejected-windows-affinity
+  labels: {app: web, quorate.io/inject: "true"}
+  annotations:
+    quorate.io/config: web
+spec:
+  affinity:
+    nodeAffinity:
+      requiredDuringSchedulingIgnoredDuringExecution:
+        nodeSelectorTerms:
+        - matchExpressions: [{key: kubernetes.io/os, operator: In, values: [windows]}]
+        - matchExpressions: [{key: kubernetes.io/os, operator: NotIn, values: [linux]}]
+  containers:
+  - {name: web, image: nginx}
+---
+rejected:
+- 'pods on Windows are not supported: remove the label quorate.io/inject, and mount the published Secret (head) CONFIG.quorate as a volume'

@@ -1,0 +1,14 @@
+apiVersion: v1
+kind: Pod
+metadata:
+  name: rejected-windows
+  labels: {app: web, quorate.io/inject: "true"}
+  annotations:
+    quorate.io/config: web
+spec:
+  os: {name: windows}
+  containers:
+  - {name: web, image: nginx}
+---
+rejected:
+- 'pods on Windows are not supported: remove the label quorate.io/inject, and mount the published Secret (head) CONFIG.quorate as a volume'

@@ -1,0 +1,141 @@
+# The pod keeps its own groups, and gets no fsGroup.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: supplemental-groups
+  labels: {app: web, quorate.io/inject: "true"}
+  annotations:
+    quorate.io/config: web
+    quorate.io/group-as: supplementalGroups
+    quorate.io/group: "1000680000"
+spec:
+  securityContext: {supplementalGroups: [5, 1000680000]}
+  containers:
+  - {name: web, image: nginx}
+---
+apiVersion: v1
+kind: Pod
+metadata:
+  annotations:
+    quorate.io/config: web
+    quorate.io/group: "1000680000"
+    quorate.io/group-as: supplementalGroups
+  labels:
+    app: web
+    quorate.io/inject: "true"
+  name: supplemental-groups
+spec:
+  containers:
+  - image: nginx
+    name: web
+    volumeMounts:
+    - mountPath: /etc/quorate
+      name: quorate
+      readOnly: true
+  initContainers:
+  - env:
+    - name: POD_NAME
+      valueFrom:
+        fieldRef:
+          fieldPath: metadata.name
+    - name: POD_NAMESPACE
+      valueFrom:
+        fieldRef:
+          fieldPath: metadata.namespace
+    - name: POD_UID
+      valueFrom:
+        fieldRef:
+          fieldPath: metadata.uid
+    - name: NODE_NAME
+      valueFrom:
+        fieldRef:
+          fieldPath: spec.nodeName
+    - name: QUORATE_CONFIG
+      value: web
+    - name: QUORATE_DIRECTORY
+      value: /etc/quorate
+    - name: QUORATE_LISTEN
+      value: "0.0.0.0:8281"
+    - name: QUORATE_LOG_FORMAT
+      value: text
+    image: quorate/quorate-sidecar:0.1.0
+    imagePullPolicy: IfNotPresent
+    livenessProbe:
+      failureThreshold: 3
+      httpGet:
+        path: /livez
+        port: quorate
+      periodSeconds: 30
+      timeoutSeconds: 5
+    name: quorate-sidecar
+    ports:
+    - containerPort: 8281
+      name: quorate
+    readinessProbe:
+      failureThreshold: 2
+      httpGet:
+        path: /readyz
+        port: quorate
+      periodSeconds: 5
+      timeoutSeconds: 5
+    resources:
+      limits:
+        memory: 64Mi
+      requests:
+        cpu: 5m
+        memory: 16Mi
+    restartPolicy: Always
+    securityContext:
+      allowPrivilegeEscalation: false
+      capabilities:
+        drop:
+        - ALL
+      readOnlyRootFilesystem: true
+      runAsGroup: 1000680000
+      runAsNonRoot: true
+      runAsUser: 65532
+      seccompProfile:
+        type: RuntimeDefault
+    startupProbe:
+      failureThreshold: 600
+      httpGet:
+        path: /readyz
+        port: quorate
+      periodSeconds: 1
+      timeoutSeconds: 5
+    terminationMessagePolicy: FallbackToLogsOnError
+    volumeMounts:
+    - mountPath: /etc/quorate
+      name: quorate
+    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+      name: quorate-token
+      readOnly: true
+  securityContext:
+    supplementalGroups:
+    - 1000680000
+    - 5
+  volumes:
+  - emptyDir:
+      medium: Memory
+      sizeLimit: 32Mi
+    name: quorate
+  - name: quorate-token
+    projected:
+      defaultMode: 420
+      sources:
+      - serviceAccountToken:
+          expirationSeconds: 3607
+          path: token
+      - configMap:
+          items:
+          - key: ca.crt
+            path: ca.crt
+          name: kube-root-ca.crt
+      - downwardAPI:
+          items:
+          - fieldRef:
+              fieldPath: metadata.namespace
+            path: namespace
+          - fieldRef:
+              fieldPath: metadata.annotations
+            path: annotations
