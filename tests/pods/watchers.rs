@@ -1,6 +1,8 @@
 //! Third-party programs that watch files detect every change completely, in pods with an injected
 //! sidecar on a real node. The injected hooks reach the application. All tests share one cluster.
 
+mod applications;
+
 use std::{
     fs,
     ops::RangeInclusive,
@@ -160,6 +162,11 @@ impl<'a> TestApp<'a> {
         pod["spec"]["securityContext"] = json!({"runAsUser": 65532, "runAsNonRoot": true});
         change(&mut pod["spec"]);
         self.apply(&pod);
+        self.ready(name).await
+    }
+
+    /// Waits until a pod is ready, and returns it.
+    async fn ready(&self, name: &str) -> Value {
         wait_for(&format!("pod {name} to be ready"), || async {
             let pod = self.get(&["pod", name])?;
             if condition(&pod, "Ready")["status"] == "True" {
