@@ -168,10 +168,10 @@ async fn a_deleted_head_is_reported_after_a_quorum_read() {
 async fn publishing_continues_without_reports() {
     for (call, code) in [
         ("post", 403),
-        ("get web.web", 403),
+        ("get web.p", 403),
         ("post", 404),
         ("post", 500),
-        ("get web.web", 429),
+        ("get web.p", 429),
     ] {
         let server = Server::default();
         server.publish(&content(1));
