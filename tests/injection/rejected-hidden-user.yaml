@@ -13,4 +13,4 @@ spec:
   - {name: exporter, image: exporter}
 ---
 rejected:
-- 'quorate.io/containers hides nothing from a container of the same user in a pod with shareProcessNamespace: give the other containers a runAsUser of their own'
+- 'quorate.io/containers hides nothing from a container of the same user in a pod with shareProcessNamespace or hostPID: give the other containers a runAsUser of their own'

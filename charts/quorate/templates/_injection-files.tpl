@@ -21,6 +21,9 @@
   expression: >-
     variables.peers.map(container, [string(container.name), string(container.?securityContext.?runAsUser
     .orValue(object.spec.?securityContext.?runAsUser.orValue(0)))])
+- name: sidecarUser
+  expression: >-
+    variables.settings['user'] != '' ? variables.settings['user'] : string(object.spec.?securityContext.?runAsUser.orValue(0))
 # The mounts of the files: annotation, path, and the config if it is only one.
 - name: mounts
   expression: >-
@@ -53,10 +56,11 @@
     'quorate.io/containers must be names of containers that run while the sidecar does, with commas between' :
     variables.annotations[?'api'].orValue('unix') != 'unix' ?
     'quorate.io/containers needs quorate.io/api to be unix: every container could read the files from a port' :
-    !variables.isInjected && object.spec.?shareProcessNamespace.orValue(false)
+    !variables.isInjected && (object.spec.?shareProcessNamespace.orValue(false) || object.spec.?hostPID.orValue(false))
     && variables.users.exists(hidden, !(hidden[0] in variables.readerNames)
-    && variables.users.exists(reader, reader[1] == hidden[1] && reader[0] in variables.readerNames)) ?
-    'quorate.io/containers hides nothing from a container of the same user in a pod with shareProcessNamespace:'
+    && (variables.execHooks.size() > 0 && hidden[1] == variables.sidecarUser
+    || variables.users.exists(reader, reader[1] == hidden[1] && reader[0] in variables.readerNames))) ?
+    'quorate.io/containers hides nothing from a container of the same user in a pod with shareProcessNamespace or hostPID:'
     + ' give the other containers a runAsUser of their own' : '']
 
     + (variables.ownInitContainers + object.spec.containers).map(container, container.?env.orValue([])

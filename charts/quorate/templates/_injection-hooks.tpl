@@ -6,10 +6,8 @@
   expression: >-
     ['check-http', 'check-exec', 'notify-http', 'notify-signal', 'notify-exec'].transformMapEntry(_, name, {name:
     !(name in variables.annotations) ? [] : name.startsWith('check-') ? [['*', variables.annotations[name]]] :
-    variables.annotations[name].trim().split('\n').map(line, line.trim())
+    variables.annotations[name].trim().split('\n').transformList(index, line, index == 0 || line.trim() != '', line.trim())
     .map(line, !line.startsWith('/') && line.contains(' -> ') ? line.split(' -> ', 2).map(part, part.trim()) : ['*', line])})
-- name: execHooks
-  expression: "['check-exec', 'notify-exec'].filter(name, name in variables.annotations)"
 - name: toolsVolumes
   expression: variables.volumes.filter(volume, volume.name == variables.annotations[?'tools-volume'].orValue(''))
 - name: hookProblems
@@ -34,7 +32,7 @@
     + ' and its arguments')
 
     + ['notify-http', 'notify-signal', 'notify-exec'].filter(name, !variables.hooks[name].all(hook,
-    hook[0].split(',').map(pattern, pattern.trim()).all(pattern, pattern.matches('^[^/]+(/[^/?\\[{]+)*$')
+    hook[0].split(',').map(pattern, pattern.trim()).all(pattern, pattern.matches('^[^/]+(/[^/ ?\\[{]+)*$')
     && pattern.split('/')[0] in variables.configs + ['*', '**'])))
     .map(name, 'quorate.io/' + name + ' must have configs of quorate.io/config or their files before ->, such as db, web/*.conf')
 
@@ -55,9 +53,9 @@
     'quorate.io/notify-signal must be a signal and a program such as HUP:nginx, one on each line' :
     !object.spec.?shareProcessNamespace.orValue(false) ?
     'quorate.io/notify-signal needs shareProcessNamespace: true in the spec of the pod' :
-    variables.settings['user'] != '' && !variables.users.exists(user, user[1] == variables.settings['user']) ?
+    variables.sidecarUser != '0' && !variables.users.exists(user, user[1] == variables.sidecarUser) ?
     'quorate.io/notify-signal reaches only processes of the same user, and no container has runAsUser '
-    + variables.settings['user'] + ': give the UID of the program as quorate.io/user, and as runAsUser of its container' : '',
+    + variables.sidecarUser + ': give the UID of the program as quorate.io/user, and as runAsUser of its container' : '',
 
     'tools-volume' in variables.annotations ?
     (variables.toolsVolumes.size() == 0 ? 'quorate.io/tools-volume names no volume of the pod' :

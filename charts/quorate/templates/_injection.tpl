@@ -25,6 +25,8 @@
   expression: variables.initContainers.exists(container, container.name == 'quorate-sidecar')
 - name: isFirst
   expression: variables.settings['order'] == 'first'
+- name: execHooks
+  expression: "['check-exec', 'notify-exec'].filter(name, name in variables.annotations)"
 {{ include "quorate.injection.files" . }}
 {{ include "quorate.injection.hooks" . }}
 {{ include "quorate.injection.platform" . }}

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::{
     hooks::CREDENTIALS_PATH,
+    platform,
     problems::{matches, problem_if},
     request::{InjectionProblem, PREFIX, Request, SIDECAR, list},
     sidecar::TOKEN_PATH,
@@ -197,25 +198,28 @@ fn mount_problem(
 fn selection_problem(request: &Request<'_>) -> Option<InjectionProblem> {
     let (names, peers) = (selected_names(request)?, peers(request));
     let is_peer = |name: &&str| peers.iter().any(|peer| peer.spec["name"] == *name);
-    // A process reads the mounts of another one of its user through /proc/PID/root.
+    // A process reads the mounts of another one of its user through /proc/PID/root. The sidecar
+    // forbids that, but the programs that it runs do not.
+    let hook_user = request.exec_hooks().next().map(|_| platform::user(request));
     let has_user_of_reader = |hidden: &Container<'_>| {
-        peers
-            .iter()
-            .any(|peer| peer.is_selected && peer.user == hidden.user)
+        hook_user == Some(hidden.user.to_string())
+            || peers
+                .iter()
+                .any(|peer| peer.is_selected && peer.user == hidden.user)
     };
     let reason = if !names.iter().all(is_peer) {
         "must be names of containers that run while the sidecar does, with commas between"
     } else if request.annotation("api").is_some_and(|api| api != "unix") {
         "needs quorate.io/api to be unix: every container could read the files from a port"
     } else if !request.is_injected()
-        && request.spec["shareProcessNamespace"] == true
+        && (request.spec["shareProcessNamespace"] == true || request.spec["hostPID"] == true)
         && peers
             .iter()
             .filter(|peer| !peer.is_selected)
             .any(has_user_of_reader)
     {
-        "hides nothing from a container of the same user in a pod with shareProcessNamespace: \
-         give the other containers a runAsUser of their own"
+        "hides nothing from a container of the same user in a pod with shareProcessNamespace or \
+         hostPID: give the other containers a runAsUser of their own"
     } else {
         return None;
     };

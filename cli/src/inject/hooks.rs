@@ -1,7 +1,7 @@
 //! Pre-publish checks and reload hooks. In CEL: `_injection-hooks.tpl`.
 
 use super::{
-    files,
+    files, platform,
     problems::{matches, problem_if},
     request::{InjectionProblem, PREFIX, Request},
 };
@@ -23,7 +23,12 @@ fn hooks<'r>(request: &'r Request<'_>, name: &str) -> Vec<(&'r str, &'r str)> {
     match request.annotation(name) {
         None => Vec::new(),
         Some(text) if name.starts_with("check-") || text.trim().is_empty() => vec![("*", text)],
-        Some(text) => text.trim().lines().map(str::trim).map(of_line).collect(),
+        Some(text) => text
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.is_empty())
+            .map(of_line)
+            .collect(),
     }
 }
 
@@ -102,7 +107,7 @@ fn program(request: &Request<'_>, name: &str) -> Option<InjectionProblem> {
 fn patterns(request: &Request<'_>, name: &str) -> Option<InjectionProblem> {
     let is_valid = |pattern: &str| {
         let config = pattern.split('/').next().unwrap_or_default();
-        matches(pattern, r"^[^/]+(/[^/?\[{]+)*$")
+        matches(pattern, r"^[^/]+(/[^/ ?\[{]+)*$")
             && (request.has_config(config) || ["*", "**"].contains(&config))
     };
     let patterns = hooks(request, name)
@@ -154,9 +159,9 @@ fn signal(request: &Request<'_>) -> Option<InjectionProblem> {
         return problem("needs shareProcessNamespace: true in the spec of the pod");
     }
     // The user that a platform will assign is not known.
-    let user = request.setting("user");
+    let user = platform::user(request);
     problem_if(
-        !user.is_empty()
+        user != "0"
             && !files::peers(request)
                 .iter()
                 .any(|peer| peer.user.to_string() == user),

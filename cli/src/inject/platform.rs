@@ -7,6 +7,16 @@ use super::{
     request::{InjectionProblem, Request, list},
 };
 
+/// Returns the UID of the sidecar, or "0" if the platform or the image decides.
+#[must_use]
+pub fn user(request: &Request<'_>) -> String {
+    let of_pod = request.spec["securityContext"]["runAsUser"].as_i64();
+    match request.setting("user") {
+        "" => of_pod.unwrap_or_default().to_string(),
+        user => user.to_owned(),
+    }
+}
+
 /// Returns the group of the files. `None`: the platform assigns one.
 #[must_use]
 pub fn group(request: &Request<'_>) -> Option<i64> {

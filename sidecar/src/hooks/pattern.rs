@@ -11,8 +11,8 @@ impl FromStr for Pattern {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        // Other wildcards of shells would silently match nothing.
-        if text.split('/').any(str::is_empty) || text.contains(['?', '[', '{']) {
+        // A forgotten comma, or another wildcard of shells, would silently match nothing.
+        if text.split('/').any(str::is_empty) || text.contains([' ', '?', '[', '{']) {
             return Err(format!("{text:?} is no pattern such as db or web/*.conf"));
         }
         Ok(Self(text.to_owned()))
@@ -77,7 +77,7 @@ mod tests {
             };
             assert!(matches(selected) && !matches(other), "{pattern}");
         }
-        for invalid in ["", "web/", "/web", "web/[ab].conf"] {
+        for invalid in ["", "web/", "/web", "web/a db", "web/[ab].conf"] {
             assert!(invalid.parse::<Pattern>().is_err(), "{invalid}");
         }
     }

@@ -41,13 +41,17 @@ pub async fn post(
         .await
         .map_err(|_| unreachable(&format!("no connection within {seconds} s")))?
         .map_err(|error| unreachable(&error))?;
+    let has_credentials = connection.authorization.is_some();
+    let is_denied = |status| {
+        status == StatusCode::UNAUTHORIZED || has_credentials && status == StatusCode::FORBIDDEN
+    };
     let answer = timeout_at(deadline, exchange(connection, uri, payload))
         .await
         .map_err(|_| HookError::NoAnswer(format!("{uri} did not answer within {seconds} s")))?;
     match answer {
         Ok(status) if status.is_success() => Ok(()),
         // A wrong password must not roll a revision back.
-        Ok(status @ StatusCode::UNAUTHORIZED) => Err(HookError::Unavailable(format!(
+        Ok(status) if is_denied(status) => Err(HookError::Unavailable(format!(
             "{uri} answered {status}: correct the hook's credentials"
         ))),
         Ok(status) => Err(HookError::Rejected(format!("{uri} answered {status}"))),

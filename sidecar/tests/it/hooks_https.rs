@@ -62,7 +62,13 @@ impl Server {
                 let is_known = ["Bearer made-up", "Basic YWRtaW46bWFkZS11cA=="]
                     .iter()
                     .any(|value| request.contains(&format!("authorization: {value}\r\n")));
-                let status = if is_known { 200 } else { 401 };
+                let status = if is_known {
+                    200
+                } else if request.contains("Bearer") {
+                    403
+                } else {
+                    401
+                };
                 let answer = format!("HTTP/1.1 {status} -\r\ncontent-length: 0\r\n\r\n");
                 stream.write_all(answer.as_bytes()).await.unwrap();
                 stream.shutdown().await.unwrap();
@@ -156,6 +162,7 @@ async fn bad_credentials_are_named_and_reject_nothing() {
     let large = "x".repeat((1 << 20) + 1);
     for (files, error) in [
         (&[user, ("password", "other")][..], "401 Unauthorized"),
+        (&[("token", "other")], "403 Forbidden"),
         (&[user], "username or password is missing"),
         (&[("token", "made-up\nx: y")], "one line"),
         (&[("token", &large)], "larger than 1 MiB"),
