@@ -1,22 +1,35 @@
 //! The connection to the API server: configured as for kubectl, with a timeout on every call and
 //! errors that name the call and its object.
 
-use std::{fmt::Debug, future::Future, time::Duration};
+use std::{fmt::Debug, future::Future, sync::OnceLock, time::Duration};
 
 use k8s_openapi::{NamespaceResourceScope, api::core::v1::Secret};
-use kube::{Api, Client, Resource, api::ListParams, config::Kubeconfig};
-use quorate_client::{ApiError, config_of, infer_config};
+use kube::{Api, Client, Resource, api::ListParams};
+use quorate_client::ApiError;
 use quorate_crds::{ConfigReplica, DistributedConfig};
 use serde::de::DeserializeOwned;
 
 use crate::{
+    dry_run,
     exit::{CliError, Exit, Result},
-    options::Target,
+    kubeconfig,
+    options::{DryRun, Target},
     printer::note,
 };
 
-/// The timeout of one call.
-const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+/// The `--request-timeout` of this process.
+static REQUEST_TIMEOUT: OnceLock<Duration> = OnceLock::new();
+
+/// Returns the timeout of one call.
+#[must_use]
+pub fn request_timeout() -> Duration {
+    match REQUEST_TIMEOUT.get() {
+        None => Duration::from_secs(15),
+        // The client still ends a connection that has gone silent.
+        Some(&Duration::ZERO) => Duration::MAX,
+        Some(timeout) => *timeout,
+    }
+}
 
 /// A client with the user's credentials, and the selected namespace.
 #[derive(Clone)]
@@ -38,21 +51,24 @@ impl Cluster {
                 "cannot connect to an API server: {error}; set KUBECONFIG, --kubeconfig or --context"
             ))
         };
-        let config = match (&target.kubeconfig, target.context.as_deref()) {
-            (None, None) => infer_config(),
-            (path, context) => {
-                let kubeconfig = path
-                    .as_ref()
-                    .map_or_else(Kubeconfig::read, Kubeconfig::read_from);
-                config_of(&kubeconfig.map_err(|error| unusable(&error))?, context)
-            }
-        };
-        let config = config.map_err(|error| unusable(&error))?;
+        let config = kubeconfig::config(target).map_err(|error| unusable(&error))?;
+        if config.auth_info.impersonate.is_none()
+            && (target.as_uid.is_some() || !target.as_group.is_empty())
+        {
+            return Err(CliError::new("--as-group and --as-uid require --as"));
+        }
+        if let Some(timeout) = target.request_timeout {
+            REQUEST_TIMEOUT.get_or_init(|| timeout);
+        }
         let namespace = target
             .namespace
             .clone()
             .unwrap_or_else(|| config.default_namespace.clone());
         let client = quorate_client::client(config).map_err(|error| unusable(&error))?;
+        let client = match target.dry_run {
+            DryRun::None => client,
+            DryRun::Server => dry_run::client(client),
+        };
         Ok(Self { client, namespace })
     }
 
@@ -128,7 +144,7 @@ pub async fn call<T>(
     name: &str,
     request: impl Future<Output = kube::Result<T>>,
 ) -> std::result::Result<T, ApiError> {
-    quorate_client::call(CALL_TIMEOUT, || name.to_owned(), request).await
+    quorate_client::call(request_timeout(), || name.to_owned(), request).await
 }
 
 /// Lists objects. An unreadable one is left out, and a note says so.

@@ -70,6 +70,15 @@ impl CliError {
         }
     }
 
+    /// An error with exit code 3: the state of an object does not allow the command.
+    #[must_use]
+    pub fn failed(message: impl Into<String>) -> Self {
+        Self {
+            exit: Exit::Failed,
+            message: message.into(),
+        }
+    }
+
     /// An error with exit code 2: something does not exist.
     #[must_use]
     pub fn not_found(message: impl Into<String>) -> Self {

@@ -16,6 +16,8 @@ pub struct Style {
     pub colour: bool,
     /// Whether to draw progress bars, and to redraw lines.
     pub live: bool,
+    /// Whether tables have all their columns and rows.
+    pub wide: bool,
 }
 
 /// The meaning of a text, shown as a colour.
@@ -36,7 +38,7 @@ pub enum Tone {
 impl Style {
     /// Chooses the style from the option, the environment and the kind of standard output.
     #[must_use]
-    pub fn of(color: Color) -> Self {
+    pub fn of(color: Color, wide: bool) -> Self {
         let terminal = std::io::stdout().is_terminal()
             && std::env::var_os("TERM").is_none_or(|term| term != "dumb");
         let disabled = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
@@ -48,6 +50,17 @@ impl Style {
         Self {
             colour,
             live: terminal,
+            wide,
+        }
+    }
+
+    /// Returns the titles of the columns to show. Only `-o wide` shows the last `extra` ones.
+    #[must_use]
+    pub fn columns<'a>(self, head: &'a [&'a str], extra: usize) -> &'a [&'a str] {
+        if self.wide {
+            head
+        } else {
+            &head[..head.len().saturating_sub(extra)]
         }
     }
 
@@ -132,7 +145,8 @@ impl<T: AsRef<str>> From<T> for Cell {
     }
 }
 
-/// A table in the format of kubectl: columns as wide as their content, three spaces apart.
+/// A table in the format of kubectl: columns as wide as their content, three spaces apart. Cells
+/// without a title are left out.
 #[must_use]
 pub fn table(style: Style, head: &[&str], rows: &[Vec<Cell>]) -> String {
     let width = |column: usize| {
@@ -152,7 +166,7 @@ pub fn table(style: Style, head: &[&str], rows: &[Vec<Cell>]) -> String {
         .collect();
     let mut text = String::new();
     for row in [&titles].into_iter().chain(rows) {
-        for (column, cell) in row.iter().enumerate() {
+        for (column, cell) in row.iter().take(head.len()).enumerate() {
             text += &cell
                 .tone
                 .map_or_else(|| cell.text.clone(), |tone| style.paint(tone, &cell.text));
@@ -280,10 +294,12 @@ mod tests {
     const PLAIN: Style = Style {
         colour: false,
         live: false,
+        wide: false,
     };
     const FULL: Style = Style {
         colour: true,
         live: true,
+        wide: false,
     };
 
     #[test]
@@ -327,6 +343,7 @@ mod tests {
         let seen = Style {
             colour: false,
             live: true,
+            wide: false,
         };
         assert_eq!(seen.bar(0, 0, 0), format!("{} ", "░".repeat(30)));
         assert_eq!(seen.bar(10, 0, 10), format!("{} ", "█".repeat(30)));

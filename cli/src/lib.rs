@@ -8,10 +8,15 @@
 
 pub mod cluster;
 pub mod commands;
+pub mod dry_run;
 pub mod exit;
 pub mod format;
 pub mod identity;
 pub mod inject;
+pub mod installation;
+pub mod jsonpath;
+pub mod kubeconfig;
+pub mod listing;
 pub mod manifest;
 pub mod options;
 pub mod outcome;
@@ -26,12 +31,11 @@ mod testing;
 
 use cluster::Cluster;
 use commands::{
-    cluster_quorum, completion, counter, diff, explain, history, inject as injection, lint, lock,
-    queue, render, rollback, rollout_control, status,
+    adopt, check, cluster_quorum, completion, counter, diff, explain, history, import,
+    inject as injection, lint, lock, queue, render, rollback, rollout_control, status, version,
     watch::{self, ConfigTarget},
 };
 use exit::Result;
-use format::Style;
 use options::{Command, Options};
 use printer::Printer;
 
@@ -40,10 +44,15 @@ use printer::Printer;
 /// # Errors
 /// Returns the message to print and the exit code.
 pub async fn run(options: Options) -> Result {
-    let printer = Printer {
-        output: options.output,
-        style: Style::of(options.color),
-    };
+    let printer = Printer::of(&options)?;
+    let result = Box::pin(dispatch(&options, printer)).await;
+    if printer.dry_run {
+        printer::note("(server dry run: nothing was stored)");
+    }
+    result
+}
+
+async fn dispatch(options: &Options, printer: Printer) -> Result {
     let target = &options.target;
     // Offline commands have no context whose namespace could be the default.
     let offline = target
@@ -54,6 +63,7 @@ pub async fn run(options: Options) -> Result {
         Command::Render(options) => return render::run(printer, &offline, options),
         Command::Lint(options) => return lint::run(printer, &offline, options),
         Command::Inject(options) => return injection::run(printer, options),
+        Command::Version { client } => return version::run(target, printer, *client).await,
         Command::Completion { shell } => return completion::script(*shell),
         Command::Complete { arguments } => return completion::answer(arguments, target).await,
         // `lock run` connects by itself: it has an exit code of its own for a failed connection.
@@ -66,6 +76,16 @@ pub async fn run(options: Options) -> Result {
         _ => {}
     }
     let cluster = &Cluster::connect(target)?;
+    let command = async |cluster: &Cluster| Box::pin(run_online(cluster, options, printer)).await;
+    match options.command {
+        Command::Lock(_) | Command::Counter(_) | Command::Queue(_) if printer.dry_run => {
+            dry_run::until_first_write(cluster, command).await
+        }
+        _ => command(cluster).await,
+    }
+}
+
+async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) -> Result {
     let of_config = |name| ConfigTarget {
         cluster,
         printer,
@@ -78,6 +98,10 @@ pub async fn run(options: Options) -> Result {
         Command::History(options) => history::run(cluster, printer, &options.name).await,
         Command::Diff(options) => diff::run(cluster, printer, options).await,
         Command::Rollback(options) => rollback::rollback(of_config(&options.name), options).await,
+        Command::Undo(options) => rollback::undo(of_config(&options.name), options).await,
+        Command::Import(options) => import::run(cluster, printer, options).await,
+        Command::Adopt(options) => adopt::run(cluster, printer, options).await,
+        Command::Check => check::run(cluster, printer).await,
         Command::Unpin(options) => rollback::unpin(of_config(&options.name), options.follow).await,
         Command::Promote(options) => {
             rollout_control::promote(of_config(&options.name), options).await
@@ -99,6 +123,7 @@ pub async fn run(options: Options) -> Result {
             cluster_quorum::run(cluster, printer, command).await
         }
         Command::Render(_)
+        | Command::Version { .. }
         | Command::Lint(_)
         | Command::Inject(_)
         | Command::Completion { .. }

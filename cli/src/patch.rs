@@ -16,7 +16,7 @@ use crate::{
 /// Attempts before a change fails, whether by conflicts or by lost responses.
 const MAX_ATTEMPTS: usize = 8;
 /// The field manager of the plugin's changes, in `metadata.managedFields`.
-const FIELD_MANAGER: &str = "kubectl-quorate";
+pub const FIELD_MANAGER: &str = "kubectl-quorate";
 
 /// The change to a config that was read.
 #[derive(Clone, Debug, PartialEq)]

@@ -30,6 +30,17 @@ pub async fn fetch_all(cluster: &Cluster, config: &DistributedConfig) -> Result<
     }
 }
 
+/// Reads the keys of a ConfigMap or Secret.
+///
+/// # Errors
+/// Fails when the object does not exist, or cannot be read.
+pub async fn keys(cluster: &Cluster, reference: &SourceRef) -> Result<Arc<Keys>, CliError> {
+    let mut sources = Sources::default();
+    fetch(cluster, reference, &mut sources).await?;
+    let keys = sources.keys.remove(reference).flatten();
+    keys.ok_or_else(|| CliError::not_found(format!("{reference} does not exist")))
+}
+
 async fn fetch(
     cluster: &Cluster,
     reference: &SourceRef,

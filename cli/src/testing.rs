@@ -13,6 +13,7 @@ use crate::format::Style;
 pub const PLAIN: Style = Style {
     colour: false,
     live: false,
+    wide: false,
 };
 
 /// A time, in seconds after 2026-01-01T00:00:00Z.

@@ -189,6 +189,11 @@ async fn object_names(kind: ObjectKind, target: &Target, arguments: &[String]) -
         kubeconfig: value_of(["--kubeconfig", "--kubeconfig"])
             .map(Into::into)
             .or_else(|| target.kubeconfig.clone()),
+        cluster: value_of(["--cluster"; 2]),
+        user: value_of(["--user"; 2]),
+        as_user: value_of(["--as"; 2]),
+        as_group: value_of(["--as-group"; 2]).into_iter().collect(),
+        ..target.clone()
     };
     let Ok(cluster) = Cluster::connect(&target) else {
         return Vec::new();

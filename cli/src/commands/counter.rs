@@ -16,7 +16,7 @@ use tokio::{
 
 use super::restored;
 use crate::{
-    cluster::Cluster,
+    cluster::{Cluster, call, request_timeout},
     exit::{CliError, Exit, Result},
     identity, options,
     printer::Printer,
@@ -78,18 +78,26 @@ pub async fn run(cluster: &Cluster, printer: Printer, command: &options::Counter
         .map_err(|error| failure(&error.into()))?;
     object_name(name).map_err(|error| CliError::new(error.to_string()))?;
     cluster.ensure_exists::<DistributedCounter>(name).await?;
+    if printer.dry_run {
+        ensure_local(cluster, name).await?;
+    }
     let namespace = KubeNamespace::new(cluster.client.clone(), &cluster.namespace);
     if let options::CounterCommand::Resume(options) = command {
         restored::resume::<CounterState>(&namespace, name, options.value).await?;
     }
     let session = identity::session()?;
     let tasks = Handle::current().metrics().num_alive_tasks();
-    let counter = Counter::open(&namespace, name, session, OPERATION_LIMIT)
-        .await
-        .map_err(|error| match &error {
-            CounterOpenError::Counter(error) => failure(error),
-            error => CliError::new(error.to_string()),
-        })?;
+    let counter = Counter::open(
+        &namespace,
+        name,
+        session,
+        OPERATION_LIMIT.min(request_timeout()),
+    )
+    .await
+    .map_err(|error| match &error {
+        CounterOpenError::Counter(error) => failure(error),
+        error => CliError::new(error.to_string()),
+    })?;
     let result = match (operation, command) {
         (Some(operation), _) => counter.perform(operation, key).await,
         (None, options::CounterCommand::Set(options)) => overwrite(&counter, options.value).await,
@@ -100,6 +108,23 @@ pub async fn run(cluster: &Cluster, printer: Printer, command: &options::Counter
     let output = CounterView::of(cluster, name, result.map_err(|error| failure(&error))?);
     printer.print(&output, |_| format!("{}\n", output.value))?;
     Ok(Exit::Ok)
+}
+
+/// Fails for a counter of a ClusterQuorum: the other clusters would store the writes of a dry run.
+async fn ensure_local(cluster: &Cluster, name: &str) -> Result<()> {
+    let what = format!("DistributedCounter {}/{name}", cluster.namespace);
+    let api =
+        kube::Api::<DistributedCounter>::namespaced(cluster.client.clone(), &cluster.namespace);
+    match call(&format!("get {what}"), api.get(name))
+        .await?
+        .spec
+        .cluster_quorum_ref
+    {
+        None => Ok(()),
+        Some(_) => Err(CliError::new(format!(
+            "{what} is stored in several clusters, and has no dry run; nothing was done"
+        ))),
+    }
 }
 
 /// Sets the counter whatever its value, by compare-and-set, so that the result has the exact

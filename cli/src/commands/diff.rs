@@ -262,7 +262,11 @@ fn describe_bytes(content: &[u8]) -> String {
 }
 
 /// A unified diff in the format of `patch`.
-fn unified(path: &str, (had, older): (bool, &str), (has, newer): (bool, &str)) -> String {
+pub(super) fn unified(
+    path: &str,
+    (had, older): (bool, &str),
+    (has, newer): (bool, &str),
+) -> String {
     let side = |there: bool, letter: char| {
         if there {
             format!("{letter}/{path}")
@@ -326,7 +330,7 @@ fn text(style: Style, difference: &RevisionDiff) -> String {
     text
 }
 
-fn colorize(style: Style, diff: &str) -> String {
+pub(super) fn colorize(style: Style, diff: &str) -> String {
     let paint = |(number, line): (usize, &str)| {
         let tone = match line.chars().next() {
             _ if number < 2 => Some(Tone::Strong),
@@ -461,6 +465,7 @@ mod tests {
             Style {
                 colour: true,
                 live: true,
+                wide: false,
             },
             &compare(&config(), &older, &newer),
         );

@@ -124,7 +124,12 @@ fn text(style: Style, history: &History, now: Timestamp) -> String {
                 entry.revision.to_string().into(),
                 format!("{:.0}", entry.time).into(),
                 age(entry.time, now).into(),
-                short_hash(&entry.hash).into(),
+                if style.wide {
+                    entry.hash.as_str()
+                } else {
+                    short_hash(&entry.hash)
+                }
+                .into(),
                 entry
                     .restored
                     .map(|restored| restored.to_string())

@@ -24,7 +24,7 @@ use crate::{
 /// # Errors
 /// Fails when a file cannot be read, or the output cannot be written.
 pub fn run(printer: Printer, options: &options::InjectArgs) -> Result {
-    if printer.output == Output::Json {
+    if matches!(printer.output, Output::Json | Output::JsonPath(_)) {
         return Err(CliError::new(
             "inject writes manifests: unchanged ones as they are, changed ones as YAML; remove -o json",
         ));

@@ -1,11 +1,14 @@
 //! The commands, a file each.
 
+pub mod adopt;
+pub mod check;
 pub mod cluster_quorum;
 pub mod completion;
 pub mod counter;
 pub mod diff;
 pub mod explain;
 pub mod history;
+pub mod import;
 pub mod inject;
 pub mod lint;
 pub mod lock;
@@ -15,4 +18,5 @@ mod restored;
 pub mod rollback;
 pub mod rollout_control;
 pub mod status;
+pub mod version;
 pub mod watch;

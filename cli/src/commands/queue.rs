@@ -18,7 +18,7 @@ use serde::Serialize;
 
 use super::restored;
 use crate::{
-    cluster::Cluster,
+    cluster::{Cluster, request_timeout},
     exit::{CliError, Exit, Result},
     format::{Cell, Fields, Style, Tone, count, printable, printable_line, table},
     identity,
@@ -42,8 +42,13 @@ type KubeQueue = Queue<KubeStore>;
 pub async fn run(cluster: &Cluster, printer: Printer, command: &options::QueueCommand) -> Result {
     let name = command.name();
     let namespace = KubeNamespace::new(cluster.client.clone(), &cluster.namespace);
-    let queue = Queue::on_object(&namespace, name, identity::session()?, OPERATION_LIMIT)
-        .map_err(|error| failure(&error))?;
+    let queue = Queue::on_object(
+        &namespace,
+        name,
+        identity::session()?,
+        OPERATION_LIMIT.min(request_timeout()),
+    )
+    .map_err(|error| failure(&error))?;
     cluster.ensure_exists::<DistributedQueue>(name).await?;
     let message = match command {
         options::QueueCommand::Send(options) => return send(&queue, printer, options).await,

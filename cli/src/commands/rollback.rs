@@ -1,4 +1,4 @@
-//! `rollback` and `unpin`, which set and remove `spec.pin`.
+//! `rollback`, `undo` and `unpin`, which set and remove `spec.pin`.
 
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, HistoryEntry};
@@ -6,11 +6,11 @@ use serde_json::json;
 
 use crate::{
     commands::{
-        rollout_control::{AppliedChange, report},
+        rollout_control::{AppliedChange, abort, report},
         watch::{ConfigTarget, Goal},
     },
     exit::{CliError, Result},
-    options::{FollowArgs, RollbackArgs},
+    options::{FollowArgs, RollbackArgs, UndoArgs},
     patch::{PatchPlan, patch_config},
     printer::note,
 };
@@ -35,6 +35,35 @@ pub async fn rollback(target: ConfigTarget<'_>, options: &RollbackArgs) -> Resul
         ),
     };
     report(target, change, Goal::Finished, options.follow).await
+}
+
+/// Runs `undo`.
+///
+/// # Errors
+/// Those of `abort` during a rollout, else those of `rollback`.
+pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
+    let (to, follow) = (
+        Some(options.to_revision).filter(|to| *to != 0),
+        options.follow,
+    );
+    let status = target
+        .cluster
+        .config(target.name)
+        .await?
+        .status
+        .unwrap_or_default();
+    if to.is_none() && status.candidate.is_some() {
+        return abort(target, follow).await;
+    }
+    rollback(
+        target,
+        &RollbackArgs {
+            name: options.name.clone(),
+            to,
+            follow,
+        },
+    )
+    .await
 }
 
 /// Runs `unpin`.
@@ -82,13 +111,15 @@ fn target_revision(config: &DistributedConfig, requested: Option<i64>) -> Result
     }
 }
 
-/// The newest earlier revision with other content than the published one.
+/// The newest earlier revision with other content than the published one, unless the operator
+/// has rolled it back.
 fn newest_that_differs(config: &DistributedConfig, history: &[HistoryEntry]) -> Option<i64> {
     let status = config.status.as_ref()?;
     let (current, hash) = (status.revision?, status.hash.as_ref()?);
     let older = history
         .iter()
-        .filter(|entry| entry.revision < current && entry.hash != *hash);
+        .filter(|entry| entry.revision < current && entry.hash != *hash)
+        .filter(|entry| Some(entry.revision) != status.rolled_back);
     older.map(|entry| entry.revision).max()
 }
 

@@ -12,7 +12,7 @@ use crate::{
         watch::{self, ConfigTarget},
     },
     exit::{CliError, Exit, Result},
-    options::{FollowArgs, Output, PromoteArgs},
+    options::{FollowArgs, PromoteArgs},
     patch::{PatchPlan, patch_config, set_annotation},
     pause::{self, PauseState},
     printer::ActionResult,
@@ -290,11 +290,11 @@ pub async fn report(
     goal: watch::Goal,
     follow: FollowArgs,
 ) -> Result {
-    if !follow.wait {
+    if !follow.wait || target.printer.dry_run {
         print_change(target, change)?;
         return Ok(Exit::Ok);
     }
-    if target.printer.output == Output::Table {
+    if target.printer.output.is_text() {
         print_change(target, change)?;
     }
     watch::follow(target, follow.limit, goal).await

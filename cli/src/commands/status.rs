@@ -1,7 +1,7 @@
 //! `status`: the state of configs and their rollouts.
 
 use jiff::Timestamp;
-use kube::{Api, ResourceExt, api::ListParams};
+use kube::{ResourceExt, api::ListParams};
 use quorate_crds::{
     CandidateStatus, ConfigReplica, DistributedConfig, Phase, PodCounts, ReplicaState, RolledBack,
     names,
@@ -12,6 +12,7 @@ use crate::{
     cluster::{Cluster, list_readable},
     exit::{Exit, Result},
     format::{Cell, Fields, Style, Tone, age, count, printable, short_hash, table},
+    listing::Listing,
     options,
     outcome::ConfigOutcome,
     pause::PauseState,
@@ -218,10 +219,13 @@ struct List<'a> {
 /// # Errors
 /// Fails when the config does not exist, or the API server fails.
 pub async fn run(cluster: &Cluster, printer: Printer, options: &options::StatusArgs) -> Result {
+    if options.list.watch {
+        return watch(cluster, printer, options).await;
+    }
     let exit = if let Some(name) = &options.name {
         show(cluster, printer, name).await?
     } else {
-        list(cluster, printer, options.all_namespaces).await?
+        list(cluster, printer, &options.list).await?
     };
     Ok(if options.exit_code { exit } else { Exit::Ok })
 }
@@ -239,13 +243,20 @@ async fn show(cluster: &Cluster, printer: Printer, name: &str) -> Result {
     Ok(detail.status.outcome.exit())
 }
 
-async fn list(cluster: &Cluster, printer: Printer, namespaces: bool) -> Result {
-    let configs: Api<DistributedConfig> = if namespaces {
-        Api::all(cluster.client.clone())
-    } else {
-        cluster.configs()
-    };
-    let listed = list_readable(&configs, &ListParams::default()).await?;
+async fn watch(cluster: &Cluster, printer: Printer, options: &options::StatusArgs) -> Result {
+    if let Some(name) = &options.name {
+        cluster.config(name).await?;
+    }
+    let listing = Listing::of(cluster, &options.list, options.name.as_deref());
+    let text = |style, rows: &[StatusView]| list_text(style, rows, options.list.all_namespaces);
+    listing
+        .watch(printer, |config| Some(StatusView::of(config)), text)
+        .await
+}
+
+async fn list(cluster: &Cluster, printer: Printer, options: &options::ListArgs) -> Result {
+    let namespaces = options.all_namespaces;
+    let listed = Listing::of(cluster, options, None).list().await?;
     let statuses: Vec<StatusView> = listed.iter().map(StatusView::of).collect();
     if statuses.is_empty() {
         let scope = if namespaces {
@@ -253,7 +264,8 @@ async fn list(cluster: &Cluster, printer: Printer, namespaces: bool) -> Result {
         } else {
             &format!("namespace {}", cluster.namespace)
         };
-        note(&format!("there is no DistributedConfig in {scope}"));
+        let such = options.selector.as_ref().map_or("", |_| "such ");
+        note(&format!("there is no {such}DistributedConfig in {scope}"));
     }
     printer.print(&List { configs: &statuses }, |style| {
         list_text(style, &statuses, namespaces)
@@ -315,6 +327,8 @@ fn list_text(style: Style, statuses: &[StatusView], namespaces: bool) -> String 
                     .into(),
                 Cell::toned(status.phase(), status.tone()),
                 message.unwrap_or_default().into(),
+                (&status.reason).into(),
+                status.hash.as_deref().unwrap_or_default().into(),
             ];
             namespace.into_iter().chain(rest).collect()
         })
@@ -327,8 +341,14 @@ fn list_text(style: Style, statuses: &[StatusView], namespaces: bool) -> String 
         "APPLIED",
         "PHASE",
         "MESSAGE",
+        "REASON",
+        "HASH",
     ];
-    table(style, if namespaces { &head } else { &head[1..] }, &rows)
+    table(
+        style,
+        style.columns(&head[usize::from(!namespaces)..], 2),
+        &rows,
+    )
 }
 
 /// Describes a rollout: `revision 42, Canary step 2 of 4`.
@@ -497,7 +517,11 @@ fn pods_text(style: Style, pods: &[PodStatus], now: Timestamp) -> String {
     let number = |n: Option<i64>| n.map(|n| n.to_string()).unwrap_or_default();
     let rows: Vec<Vec<Cell>> = pods
         .iter()
-        .take(MAX_LISTED_PODS)
+        .take(if style.wide {
+            pods.len()
+        } else {
+            MAX_LISTED_PODS
+        })
         .map(|pod| {
             let tone = match pod.state {
                 ReplicaState::Applied => Tone::Good,
@@ -522,7 +546,7 @@ fn pods_text(style: Style, pods: &[PodStatus], now: Timestamp) -> String {
         ],
         &rows,
     );
-    if pods.len() > MAX_LISTED_PODS {
+    if pods.len() > rows.len() {
         text += &format!(
             "and {} (-o json lists all)\n",
             count(pods.len() - MAX_LISTED_PODS, "more pod", "more pods")

@@ -16,7 +16,8 @@ use crate::{
     commands::status::{StatusView, describe_rollout, describe_votes, summary},
     exit::{CliError, Exit, Result},
     format::{Style, printable},
-    options::{Output, TimeoutArgs},
+    listing::is_rejection,
+    options::TimeoutArgs,
     outcome::ConfigOutcome,
     printer::{Printer, note, write_stdout},
     revision_store,
@@ -199,18 +200,6 @@ async fn until_reached(
     }
 }
 
-fn is_rejection(error: &watcher::Error) -> bool {
-    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
-    let code = match error {
-        InitialListFailed(kube::Error::Api(status))
-        | WatchStartFailed(kube::Error::Api(status))
-        | WatchFailed(kube::Error::Api(status))
-        | WatchError(status) => status.code,
-        _ => return false,
-    };
-    matches!(code, 401 | 403 | 404)
-}
-
 /// Prints why the rollout failed to standard error, as the last line of a script's log.
 async fn print_reason(cluster: &Cluster, name: &str, config: &DistributedConfig) {
     let rolled_back = revision_store::head_annotations(cluster, name)
@@ -273,7 +262,7 @@ impl ProgressDisplay {
     }
 
     fn is_live(&self) -> bool {
-        self.printer.output == Output::Table && self.printer.style.live
+        self.printer.output.is_text() && self.printer.style.live
     }
 
     fn draw(&mut self) -> Result<()> {
@@ -288,7 +277,7 @@ impl ProgressDisplay {
             return Ok(());
         }
         let last_line = line(status);
-        if self.printer.output == Output::Table && last_line == self.last_line {
+        if self.printer.output.is_text() && last_line == self.last_line {
             return Ok(());
         }
         self.printer
@@ -371,8 +360,8 @@ mod tests {
     #[test]
     fn finished_steps_stay_until_the_next_candidate() {
         let mut display = ProgressDisplay::new(Printer {
-            output: Output::Table,
             style: PLAIN,
+            ..Printer::default()
         });
         let first = CandidateStatus {
             step: Some(1),

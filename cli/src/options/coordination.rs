@@ -116,11 +116,11 @@ impl FromStr for Permits {
 }
 
 /// Arguments of lock list.
-#[derive(Args, Clone, Copy, Debug)]
+#[derive(Args, Clone, Debug)]
 pub struct LockListArgs {
-    /// List the locks of all namespaces.
-    #[arg(short = 'A', long)]
-    pub all_namespaces: bool,
+    /// The Leases to list.
+    #[command(flatten)]
+    pub list: super::ListArgs,
 
     /// Include Leases that are not Quorate locks, such as leader elections and node heartbeats.
     #[arg(long)]

@@ -4,6 +4,8 @@
 
 mod cluster_quorum;
 mod coordination;
+mod global;
+mod migration;
 mod queue;
 
 use std::{ffi::OsString, path::PathBuf};
@@ -18,6 +20,8 @@ pub use coordination::{
     CounterAddArgs, CounterArgs, CounterCommand, CounterSetArgs, LockArgs, LockCommand,
     LockListArgs, LockReleaseArgs, LockRunArgs, Permits,
 };
+pub use global::{DryRun, ListArgs, Output, Target};
+pub use migration::{AdoptArgs, ImportArgs, Source, Workload, WorkloadKind};
 pub use queue::{
     DeadLetterArgs, QueueArgs, QueueCommand, QueueExtendArgs, QueuePeekArgs, QueuePurgeArgs,
     QueueReceiveArgs, QueueReleaseArgs, QueueSendArgs, ReceiptArgs,
@@ -33,7 +37,9 @@ pub use queue::{
     name = "kubectl-quorate",
     bin_name = "kubectl quorate",
     version,
-    propagate_version = true
+    propagate_version = true,
+    // As in kubectl, the last value of an option counts, so that one can override an alias.
+    args_override_self = true
 )]
 pub struct Options {
     /// Cluster and namespace.
@@ -41,7 +47,7 @@ pub struct Options {
     pub target: Target,
 
     /// Output format.
-    #[arg(short, long, global = true, default_value = "table", value_enum)]
+    #[arg(short, long, global = true, default_value = "table", value_parser = global::OutputParser)]
     pub output: Output,
 
     /// When to use colours. The environment variable NO_COLOR turns them off too.
@@ -51,34 +57,6 @@ pub struct Options {
     /// The command.
     #[command(subcommand)]
     pub command: Command,
-}
-
-/// The cluster and the namespace, selected as for kubectl.
-#[derive(Args, Clone, Debug, Default)]
-pub struct Target {
-    /// Namespace; by default the one of the context.
-    #[arg(short, long, global = true)]
-    pub namespace: Option<String>,
-
-    /// Context of the kubeconfig.
-    #[arg(long, global = true)]
-    pub context: Option<String>,
-
-    /// Path of the kubeconfig; by default KUBECONFIG, then ~/.kube/config, then the service account
-    /// of the pod.
-    #[arg(long, global = true)]
-    pub kubeconfig: Option<PathBuf>,
-}
-
-/// The output format.
-#[derive(ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Output {
-    /// Tables and text, for people.
-    Table,
-    /// A JSON document; watch writes one per change, each on a line.
-    Json,
-    /// A YAML document; watch writes one per change.
-    Yaml,
 }
 
 /// When to use colours.
@@ -107,6 +85,8 @@ pub enum Command {
     Diff(DiffArgs),
     /// Publish the content of an earlier revision again, and pin the config to it (spec.pin).
     Rollback(RollbackArgs),
+    /// Take the last change back: abort its rollout, or roll back if it is published.
+    Undo(UndoArgs),
     /// Remove spec.pin, so that the layers give the content again.
     Unpin(ConfigFollowArgs),
     /// Skip the remaining steps of a Canary rollout.
@@ -119,6 +99,18 @@ pub enum Command {
     Pause(ConfigArgs),
     /// Resume the rollouts of a config.
     Resume(ConfigFollowArgs),
+    /// Print a config that publishes the keys of a ConfigMap or Secret, or create it.
+    Import(ImportArgs),
+    /// Show how a workload reads a config in place of a mounted ConfigMap or Secret, or change it.
+    Adopt(AdoptArgs),
+    /// Check CRDs, operator, rights, policies, injection and clocks: exit code 3 if one fails.
+    Check,
+    /// Print the versions of plugin, operator and Kubernetes.
+    Version {
+        /// Print only that of the plugin, without a cluster.
+        #[arg(long)]
+        client: bool,
+    },
     /// Offline: render the files that pods would read from the configs in manifests.
     Render(RenderArgs),
     /// Offline: report every mistake in manifests, with file and line.
@@ -197,6 +189,7 @@ pub fn usage_exit(arguments: impl IntoIterator<Item = OsString>) -> Exit {
 #[derive(Args, Clone, Debug)]
 pub struct ConfigArgs {
     /// Name of the config.
+    #[arg(value_parser = global::config_name)]
     pub name: String,
 }
 
@@ -204,15 +197,16 @@ pub struct ConfigArgs {
 #[derive(Args, Clone, Debug)]
 pub struct StatusArgs {
     /// Name of a config to show in detail; by default all configs of the namespace are listed.
+    #[arg(conflicts_with_all = ["all_namespaces", "selector"], value_parser = global::config_name)]
     pub name: Option<String>,
 
-    /// List the configs of all namespaces.
-    #[arg(short = 'A', long, conflicts_with = "name")]
-    pub all_namespaces: bool,
+    /// The configs to list.
+    #[command(flatten)]
+    pub list: ListArgs,
 
     /// Exit with code 3 if a config is not ready or rolled back, with 4 if a rollout is in
     /// progress.
-    #[arg(long)]
+    #[arg(long, conflicts_with = "watch")]
     pub exit_code: bool,
 }
 
@@ -228,6 +222,7 @@ pub struct TimeoutArgs {
 #[derive(Args, Clone, Debug)]
 pub struct WatchArgs {
     /// Name of the config.
+    #[arg(value_parser = global::config_name)]
     pub name: String,
 
     /// The timeout.
@@ -239,6 +234,7 @@ pub struct WatchArgs {
 #[derive(Args, Clone, Debug)]
 pub struct ExplainArgs {
     /// Name of the config.
+    #[arg(value_parser = global::config_name)]
     pub name: String,
 
     /// Key, as /server/port or server.port, to list with everything below it. By default all keys.
@@ -249,6 +245,7 @@ pub struct ExplainArgs {
 #[derive(Args, Clone, Debug)]
 pub struct DiffArgs {
     /// Name of the config.
+    #[arg(value_parser = global::config_name)]
     pub name: String,
 
     /// Older side: a revision number, previous, current or candidate. By default previous, or
@@ -298,6 +295,7 @@ impl std::str::FromStr for Side {
 #[derive(Args, Clone, Debug)]
 pub struct ConfigFollowArgs {
     /// Name of the config.
+    #[arg(value_parser = global::config_name)]
     pub name: String,
 
     /// Whether to follow the rollout.
@@ -321,6 +319,7 @@ pub struct FollowArgs {
 #[derive(Args, Clone, Debug)]
 pub struct RollbackArgs {
     /// Name of the config.
+    #[arg(value_parser = global::config_name)]
     pub name: String,
 
     /// Revision to roll back to; by default the newest earlier one with other content.
@@ -332,10 +331,27 @@ pub struct RollbackArgs {
     pub follow: FollowArgs,
 }
 
+/// Arguments of undo.
+#[derive(Args, Clone, Debug)]
+pub struct UndoArgs {
+    /// Name of the config.
+    #[arg(value_parser = global::config_name)]
+    pub name: String,
+
+    /// Revision to roll back to; 0 is the one before the last change.
+    #[arg(long, default_value_t = 0)]
+    pub to_revision: i64,
+
+    /// Whether to follow the rollout.
+    #[command(flatten)]
+    pub follow: FollowArgs,
+}
+
 /// Arguments of promote.
 #[derive(Args, Clone, Debug)]
 pub struct PromoteArgs {
     /// Name of the config.
+    #[arg(value_parser = global::config_name)]
     pub name: String,
 
     /// Publish the candidate now, regardless of votes, gates and rejections.

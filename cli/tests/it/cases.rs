@@ -50,6 +50,7 @@ fn assert_case(name: &str, rendered: &[(&str, &str)], rejected: &[(&str, &[&str]
     let printer = Printer {
         output: Output::Table,
         style: Style::default(),
+        ..Printer::default()
     };
     render::run(printer, "shop", &options).unwrap();
     for (path, expected) in rendered {

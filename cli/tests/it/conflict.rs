@@ -199,6 +199,7 @@ async fn an_action_with_a_lost_response_succeeds() {
         let printer = Printer {
             output: Output::Json,
             style: Style::default(),
+            ..Printer::default()
         };
         let target = ConfigTarget {
             cluster: &cluster(&server),

@@ -31,7 +31,7 @@ pub async fn run_command(
     command: &options::LockCommand,
 ) -> Result {
     match command {
-        options::LockCommand::List(options) => show::list(cluster, printer, *options).await,
+        options::LockCommand::List(options) => show::list(cluster, printer, options).await,
         options::LockCommand::Show(options) => show::show(cluster, printer, &options.lock).await,
         options::LockCommand::Release(options) => release::run(cluster, printer, options).await,
         // `run` connects by itself, with its own exit codes.

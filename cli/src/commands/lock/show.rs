@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
-use kube::{Api, ResourceExt, api::ListParams};
+use kube::ResourceExt;
 use quorate_coordination::{
     KubeState, LockState, Mode, Process,
     lock::{Claim, Foreign, observer_ttl},
@@ -10,11 +10,12 @@ use quorate_coordination::{
 use quorate_crds::names;
 use serde::Serialize;
 
-use super::{leases, read};
+use super::read;
 use crate::{
-    cluster::{Cluster, list_readable},
+    cluster::Cluster,
     exit::{Exit, Result},
     format::{Cell, Fields, Style, Tone, age, count, printable, table},
+    listing::Listing,
     options::LockListArgs,
     printer::{Printer, note},
 };
@@ -105,23 +106,20 @@ pub async fn show(cluster: &Cluster, printer: Printer, name: &str) -> Result {
 ///
 /// # Errors
 /// Fails when the API server fails.
-pub async fn list(cluster: &Cluster, printer: Printer, options: LockListArgs) -> Result {
-    let api: Api<Lease> = if options.all_namespaces {
-        Api::all(cluster.client.clone())
-    } else {
-        leases(cluster)
+pub async fn list(cluster: &Cluster, printer: Printer, options: &LockListArgs) -> Result {
+    let listing = Listing::<Lease>::of(cluster, &options.list, None);
+    let view = |lease: &Lease| {
+        let is_selected = options.all || lease.annotations().contains_key(names::LOCK);
+        is_selected.then(|| read_lock(lease, Timestamp::now()))?
     };
-    let listed = list_readable(&api, &ListParams::default()).await?;
-    let now = Timestamp::now();
-    let is_selected = |lease: &&Lease| options.all || lease.annotations().contains_key(names::LOCK);
-    let locks: Vec<LockView> = listed
-        .iter()
-        .filter(is_selected)
-        .filter_map(|lease| read_lock(lease, now))
-        .collect();
-    printer.print(&List { locks: &locks }, |style| {
-        rows(style, &locks, options.all_namespaces, now)
-    })?;
+    let text = |style, locks: &[LockView]| {
+        rows(style, locks, options.list.all_namespaces, Timestamp::now())
+    };
+    if options.list.watch {
+        return listing.watch(printer, view, text).await;
+    }
+    let locks: Vec<LockView> = listing.list().await?.iter().filter_map(view).collect();
+    printer.print(&List { locks: &locks }, |style| text(style, &locks))?;
     Ok(Exit::Ok)
 }
 
@@ -246,6 +244,11 @@ fn rows(style: Style, locks: &[LockView], namespaces: bool, now: Timestamp) -> S
                 since(lock.renewed.filter(|_| held)),
                 if lock.overdue { Tone::Bad } else { Tone::Faint },
             ),
+            lock.token
+                .map(|token| token.to_string())
+                .unwrap_or_default()
+                .into(),
+            lock.transitions.to_string().into(),
         ];
         namespaces
             .then(|| lock.namespace.as_str().into())
@@ -261,10 +264,12 @@ fn rows(style: Style, locks: &[LockView], namespaces: bool, now: Timestamp) -> S
         "WAITING",
         "SINCE",
         "RENEWED",
+        "TOKEN",
+        "TRANSITIONS",
     ];
     table(
         style,
-        &head[usize::from(!namespaces)..],
+        style.columns(&head[usize::from(!namespaces)..], 2),
         &locks.iter().map(row).collect::<Vec<_>>(),
     )
 }

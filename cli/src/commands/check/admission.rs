@@ -1,0 +1,112 @@
+//! Checks the admission policies: that they exist, and by dry runs that they act in the namespace.
+
+use k8s_openapi::api::{
+    admissionregistration::v1::{ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding},
+    core::v1::Secret,
+};
+use kube::{
+    Api, ResourceExt,
+    api::{ListParams, PartialObjectMeta, PostParams},
+};
+use quorate_crds::names;
+
+use super::{Checked, Finding};
+use crate::{
+    cluster::{Cluster, call, list_readable},
+    installation::{injects, is_of_the_chart},
+};
+
+/// The ends of the names of the policies that docs/security.md relies on.
+const POLICIES: &[&str] = &[
+    "clusterquorums",
+    "fencing",
+    "heads",
+    "kubeconfigs",
+    "locks",
+    "member-tokens",
+    "operator",
+    "references",
+    "replica-identity",
+    "writers",
+];
+
+pub(super) async fn policies(cluster: &Cluster) -> Checked {
+    let (client, all) = (&cluster.client, ListParams::default());
+    let policies: Vec<PartialObjectMeta<ValidatingAdmissionPolicy>> =
+        list_readable(&Api::all(client.clone()), &all).await?;
+    let bindings: Vec<ValidatingAdmissionPolicyBinding> =
+        list_readable(&Api::all(client.clone()), &all).await?;
+    let own = policies.iter().filter(|policy| is_of_the_chart(*policy));
+    let own: Vec<String> = own.map(ResourceExt::name_any).collect();
+    let denies = |policy: &str| {
+        bindings
+            .iter()
+            .filter_map(|binding| binding.spec.as_ref())
+            .any(|binding| {
+                binding.policy_name.as_deref() == Some(policy)
+                    && binding
+                        .validation_actions
+                        .iter()
+                        .flatten()
+                        .any(|action| action == "Deny")
+            })
+    };
+    let unbound: Vec<&str> = own
+        .iter()
+        .map(String::as_str)
+        .filter(|policy| !denies(policy))
+        .collect();
+    let is_missing = |end: &&str| !own.iter().any(|policy| policy.ends_with(end));
+    let missing: Vec<&str> = POLICIES.iter().copied().filter(is_missing).collect();
+    Ok(if !unbound.is_empty() {
+        Finding::Failed(format!(
+            "no binding enforces {}: upgrade the chart",
+            unbound.join(", ")
+        ))
+    } else if !missing.is_empty() {
+        Finding::Warning(format!(
+            "not installed: {}; docs/security.md says what they prevent",
+            missing.join(", ")
+        ))
+    } else {
+        Finding::Ok(format!("{} are installed and bound", own.len()))
+    })
+}
+
+pub(super) async fn heads(cluster: &Cluster) -> Checked {
+    let namespace = &cluster.namespace;
+    let mut forged = Secret {
+        type_: Some(names::HEAD_TYPE.into()),
+        ..Secret::default()
+    };
+    forged.metadata.name = Some(names::head_name("quorate-check"));
+    let params = PostParams {
+        dry_run: true,
+        ..PostParams::default()
+    };
+    let what = format!("create a Secret in {namespace} (dry run)");
+    match call(&what, cluster.secrets().create(&params, &forged)).await {
+        Ok(_) => Ok(Finding::Warning(format!(
+            "you can forge a published Secret in {namespace}: see policies.heads and operator.namespaces"
+        ))),
+        Err(error) if error.to_string().contains("-heads'") => Ok(Finding::Ok(format!(
+            "a forged published Secret is rejected in {namespace}"
+        ))),
+        Err(error) => Err(error),
+    }
+}
+
+pub(super) async fn injection(cluster: &Cluster) -> Checked {
+    let namespace = &cluster.namespace;
+    Ok(match injects(cluster).await {
+        Ok(true) => Finding::Ok(format!("a labelled pod in {namespace} gets the sidecar")),
+        Ok(false) => Finding::Warning(format!(
+            "a labelled pod in {namespace} gets no sidecar: set injection.enabled, or use `kubectl quorate inject`"
+        )),
+        Err(error) if error.to_string().contains("-injection") => {
+            Finding::Failed(error.to_string())
+        }
+        // Quotas and the policies of others say nothing about the injection.
+        Err(error) => Finding::Skipped(error.to_string()),
+    })
+}

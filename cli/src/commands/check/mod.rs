@@ -1,0 +1,162 @@
+//! `check`: whether Quorate can work in a cluster and a namespace. Stores nothing.
+
+mod admission;
+mod clocks;
+mod crds;
+mod rights;
+
+use jiff::Timestamp;
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::Api;
+use quorate_client::ApiError;
+use serde::Serialize;
+
+use crate::{
+    cluster::{Cluster, call},
+    exit::{Exit, Result},
+    format::{Cell, Style, Tone, age, table},
+    installation::{self, Operator, major_minor},
+    printer::Printer,
+};
+
+/// The result of a check, with what was found and what to do.
+#[derive(Debug, Serialize)]
+#[serde(tag = "result", content = "message", rename_all = "lowercase")]
+enum Finding {
+    Ok(String),
+    /// Quorate works, with less than its full function or protection.
+    Warning(String),
+    Failed(String),
+    /// The user may not look.
+    Skipped(String),
+}
+
+type Checked = std::result::Result<Finding, ApiError>;
+
+#[derive(Serialize)]
+struct Check {
+    name: &'static str,
+    #[serde(flatten)]
+    finding: Finding,
+}
+
+#[derive(Default, Serialize)]
+struct Report {
+    checks: Vec<Check>,
+}
+
+impl Report {
+    fn add(&mut self, name: &'static str, checked: Checked) {
+        let finding = checked.unwrap_or_else(|error| match error.code() {
+            Some(403) => Finding::Skipped(error.to_string()),
+            _ => Finding::Failed(error.to_string()),
+        });
+        self.checks.push(Check { name, finding });
+    }
+
+    fn text(&self, style: Style) -> String {
+        let row = |check: &Check| {
+            let (result, tone, message) = match &check.finding {
+                Finding::Ok(message) => ("ok", Tone::Good, message),
+                Finding::Warning(message) => ("warning", Tone::Busy, message),
+                Finding::Failed(message) => ("failed", Tone::Bad, message),
+                Finding::Skipped(message) => ("skipped", Tone::Faint, message),
+            };
+            vec![check.name.into(), Cell::toned(result, tone), message.into()]
+        };
+        let rows: Vec<_> = self.checks.iter().map(row).collect();
+        table(style, &["CHECK", "RESULT", "MESSAGE"], &rows)
+    }
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Fails when the API server cannot be reached.
+pub async fn run(cluster: &Cluster, printer: Printer) -> Result {
+    let mut report = Report::default();
+    report.add("kubernetes", Ok(kubernetes(cluster).await?));
+    report.add("crds", crds::check(cluster).await);
+    let clock = clocks::read(cluster).await?;
+    match installation::operators(cluster).await {
+        Err(error) => report.add("operator", Err(error)),
+        Ok(operators) if operators.is_empty() => {
+            let message = "no Deployment of the operator exists: see docs/install.md";
+            report.add("operator", Ok(Finding::Failed(message.into())));
+        }
+        Ok(operators) => {
+            for operator in &operators {
+                report.add("operator", leads(cluster, operator, clock.now()).await);
+            }
+            report.add(
+                "operator-rights",
+                rights::of_operators(cluster, &operators).await,
+            );
+        }
+    }
+    report.add("your-rights", rights::of_user(cluster).await);
+    report.add("policies", admission::policies(cluster).await);
+    report.add("heads", admission::heads(cluster).await);
+    report.add("injection", admission::injection(cluster).await);
+    report.add("your-clock", Ok(clock.finding()));
+    report.add("node-clocks", clocks::of_nodes(cluster).await);
+    printer.print(&report, |style| report.text(style))?;
+    let has_failed = report
+        .checks
+        .iter()
+        .any(|check| matches!(check.finding, Finding::Failed(_)));
+    Ok(if has_failed { Exit::Failed } else { Exit::Ok })
+}
+
+async fn kubernetes(cluster: &Cluster) -> Checked {
+    let server = call(
+        "get the version of Kubernetes",
+        cluster.client.apiserver_version(),
+    )
+    .await?;
+    let version = server.git_version;
+    Ok(if major_minor(&version) < Some((1, 33)) {
+        Finding::Warning(format!(
+            "{version} cannot run all policies: upgrade to 1.33 or newer"
+        ))
+    } else {
+        Finding::Ok(version)
+    })
+}
+
+async fn leads(cluster: &Cluster, operator: &Operator, now: Timestamp) -> Checked {
+    let Operator {
+        namespace,
+        name,
+        version,
+        ..
+    } = operator;
+    let failed = |problem: &str| {
+        Ok(Finding::Failed(format!(
+            "{namespace}/{name} {problem}: see kubectl -n {namespace} logs deployment/{name}"
+        )))
+    };
+    if operator.available == 0 {
+        return failed("has no available pod");
+    }
+    let leases: Api<Lease> = Api::namespaced(cluster.client.clone(), namespace);
+    let lease = call(
+        &format!("get Lease {namespace}/{name}"),
+        leases.get_opt(name),
+    )
+    .await?;
+    let spec = lease.and_then(|lease| lease.spec).unwrap_or_default();
+    let leader = spec.holder_identity.filter(|leader| !leader.is_empty());
+    let Some((leader, renewed)) = leader.zip(spec.renew_time) else {
+        return failed("has no leader");
+    };
+    let valid_for = i64::from(spec.lease_duration_seconds.unwrap_or(0)) + clocks::MAX_SKEW;
+    if now.as_second() - renewed.0.as_second() > valid_for {
+        return failed(&format!(
+            "has not renewed its Lease for {}",
+            age(renewed.0, now)
+        ));
+    }
+    let healthy = Finding::Ok(format!("{namespace}/{name} {version}, leader {leader}"));
+    Ok(operator.skew().map_or(healthy, Finding::Warning))
+}

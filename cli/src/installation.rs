@@ -1,0 +1,136 @@
+//! Finds what the chart has installed.
+
+use k8s_openapi::api::{apps::v1::Deployment, core::v1::Pod};
+use kube::{
+    Api, ResourceExt,
+    api::{ApiResource, DynamicObject, ListParams, PostParams},
+};
+use quorate_client::ApiError;
+use serde::Serialize;
+use serde_json::json;
+
+use crate::cluster::{Cluster, call, list_readable};
+
+/// The version of this plugin.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The Deployment of an operator.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Operator {
+    /// Namespace of the Deployment.
+    pub namespace: String,
+    /// Name of the Deployment, and of the Lease of its leader.
+    pub name: String,
+    /// The version that the chart has installed.
+    pub version: String,
+    /// The image of the pods.
+    pub image: String,
+    /// The service account of the pods.
+    pub service_account: String,
+    /// How many pods are available.
+    pub available: i32,
+}
+
+impl Operator {
+    fn of(deployment: &Deployment) -> Option<Self> {
+        let pod = deployment.spec.as_ref()?.template.spec.as_ref()?;
+        let container = pod
+            .containers
+            .iter()
+            .find(|container| container.name == "operator")?;
+        Some(Self {
+            namespace: deployment.namespace()?,
+            name: deployment.name_any(),
+            version: deployment
+                .labels()
+                .get("app.kubernetes.io/version")?
+                .clone(),
+            image: container.image.clone()?,
+            service_account: pod.service_account_name.clone()?,
+            available: deployment
+                .status
+                .as_ref()
+                .and_then(|status| status.available_replicas)
+                .unwrap_or(0),
+        })
+    }
+
+    /// Returns a warning if operator and plugin are more than one minor version apart.
+    #[must_use]
+    pub fn skew(&self) -> Option<String> {
+        let ((major, minor), (own_major, own_minor)) =
+            (major_minor(&self.version)?, major_minor(VERSION)?);
+        (major != own_major || minor.abs_diff(own_minor) > 1).then(|| {
+            format!("the operator is {major}.{minor}, more than one minor version from this plugin ({VERSION}): install the same version")
+        })
+    }
+}
+
+/// Returns the first two numbers of a version such as `v1.36.2-gke.1`.
+#[must_use]
+pub fn major_minor(version: &str) -> Option<(u32, u32)> {
+    let mut numbers = version.trim_start_matches('v').split('.');
+    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+}
+
+/// Whether an object belongs to a release of Quorate's chart, under whichever name.
+pub fn is_of_the_chart(object: &impl ResourceExt) -> bool {
+    let label = |name| object.labels().get(name).map_or("", String::as_str);
+    label("app.kubernetes.io/name") == "quorate" || label("helm.sh/chart").starts_with("quorate-")
+}
+
+/// Lists the operators of all namespaces or, without that right, of the selected one.
+///
+/// # Errors
+/// Fails when no operator is found, and some Deployments cannot be listed.
+pub async fn operators(cluster: &Cluster) -> Result<Vec<Operator>, ApiError> {
+    let params = ListParams::default().labels("app.kubernetes.io/component=operator");
+    let list = async |api: Api<Deployment>| {
+        let listed = list_readable(&api, &params).await?;
+        let own = listed
+            .iter()
+            .filter(|deployment| is_of_the_chart(*deployment));
+        Ok::<Vec<_>, ApiError>(own.filter_map(Operator::of).collect())
+    };
+    match list(Api::all(cluster.client.clone())).await {
+        Err(error) if error.code() == Some(403) => {
+            let local = list(Api::namespaced(cluster.client.clone(), &cluster.namespace)).await;
+            local.ok().filter(|found| !found.is_empty()).ok_or(error)
+        }
+        all => all,
+    }
+}
+
+/// Whether the API server adds the sidecar to a labelled pod of the namespace. Stores no pod.
+///
+/// # Errors
+/// Fails when the API server rejects the pod.
+pub async fn injects(cluster: &Cluster) -> Result<bool, ApiError> {
+    let resource = ApiResource::erase::<Pod>(&());
+    // Pod Security's level `restricted` admits this pod.
+    let mut pod =
+        DynamicObject::new("quorate-check", &resource).data(json!({"spec": {"containers": [{
+            "name": "app", "image": "none",
+            "securityContext": {
+                "runAsNonRoot": true, "allowPrivilegeEscalation": false,
+                "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},
+            },
+        }]}}));
+    pod.labels_mut()
+        .insert(crate::inject::LABEL.into(), "true".into());
+    pod.annotations_mut()
+        .insert("quorate.io/config".into(), "check".into());
+    let pods = Api::namespaced_with(cluster.client.clone(), &cluster.namespace, &resource);
+    let params = PostParams {
+        dry_run: true,
+        ..PostParams::default()
+    };
+    let what = format!("create a pod in {} (dry run)", cluster.namespace);
+    let admitted: DynamicObject = call(&what, pods.create(&params, &pod)).await?;
+    let mut containers = admitted.data["spec"]["initContainers"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    Ok(containers.any(|container| container["name"] == "quorate-sidecar"))
+}

@@ -1,0 +1,135 @@
+//! `-A`, `-l` and `-w` of the commands that list objects.
+
+use std::{mem::take, time::Duration};
+
+use futures::StreamExt;
+use k8s_openapi::NamespaceResourceScope;
+use kube::{
+    Api, Resource,
+    api::ListParams,
+    runtime::watcher::{self, Event},
+};
+use quorate_client::error_chain;
+use serde::{Serialize, de::DeserializeOwned};
+
+use crate::{
+    cluster::{Cluster, call, list_readable},
+    exit::{CliError, Result},
+    format::Style,
+    options::ListArgs,
+    printer::{Printer, note, write_stdout},
+};
+
+/// The objects that the options select.
+pub struct Listing<K> {
+    api: Api<K>,
+    params: ListParams,
+}
+
+impl<K> Listing<K>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
+        + Clone
+        + std::fmt::Debug
+        + DeserializeOwned
+        + 'static,
+{
+    /// Selects objects by the options, and by a name if there is one.
+    #[must_use]
+    pub fn of(cluster: &Cluster, options: &ListArgs, name: Option<&str>) -> Self {
+        let client = cluster.client.clone();
+        Self {
+            api: if options.all_namespaces {
+                Api::all(client)
+            } else {
+                Api::namespaced(client, &cluster.namespace)
+            },
+            params: ListParams {
+                label_selector: options.selector.clone(),
+                field_selector: name.map(|name| format!("metadata.name={name}")),
+                ..ListParams::default()
+            },
+        }
+    }
+
+    /// Lists the objects.
+    ///
+    /// # Errors
+    /// Fails when the API server fails or rejects the request.
+    pub async fn list(&self) -> Result<Vec<K>> {
+        Ok(list_readable(&self.api, &self.params).await?)
+    }
+
+    /// Prints the view of each object, and again after each change, until the process is ended.
+    ///
+    /// # Errors
+    /// Fails when the API server rejects the request, or cannot be reached at the start.
+    pub async fn watch<V: Serialize>(
+        self,
+        printer: Printer,
+        view: impl Fn(&K) -> Option<V>,
+        table: impl Fn(Style, &[V]) -> String,
+    ) -> Result {
+        let what = format!("watch {}s", K::kind(&()));
+        // A watch would retry forever, also with a wrong address or selector.
+        call(&what, self.api.list_metadata(&self.params.clone().limit(1))).await?;
+        let mut events = quorate_client::watch(self.api, self.params, Duration::from_secs(5));
+        // The first table stays, so that later rows get the widths of its columns.
+        let (mut first, mut pending, mut is_listed) = (Vec::new(), Vec::new(), false);
+        while let Some(event) = events.next().await {
+            match event {
+                Ok(Event::Init) => pending.clear(),
+                Ok(Event::InitDone) => is_listed = true,
+                Ok(Event::InitApply(raw) | Event::Apply(raw) | Event::Delete(raw)) => {
+                    match raw.parse() {
+                        Ok(object) => pending.extend(view(&object)),
+                        Err(error) => note(&format!("not listed: {} {error}", K::kind(&()))),
+                    }
+                }
+                Err(error) if is_rejection(&error) => {
+                    return Err(CliError::new(format!("{what}: {}", error_chain(&error))));
+                }
+                Err(error) => note(&format!("{what}: {}; reconnecting", error_chain(&error))),
+            }
+            if !is_listed || pending.is_empty() {
+                continue;
+            }
+            if !printer.output.is_text() {
+                for row in take(&mut pending) {
+                    printer.print_item(&row, |_| String::new())?;
+                }
+            } else if first.is_empty() {
+                first = take(&mut pending);
+                write_stdout(&table(printer.style, &first))?;
+            } else {
+                let shown = first.len();
+                first.append(&mut pending);
+                let text = table(printer.style, &first);
+                write_stdout(
+                    &text
+                        .split_inclusive('\n')
+                        .skip(1 + shown)
+                        .collect::<String>(),
+                )?;
+                first.truncate(shown);
+            }
+        }
+        Err(CliError::new(format!(
+            "{what}: the watch ended unexpectedly"
+        )))
+    }
+}
+
+/// Whether repeating the watch cannot help.
+#[must_use]
+pub fn is_rejection(error: &watcher::Error) -> bool {
+    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
+    let code = match error {
+        InitialListFailed(kube::Error::Api(status))
+        | WatchStartFailed(kube::Error::Api(status))
+        | WatchFailed(kube::Error::Api(status))
+        | WatchError(status) => status.code,
+        _ => return false,
+    };
+    matches!(code, 401 | 403 | 404)
+}

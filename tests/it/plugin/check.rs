@@ -1,0 +1,94 @@
+//! `check` and `version`. The test breaks only what the other tests of this module do not use.
+
+use jiff::{SignedDuration, Timestamp};
+use quorate_harness::{test_env::TestEnv, wait::wait_for};
+use serde_json::{Value, json};
+
+use super::{kubectl, namespace, plugin, shared};
+
+/// Waits until a check has this result.
+pub async fn until(env: &TestEnv<'_>, name: &str, result: &str) {
+    let line = format!("check -o jsonpath={{.checks[?(@.name=='{name}')]['result','message']}}");
+    let what = format!("{name} to be {result}");
+    let found = wait_for(&what, || async {
+        let ran = plugin(env, &line);
+        ran.out
+            .starts_with(result)
+            .then_some(())
+            .ok_or(format!("{ran:?}"))
+    });
+    found.await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn check_names_each_fault_of_an_installation() {
+    let fixture = shared().await;
+    let env = namespace(&fixture.cluster);
+    let patch_operator = |options: &str, patch: Value| {
+        kubectl(
+            &env,
+            &format!("patch -n quorate-system deployment quorate-operator {options} -p {patch}"),
+        )
+        .ok();
+    };
+    plugin(&env, "check").says(3, "has no available pod");
+    patch_operator(
+        "--subresource=status",
+        json!({"status": {"replicas": 1, "readyReplicas": 1, "availableReplicas": 1}}),
+    );
+    until(&env, "operator", "ok").await;
+    let results = plugin(&env, "check -o jsonpath={.checks[?(@.result!='ok')].name}");
+    assert_eq!(results.ok(), "node-clocks", "{:?}", plugin(&env, "check"));
+    let versions = plugin(&env, "version -o json").json();
+    assert_eq!(versions["operators"][0]["version"], versions["plugin"]);
+    assert_eq!(
+        versions["kubernetes"],
+        kubectl(&env, "get --raw /version").json()["gitVersion"]
+    );
+    plugin(&env, "version --client --kubeconfig missing").says(0, "Plugin:");
+    plugin(&env, "version --kubeconfig missing").says(1, "Plugin:");
+    plugin(&env, "check --as stranger").says(0, "you may not get distributedconfigs");
+
+    patch_operator(
+        "",
+        json!({
+            "metadata": {"labels": {"app.kubernetes.io/version": "99.0.0"}},
+            "spec": {"template": {"spec": {"serviceAccountName": "powerless"}}},
+        }),
+    );
+    kubectl(
+        &env,
+        "delete validatingadmissionpolicybinding quorate-fencing",
+    )
+    .ok();
+    let field = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/freshness";
+    let older = json!([{"op": "remove", "path": field}]);
+    kubectl(
+        &env,
+        &format!("patch crd distributedconfigs.quorate.io --type=json -p {older}"),
+    )
+    .ok();
+    let lease = json!({
+        "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "node-a", "namespace": "kube-node-lease"},
+        "spec": {"renewTime": format!("{:.6}", Timestamp::now() + SignedDuration::from_hours(1))},
+    });
+    env.kubectl_apply(&[], &lease.to_string()).unwrap();
+    let report = plugin(
+        &env,
+        "check --as root --as-group system:masters --as-group quorate:recovery",
+    );
+    for fault in [
+        "more than one minor version",
+        "quorate-operator may not get distributedconfigs",
+        "no binding enforces quorate-fencing",
+        "lacks the field .spec.freshness",
+        "you can forge a published Secret",
+        "s ahead of the API server",
+    ] {
+        report.says(3, fault);
+    }
+    assert!(
+        env.get("secret", "quorate-check.quorate").is_null()
+            && env.get("pod", "quorate-check").is_null()
+    );
+}
