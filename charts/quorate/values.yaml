@@ -88,7 +88,7 @@ operator:
   # CIDRs, or "*". Loopback, link-local and cloud metadata addresses are only allowed by an address
   # or CIDR within their range.
   allowedDestinations: ["*"]
-  # Shows the value of a Prometheus gate that fails in the config's status and events.
+  # Shows the value of each Prometheus gate in the config's status and events.
   revealGateValues: false
   trustedCA:
     # ConfigMap in the release's namespace with CA certificates (PEM) for the https addresses of
@@ -255,6 +255,10 @@ policies:
     # User names without this requirement. Everybody who can make them write a config can read every
     # Secret.
     exemptUsers: []
+  pauses:
+    # Resuming, skipping or changing the steps of a config with a pause step requires the verb
+    # `resume` on that config.
+    enabled: true
   fencing:
     # The annotation quorate.io/fencing-token can neither fall nor be removed.
     enabled: true

@@ -40,6 +40,20 @@ pub fn can_pause(config: &DistributedConfig) -> bool {
         .is_some_and(|rollout| rollout.strategy != Strategy::Immediate)
 }
 
+/// Returns the revision and the number of the pause step at which the rollout waits.
+#[must_use]
+pub fn pause_step(config: &DistributedConfig) -> Option<(i64, usize)> {
+    let candidate = config.status.as_ref()?.candidate.as_ref()?;
+    let number = usize::try_from(candidate.step?).ok()?;
+    let step = config
+        .spec
+        .rollout
+        .as_ref()?
+        .steps
+        .get(number.checked_sub(1)?)?;
+    step.pause.as_ref().map(|_| (candidate.revision, number))
+}
+
 /// Serializes to whether rollouts are paused.
 impl Serialize for PauseState {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

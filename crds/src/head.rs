@@ -252,6 +252,7 @@ impl Head {
             term: previous.map_or(0, |p| p.term),
             rollout_state: RolloutState {
                 rollout: None,
+                baking_since: None,
                 highest: revision.max(previous.map_or(0, |p| p.rollout_state.highest)),
                 ..previous
                     .map(|p| p.rollout_state.clone())

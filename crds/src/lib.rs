@@ -23,6 +23,7 @@ mod rollout_state;
 mod skew;
 mod span;
 mod status;
+mod step;
 mod yaml;
 
 pub use acceptor::*;
@@ -41,4 +42,5 @@ pub use rollout_state::*;
 pub use skew::unknown_field;
 pub use span::{ParseSpanError, Span};
 pub use status::*;
+pub use step::*;
 pub use yaml::{crd_documents, crds};

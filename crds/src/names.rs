@@ -71,6 +71,8 @@ pub const ELIGIBLE_VOTERS: &str = "quorate.io/eligible-voters";
 
 /// Annotation on a config: "true" pauses its rollout.
 pub const PAUSED: &str = "quorate.io/paused";
+/// Annotation on a config: the pause step that is over, as `REVISION/STEP`.
+pub const RESUME: &str = "quorate.io/resume";
 /// Annotation on a config: the revision of the candidate whose remaining steps are skipped.
 pub const PROMOTE: &str = "quorate.io/promote";
 /// Annotation on a config: the revision of the candidate to publish regardless of what pods report.

@@ -7,7 +7,7 @@ use kube::KubeSchema;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use crate::{IntOrPercent, Span, field_path, names};
+use crate::{IntOrPercent, Span, Step, field_path, names};
 
 /// How a new revision reaches the pods. If too many pods reject a revision, the operator rolls it
 /// back. It proposes the same content again only after the layers change or a retry is requested.
@@ -15,7 +15,7 @@ use crate::{IntOrPercent, Span, field_path, names};
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.quorum) || self.strategy == 'Quorum'").message("quorum requires strategy Quorum"))]
 #[x_kube(validation = Rule::new("has(self.steps) == (self.strategy == 'Canary')").message("steps require strategy Canary, which needs at least one step"))]
-#[x_kube(validation = Rule::new("!has(self.gates) || self.strategy == 'Canary'").message("gates require strategy Canary"))]
+#[x_kube(validation = Rule::new("!has(self.gates) || self.strategy == 'Canary' || has(self.bakeTime)").message("gates require strategy Canary, or a bakeTime in which they are checked"))]
 #[x_kube(validation = Rule::new("!has(self.maxRejected) || self.strategy != 'Quorum'").message("maxRejected requires strategy Immediate or Canary: in a Quorum, the votes decide"))]
 pub struct Rollout {
     /// Immediate: every pod gets a new revision at once, and too many rejections roll it back.
@@ -35,7 +35,12 @@ pub struct Rollout {
     #[schemars(length(min = 1, max = 20), extend("x-kubernetes-list-type" = "atomic"))]
     pub steps: Vec<Step>,
 
-    /// Canary: further conditions for every step, beside the pods' reports.
+    /// How long a revision is observed after it is published to all pods. A failing gate restores
+    /// the last good content. The config is ready only after this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bake_time: Option<Span>,
+
+    /// Further conditions beside the pods' reports: for every step of a Canary, and for bakeTime.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub gates: Vec<Gate>,
@@ -81,31 +86,20 @@ impl Rollout {
             );
             problems.push(RolloutProblem::at(["strategy"], reason));
         }
-        if self.strategy == Strategy::Canary && self.steps.is_empty() {
-            let reason = "a Canary needs at least one step";
+        if self.strategy == Strategy::Canary && self.steps.iter().all(|step| step.pause.is_some()) {
+            let reason = "a Canary needs at least one step with pods";
             problems.push(RolloutProblem::at(["steps"], reason));
         }
         for (index, step) in self.steps.iter().enumerate() {
-            let (at, number) = (index.to_string(), index + 1);
-            let before = index
-                .checked_sub(1)
-                .and_then(|before| self.steps.get(before));
-            let rises = match (before.map(|before| before.pods), step.pods) {
-                (Some(IntOrPercent::Percent(a)), IntOrPercent::Percent(b))
-                | (Some(IntOrPercent::Count(a)), IntOrPercent::Count(b)) => a < b,
-                _ => true,
-            };
-            if !rises {
-                let reason = format!("step {number} must have more pods than the previous step");
-                problems.push(RolloutProblem::at(["steps", &at, "pods"], reason));
-            }
-            if matches!(step.pods, IntOrPercent::Count(0) | IntOrPercent::Percent(0)) {
-                let reason = "a step must have at least one pod";
-                problems.push(RolloutProblem::at(["steps", &at, "pods"], reason));
+            for (field, reason) in step.problems(&self.steps[..index]) {
+                problems.push(RolloutProblem::at(
+                    ["steps", &index.to_string(), field],
+                    reason,
+                ));
             }
         }
         for (index, gate) in self.gates.iter().enumerate() {
-            if let Some(reason) = gate.problem() {
+            if let Some(reason) = gate.problem(has_selector || counted) {
                 problems.push(RolloutProblem::at(["gates", &index.to_string()], reason));
             }
         }
@@ -240,20 +234,7 @@ impl JsonSchema for Quorum {
     }
 }
 
-/// One step of a Canary.
-#[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Step {
-    /// How many pods have the candidate in this step: a number, or a percentage, rounded up.
-    pub pods: IntOrPercent,
-
-    /// How long the candidate is observed before the next step, from when all canary pods have it.
-    /// 0s by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub bake_time: Option<Span>,
-}
-
-/// A condition for every step of a Canary.
+/// A condition for every step of a Canary, and for the bake time after a publication.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("[has(self.podsReady), has(self.http), has(self.prometheus)].filter(x, x).size() == 1").message("a gate has exactly one of podsReady, http, prometheus"))]
@@ -266,7 +247,7 @@ pub struct Gate {
     )]
     pub name: String,
 
-    /// The canary pods must be ready at the end of each step's bake time.
+    /// The pods that have the revision must be ready at the end of each bake time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods_ready: Option<PodsReady>,
 
@@ -306,7 +287,7 @@ impl Gate {
             .max(Span::of_seconds(1))
     }
 
-    fn problem(&self) -> Option<String> {
+    fn problem(&self, knows_pods: bool) -> Option<String> {
         let url = |url: &str| {
             let good = url.parse::<http::Uri>().is_ok_and(|uri| {
                 uri.authority().is_some() && matches!(uri.scheme_str(), Some("http" | "https"))
@@ -314,7 +295,7 @@ impl Gate {
             (!good).then(|| format!("url {url:?} is not an http:// or https:// URL"))
         };
         match (&self.pods_ready, &self.http, &self.prometheus) {
-            (Some(_), None, None) => None,
+            (Some(_), None, None) => (!knows_pods).then(|| "podsReady needs spec.selector".into()),
             (None, Some(http), None) => url(&http.url),
             (None, None, Some(query)) => url(&query.url).or_else(|| query.problem()),
             _ => Some("exactly one of podsReady, http, prometheus is needed".into()),
@@ -459,6 +440,8 @@ pub struct RolloutControl {
     pub abort: Option<i64>,
     /// Propose the content of this rolled back revision again.
     pub retry: Option<i64>,
+    /// Continue this candidate after the pause step of this number, from 1.
+    pub resume: Option<(i64, usize)>,
 }
 
 impl RolloutControl {
@@ -478,6 +461,10 @@ impl RolloutControl {
             force_promote: revision(names::FORCE_PROMOTE),
             abort: revision(names::ABORT),
             retry: revision(names::RETRY),
+            resume: annotations.get(names::RESUME).and_then(|text| {
+                let (revision, step) = text.trim().split_once('/')?;
+                Some((revision.parse().ok()?, step.parse().ok()?))
+            }),
         }
     }
 }
@@ -527,6 +514,18 @@ mod tests {
                 .contains("steps[1].pods: step 2 must have more")
         );
         assert!(canary("steps: [{pods: 0}]").contains("must have at least one pod"));
+        assert!(
+            canary("steps: [{pods: 2}, {pause: {}}, {pods: 2}]").contains("step 3 must have more")
+        );
+        assert_eq!(
+            canary("steps: [{pods: 2, zones: [a]}, {pods: 1, zones: [b]}]"),
+            ""
+        );
+        assert!(canary("steps: [{pause: {}}]").contains("at least one step with pods"));
+        let selector = "{matchExpressions: [{key: a, operator: Is}]}";
+        assert!(
+            canary(&format!("steps: [{{selector: {selector}}}]")).contains("steps[0].selector")
+        );
         assert!(canary("steps: []").contains("at least one step"));
         assert!(
             canary("steps: [{pods: 1}], gates: [{name: a, http: {url: 'ftp://x'}}]")

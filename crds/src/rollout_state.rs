@@ -3,6 +3,8 @@
 //! The state changes without a new revision. Operator and sidecars evaluate it with the code of
 //! this module, so they always agree on which pods a canary step selects.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -43,6 +45,31 @@ pub enum RolloutMode {
         /// the next step.
         created_before: Timestamp,
     },
+    /// Canary by label, zone or node: the listed pods apply the candidate. A sidecar cannot see
+    /// these properties as the operator does.
+    CanaryPods {
+        /// The step's index, from 0.
+        step: usize,
+        /// The [`pod_id`] of each canary pod.
+        pods: BTreeSet<String>,
+    },
+}
+
+impl RolloutMode {
+    /// The index of the step, in a Canary.
+    #[must_use]
+    pub const fn step(&self) -> Option<usize> {
+        match self {
+            Self::Vote => None,
+            Self::CanaryStep { step, .. } | Self::CanaryPods { step, .. } => Some(*step),
+        }
+    }
+}
+
+/// A short identifier of a pod. Twelve digits distinguish a million pods.
+#[must_use]
+pub fn pod_id(uid: &str) -> String {
+    format!("{:012x}", rank("voter", uid) >> 16)
 }
 
 /// An active rollout.
@@ -73,6 +100,7 @@ impl ActiveRollout {
     pub fn selects(&self, pod_uid: &str, created_at: Timestamp) -> bool {
         match self.mode {
             RolloutMode::Vote => false,
+            RolloutMode::CanaryPods { ref pods, .. } => pods.contains(&pod_id(pod_uid)),
             RolloutMode::CanaryStep {
                 threshold,
                 created_before,
@@ -120,6 +148,9 @@ pub struct RolloutState {
     /// The active rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<ActiveRollout>,
+    /// When the bake time of the published revision began, until that revision has passed it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub baking_since: Option<Timestamp>,
     /// The last rollback, kept until the layers produce other content or a retry is requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolled_back: Option<RolledBack>,
@@ -171,6 +202,7 @@ mod tests {
     #[test]
     fn a_rollout_state_survives_serialization() {
         let state = RolloutState {
+            baking_since: None,
             rollout: Some(ActiveRollout {
                 proposal: ContentRef {
                     uid: "c".into(),

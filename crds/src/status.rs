@@ -43,6 +43,15 @@ pub struct DistributedConfigStatus {
     #[serde(deserialize_with = "crate::skew::if_known")]
     pub candidate: Option<CandidateStatus>,
 
+    /// When the published revision began its spec.rollout.bakeTime, until it has passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub baking_since: Option<Time>,
+
+    /// The last check of each http and prometheus gate. It stays after the rollout.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    pub gates: Vec<GateStatus>,
+
     /// The last revision that was rolled back. Its content is not proposed again automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolled_back: Option<i64>,
@@ -110,6 +119,31 @@ impl Phase {
             Self::Failed => "Failed",
         }
     }
+}
+
+/// The last check of a gate.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GateStatus {
+    /// The gate's name.
+    pub name: String,
+    /// The time of the check.
+    pub checked_at: Time,
+    /// How many checks in a row have failed; 0 if this one passed.
+    pub failures: i32,
+    /// The value of the query, with the chart's operator.revealGateValues. Of several values, the
+    /// one that is furthest beyond a bound, or closest to one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+    /// The lowest allowed value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min: Option<f64>,
+    /// The highest allowed value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max: Option<f64>,
+    /// Why the check failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
 }
 
 /// A proposed revision.

@@ -35,7 +35,7 @@ pub struct Options {
     #[arg(long, env = "QUORATE_ALLOWED_DESTINATIONS", default_value = "*")]
     pub allowed_destinations: Allowlist,
 
-    /// Show the value of a Prometheus gate that fails in the config's status and events.
+    /// Show the value of each Prometheus gate in the config's status and events.
     #[arg(long, env = "QUORATE_REVEAL_GATE_VALUES")]
     pub reveal_gate_values: bool,
 

@@ -32,4 +32,18 @@ rules:
 - apiGroups: [quorate.io]
   resources: [configreplicas]
   verbs: [delete]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ include "quorate.fullname" . }}-approver
+  {{- include "quorate.annotations" (list .) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+# Continues a rollout after a pause step, by an annotation. policies.pauses requires `resume`.
+- apiGroups: [quorate.io]
+  resources: [distributedconfigs]
+  verbs: [get, list, watch, patch, resume]
 {{- end }}

@@ -52,7 +52,7 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
         .await?
         .status
         .unwrap_or_default();
-    if to.is_none() && status.candidate.is_some() {
+    if to.is_none() && (status.candidate.is_some() || status.baking_since.is_some()) {
         return abort(target, follow).await;
     }
     rollback(

@@ -82,7 +82,11 @@ async fn control_candidate(
     follow: FollowArgs,
 ) -> Result {
     let ConfigTarget { cluster, name, .. } = target;
-    let seen = candidate(&cluster.config(name).await?)?;
+    let config = cluster.config(name).await?;
+    if let Some(revision) = config.status.as_ref().and_then(watch::baking_revision) {
+        return control_bake(target, action, revision, follow).await;
+    }
+    let seen = candidate(&config)?;
     let revision = seen.revision;
     let (config, changed) =
         patch_config(cluster, name, |config| plan_action(config, action, &seen)).await?;
@@ -95,6 +99,40 @@ async fn control_candidate(
         changed,
         revision: Some(revision),
         effect: action.describe(&seen, &config),
+    };
+    report(target, change, goal, follow).await
+}
+
+/// Ends the bake time of the published revision.
+async fn control_bake(
+    target: ConfigTarget<'_>,
+    action: ControlAction,
+    revision: i64,
+    follow: FollowArgs,
+) -> Result {
+    let (effect, goal) = match action {
+        ControlAction::Abort => (
+            "the last good content is restored",
+            watch::Goal::Aborted { revision },
+        ),
+        ControlAction::ForcePromote => (
+            "the rest of its bake time is skipped",
+            watch::Goal::Finished,
+        ),
+        ControlAction::Promote => {
+            return Err(CliError::new(format!(
+                "revision {revision} is published and has no steps to skip: --force ends its bake time"
+            )));
+        }
+    };
+    let value = revision.to_string();
+    let plan =
+        |config: &DistributedConfig| Ok(set_annotation(config, action.annotation(), Some(&value)));
+    let (_, changed) = patch_config(target.cluster, target.name, plan).await?;
+    let change = AppliedChange {
+        changed,
+        revision: Some(revision),
+        effect: format!("revision {revision}: {effect}"),
     };
     report(target, change, goal, follow).await
 }
@@ -257,14 +295,29 @@ fn plan_pause(config: &DistributedConfig) -> Result<PatchPlan> {
 /// # Errors
 /// Fails when the config does not exist, or cannot be changed.
 pub async fn resume(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
-    let (_, changed) = patch_config(target.cluster, target.name, |config| {
-        Ok(set_annotation(config, names::PAUSED, None))
-    })
-    .await?;
+    let seen = target.cluster.config(target.name).await?;
+    let step = pause::pause_step(&seen);
+    // Whoever ends their own `pause` has not approved a step by that.
+    let (annotation, value, effect) = match step {
+        Some((revision, number)) if PauseState::of(&seen) == PauseState::NotPaused => (
+            names::RESUME,
+            Some(format!("{revision}/{number}")),
+            format!("revision {revision} continues after step {number}"),
+        ),
+        Some((_, number)) => (
+            names::PAUSED,
+            None,
+            format!("the pause is over, but step {number} needs another `resume`"),
+        ),
+        None => (names::PAUSED, None, "rollouts continue".to_owned()),
+    };
+    let plan =
+        |config: &DistributedConfig| Ok(set_annotation(config, annotation, value.as_deref()));
+    let (_, changed) = patch_config(target.cluster, target.name, plan).await?;
     let change = AppliedChange {
         changed,
-        revision: None,
-        effect: "rollouts continue".to_owned(),
+        revision: step.map(|(revision, _)| revision),
+        effect,
     };
     report(target, change, watch::Goal::Finished, follow).await
 }

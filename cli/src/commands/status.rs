@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 use kube::{ResourceExt, api::ListParams};
 use quorate_crds::{
-    CandidateStatus, ConfigReplica, DistributedConfig, Phase, PodCounts, ReplicaState, RolledBack,
-    names,
+    CandidateStatus, ConfigReplica, DistributedConfig, GateStatus, Phase, PodCounts, ReplicaState,
+    RolledBack, names,
 };
 use serde::Serialize;
 
@@ -57,6 +57,9 @@ pub struct StatusView {
     pub pinned: Option<i64>,
     /// The value of `spec.suspend`.
     pub suspended: bool,
+    /// The last check of each gate.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub gates: Vec<GateStatus>,
     /// Whether rollouts are paused.
     pub paused: PauseState,
     /// How many pods have applied or rejected the revision.
@@ -93,6 +96,7 @@ impl StatusView {
             revision: status.revision,
             hash: status.hash,
             pinned: config.spec.pin.as_ref().map(|pin| pin.revision),
+            gates: status.gates,
             suspended: config.spec.suspend,
             paused: PauseState::of(config),
             pods: status.pods,
@@ -493,7 +497,28 @@ pub fn summary(style: Style, status: &StatusView, now: Timestamp) -> String {
         fields.add("", describe_votes(style, candidate));
         fields.add("Waiting", printable(&candidate.message));
     }
+    for gate in &status.gates {
+        fields.add("Gate", describe_gate(style, gate, now));
+    }
     fields.text(style)
+}
+
+/// Describes the last check of a gate: `errors passed 5s ago, value 0.1, max 0.5`.
+fn describe_gate(style: Style, gate: &GateStatus, now: Timestamp) -> String {
+    let (name, ago) = (&gate.name, age(gate.checked_at.0, now));
+    if let Some(message) = &gate.message {
+        return style.paint(
+            Tone::Bad,
+            &printable(&format!("{name} failed {ago} ago: {message}")),
+        );
+    }
+    let parts = [
+        Some(format!("{name} passed {ago} ago")),
+        gate.value.as_ref().map(|value| format!("value {value}")),
+        gate.min.map(|min| format!("min {min}")),
+        gate.max.map(|max| format!("max {max}")),
+    ];
+    printable(&parts.into_iter().flatten().collect::<Vec<_>>().join(", "))
 }
 
 /// Describes the votes, with a bar on a terminal: `7 of 10 accepted, 1 rejected`.

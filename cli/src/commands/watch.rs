@@ -51,6 +51,7 @@ impl Goal {
     #[must_use]
     pub fn reached(self, config: &DistributedConfig) -> Option<Exit> {
         let status = config.status.clone().unwrap_or_default();
+        let baking = baking_revision(&status);
         let candidate = status.candidate.map(|candidate| candidate.revision);
         let finished = match ConfigOutcome::of(config) {
             ConfigOutcome::InProgress => None,
@@ -59,6 +60,16 @@ impl Goal {
         match self {
             Self::Finished => finished,
             Self::Aborted { revision } if candidate == Some(revision) => None,
+            Self::Aborted { revision } if baking == Some(revision) => finished,
+            // The revision after it has restored earlier content.
+            Self::Aborted { revision }
+                if status
+                    .history
+                    .iter()
+                    .any(|entry| entry.revision == revision + 1 && entry.restored.is_some()) =>
+            {
+                Some(Exit::Ok)
+            }
             Self::Aborted { revision } => {
                 // If the candidate was published, another revision may have replaced it since.
                 let published = status
@@ -85,6 +96,12 @@ impl Goal {
             }
         }
     }
+}
+
+/// The published revision, while it bakes.
+#[must_use]
+pub fn baking_revision(status: &quorate_crds::DistributedConfigStatus) -> Option<i64> {
+    status.baking_since.as_ref().and(status.revision)
 }
 
 /// The config that a command is about, and the output of the command.

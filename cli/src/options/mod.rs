@@ -91,13 +91,13 @@ pub enum Command {
     Unpin(ConfigFollowArgs),
     /// Skip the remaining steps of a Canary rollout.
     Promote(PromoteArgs),
-    /// Abort a rollout. The published revision stays.
+    /// Abort a rollout. The published revision stays, unless it is still baking.
     Abort(ConfigFollowArgs),
     /// Roll out the content again that was rolled back last.
     Retry(ConfigFollowArgs),
     /// Pause the rollouts of a config with strategy Quorum or Canary.
     Pause(ConfigArgs),
-    /// Resume the rollouts of a config.
+    /// Resume the rollouts of a config, or continue a Canary after its pause step.
     Resume(ConfigFollowArgs),
     /// Print a config that publishes the keys of a ConfigMap or Secret, or create it.
     Import(ImportArgs),

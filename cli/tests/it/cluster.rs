@@ -468,6 +468,7 @@ async fn actions_are_written_for_the_revision_seen() {
         force_promote: Some(5),
         abort: Some(5),
         retry: Some(4),
+        resume: None,
     };
     assert_eq!(env.control_annotations().await, expected);
     assert_contains(

@@ -28,9 +28,9 @@ pub(super) async fn decide_run(
     desired: &Result<Desired, Problems>,
 ) -> Result<(Decision, RolloutInputs), RunError> {
     let (client, store, key) = (&operator.client, &operator.store, Key::of(config));
-    let active = snapshot.active_rollout().cloned();
+    let is_active = snapshot.active_rollout().is_some() || snapshot.baking_since().is_some();
     // An unknown pod that reported may count.
-    if active.is_some() || store.pods_age(&key).is_none() && !store.replicas(&key).is_empty() {
+    if is_active || store.pods_age(&key).is_none() && !store.replicas(&key).is_empty() {
         pods::refresh_pods(client, store, config, PODS_AGE)
             .await
             .map_err(ReadError::Head)?;
@@ -50,8 +50,9 @@ pub(super) async fn decide_run(
             inputs: &inputs,
         };
         let decision = decide(&context);
-        if let (Some(active), Some(progress)) = (&active, &decision.progress) {
-            let mut step_state = pods::step_state(store, config, active);
+        if let Some(progress) = &decision.progress
+            && let Some(mut step_state) = pods::current_step(store, config, snapshot)
+        {
             step_state.baking_since = progress.baking_since;
             store.keep_step_state(&key, step_state.clone());
             check_gates(operator, config, &progress.gates_due, &step_state);

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     Key, Operator, access, agreement, apply,
-    decide::{ApplyOutcome, BlockReason, RestoreReason},
+    decide::{ApplyOutcome, BlockReason, NoOpReason, RestoreReason, rollout_of},
     observe::{ReadError, pods},
     status,
     store::{AccessStatus, STATUS_INTERVAL, has_same_spec, shows_failure},
@@ -164,6 +164,13 @@ fn next_run(config: &DistributedConfig, run: &Run) -> Duration {
             restored: Some(RestoreReason::HeadLost),
             ..
         } => Some(Duration::ZERO),
+        // A bake time begins or goes on, or newer content has waited for a failed one.
+        ApplyOutcome::Published { .. } if rollout_of(&config.spec).bake_time.is_some() => {
+            Some(Duration::ZERO)
+        }
+        ApplyOutcome::NoOp(NoOpReason::Current) => {
+            run.snapshot.baking_since().map(|_| Duration::ZERO)
+        }
         ApplyOutcome::Blocked(BlockReason::AwaitingPredecessor) => Some(Duration::from_secs(1)),
         _ => None,
     };

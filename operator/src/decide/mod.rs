@@ -6,6 +6,7 @@
 //! Does not call the API server.
 
 mod archive;
+mod bake;
 mod inputs_hash;
 mod next_head;
 pub mod rollout;
@@ -73,7 +74,8 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
         },
         (None, _, None) => decide_without_head(context).into(),
         (_, Some((published, active)), None) => decide_active_rollout(context, published, active),
-        (Some(published), None, None) => decide_with_head(context, published).into(),
+        (Some(published), None, None) => bake::decide(context, published)
+            .unwrap_or_else(|| decide_with_head(context, published).into()),
     };
     if needs_strong_reads(context, &decision.action) {
         return Decision {
@@ -336,6 +338,7 @@ fn propose(context: &DecisionInput<'_>, head: &Head, desired: &Desired) -> Actio
                 rolled_back: None,
                 superseded: head.rollout_state.superseded,
                 highest: candidate.revision,
+                baking_since: None,
             }))
         }
         _ => Action::DeleteCandidate(version.clone()),
@@ -428,14 +431,8 @@ fn supersede(head: &Head, active: &ActiveRollout) -> Action {
 /// Restores the last good content if too many pods reject the published revision. Returns `None` if
 /// they do not.
 fn roll_back(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
-    let DecisionInput {
-        spec, log, inputs, ..
-    } = context;
-    // The newest archived good revision, if its content differs from the published one.
-    let last_good = head
-        .last_good
-        .and_then(|good| good_revisions(good, log).next())
-        .filter(|good| log.get(good).is_some_and(|entry| entry.hash != head.hash));
+    let DecisionInput { spec, inputs, .. } = context;
+    let last_good = restorable(head, context.log);
     let rollout = rollout_of(spec);
     let reason = match rollout.strategy {
         Strategy::Immediate => {
@@ -444,14 +441,25 @@ fn roll_back(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
         // The pods accepted the revision before it was published.
         Strategy::Quorum | Strategy::Canary => return None,
     };
-    Some(match last_good {
-        _ if !inputs.relisted => Action::Relist,
+    Some(reject(context, head, reason))
+}
+
+/// The newest archived good revision, if its content differs from the published one.
+fn restorable(head: &Head, log: &Log) -> Option<i64> {
+    let good = good_revisions(head.last_good?, log).next();
+    good.filter(|good| log.get(good).is_some_and(|entry| entry.hash != head.hash))
+}
+
+/// Replaces the published revision by the last good content.
+fn reject(context: &DecisionInput<'_>, head: &Head, reason: String) -> Action {
+    match restorable(head, context.log) {
+        _ if !context.inputs.relisted => Action::Relist,
         Some(revision) => Action::Restore {
             revision,
             reason: RestoreReason::Rejected(reason),
         },
         None => Action::Block(BlockReason::NoGoodRevision(reason)),
-    })
+    }
 }
 
 #[cfg(test)]

@@ -98,6 +98,12 @@ impl NextHead<'_> {
             | Action::Relist
             | Action::Block(_) => return None,
         };
+        // The first content does not bake: no pod, and so no gate, can be healthy before it.
+        let is_change =
+            head.restored.is_none() && before.is_some_and(|before| before.hash != head.hash);
+        if is_change && rollout_of(spec).bake_time.is_some() {
+            head.rollout_state.baking_since = Some(inputs.now);
+        }
         head.freshness = spec.freshness.clone().unwrap_or_default();
         head.lamport = inputs.lamport(before.map_or(0, |before| before.lamport));
         head.term = inputs.term_after(before.map_or(0, |before| before.term));

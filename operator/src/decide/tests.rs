@@ -416,6 +416,7 @@ fn restored(strategy: Strategy, running: &[i64]) -> i64 {
             name: uid.clone(),
             ready: true,
             terminating: false,
+            placement: quorate_crds::Placement::default(),
         });
         let replica = ReplicaReport {
             pod_uid: uid.clone(),

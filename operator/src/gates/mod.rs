@@ -1,4 +1,4 @@
-//! Checks the external gates of a Canary: an HTTP address that must answer 2xx, or a Prometheus
+//! Checks the external gates of a rollout: an HTTP address that must answer 2xx, or a Prometheus
 //! query.
 //!
 //! Users choose the addresses. So the operator follows no redirects, limits time and size of a
@@ -36,6 +36,9 @@ const MAX_RESPONSE_BYTES: usize = 1 << 20;
 const CLUSTER_CA_FILE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
 
 type HttpClient = Client<HttpsConnector<Connector>, Empty<Bytes>>;
+
+/// The result of a check, with the value of its query if that may be revealed.
+pub type GateResult = Result<Option<String>, GateError>;
 
 /// Why a gate failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -91,10 +94,10 @@ pub enum GateError {
     #[error("the query returns {0}")]
     Result(String),
     /// The query returns a value out of bounds.
-    #[error("the query returns {value} {bound}")]
+    #[error("the query returns {} {bound}", .value.as_ref().map_or("a value".into(), |value| format!("{value},")))]
     OutOfBounds {
-        /// The value if it may be revealed, or a placeholder.
-        value: String,
+        /// The value if it may be revealed.
+        value: Option<String>,
         /// The bound: `above max 0.5`.
         bound: String,
     },
@@ -134,8 +137,8 @@ fn trusted_roots() -> RootCertStore {
 }
 
 impl GateClient {
-    /// Creates a client for these destinations. With `reveal_values`, errors have the value of a
-    /// query that is out of bounds.
+    /// Creates a client for these destinations. With `reveal_values`, results have the value of a
+    /// query.
     #[must_use]
     pub fn new(allowed: Allowlist, reveal_values: bool) -> Self {
         Self {
@@ -149,25 +152,22 @@ impl GateClient {
     ///
     /// # Errors
     /// Why the gate fails, for people.
-    pub async fn check(
-        &self,
-        client: &kube::Client,
-        namespace: &str,
-        gate: &Gate,
-    ) -> Result<(), GateError> {
+    pub async fn check(&self, client: &kube::Client, namespace: &str, gate: &Gate) -> GateResult {
         let Credentials {
             authorization,
             roots,
         } = Credentials::read(client, namespace, gate).await?;
         let client = self.client(namespace, roots)?;
         match (&gate.http, &gate.prometheus) {
-            (Some(gate), _) => get(client, &gate.url, "", authorization).await.map(drop),
+            (Some(gate), _) => get(client, &gate.url, "", authorization)
+                .await
+                .map(|_| None),
             (None, Some(gate)) => {
                 let query = prometheus::path_and_query(gate);
                 let body = get(client, &gate.url, &query, authorization).await?;
                 prometheus::check_bounds(gate, &body, self.reveal_values)
             }
-            (None, None) => Ok(()),
+            (None, None) => Ok(None),
         }
     }
 

@@ -4,7 +4,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_crds::PrometheusGate;
 use serde_json::Value;
 
-use super::GateError;
+use super::{GateError, GateResult};
 
 /// Returns what is appended to the URL of Prometheus.
 pub fn path_and_query(gate: &PrometheusGate) -> String {
@@ -16,11 +16,7 @@ pub fn path_and_query(gate: &PrometheusGate) -> String {
 
 /// Checks a Prometheus response. No data is a failure, or a broken exporter would let bad content
 /// pass.
-pub fn check_bounds(
-    gate: &PrometheusGate,
-    body: &[u8],
-    reveal_value: bool,
-) -> Result<(), GateError> {
+pub fn check_bounds(gate: &PrometheusGate, body: &[u8], reveal_value: bool) -> GateResult {
     let response: Value = serde_json::from_slice(body).map_err(|_| GateError::NotJson {
         url: gate.url.clone(),
     })?;
@@ -35,30 +31,31 @@ pub fn check_bounds(
             .collect(),
         _ => return Err(GateError::Result("neither a scalar nor a vector".into())),
     };
-    if samples.is_empty() {
-        return Err(GateError::Result("no data".into()));
-    }
-    for sample in samples {
-        let value = sample[1]
-            .as_str()
-            .and_then(|text| text.parse::<f64>().ok())
-            .filter(|value| !value.is_nan());
-        let Some(value) = value else {
-            return Err(GateError::Result("a value that is not a number".into()));
-        };
-        let below = gate.min.filter(|min| value < *min);
-        let above = gate.max.filter(|max| value > *max);
-        let bound = below
-            .map(|min| format!("below min {min}"))
-            .or_else(|| above.map(|max| format!("above max {max}")));
-        if let Some(bound) = bound {
-            let value = if reveal_value {
-                format!("{value},")
-            } else {
-                "a value".to_owned()
-            };
-            return Err(GateError::OutOfBounds { value, bound });
-        }
-    }
-    Ok(())
+    let number = |sample: &Value| {
+        sample[1]
+            .as_str()?
+            .parse::<f64>()
+            .ok()
+            .filter(|value| !value.is_nan())
+    };
+    let values: Option<Vec<f64>> = samples.into_iter().map(number).collect();
+    let values = values.ok_or_else(|| GateError::Result("a value that is not a number".into()))?;
+    let margin = |value: &f64| {
+        let margins = [
+            gate.min.map(|min| value - min),
+            gate.max.map(|max| max - value),
+        ];
+        margins.into_iter().flatten().fold(f64::INFINITY, f64::min)
+    };
+    let worst = values
+        .into_iter()
+        .min_by(|a, b| margin(a).total_cmp(&margin(b)));
+    let worst = worst.ok_or_else(|| GateError::Result("no data".into()))?;
+    let value = reveal_value.then(|| worst.to_string());
+    let bound = match (gate.min, gate.max) {
+        (Some(min), _) if worst < min => format!("below min {min}"),
+        (_, Some(max)) if worst > max => format!("above max {max}"),
+        _ => return Ok(value),
+    };
+    Err(GateError::OutOfBounds { value, bound })
 }

@@ -10,7 +10,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-fn prometheus(body: &str) -> Result<(), GateError> {
+fn prometheus(body: &str) -> GateResult {
     let gate = PrometheusGate {
         max: Some(0.5),
         min: Some(0.0),
@@ -31,10 +31,10 @@ fn a_query_without_data_or_out_of_bounds_fails() {
             samples.join(",")
         )
     };
-    assert_eq!(prometheus(&vector(&["0.1", "0.5"])), Ok(()));
+    assert_eq!(prometheus(&vector(&["0.1", "0.5"])), Ok(None));
     assert_eq!(
         prometheus(r#"{"data":{"resultType":"scalar","result":[1,"0.2"]}}"#),
-        Ok(())
+        Ok(None)
     );
     for (response, why) in [
         (vector(&["0.1", "0.6"]), "above max"),
@@ -82,7 +82,7 @@ fn responses_are_only_revealed_if_allowed() {
 }
 
 /// Checks a gate on loopback. `data` has the data of Secrets and ConfigMaps by their names.
-async fn check(mut gate: Value, data: Value) -> Result<(), GateError> {
+async fn check(mut gate: Value, data: Value) -> GateResult {
     let api_server = tower::service_fn(move |request: Request<kube::client::Body>| {
         let name = request.uri().path().rsplit('/').next().unwrap();
         let object = json!({"data": data[name]}).to_string();
@@ -135,7 +135,7 @@ async fn an_endless_response_ends_at_the_limit() {
     assert!(error.contains("longer than"), "{error}");
 }
 
-async fn check_response(response: &'static str) -> Result<(), GateError> {
+async fn check_response(response: &'static str) -> GateResult {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/health", listener.local_addr().unwrap());
     let server =
@@ -149,7 +149,7 @@ async fn check_response(response: &'static str) -> Result<(), GateError> {
 async fn an_http_gate_needs_a_prompt_2xx_without_redirect() {
     assert_eq!(
         check_response("HTTP/1.1 204 No Content\r\n\r\n").await,
-        Ok(())
+        Ok(None)
     );
     let error =
         check_response("HTTP/1.1 302 Found\r\nlocation: /health\r\ncontent-length: 0\r\n\r\n")
@@ -220,7 +220,7 @@ async fn an_https_gate_needs_a_trusted_certificate() {
     let (url, authority) = https_server("").await;
     let data = json!({"ca": {"ca.crt": authority}});
     let gate = |url: &str| json!({"http": {"url": url}, "caRef": {"name": "ca"}});
-    assert_eq!(check(gate(&url), data.clone()).await, Ok(()));
+    assert_eq!(check(gate(&url), data.clone()).await, Ok(None));
     let error = check(json!({"http": {"url": url}}), json!({}))
         .await
         .unwrap_err();
@@ -256,7 +256,7 @@ async fn a_gate_sends_the_credentials_of_its_secret() {
                 json!({"http": {"url": url}, "caRef": {"name": "ca"}, "secretRef": {"name": name}});
             check(gate, data.clone())
         };
-        assert_eq!(with("right").await, Ok(()));
+        assert_eq!(with("right").await, Ok(None));
         for (name, expected) in [
             ("wrong", "answered 401"),
             ("empty", "Secret empty needs the key token"),

@@ -10,12 +10,12 @@ use kube::{
     core::Selector,
 };
 use quorate_crds::{
-    ActiveRollout, ConfigReplica, DistributedConfig, RolloutControl, RolloutMode, names,
+    ActiveRollout, ConfigReplica, DistributedConfig, Placement, RolloutControl, Step, names,
 };
 use serde::Deserialize;
 use tokio::time::Instant;
 
-use super::{reporting_pods, volumes::Volumes, watches::parse_replica};
+use super::{reporting_pods, volumes::PodSpec, watches::parse_replica};
 use crate::{
     Key,
     api::{ApiError, call},
@@ -40,7 +40,7 @@ struct PodStatus {
     conditions: Vec<PodCondition>,
 }
 
-type PodObject = Object<Volumes, PodStatus>;
+type PodObject = Object<PodSpec, PodStatus>;
 
 /// The inputs for a rollout decision, as far as they are known now.
 #[must_use]
@@ -67,9 +67,8 @@ pub fn rollout_inputs(
         } => eligible_voters.clone(),
         _ => BTreeSet::new(),
     };
-    let step_state = snapshot
-        .active_rollout()
-        .map(|active| step_state(store, config, active))
+    let step_state = current_step(store, config, snapshot)
+        .or_else(|| store.step_state(&key))
         .unwrap_or_default();
     let inputs = RolloutInputs {
         pods,
@@ -111,13 +110,30 @@ pub fn is_good(
         if rollout::immediate::is_good(&rollout_of(&config.spec), &published.head, inputs))
 }
 
+/// The state of the active rollout's step, or of the published revision's bake time.
+#[must_use]
+pub fn current_step(
+    store: &Store,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+) -> Option<StepState> {
+    if let Some(active) = snapshot.active_rollout() {
+        return Some(step_state(store, config, active));
+    }
+    let of = (String::new(), 0, snapshot.baking_since()?);
+    let known = store
+        .step_state(&Key::of(config))
+        .filter(|known| known.of == of);
+    Some(known.unwrap_or(StepState {
+        of,
+        ..StepState::default()
+    }))
+}
+
 /// The state of the current step: from memory, or after a restart from the config's status.
 #[must_use]
 pub fn step_state(store: &Store, config: &DistributedConfig, active: &ActiveRollout) -> StepState {
-    let step = match active.mode {
-        RolloutMode::Vote => 0,
-        RolloutMode::CanaryStep { step, .. } => step,
-    };
+    let step = active.mode.step().unwrap_or_default();
     let of = (active.proposal.uid.clone(), step, active.since);
     if let Some(step_state) = store
         .step_state(&Key::of(config))
@@ -233,10 +249,10 @@ async fn list_pods(
         let object = raw.parse().unwrap_or_else(|_| PodObject {
             types: None,
             metadata: raw.identity().clone(),
-            spec: Volumes::default(),
+            spec: PodSpec::default(),
             status: None,
         });
-        if let Some(pod) = living_pod(&object) {
+        if let Some(pod) = living_pod(&object, &rollout_of(&config.spec).steps) {
             living.push(pod);
             volume_pods.extend(object.spec.mount(&head).then(|| VolumePod::of(&object)));
         }
@@ -247,7 +263,7 @@ async fn list_pods(
 }
 
 /// The pod, unless it has ended.
-fn living_pod(pod: &PodObject) -> Option<Pod> {
+fn living_pod(pod: &PodObject, steps: &[Step]) -> Option<Pod> {
     let status = pod.status.clone().unwrap_or_default();
     let ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
     let ready = status
@@ -260,6 +276,7 @@ fn living_pod(pod: &PodObject) -> Option<Pod> {
         name: pod.name_any(),
         ready,
         terminating,
+        placement: Placement::for_steps(steps, pod.labels(), pod.spec.node_name.as_ref()),
     })
 }
 

@@ -66,6 +66,7 @@ async fn select(
                 name: report.pod.clone(),
                 // Only strategies with a selector ask for it.
                 ready: true,
+                placement: quorate_crds::Placement::default(),
                 terminating: raw
                     .parse()
                     .is_ok_and(|pod| pod.metadata.deletion_timestamp.is_some()),

@@ -4,7 +4,10 @@ use serde::Deserialize;
 
 /// The part of a pod's spec that is read.
 #[derive(Clone, Debug, Default, Deserialize)]
-pub struct Volumes {
+#[serde(rename_all = "camelCase")]
+pub struct PodSpec {
+    /// The node of the pod.
+    pub node_name: Option<String>,
     #[serde(default)]
     volumes: Vec<Volume>,
 }
@@ -37,7 +40,7 @@ struct SecretSource {
     name: Option<String>,
 }
 
-impl Volumes {
+impl PodSpec {
     /// Whether a volume mounts the Secret.
     #[must_use]
     pub fn mount(&self, secret: &str) -> bool {
@@ -61,7 +64,7 @@ mod tests {
 
     #[test]
     fn heads_are_found_in_plain_and_projected_volumes() {
-        let volumes = |value| serde_json::from_value::<Volumes>(json!({"volumes": value})).unwrap();
+        let volumes = |value| serde_json::from_value::<PodSpec>(json!({"volumes": value})).unwrap();
         let plain = volumes(
             json!([{"name": "a", "emptyDir": {}}, {"name": "b", "secret": {"secretName": "web.quorate"}}]),
         );
@@ -71,7 +74,7 @@ mod tests {
         let projected = volumes(json!([{"name": "a", "projected": {"sources": sources}}]));
         assert!(projected.mount("db.quorate") && !projected.mount("web.quorate"));
         assert!(
-            !serde_json::from_value::<Volumes>(json!({}))
+            !serde_json::from_value::<PodSpec>(json!({}))
                 .unwrap()
                 .mount("web.quorate")
         );

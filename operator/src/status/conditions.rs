@@ -41,6 +41,17 @@ pub fn conditions(
     let current_state = current_state(head.map(|head| head.revision));
     let revision = head.map_or(0, |head| head.revision);
     match outcome {
+        ApplyOutcome::NoOp(NoOpReason::Current | NoOpReason::Progressing)
+        | ApplyOutcome::Published { .. }
+            if snapshot.baking_since().is_some() =>
+        {
+            let waits = progress.map_or("baking", |progress| &progress.message);
+            let message = format!("revision {revision} is published; {waits}");
+            match problems {
+                Some(problems) => invalid(problems, &message),
+                None => reconciling(Reason::RolloutProgressing, message),
+            }
+        }
         ApplyOutcome::NoOp(NoOpReason::Current)
         | ApplyOutcome::Published { restored: None, .. } => ready(
             Reason::Published,
@@ -191,7 +202,8 @@ fn progressing(
             &format!("{current_state} while revision {proposed} is rolled out"),
         );
     }
-    let paused = active.is_some_and(|active| active.paused);
+    let paused = active.is_some_and(|active| active.paused)
+        || progress.is_some_and(|progress| progress.awaits_resume);
     let waits = progress.map_or("", |progress| progress.message.as_str());
     let reason = if paused {
         Reason::RolloutPaused

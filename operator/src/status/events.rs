@@ -3,9 +3,7 @@
 use jiff::Timestamp;
 use k8s_openapi::{api::events::v1::Event, apimachinery::pkg::apis::meta::v1::MicroTime};
 use kube::{Resource, ResourceExt, api::ObjectMeta};
-use quorate_crds::{
-    ContentRef, DistributedConfig, Phase, RolledBack, RolloutMode, RolloutState, head::hex,
-};
+use quorate_crds::{ContentRef, DistributedConfig, Phase, RolledBack, RolloutState, head::hex};
 use sha2::{Digest, Sha256};
 
 use super::{ACCESS_CONDITION, ConditionSet, MAX_MESSAGE_BYTES, microseconds, truncated};
@@ -115,7 +113,7 @@ pub fn rollout_events(
         let note = format!("revision {revision} is proposed ({hash}), strategy {strategy}");
         events.push(Draft::normal(*revision, "Proposed", &note).build(config, now));
     }
-    if let RolloutMode::CanaryStep { step, .. } = active.mode {
+    if let Some(step) = active.mode.step() {
         let reported = reported
             .and_then(|reported| reported.step)
             .and_then(|step| usize::try_from(step).ok())

@@ -4,6 +4,7 @@
 
 mod conditions;
 mod events;
+mod gates;
 mod pods;
 mod withheld;
 
@@ -11,7 +12,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};
 use quorate_crds::{
     ActiveRollout, AgreementStatus, CandidateStatus, DistributedConfig, DistributedConfigStatus,
-    HistoryEntry, RolloutMode, RolloutState,
+    HistoryEntry, RolloutState,
 };
 
 use self::{conditions::phase, events::MAX_NOTE_BYTES, pods::pod_counts};
@@ -69,10 +70,7 @@ fn candidate_status(
     inputs: &StatusInputs<'_>,
 ) -> CandidateStatus {
     let progress = inputs.progress.cloned().unwrap_or_default();
-    let step = match active.mode {
-        RolloutMode::Vote => None,
-        RolloutMode::CanaryStep { step, .. } => Some(step),
-    };
+    let step = active.mode.step();
     CandidateStatus {
         revision: active.proposal.revision,
         hash: active.proposal.hash.clone(),
@@ -142,6 +140,11 @@ pub fn new_status(
             status.hash = Some(head.hash.clone());
             status.rolled_back = rolled_back.as_ref().map(|entry| entry.revision);
             status.superseded = *superseded;
+            let baking_since = snapshot
+                .baking_since()
+                .filter(|_| config.spec.pin.is_none());
+            status.baking_since = baking_since.map(|since| Time(whole_seconds(since)));
+            status.gates = gates::statuses(config, &old.gates, inputs.rollout);
             status.candidate = rollout
                 .as_ref()
                 .map(|active| candidate_status(config, active, inputs));

@@ -15,6 +15,8 @@ pub struct Pod {
     /// Whether the pod is being deleted. On an unreachable node that may last forever, so the pod
     /// stays an eligible voter. It takes no other part.
     pub terminating: bool,
+    /// The labels and the node that the steps of a Canary ask for.
+    pub placement: quorate_crds::Placement,
 }
 
 /// The report of a pod: its ConfigReplica.

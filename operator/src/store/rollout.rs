@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 
 use super::{Inner, Store};
-use crate::{Key, gates::GateError};
+use crate::{Key, gates::GateResult};
 
 /// The state of a rollout step. Another step, another candidate and a resumed step begin with a new
 /// one.
 #[derive(Clone, Debug, Default)]
 pub struct StepState {
-    /// The candidate's uid, the step's index and its start.
+    /// The candidate's uid, the step's index and its start. A published revision has only a start.
     pub of: (String, usize, Timestamp),
     /// When the bake time began.
     pub baking_since: Option<Timestamp>,
@@ -27,7 +27,7 @@ pub struct GateState {
     /// The number of consecutive failures.
     pub failures: u32,
     /// The time and the result of the last check.
-    pub last: Option<(Timestamp, Result<(), GateError>)>,
+    pub last: Option<(Timestamp, GateResult)>,
 }
 
 impl Store {
@@ -62,7 +62,7 @@ impl Store {
         &self,
         key: &Key,
         step_state: &StepState,
-        (gate, result): (&str, Result<(), GateError>),
+        (gate, result): (&str, GateResult),
     ) {
         let mut inner = self.lock();
         let Some(known) = inner.same_step(key, step_state) else {

@@ -86,6 +86,15 @@ impl HeadSnapshot {
         }
     }
 
+    /// When the bake time of the published revision began, while it lasts.
+    #[must_use]
+    pub const fn baking_since(&self) -> Option<jiff::Timestamp> {
+        match &self.observed {
+            ObservedHead::Owned(published) => published.head.rollout_state.baking_since,
+            _ => None,
+        }
+    }
+
     /// Whether the head or the candidate has this version.
     pub(super) fn has_version(&self, resource_version: &str) -> bool {
         let versions = self

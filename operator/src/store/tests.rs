@@ -295,6 +295,7 @@ async fn a_run_that_outlives_its_config_leaves_nothing() {
             name: "p".into(),
             ready: true,
             terminating: false,
+            placement: quorate_crds::Placement::default(),
         };
         store.pods_listed(&key, Instant::now(), (vec![pod], Vec::new()));
         store.keep_step_state(&key, StepState::default());

@@ -6,6 +6,8 @@
 //! sidecars are models. Every invariant is checked against what the pods did, not against what they
 //! reported.
 
+mod steps;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
@@ -35,7 +37,7 @@ use quorate_operator::{
 const CONTENTS: u8 = 4;
 /// Each version of the operator writes the same content in another form.
 const VERSIONS: usize = 2;
-const RULES: u8 = 7;
+const RULES: u8 = 11;
 /// The bake time of a canary step, in seconds.
 const BAKE: i64 = 30;
 
@@ -45,6 +47,7 @@ enum Event {
     BreakLayers,
     ChangeRules(u8),
     Pause(bool),
+    Resume,
     Promote,
     ForcePromote,
     Abort,
@@ -73,6 +76,7 @@ fn event() -> impl Strategy<Value = Event> {
         1 => Just(Event::BreakLayers),
         1 => (0..RULES).prop_map(Event::ChangeRules),
         1 => any::<bool>().prop_map(Event::Pause),
+        2 => Just(Event::Resume),
         1 => Just(Event::Promote),
         1 => Just(Event::ForcePromote),
         1 => Just(Event::Abort),
@@ -145,6 +149,8 @@ pub struct Simulation {
     good_without_pods: BTreeSet<String>,
     /// Whether the gate passes.
     gate_passes: bool,
+    /// Rules that the invariants expect and the operator does not get, for negative controls.
+    promised: Option<Rollout>,
     /// The last content that was rolled back, recorded independently of the operator.
     rolled_back: Option<u8>,
 }
@@ -185,8 +191,9 @@ fn rejects(pod_uid: &str, hash: &str) -> bool {
 
 fn rules(kind: u8) -> Option<Rollout> {
     let step = |pods| Step {
-        pods,
+        pods: Some(pods),
         bake_time: Some(Span::of_seconds(BAKE.unsigned_abs())),
+        ..Step::default()
     };
     let rollout = |strategy| Rollout {
         strategy,
@@ -211,7 +218,8 @@ fn rules(kind: u8) -> Option<Rollout> {
             .unwrap(),
             ..rollout(Kind::Canary)
         }),
-        _ => Some(Rollout {
+        7.. => Some(steps::rules(kind)),
+        6 => Some(Rollout {
             steps: vec![step(IntOrPercent::Count(1))],
             max_rejected: Some(IntOrPercent::Percent(50)),
             ..rollout(Kind::Canary)
@@ -261,6 +269,7 @@ impl Simulation {
             known_good: None,
             good_without_pods: BTreeSet::new(),
             gate_passes: true,
+            promised: None,
             rolled_back: None,
         }
     }
@@ -270,6 +279,7 @@ impl Simulation {
         let uid = self.uid("p");
         let pod = Pod {
             name: uid.clone(),
+            placement: steps::placement(&uid),
             uid,
             ready,
             terminating: false,
@@ -305,9 +315,10 @@ impl Simulation {
             Event::BreakLayers => self.desired = None,
             Event::ChangeRules(kind) => self.spec.rollout = rules(kind),
             Event::Pause(paused) => self.control.paused = paused,
+            Event::Resume => self.resume(),
             Event::Promote => self.control.promote = self.proposed(),
-            Event::ForcePromote => self.control.force_promote = self.proposed(),
-            Event::Abort => self.control.abort = self.proposed(),
+            Event::ForcePromote => self.control.force_promote = self.proposed().or(self.baking()),
+            Event::Abort => self.control.abort = self.proposed().or(self.baking()),
             Event::Retry => {
                 self.control.retry = self
                     .head
@@ -505,13 +516,15 @@ impl Simulation {
     }
 
     fn step(&self) -> Option<(String, usize, Timestamp)> {
-        let active = self.head.as_ref()?.rollout_state.rollout.as_ref()?;
-        match active.mode {
-            RolloutMode::Vote => None,
-            RolloutMode::CanaryStep { step, .. } => {
-                Some((active.proposal.uid.clone(), step, active.since))
-            }
-        }
+        let state = &self.head.as_ref()?.rollout_state;
+        Some(match &state.rollout {
+            Some(active) => (
+                active.proposal.uid.clone(),
+                active.mode.step()?,
+                active.since,
+            ),
+            None => (String::new(), 0, state.baking_since?),
+        })
     }
 
     fn inputs(&self) -> RolloutInputs {
@@ -660,7 +673,7 @@ impl Simulation {
                 let mut gates = inputs.gates.clone();
                 for due in &progress.gates_due {
                     let answer = if self.gate_passes {
-                        Ok(())
+                        Ok(None)
                     } else {
                         Err(GateError::Result("503".to_owned()))
                     };
@@ -802,6 +815,8 @@ impl Simulation {
         inputs: &RolloutInputs,
     ) {
         let Some(before) = before else { return };
+        self.check_steps(before, after);
+        self.check_bake(before, after, inputs);
         if matches!(action, Action::Publish(_) | Action::Restore { .. }) {
             let pods: Vec<Pod> = self
                 .pods
@@ -969,7 +984,7 @@ impl Simulation {
                     asked.len()
                 );
             }
-            RolloutMode::CanaryStep { step, .. } => {
+            RolloutMode::CanaryStep { step, .. } | RolloutMode::CanaryPods { step, .. } => {
                 let selected: Vec<_> = self
                     .pods
                     .iter()
@@ -1047,7 +1062,8 @@ impl Simulation {
                     self.pods[n].files.is_some() && !self.pods[n].pod.terminating;
             }
             self.watch();
-            changed |= self.operator();
+            self.resume();
+            changed |= self.operator() || self.awaits_bake();
             self.now = Timestamp::from_second(self.now.as_second() + 10).unwrap();
             let under_way = self
                 .head
@@ -1434,6 +1450,7 @@ fn a_vote_without_pods_does_not_time_out() {
     let uid = simulation.uid("p");
     let pod = Pod {
         name: uid.clone(),
+        placement: steps::placement(&uid),
         uid,
         ready: true,
         terminating: false,
@@ -1473,6 +1490,7 @@ fn a_canary_that_kills_its_pods_times_out() {
                 let uid = simulation.uid("p");
                 let pod = Pod {
                     name: uid.clone(),
+                    placement: steps::placement(&uid),
                     uid,
                     ready: true,
                     terminating: false,
@@ -1734,8 +1752,8 @@ fn a_hanging_check_does_not_advance_a_canary() {
     // One of five pods applies it and four hang, which is no majority.
     let mut simulation = running_pods(4, 10);
     let step = Step {
-        pods: IntOrPercent::Percent(50),
-        bake_time: None,
+        pods: Some(IntOrPercent::Percent(50)),
+        ..Step::default()
     };
     simulation.spec.rollout = Some(Rollout {
         steps: vec![step],

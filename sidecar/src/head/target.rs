@@ -41,10 +41,12 @@ pub fn target(head: &ContentRef, rollout: Option<&ActiveRollout>, pod: Pod<'_>) 
     }
     match rollout.mode {
         RolloutMode::Vote => Target::Vote(proposal.clone()),
-        RolloutMode::CanaryStep { .. } if is_chosen(rollout, pod) => {
+        RolloutMode::CanaryStep { .. } | RolloutMode::CanaryPods { .. }
+            if is_chosen(rollout, pod) =>
+        {
             Target::Canary(proposal.clone())
         }
-        RolloutMode::CanaryStep { .. } => Target::Head,
+        RolloutMode::CanaryStep { .. } | RolloutMode::CanaryPods { .. } => Target::Head,
     }
 }
 

@@ -16,7 +16,7 @@ use kube::{
     api::{ListParams, ObjectMeta, WatchEvent, WatchParams},
 };
 use quorate_client::{Backoff, Cause, Jitter, timed};
-use quorate_crds::{ContentRef, ReplicaState, RolloutMode, head::Head, names};
+use quorate_crds::{ContentRef, ReplicaState, head::Head, names};
 use quorate_telemetry::Category;
 use tokio::{
     sync::watch,
@@ -370,8 +370,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
     /// result.
     async fn reconcile(&mut self, own: &ContentRef, head: &Arc<Head>) -> Result<(), WatchError> {
         let rollout = head.rollout_state.rollout.as_ref();
-        self.has_canary =
-            rollout.is_some_and(|rollout| matches!(rollout.mode, RolloutMode::CanaryStep { .. }));
+        self.has_canary = rollout.is_some_and(|rollout| rollout.mode.step().is_some());
         let replica_created_at = *self.replica_created_at.borrow_and_update();
         let uid = if self.shared.reports() {
             &self.shared.options.pod_uid

@@ -4,6 +4,7 @@ mod check;
 mod dry_run;
 mod flags;
 mod migration;
+mod rollouts;
 
 use std::{
     fs,
@@ -39,9 +40,12 @@ async fn install() -> Fixture {
     cluster
         .kubectl(&["create", "namespace", "quorate-system"])
         .unwrap();
-    let chart = Helm::new(None)
-        .unwrap()
-        .template(&["--skip-tests", "--set=crds.install=false"]);
+    let chart = Helm::new(None).unwrap().template(&[
+        "--skip-tests",
+        "--set=crds.install=false",
+        // The sidecars of these tests have no pod's token.
+        "--set=policies.replicaIdentity.exemptUsers={admin}",
+    ]);
     let env = namespace(&cluster);
     env.kubectl_apply(&[], &chart.unwrap()).unwrap();
     let kubeconfig = cluster

@@ -25,6 +25,7 @@ const POLICIES: &[&str] = &[
     "locks",
     "member-tokens",
     "operator",
+    "pauses",
     "references",
     "replica-identity",
     "writers",

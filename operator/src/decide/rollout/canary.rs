@@ -1,7 +1,6 @@
 //! The strategy Canary: a few pods, the canary pods, run the candidate first, in steps.
 //!
-//! A step chooses its canary pods among those of `spec.selector` that report, by a threshold: the
-//! rank of the last pod it needs. The threshold never falls, so a canary pod keeps the candidate.
+//! A step chooses its canary pods among those of `spec.selector` that report ([`selection`]).
 //! Pods created during a step run the published revision until the next step.
 //!
 //! A step is complete when the canary pods applied the candidate, the bake time is over and every
@@ -9,76 +8,18 @@
 //! only as long as more than half of the canary pods applied the candidate.
 
 use jiff::Timestamp;
-use quorate_crds::{ActiveRollout, Gate, ReplicaState, Rollout, RolloutMode, rank};
+use quorate_crds::{ActiveRollout, ReplicaState, Rollout, RolloutMode, Step};
 
 use super::{
     Evaluation, Progress, RolloutInputs, RolloutOutcome,
+    gates::Bake,
     inputs::{name_list, rejection_reasons, rough_duration},
+    selection,
 };
 use crate::store::{Pod, ReplicaReport};
 
 /// How long the step waits for a canary pod that does not report, in seconds.
 const REPORT_TIMEOUT: u64 = 60;
-
-/// The state for a step, which chooses canary pods among those that follow the head now.
-pub(super) fn select_pods(
-    rollout: &Rollout,
-    candidate_uid: &str,
-    step: usize,
-    inputs: &RolloutInputs,
-) -> RolloutMode {
-    let mut ranks: Vec<u64> = inputs
-        .following()
-        .map(|(pod, _)| rank(candidate_uid, &pod.uid))
-        .collect();
-    ranks.sort_unstable();
-    let count = rollout
-        .steps
-        .get(step)
-        .map_or(ranks.len(), |step| step.pods.at_least(ranks.len()).max(1));
-    let last = count
-        .min(ranks.len())
-        .checked_sub(1)
-        .and_then(|index| ranks.get(index).copied());
-    let newest = inputs
-        .reporting()
-        .map(|(_, replica)| replica.created_at)
-        .max();
-    RolloutMode::CanaryStep {
-        step,
-        threshold: last.unwrap_or_default(),
-        created_before: newest.unwrap_or(Timestamp::UNIX_EPOCH),
-    }
-}
-
-/// The same for a candidate that some pods have already. They stay canary pods.
-fn select_more_pods(
-    rollout: &Rollout,
-    active: &ActiveRollout,
-    step: usize,
-    inputs: &RolloutInputs,
-) -> RolloutMode {
-    let selected = select_pods(rollout, &active.proposal.uid, step, inputs);
-    match (&active.mode, selected) {
-        (
-            RolloutMode::CanaryStep {
-                threshold: old_threshold,
-                created_before: old_created,
-                ..
-            },
-            RolloutMode::CanaryStep {
-                threshold,
-                created_before,
-                ..
-            },
-        ) => RolloutMode::CanaryStep {
-            step,
-            threshold: threshold.max(*old_threshold),
-            created_before: created_before.max(*old_created),
-        },
-        (_, selected) => selected,
-    }
-}
 
 /// The canary pods, by what they report about the candidate.
 struct Tally<'a> {
@@ -90,7 +31,14 @@ struct Tally<'a> {
     waiting: Vec<&'a Pod>,
 }
 
-fn tally<'a>(active: &ActiveRollout, inputs: &'a RolloutInputs) -> Tally<'a> {
+impl Tally<'_> {
+    fn has_applied(&self) -> bool {
+        self.waiting.is_empty() && !self.applied.is_empty() && self.silent * 2 < self.selected
+    }
+}
+
+/// Counts the canary pods that a step matches.
+fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) -> Tally<'a> {
     let mut tally = Tally {
         selected: 0,
         applied: Vec::new(),
@@ -99,7 +47,11 @@ fn tally<'a>(active: &ActiveRollout, inputs: &'a RolloutInputs) -> Tally<'a> {
         waiting: Vec::new(),
     };
     let timed_out = inputs.seconds_since(active.since) >= REPORT_TIMEOUT;
-    for (pod, replica) in inputs.reporting() {
+    let matches = among.matcher();
+    for (pod, replica) in inputs
+        .reporting()
+        .filter(|(pod, _)| matches(&pod.placement))
+    {
         let state = replica.refers_to(&active.proposal).then_some(replica.state);
         if state == Some(ReplicaState::Rejected) {
             tally.rejected.push(replica);
@@ -123,19 +75,18 @@ pub(super) fn evaluate(
     active: &ActiveRollout,
     inputs: &RolloutInputs,
 ) -> Evaluation {
-    let RolloutMode::CanaryStep { step: index, .. } = active.mode else {
+    let index = active.mode.step().unwrap_or_default();
+    let Some(rules) = rollout.steps.get(index) else {
         return (RolloutOutcome::Wait, Progress::default());
     };
-    let tally = tally(active, inputs);
+    // The pods of earlier steps say nothing about the zone or the nodes of this one.
+    let own = tally(active, rules, inputs);
+    let tally = tally(active, &Step::default(), inputs);
     let (total, accepted, rejected) = (tally.selected, tally.applied.len(), tally.rejected.len());
-    let bake = rollout
-        .steps
-        .get(index)
-        .and_then(|step| step.bake_time)
-        .map_or(0, quorate_crds::Span::seconds);
+    let bake = rules.bake_time.map_or(0, quorate_crds::Span::seconds);
     let limit = bake + rollout.progress_deadline().seconds();
     let remaining = limit.saturating_sub(inputs.seconds_since(active.since));
-    let all_applied = tally.waiting.is_empty() && accepted > 0 && tally.silent * 2 < total;
+    let all_applied = rules.pause.is_none() && tally.has_applied() && own.has_applied();
     // A bake time that began before the step was resumed does not count.
     let baking_since = inputs
         .baking_since
@@ -174,8 +125,10 @@ pub(super) fn evaluate(
         remaining,
         step_name,
     };
-    if total == 0 {
-        step.select_other_pods(progress)
+    if rules.pause.is_some() {
+        step.wait_for_person(progress)
+    } else if own.selected == 0 {
+        step.select_other_pods(rules, progress)
     } else if all_applied {
         step.bake(baking_since, progress)
     } else {
@@ -207,7 +160,7 @@ impl RunningStep<'_> {
     }
 
     /// Handles a step without canary pods: they ended, are stale, or none has reported yet.
-    fn select_other_pods(&self, mut progress: Progress) -> Evaluation {
+    fn select_other_pods(&self, rules: &Step, mut progress: Progress) -> Evaluation {
         let Self {
             rollout,
             active,
@@ -215,17 +168,24 @@ impl RunningStep<'_> {
             step_name,
             ..
         } = self;
-        let was_shown =
-            matches!(active.mode, RolloutMode::CanaryStep { threshold, .. } if threshold > 0);
+        let was_shown = selection::has_pods(&active.mode);
+        let (wanted, late) = if rules.is_targeted() {
+            (
+                "with the step's labels, zones and nodes",
+                "no pod with the step's labels, zones and nodes ran it",
+            )
+        } else {
+            (
+                "of spec.selector",
+                "every pod that ran it ended or became stale",
+            )
+        };
         if was_shown && self.remaining == 0 {
-            let reason = format!(
-                "{step_name}: every pod that ran it ended or became stale within {}",
-                rollout.progress_deadline()
-            );
+            let reason = format!("{step_name}: {late} within {}", rollout.progress_deadline());
             return (RolloutOutcome::TimeOut(reason), progress);
         }
-        let mode = select_more_pods(rollout, active, self.index, inputs);
-        if inputs.following().next().is_some() && mode != active.mode {
+        let mode = self.select(self.index, rules);
+        if mode != active.mode {
             progress.message = format!(
                 "{step_name}: choosing other canary pods: the former ones ended or are stale"
             );
@@ -239,7 +199,7 @@ impl RunningStep<'_> {
             return (RolloutOutcome::Update(next), progress);
         }
         progress.message = format!(
-            "{step_name}: no pod of spec.selector reports that it follows the published Secret, so none can run it"
+            "{step_name}: no pod {wanted} reports that it follows the published Secret, so none can run it"
         );
         (RolloutOutcome::Wait, progress)
     }
@@ -277,143 +237,80 @@ impl RunningStep<'_> {
     }
 
     /// Waits until the bake time is over and all gates passed.
-    fn bake(&self, baking_since: Timestamp, mut progress: Progress) -> Evaluation {
-        let (rollout, inputs, bake, counts) = (self.rollout, self.inputs, self.bake, self.counts());
-        let baked_for = inputs.seconds_since(baking_since);
-        let gates = Gates {
-            baking_since,
-            bake,
-            baked: baked_for >= bake,
-            applied: &self.tally.applied,
+    fn bake(&self, since: Timestamp, mut progress: Progress) -> Evaluation {
+        let bake = Bake {
+            since,
+            seconds: self.bake,
+            pods: &self.tally.applied,
         };
-        let mut unmet = Vec::new();
-        for gate in &rollout.gates {
-            match gates.evaluate(gate, inputs) {
-                GateResult::Passed => {}
-                GateResult::Failed(reason) => {
-                    return (
-                        RolloutOutcome::RollBack(format!(
-                            "{}: gate {}: {reason}",
-                            self.step_name, gate.name
-                        )),
-                        progress,
-                    );
-                }
-                GateResult::Pending { reason, due } => {
-                    progress.gates_due.extend(due.then(|| gate.name.clone()));
-                    unmet.push(format!("gate {}: {reason}", gate.name));
-                }
-            }
+        let gates = bake.evaluate(&self.rollout.gates, self.inputs);
+        if let Some(failure) = gates.failure {
+            return (self.failed(&failure), progress);
         }
-        if baked_for < bake {
-            let rest = bake - baked_for;
-            progress.message = format!("{counts}, baking {} more", rough_duration(rest));
-            let intervals = rollout
-                .gates
-                .iter()
-                .filter(|gate| is_external(gate))
-                .map(|gate| gate.interval().seconds());
-            progress.recheck_after = Some(intervals.min().unwrap_or(rest).min(rest).max(1));
-            return (RolloutOutcome::Wait, progress);
-        }
-        if !unmet.is_empty() {
-            let unmet = unmet.join("; ");
-            if self.remaining == 0 {
-                let within = rollout.progress_deadline();
-                return (
-                    RolloutOutcome::TimeOut(format!(
-                        "{counts}, bake time over, but not all gates passed within {within}: {unmet}"
-                    )),
-                    progress,
-                );
-            }
+        let (counts, unmet) = (self.counts(), gates.unmet.join("; "));
+        progress.gates_due = gates.due;
+        progress.recheck_after = Some(gates.recheck_after);
+        if gates.remaining > 0 {
+            progress.message = format!("{counts}, baking {} more", rough_duration(gates.remaining));
+            (RolloutOutcome::Wait, progress)
+        } else if unmet.is_empty() {
+            self.complete(progress)
+        } else if self.remaining == 0 {
+            let within = self.rollout.progress_deadline();
+            let reason = format!(
+                "{counts}, bake time over, but not all gates passed within {within}: {unmet}"
+            );
+            (RolloutOutcome::TimeOut(reason), progress)
+        } else {
             progress.message = format!("{counts}, bake time over; {unmet}");
-            progress.recheck_after = Some(1);
-            return (RolloutOutcome::Wait, progress);
+            (RolloutOutcome::Wait, progress)
         }
-        progress.message = format!("{counts}; the step is complete");
-        if self.index + 1 >= rollout.steps.len() {
-            return (RolloutOutcome::Accept, progress);
-        }
-        let mode = select_more_pods(rollout, self.active, self.index + 1, inputs);
-        (
-            RolloutOutcome::Update(ActiveRollout {
-                mode,
-                since: inputs.now,
-                ..self.active.clone()
-            }),
-            progress,
-        )
     }
-}
 
-fn is_external(gate: &Gate) -> bool {
-    gate.pods_ready.is_none()
-}
-
-/// The gates of a step whose pods all applied the candidate.
-struct Gates<'a> {
-    baking_since: Timestamp,
-    bake: u64,
-    baked: bool,
-    applied: &'a [&'a Pod],
-}
-
-enum GateResult {
-    Passed,
-    Pending { reason: String, due: bool },
-    Failed(String),
-}
-
-impl Gates<'_> {
-    fn evaluate(&self, gate: &Gate, inputs: &RolloutInputs) -> GateResult {
-        if !is_external(gate) {
-            let unready = || {
-                self.applied
-                    .iter()
-                    .filter(|pod| !pod.ready)
-                    .map(|pod| pod.name.as_str())
+    /// Waits in a pause step. The canary pods run the candidate meanwhile, so the gates go on.
+    fn wait_for_person(&self, mut progress: Progress) -> Evaluation {
+        progress.recheck_after = None;
+        if !self.tally.applied.is_empty() {
+            let bake = Bake {
+                since: self.active.since,
+                seconds: u64::MAX,
+                pods: &self.tally.applied,
             };
-            return match unready().next() {
-                None => GateResult::Passed,
-                Some(_) => GateResult::Pending {
-                    reason: format!("not ready: {}", name_list(unready())),
-                    due: false,
-                },
-            };
-        }
-        let state = inputs.gates.get(&gate.name).cloned().unwrap_or_default();
-        let limit = u32::try_from(gate.failure_limit.unwrap_or_default()).unwrap_or_default();
-        let Some((at, answer)) = state.last.filter(|(at, _)| *at >= self.baking_since) else {
-            return GateResult::Pending {
-                reason: "no result yet".into(),
-                due: true,
-            };
-        };
-        let age = inputs.seconds_since(at);
-        let is_old = age >= gate.interval().seconds();
-        match answer {
-            Err(error) if state.failures > limit => GateResult::Failed(error.to_string()),
-            Err(error) => GateResult::Pending {
-                reason: error.to_string(),
-                due: is_old,
-            },
-            // A result from within the bake time is not final.
-            Ok(()) => {
-                let end = self
-                    .baking_since
-                    .as_second()
-                    .saturating_add_unsigned(self.bake);
-                if self.baked && at.as_second() >= end {
-                    GateResult::Passed
-                } else {
-                    let reason = "will be checked again after the bake time".into();
-                    GateResult::Pending {
-                        reason,
-                        due: self.baked || is_old,
-                    }
-                }
+            let gates = bake.evaluate(&self.rollout.gates, self.inputs);
+            if let Some(failure) = gates.failure {
+                return (self.failed(&failure), progress);
             }
+            progress.gates_due = gates.due;
+            progress.recheck_after = Some(gates.recheck_after);
         }
+        if self.inputs.control.resume == Some((self.active.proposal.revision, self.index + 1)) {
+            return self.complete(progress);
+        }
+        progress.awaits_resume = true;
+        progress.message = format!("{}; waiting for `kubectl quorate resume`", self.counts());
+        (RolloutOutcome::Wait, progress)
+    }
+
+    fn failed(&self, reason: &str) -> RolloutOutcome {
+        RolloutOutcome::RollBack(format!("{}: {reason}", self.step_name))
+    }
+
+    /// Begins the next step, or accepts the candidate after the last one.
+    fn complete(&self, mut progress: Progress) -> Evaluation {
+        progress.message = format!("{}; the step is complete", self.counts());
+        let Some(rules) = self.rollout.steps.get(self.index + 1) else {
+            return (RolloutOutcome::Accept, progress);
+        };
+        let next = ActiveRollout {
+            mode: self.select(self.index + 1, rules),
+            since: self.inputs.now,
+            ..self.active.clone()
+        };
+        (RolloutOutcome::Update(next), progress)
+    }
+
+    fn select(&self, index: usize, rules: &Step) -> RolloutMode {
+        let ActiveRollout { mode, proposal, .. } = self.active;
+        selection::extend(mode.clone(), (index, rules), &proposal.uid, self.inputs)
     }
 }

@@ -19,9 +19,15 @@ pub fn rejection(
     // Pinned and restored content is not rolled back.
     let may_roll_back =
         head.restored.is_none() && (within_deadline(rollout, head, inputs) || !has_good_revision);
+    excess_rejections(rollout, head, inputs).filter(|_| may_roll_back)
+}
+
+/// The reasons, if more pods reject the published revision than may.
+#[must_use]
+pub fn excess_rejections(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<String> {
     let (total, rejections) = rejections(head, inputs);
     let allowed = rollout.max_rejected().at_most(total);
-    (may_roll_back && rejections.len() > allowed).then(|| {
+    (rejections.len() > allowed).then(|| {
         let rejected = rejections.len();
         format!(
             "{rejected} of {total} pods rejected it (allowed: {allowed}): {}",
@@ -38,6 +44,10 @@ pub fn rejection(
 /// has passed. Restored content was good before.
 #[must_use]
 pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
+    // Its gates may still fail.
+    if head.rollout_state.baking_since.is_some() {
+        return false;
+    }
     let (total, rejections) = rejections(head, inputs);
     if head.restored.is_some() {
         return rejections.len() <= rollout.max_rejected().at_most(total);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use quorate_coordination::Lamport;
-use quorate_crds::{RolloutControl, rank};
+use quorate_crds::{RolloutControl, pod_id};
 
 use crate::store::{GateState, Pod, ReplicaReport};
 
@@ -19,7 +19,7 @@ pub struct RolloutInputs {
     pub notified_revisions: BTreeMap<String, i64>,
     /// The pods that were ready when the candidate was created, as [`encode_voters`] writes them.
     pub eligible_voters: BTreeSet<String>,
-    /// The gate results of the current step.
+    /// The gate results of the current bake time, or else of the last one.
     pub gates: BTreeMap<String, GateState>,
     /// When the step's bake time began.
     pub baking_since: Option<Timestamp>,
@@ -57,7 +57,7 @@ impl RolloutInputs {
     pub fn is_eligible(&self, pod: &Pod) -> bool {
         pod.ready && !pod.terminating
             || self.replicas.contains_key(&pod.uid)
-            || self.eligible_voters.contains(&voter_id(&pod.uid))
+            || self.eligible_voters.contains(&pod_id(&pod.uid))
     }
 
     /// The term to write over an object of term `before`.
@@ -96,7 +96,7 @@ pub fn encode_voters(pods: &[Pod]) -> String {
     let voters: Vec<String> = pods
         .iter()
         .filter(|pod| pod.ready && !pod.terminating)
-        .map(|pod| voter_id(&pod.uid))
+        .map(|pod| pod_id(&pod.uid))
         .collect();
     voters.join(",")
 }
@@ -108,11 +108,6 @@ pub fn decode_voters(text: &str) -> BTreeSet<String> {
         .filter(|voter_id| !voter_id.is_empty())
         .map(str::to_owned)
         .collect()
-}
-
-/// A short identifier of a pod. Twelve digits distinguish a million pods.
-fn voter_id(uid: &str) -> String {
-    format!("{:012x}", rank("voter", uid) >> 16)
 }
 
 /// Formats a duration for people. It is coarse, so that a message does not change every second.

@@ -5,9 +5,11 @@
 //! [`evaluate`] and [`begin`].
 
 mod canary;
+pub mod gates;
 pub mod immediate;
 pub mod inputs;
 mod quorum;
+mod selection;
 
 use jiff::Timestamp;
 use quorate_crds::{ActiveRollout, ContentRef, Rollout, RolloutMode, Strategy, head::hex};
@@ -17,7 +19,7 @@ pub use inputs::RolloutInputs;
 
 /// The clock difference between operators that is tolerated, in seconds. A start time further in
 /// the future comes from a clock that was set back since.
-const MAX_CLOCK_SKEW: i64 = 10;
+pub(super) const MAX_CLOCK_SKEW: i64 = 10;
 
 /// The decision about a candidate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,6 +53,8 @@ pub struct Progress {
     pub baking_since: Option<Timestamp>,
     /// The gates that are due to be checked.
     pub gates_due: Vec<String>,
+    /// Whether the rollout is at a pause step.
+    pub awaits_resume: bool,
     /// What the rollout waits for, for people.
     pub message: String,
     /// The seconds until time alone may change the outcome.
@@ -72,7 +76,9 @@ pub fn evaluate(rollout: &Rollout, active: &ActiveRollout, inputs: &RolloutInput
     let at_pause = at_pause.as_ref().unwrap_or(inputs);
     let (outcome, mut progress) = match active.mode {
         RolloutMode::Vote => quorum::evaluate(rollout, active, at_pause),
-        RolloutMode::CanaryStep { .. } => canary::evaluate(rollout, active, at_pause),
+        RolloutMode::CanaryStep { .. } | RolloutMode::CanaryPods { .. } => {
+            canary::evaluate(rollout, active, at_pause)
+        }
     };
     if inputs.control.abort == Some(revision) {
         return (
@@ -130,7 +136,10 @@ pub fn begin(
     let mode = match rollout.strategy {
         Strategy::Immediate => return None,
         Strategy::Quorum => RolloutMode::Vote,
-        Strategy::Canary => canary::select_pods(rollout, &proposal.uid, 0, inputs),
+        Strategy::Canary => {
+            let first = (0, rollout.steps.first()?);
+            selection::extend(selection::nobody(rollout), first, &proposal.uid, inputs)
+        }
     };
     Some(ActiveRollout {
         proposal,

@@ -1,0 +1,39 @@
+{{- if .Values.policies.pauses.enabled }}
+# A pause step waits for a person's approval, which the author of a change must not be able to give
+# just by being an editor. So every way past the step requires Quorate's own verb `resume`.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "quorate.fullname" . }}-pauses
+  {{- include "quorate.annotations" (list .) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [quorate.io], apiVersions: ["*"], operations: [UPDATE], resources: [distributedconfigs]}
+  matchConditions:
+  - name: has-a-pause-step
+    expression: oldObject.spec.?rollout.?steps.orValue([]).exists(step, has(step.pause))
+  variables:
+  - name: mayResume
+    expression: >-
+      authorizer.group('quorate.io').resource('distributedconfigs').namespace(request.namespace).name(request.name).check('resume').allowed()
+  validations:
+  - expression: >-
+      ['quorate.io/resume', 'quorate.io/promote', 'quorate.io/force-promote'].all(command,
+      object.metadata.?annotations[?command].orValue('') in ['', oldObject.metadata.?annotations[?command].orValue('')]) ||
+      variables.mayResume
+    message: >-
+      this config has a pause step, so resuming or promoting its rollout requires the verb resume on distributedconfigs: ask
+      somebody with the ClusterRole admin or {{ include "quorate.fullname" . }}-approver
+    reason: Forbidden
+  - expression: object.spec.?rollout.?steps == oldObject.spec.?rollout.?steps || variables.mayResume
+    message: >-
+      this config has a pause step, so changing its steps requires the verb resume on distributedconfigs: ask somebody with the
+      ClusterRole admin or {{ include "quorate.fullname" . }}-approver
+    reason: Forbidden
+---
+{{ include "quorate.policyBinding" (list . "pauses") }}
+{{- end }}

@@ -1,0 +1,98 @@
+//! Evaluates the gates during a bake time: that of a canary step, or that after a publication.
+
+use jiff::Timestamp;
+use quorate_crds::Gate;
+
+use super::{RolloutInputs, inputs::name_list};
+use crate::store::Pod;
+
+/// A bake time.
+pub struct Bake<'a> {
+    /// The start.
+    pub since: Timestamp,
+    /// The length in seconds.
+    pub seconds: u64,
+    /// The pods that run the revision.
+    pub pods: &'a [&'a Pod],
+}
+
+/// What the gates say.
+#[derive(Default)]
+pub struct GateResults {
+    /// The first gate that has failed too often, with the reason.
+    pub failure: Option<String>,
+    /// The gates that have not passed yet, with their reasons.
+    pub unmet: Vec<String>,
+    /// Whether a gate waits for pods to become ready.
+    pub has_unready_pods: bool,
+    /// The names of the gates to check now.
+    pub due: Vec<String>,
+    /// The rest of the bake time, in seconds.
+    pub remaining: u64,
+    /// The seconds until the next check or the end of the bake time.
+    pub recheck_after: u64,
+}
+
+impl Bake<'_> {
+    /// Evaluates the last result of each gate.
+    #[must_use]
+    pub fn evaluate(&self, gates: &[Gate], inputs: &RolloutInputs) -> GateResults {
+        let remaining = self
+            .seconds
+            .saturating_sub(inputs.seconds_since(self.since));
+        let mut results = GateResults {
+            remaining,
+            recheck_after: remaining.max(1),
+            ..GateResults::default()
+        };
+        for gate in gates {
+            let unmet = if gate.pods_ready.is_some() {
+                let unready = self.pods.iter().filter(|pod| !pod.ready);
+                let unready = name_list(unready.map(|pod| pod.name.as_str()));
+                results.has_unready_pods = !unready.is_empty();
+                results
+                    .has_unready_pods
+                    .then(|| format!("not ready: {unready}"))
+            } else {
+                results.recheck_after = results.recheck_after.min(gate.interval().seconds());
+                self.evaluate_external(gate, inputs, &mut results)
+            };
+            results
+                .unmet
+                .extend(unmet.map(|reason| format!("gate {}: {reason}", gate.name)));
+        }
+        results
+    }
+
+    /// Returns why a gate has not passed, and records whether it has failed or is due.
+    fn evaluate_external(
+        &self,
+        gate: &Gate,
+        inputs: &RolloutInputs,
+        results: &mut GateResults,
+    ) -> Option<String> {
+        let state = inputs.gates.get(&gate.name).cloned().unwrap_or_default();
+        let is_old = |at| inputs.seconds_since(at) >= gate.interval().seconds();
+        let is_over = results.remaining == 0;
+        let end = self.since.as_second().saturating_add_unsigned(self.seconds);
+        let (reason, is_due) = match state.last.filter(|(at, _)| *at >= self.since) {
+            None => ("no result yet".into(), true),
+            Some((at, Ok(_))) if is_over && at.as_second() >= end => return None,
+            // A result from within the bake time is not final.
+            Some((at, Ok(_))) => (
+                "will be checked again after the bake time".into(),
+                is_over || is_old(at),
+            ),
+            Some((at, Err(error))) => {
+                if i64::from(state.failures) > gate.failure_limit.map_or(0, i64::from) {
+                    results
+                        .failure
+                        .get_or_insert_with(|| format!("gate {}: {error}", gate.name));
+                }
+                (error.to_string(), is_old(at))
+            }
+        };
+        results.due.extend(is_due.then(|| gate.name.clone()));
+        Some(reason)
+    }
+}
