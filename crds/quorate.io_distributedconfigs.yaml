@@ -105,7 +105,9 @@ spec:
                 - clusterQuorumRef
                 type: object
               files:
-                description: The files that pods read, rendered from the merged value.
+                description: |-
+                  The files that pods read, rendered from the merged value. A config that only other configs
+                  use needs none.
                 items:
                   description: One file that pods read.
                   properties:
@@ -250,6 +252,41 @@ spec:
                     - Unready
                     type: string
                 type: object
+              headTemplate:
+                description: Additions to the published Secret, for tools such as backups.
+                properties:
+                  metadata:
+                    description: Labels and annotations. A change makes no new revision.
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          maxLength: 512
+                          type: string
+                        description: At most 16 annotations, of 512 characters each.
+                        maxProperties: 16
+                        type: object
+                        x-kubernetes-validations:
+                        - message: a key is a name of at most 63 letters, digits and -_. with an optional prefix such as example.com/
+                          rule: self.all(key, key.size() <= 253 && key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                        - message: 'the keys quorate.io/… and app.kubernetes.io/managed-by belong to Quorate: choose another key'
+                          rule: self.all(key, !key.startsWith('quorate.io/') && key != 'app.kubernetes.io/managed-by')
+                      labels:
+                        additionalProperties:
+                          maxLength: 63
+                          pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$
+                          type: string
+                        description: At most 16 labels.
+                        maxProperties: 16
+                        type: object
+                        x-kubernetes-validations:
+                        - message: a key is a name of at most 63 letters, digits and -_. with an optional prefix such as example.com/
+                          rule: self.all(key, key.size() <= 253 && key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                        - message: 'the keys quorate.io/… and app.kubernetes.io/managed-by belong to Quorate: choose another key'
+                          rule: self.all(key, !key.startsWith('quorate.io/') && key != 'app.kubernetes.io/managed-by')
+                    type: object
+                required:
+                - metadata
+                type: object
               layers:
                 description: |-
                   The sources of values, lowest precedence first. Each layer is merged over the previous ones
@@ -389,10 +426,17 @@ spec:
               rollout:
                 description: How a new revision reaches the pods. By default, all pods get it at once.
                 properties:
+                  bakeTime:
+                    description: |-
+                      How long a revision is observed after it is published to all pods. A failing gate restores
+                      the last good content. The config is ready only after this time.
+                    maxLength: 32
+                    pattern: ^([0-9]{1,6}[hms]){1,3}$
+                    type: string
                   gates:
-                    description: 'Canary: further conditions for every step, beside the pods'' reports.'
+                    description: 'Further conditions beside the pods'' reports: for every step of a Canary, and for bakeTime.'
                     items:
-                      description: A condition for every step of a Canary.
+                      description: A condition for every step of a Canary, and for the bake time after a publication.
                       properties:
                         caRef:
                           description: A ConfigMap with the only certificate authorities (PEM) to trust for the URL.
@@ -442,7 +486,7 @@ spec:
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                           type: string
                         podsReady:
-                          description: The canary pods must be ready at the end of each step's bake time.
+                          description: The pods that have the revision must be ready at the end of each bake time.
                           type: object
                         prometheus:
                           description: A Prometheus query whose values must all be within bounds. An empty result is a failure.
@@ -546,18 +590,87 @@ spec:
                           maxLength: 32
                           pattern: ^([0-9]{1,6}[hms]){1,3}$
                           type: string
+                        nodes:
+                          description: Chooses only pods on the nodes of these names.
+                          items:
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          maxItems: 64
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: set
+                        pause:
+                          description: |-
+                            Waits, without a deadline, until a person with the verb resume continues the rollout.
+                            Rejections and failing gates still roll it back.
+                          type: object
                         pods:
                           anyOf:
                           - {}
                           - {}
-                          description: 'How many pods have the candidate in this step: a number, or a percentage, rounded up.'
+                          description: |-
+                            How many pods have the candidate in this step: a number, or a percentage, rounded up. With
+                            selector, zones or nodes, it counts the pods that match all of these; 100% by default.
                           maximum: 999999.0
                           minimum: 0.0
                           pattern: ^([0-9]{1,6}|[0-9]{1,2}%|100%)$
                           x-kubernetes-int-or-string: true
-                      required:
-                      - pods
+                        selector:
+                          description: Chooses only pods with these labels, among those of spec.selector.
+                          properties:
+                            matchExpressions:
+                              description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
+                              items:
+                                description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
+                                properties:
+                                  key:
+                                    description: key is the label key that the selector applies to.
+                                    maxLength: 32768
+                                    type: string
+                                  operator:
+                                    description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
+                                    maxLength: 32768
+                                    type: string
+                                  values:
+                                    description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
+                                    items:
+                                      maxLength: 32768
+                                      type: string
+                                    maxItems: 256
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 256
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                maxLength: 32768
+                                type: string
+                              description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              maxProperties: 256
+                              type: object
+                          type: object
+                        zones:
+                          description: |-
+                            Chooses only pods in these zones, by their label topology.kubernetes.io/zone, which
+                            Kubernetes sets since 1.35.
+                          items:
+                            maxLength: 63
+                            minLength: 1
+                            type: string
+                          maxItems: 32
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: set
                       type: object
+                      x-kubernetes-validations:
+                      - message: a step either chooses pods (pods, selector, zones, nodes) or is a pause
+                        rule: has(self.pause) != (has(self.pods) || has(self.selector) || has(self.zones) || has(self.nodes))
+                      - message: 'a pause lasts until it is resumed: set bakeTime on the step before'
+                        rule: '!has(self.pause) || !has(self.bakeTime)'
                     maxItems: 20
                     minItems: 1
                     type: array
@@ -579,8 +692,8 @@ spec:
                   rule: '!has(self.quorum) || self.strategy == ''Quorum'''
                 - message: steps require strategy Canary, which needs at least one step
                   rule: has(self.steps) == (self.strategy == 'Canary')
-                - message: gates require strategy Canary
-                  rule: '!has(self.gates) || self.strategy == ''Canary'''
+                - message: gates require strategy Canary, or a bakeTime in which they are checked
+                  rule: '!has(self.gates) || self.strategy == ''Canary'' || has(self.bakeTime)'
                 - message: 'maxRejected requires strategy Immediate or Canary: in a Quorum, the votes decide'
                   rule: '!has(self.maxRejected) || self.strategy != ''Quorum'''
               selector:
@@ -675,7 +788,6 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
             required:
-            - files
             - layers
             type: object
           status:
@@ -716,6 +828,11 @@ spec:
                 - origin
                 - revision
                 type: object
+              bakingSince:
+                description: When the published revision began its spec.rollout.bakeTime, until it has passed.
+                format: date-time
+                pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                type: string
               candidate:
                 description: The proposed revision, while a rollout is active.
                 properties:
@@ -828,6 +945,52 @@ spec:
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
+                x-kubernetes-list-type: map
+              gates:
+                description: The last check of each http and prometheus gate. It stays after the rollout.
+                items:
+                  description: The last check of a gate.
+                  properties:
+                    checkedAt:
+                      description: The time of the check.
+                      format: date-time
+                      pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                      type: string
+                    failures:
+                      description: How many checks in a row have failed; 0 if this one passed.
+                      format: int32
+                      type: integer
+                    max:
+                      description: The highest allowed value.
+                      format: double
+                      type: number
+                    message:
+                      description: Why the check failed.
+                      maxLength: 32768
+                      type: string
+                    min:
+                      description: The lowest allowed value.
+                      format: double
+                      type: number
+                    name:
+                      description: The gate's name.
+                      maxLength: 32768
+                      type: string
+                    value:
+                      description: |-
+                        The value of the query, with the chart's operator.revealGateValues. Of several values, the
+                        one that is furthest beyond a bound, or closest to one.
+                      maxLength: 32768
+                      type: string
+                  required:
+                  - checkedAt
+                  - failures
+                  - name
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
                 x-kubernetes-list-type: map
               hash:
                 description: The SHA-256 hash of that revision's files (sha256:…). Equal content has an equal hash.
@@ -951,6 +1114,8 @@ spec:
         x-kubernetes-validations:
         - message: metadata.name must have at most 63 characters, because it is used as a directory name and a label
           rule: self.metadata.name.size() <= 63
+        - message: a config for pods (spec.selector, spec.access) needs spec.files, or the pods would lose theirs
+          rule: has(self.spec.files) || !has(self.spec.selector) && !has(self.spec.access)
         - fieldPath: .spec.rollout.strategy
           message: Quorum and Canary need spec.selector, which selects the pods that vote
           rule: has(self.spec.selector) || !has(self.spec.rollout) || !has(self.spec.rollout.strategy) || self.spec.rollout.strategy == 'Immediate'

@@ -96,7 +96,10 @@ async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) -> R
         Command::Watch(options) => watch::run(of_config(&options.name), options.limit).await,
         Command::Explain(options) => explain::run(cluster, printer, options).await,
         Command::History(options) => history::run(cluster, printer, &options.name).await,
-        Command::Diff(options) => diff::run(cluster, printer, options).await,
+        Command::Diff(options) => match &options.name {
+            Some(name) if options.filename.is_empty() => diff::run(of_config(name), options).await,
+            _ => commands::preview::run(cluster, printer, options).await,
+        },
         Command::Rollback(options) => rollback::rollback(of_config(&options.name), options).await,
         Command::Undo(options) => rollback::undo(of_config(&options.name), options).await,
         Command::Import(options) => import::run(cluster, printer, options).await,

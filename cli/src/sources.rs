@@ -18,7 +18,18 @@ use crate::{
 /// # Errors
 /// Fails when an object cannot be read, and names it.
 pub async fn fetch_all(cluster: &Cluster, config: &DistributedConfig) -> Result<Sources, CliError> {
-    let mut sources = Sources::default();
+    complete(cluster, config, Sources::default()).await
+}
+
+/// Reads those that `sources` lacks.
+///
+/// # Errors
+/// Fails when an object cannot be read, and names it.
+pub async fn complete(
+    cluster: &Cluster,
+    config: &DistributedConfig,
+    mut sources: Sources,
+) -> Result<Sources, CliError> {
     loop {
         let missing = required(config, &sources);
         if missing.is_empty() {

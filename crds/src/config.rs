@@ -33,6 +33,7 @@ pub type Object = Map<String, Value>;
     printcolumn = r#"{"name":"Hash","type":"string","priority":1,"description":"The SHA-256 hash of the published files.","jsonPath":".status.hash"}"#,
     printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#,
     validation = Rule::new("self.metadata.name.size() <= 63").message("metadata.name must have at most 63 characters, because it is used as a directory name and a label"),
+    validation = Rule::new("has(self.spec.files) || !has(self.spec.selector) && !has(self.spec.access)").message("a config for pods (spec.selector, spec.access) needs spec.files, or the pods would lose theirs"),
     validation = Rule::new("has(self.spec.selector) || !has(self.spec.rollout) || !has(self.spec.rollout.strategy) || self.spec.rollout.strategy == 'Immediate'").message("Quorum and Canary need spec.selector, which selects the pods that vote").field_path(".spec.rollout.strategy")
 )]
 #[serde(rename_all = "camelCase")]
@@ -42,7 +43,9 @@ pub struct DistributedConfigSpec {
     #[schemars(length(min = 1, max = 64), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub layers: Vec<Layer>,
 
-    /// The files that pods read, rendered from the merged value.
+    /// The files that pods read, rendered from the merged value. A config that only other configs
+    /// use needs none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 128), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["path"]))]
     pub files: Vec<File>,
 
@@ -73,6 +76,10 @@ pub struct DistributedConfigSpec {
     /// The maximum age of a pod's configuration, and what a pod does with an older one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub freshness: Option<Freshness>,
+
+    /// Additions to the published Secret, for tools such as backups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub head_template: Option<crate::HeadTemplate>,
 
     /// How many published revisions are kept for rollbacks, including the current one.
     #[serde(default = "ten")]

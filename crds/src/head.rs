@@ -20,7 +20,8 @@ use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
 
 use crate::{
-    Cause, DistributedConfig, Freshness, RolloutState, freshness_text, names, unknown_field,
+    Cause, DistributedConfig, Freshness, HeadMetadata, RolloutState, freshness_text, names,
+    unknown_field,
 };
 
 /// The limit for the data of a Secret (kube-apiserver's `MaxSecretSize`).
@@ -178,6 +179,8 @@ pub struct Head {
     pub rollout_state: RolloutState,
     /// How fresh a pod's copy must be.
     pub freshness: Freshness,
+    /// The labels and annotations of `spec.headTemplate`. Only heads have them.
+    pub template: Box<HeadMetadata>,
     /// The versions that the last writer had read; empty if unknown. Only heads have one.
     pub cause: Cause,
     /// What only a newer version knows of the Secret. The files are valid nonetheless, so pods
@@ -260,6 +263,7 @@ impl Head {
             },
             freshness: previous.map(|p| p.freshness.clone()).unwrap_or_default(),
             cause: Cause::default(),
+            template: Box::default(),
             unknown: None,
             bundle,
         }
@@ -301,6 +305,7 @@ impl Head {
     #[must_use]
     pub fn to_head_secret(&self, config: &DistributedConfig) -> Secret {
         let mut secret = self.secret(config, Role::Head);
+        self.template.add_to(&mut secret.metadata);
         secret
             .metadata
             .annotations
@@ -480,6 +485,7 @@ impl Head {
             rollout_state: json(secret, names::ROLLOUT, &mut unknown)?,
             freshness: json(secret, names::FRESHNESS, &mut unknown)?,
             unknown,
+            template: json(secret, names::TEMPLATE, &mut None).unwrap_or_default(),
             // Without a cause, the next writer reads by quorum.
             cause: json(secret, names::CAUSE, &mut None).unwrap_or_default(),
             bundle: Bundle {

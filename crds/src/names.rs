@@ -64,6 +64,8 @@ pub const LAMPORT: &str = "quorate.io/lamport";
 pub const ROLLOUT: &str = "quorate.io/rollout";
 /// Annotation on the head: the versions that its last writer had read, as JSON ([`crate::Cause`]).
 pub const CAUSE: &str = "quorate.io/cause";
+/// Annotation on the head: spec.headTemplate.metadata as JSON.
+pub const TEMPLATE: &str = "quorate.io/template";
 /// Annotation on the head: spec.freshness as JSON.
 pub const FRESHNESS: &str = "quorate.io/freshness";
 /// Annotation on the candidate: the pods that were ready when it was created.

@@ -21,8 +21,6 @@ spec:
     inline:
       logging: {level: info}
       tracing: {sample: 0.1}
-  files:
-  - path: defaults.yaml
 ---
 apiVersion: quorate.io/v1alpha1
 kind: DistributedConfig
@@ -38,3 +36,6 @@ spec:
       logging: {level: debug}
   files:
   - path: cart.json
+  headTemplate:
+    metadata:
+      labels: {velero.io/exclude-from-backup: "true"}

@@ -29,7 +29,7 @@ spec:
   - name: layerSecrets
     expression: object.spec.layers.filter(layer, has(layer.secretRef)).map(layer, layer.secretRef.name)
   - name: fileSecrets
-    expression: object.spec.files.filter(file, has(file.secretKeyRef)).map(file, file.secretKeyRef.name)
+    expression: object.spec.?files.orValue([]).filter(file, has(file.secretKeyRef)).map(file, file.secretKeyRef.name)
   # The operator sends these credentials to an address that the writer chooses.
   - name: gateSecrets
     expression: object.spec.?rollout.?gates.orValue([]).filter(gate, has(gate.secretRef)).map(gate, gate.secretRef.name)
@@ -43,6 +43,7 @@ spec:
   - name: exposesHead
     expression: >-
       has(object.spec.access) && (oldObject == null || object.spec.?access != oldObject.spec.?access) ||
+      has(object.spec.headTemplate) && (oldObject == null || object.spec.?headTemplate != oldObject.spec.?headTemplate) ||
       has(object.spec.sharedWith) && (oldObject == null || object.spec.?sharedWith != oldObject.spec.?sharedWith) ||
       has(object.spec.agreement) && (oldObject == null || object.spec.?agreement != oldObject.spec.?agreement) ||
       has(object.spec.pin) && (oldObject == null || object.spec.?pin != oldObject.spec.?pin)
@@ -58,6 +59,12 @@ spec:
   - name: mayGetAllSecrets
     expression: variables.accessToSecrets.check('get').allowed()
   validations:
+  # Other controllers act on Secrets by their labels and annotations: they copy them, or trust them.
+  - expression: >-
+      !has(object.spec.headTemplate) || oldObject != null && object.spec.?headTemplate == oldObject.spec.?headTemplate ||
+      variables.accessToSecrets.check('create').allowed()
+    message: spec.headTemplate labels a Secret, so changing it requires the right to create Secrets in this namespace
+    reason: Forbidden
   - expression: '!variables.includesNeighbour || variables.mayGetAllSecrets'
     message: >-
       a configRef in the same namespace can read any of its Secrets, some of which you may not get: ask for the right to get all,

@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, time::Duration};
 use kube::ResourceExt;
 use quorate_crds::{
     DistributedConfig,
-    head::{BundleFile, Head, hex},
+    head::{Bundle, BundleFile, Head, hex},
     names,
 };
 use serde::Serialize;
@@ -17,10 +17,10 @@ use similar::{ChangeTag, TextDiff};
 
 use crate::{
     cluster::Cluster,
+    commands::watch::ConfigTarget,
     exit::{CliError, Exit, Result},
     format::{Style, Tone, bytes, printable, printable_line, short_hash},
     options::{self, Side},
-    printer::Printer,
     revision_store,
 };
 
@@ -84,8 +84,13 @@ pub enum FileChange {
 ///
 /// # Errors
 /// Fails when a revision is missing or damaged, or cannot be read.
-pub async fn run(cluster: &Cluster, printer: Printer, options: &options::DiffArgs) -> Result {
-    let config = cluster.config(&options.name).await?;
+pub async fn run(target: ConfigTarget<'_>, options: &options::DiffArgs) -> Result {
+    let ConfigTarget {
+        cluster,
+        printer,
+        name,
+    } = target;
+    let config = cluster.config(name).await?;
     let to = options.to.unwrap_or(Side::Current);
     let from = options.from.unwrap_or(if to == Side::Candidate {
         Side::Current
@@ -151,7 +156,7 @@ fn previous(config: &DistributedConfig, current: Option<i64>) -> Option<i64> {
         .max()
 }
 
-async fn read_revision(
+pub(super) async fn read_revision(
     cluster: &Cluster,
     config: &DistributedConfig,
     revision: i64,
@@ -172,23 +177,14 @@ async fn read_revision(
     })
 }
 
+pub(super) fn compare_files(older: &Bundle, newer: &Bundle) -> Vec<FileDiff> {
+    let paths: BTreeSet<&String> = older.files.keys().chain(newer.files.keys()).collect();
+    let compare = |path: &String| compare_file(path, older.files.get(path), newer.files.get(path));
+    paths.into_iter().filter_map(compare).collect()
+}
+
 fn compare(config: &DistributedConfig, older: &Head, newer: &Head) -> RevisionDiff {
-    let paths: BTreeSet<&String> = older
-        .bundle
-        .files
-        .keys()
-        .chain(newer.bundle.files.keys())
-        .collect();
-    let files = paths
-        .into_iter()
-        .filter_map(|path| {
-            compare_file(
-                path,
-                older.bundle.files.get(path),
-                newer.bundle.files.get(path),
-            )
-        })
-        .collect();
+    let files = compare_files(&older.bundle, &newer.bundle);
     RevisionDiff {
         namespace: config.namespace().unwrap_or_default(),
         name: config.name_any(),
@@ -296,9 +292,9 @@ pub(super) fn unified(
     text
 }
 
-fn text(style: Style, difference: &RevisionDiff) -> String {
+pub(super) fn files_text(style: Style, files: &[FileDiff]) -> String {
     let mut text = String::new();
-    for file in &difference.files {
+    for file in files {
         let path = printable(&file.path);
         let verb = match file.change {
             FileChange::Added => "added",
@@ -321,6 +317,11 @@ fn text(style: Style, difference: &RevisionDiff) -> String {
             .map(|diff| colorize(style, diff))
             .unwrap_or_default();
     }
+    text
+}
+
+fn text(style: Style, difference: &RevisionDiff) -> String {
+    let mut text = files_text(style, &difference.files);
     if difference.same {
         text += &format!(
             "revisions {} and {} have the same content\n",

@@ -114,6 +114,27 @@ pub fn check(
     (report, linter.notes)
 }
 
+/// Returns the problems of single objects, which no source in a cluster can mend.
+#[must_use]
+pub fn check_forms(manifests: &Manifests, texts: &[ManifestText]) -> Vec<Diagnostic> {
+    let mut findings = [manifests.findings.clone(), manifests.sources().1].concat();
+    for object in manifests.configs() {
+        let violations = crd::check(&object.node);
+        findings.extend(
+            violations
+                .iter()
+                .map(|violation| violation_finding(object, violation)),
+        );
+        let unread = object.config().err().filter(|_| violations.is_empty());
+        findings
+            .extend(unread.map(|error| object.finding(object.node.position, error.to_string())));
+    }
+    findings
+        .iter()
+        .map(|finding| line(finding, texts))
+        .collect()
+}
+
 fn line(finding: &Finding, texts: &[ManifestText]) -> Diagnostic {
     Diagnostic {
         file: texts

@@ -12,6 +12,7 @@ pub mod import;
 pub mod inject;
 pub mod lint;
 pub mod lock;
+pub mod preview;
 pub mod queue;
 pub mod render;
 mod restored;

@@ -81,7 +81,7 @@ pub enum Command {
     Explain(ExplainArgs),
     /// List the revisions that are kept, newest first, and who changed them.
     History(ConfigArgs),
-    /// Compare the files of two revisions. Files with values from Secrets are never shown.
+    /// Compare two revisions, or preview manifests. Files with values from Secrets are never shown.
     Diff(DiffArgs),
     /// Publish the content of an earlier revision again, and pin the config to it (spec.pin).
     Rollback(RollbackArgs),
@@ -244,9 +244,14 @@ pub struct ExplainArgs {
 /// Arguments of diff.
 #[derive(Args, Clone, Debug)]
 pub struct DiffArgs {
-    /// Name of the config.
-    #[arg(value_parser = global::config_name)]
-    pub name: String,
+    /// Name of the config. With -f, by default every config that the manifests affect.
+    #[arg(value_parser = global::config_name, required_unless_present = "filename")]
+    pub name: Option<String>,
+
+    /// Show what applying these manifests would publish, and to which pods: a file, a folder, or -
+    /// for standard input. Can be repeated.
+    #[arg(short, long, conflicts_with_all = ["from", "to"])]
+    pub filename: Vec<PathBuf>,
 
     /// Older side: a revision number, previous, current or candidate. By default previous, or
     /// current if the newer side is the candidate.

@@ -36,7 +36,7 @@ impl Applier<'_> {
         };
         let key = Key::of(self.config);
         self.store.begin_write(&key);
-        match self.annotate(&published.version, &head).await {
+        match self.annotate(published, &head).await {
             Ok(resource_version) => {
                 let version = Version {
                     resource_version,
@@ -60,16 +60,18 @@ impl Applier<'_> {
 
     /// Replaces the head's annotations. The merge patch contains uid and resourceVersion, so it is
     /// a compare-and-swap that does not send the content. Returns the new resourceVersion.
-    async fn annotate(&self, base: &Version, head: &Head) -> Result<String, ApplyError> {
+    async fn annotate(&self, base: &PublishedHead, head: &Head) -> Result<String, ApplyError> {
         let key = Key::of(self.config);
         let name = names::head_name(&key.name);
         let secrets: Api<Secret> = Api::namespaced(self.client.clone(), &key.namespace);
         let annotations = head.state_annotations();
         let params = PatchParams::default();
-        let patch = Patch::Merge(serde_json::json!({"metadata": {
-            "uid": base.uid, "resourceVersion": base.resource_version,
+        let mut metadata = serde_json::json!({
+            "uid": base.version.uid, "resourceVersion": base.version.resource_version,
             "annotations": annotations,
-        }}));
+        });
+        head.template.patch(&base.head.template, &mut metadata);
+        let patch = Patch::Merge(serde_json::json!({"metadata": metadata}));
         let written = repeat_until_known(&key, || {
             call(
                 || format!("annotate Secret {}/{name}", key.namespace),

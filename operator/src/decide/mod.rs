@@ -15,8 +15,8 @@ mod types;
 use std::borrow::Cow;
 
 use quorate_crds::{
-    ActiveRollout, ContentRef, DistributedConfigSpec, RolledBack, Rollout, RolloutState, Strategy,
-    head::Head,
+    ActiveRollout, ContentRef, DistributedConfigSpec, HeadMetadata, RolledBack, Rollout,
+    RolloutState, Strategy, head::Head,
 };
 
 use self::rollout::RolloutOutcome;
@@ -141,15 +141,17 @@ fn decide_suspended(active: Option<(&PublishedHead, &ActiveRollout)>) -> Action 
     }
 }
 
-/// Updates the head's freshness and deletes an unused candidate, before a decision that keeps the
-/// content.
+/// Updates the head's freshness and template, and deletes an unused candidate, before a decision
+/// that keeps the content.
 fn after_upkeep(
     context: &DecisionInput<'_>,
     published: &PublishedHead,
     decision: Decision,
 ) -> Decision {
     let rollout_state = &published.head.rollout_state;
-    if published.head.freshness != context.spec.freshness.clone().unwrap_or_default() {
+    if published.head.freshness != context.spec.freshness.clone().unwrap_or_default()
+        || *published.head.template != HeadMetadata::of(context.spec)
+    {
         return Decision {
             action: Action::UpdateRollout(Box::new(rollout_state.clone())),
             ..decision

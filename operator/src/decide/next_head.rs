@@ -1,7 +1,7 @@
 //! Computes the head that follows from an action, and the log entries to prune.
 
 use quorate_crds::{
-    DistributedConfigSpec, RolledBack,
+    DistributedConfigSpec, HeadMetadata, RolledBack,
     head::{Bundle, Head},
 };
 
@@ -105,6 +105,7 @@ impl NextHead<'_> {
             head.rollout_state.baking_since = Some(inputs.now);
         }
         head.freshness = spec.freshness.clone().unwrap_or_default();
+        *head.template = HeadMetadata::of(spec);
         head.lamport = inputs.lamport(before.map_or(0, |before| before.lamport));
         head.term = inputs.term_after(before.map_or(0, |before| before.term));
         Some(head)

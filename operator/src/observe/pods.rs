@@ -298,7 +298,7 @@ mod tests {
     fn ended_pods_are_ignored_and_deleted_ones_marked() {
         let pod = |metadata: serde_json::Value, status: serde_json::Value| {
             let object = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {}, "status": status});
-            living_pod(&serde_json::from_value(object).unwrap())
+            living_pod(&serde_json::from_value(object).unwrap(), &[])
         };
         let ready =
             json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});

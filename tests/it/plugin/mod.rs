@@ -3,6 +3,7 @@
 mod check;
 mod dry_run;
 mod flags;
+mod gitops;
 mod migration;
 mod rollouts;
 

@@ -1,0 +1,313 @@
+//! `diff -f`: what applying manifests would publish, and which pods would be asked. Only reads.
+//!
+//! The objects of the manifests take the place of those in the cluster, and the operator's code
+//! resolves every config that depends on one of them.
+
+mod pods;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use kube::{Api, ResourceExt, api::ListParams};
+use quorate_crds::{
+    DistributedConfig,
+    head::{Bundle, Head},
+    names,
+};
+use quorate_resolve::{SourceKind, SourceRef, Sources, references, resolve};
+use serde::Serialize;
+
+use self::pods::Stage;
+use crate::{
+    cluster::{Cluster, list_readable},
+    commands::{
+        diff::{FileDiff, compare_files, files_text, read_revision},
+        lint::{self, diagnostics_text},
+    },
+    exit::{CliError, Exit, Result},
+    format::{Style, Tone, printable},
+    manifest::{files, objects::Manifests},
+    options::DiffArgs,
+    printer::{Printer, note},
+    revision_store, sources,
+};
+
+#[derive(Serialize)]
+struct Previews {
+    configs: Vec<Preview>,
+}
+
+#[derive(Serialize)]
+struct Preview {
+    namespace: String,
+    name: String,
+    effect: Effect,
+    message: String,
+    files: Vec<FileDiff>,
+    stages: Vec<Stage>,
+}
+
+#[derive(Clone, Copy, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+enum Effect {
+    Unchanged,
+    /// Published at once, whatever the strategy.
+    Published,
+    RolledOut,
+    /// The files differ, but stay as they are.
+    Held,
+    Invalid,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Fails when a manifest, a source or a published Secret cannot be read.
+pub async fn run(cluster: &Cluster, printer: Printer, options: &DiffArgs) -> Result {
+    let texts = files::read(&options.filename)?;
+    let manifests = Manifests::of(&texts, &cluster.namespace);
+    let problems = lint::check_forms(&manifests, &texts);
+    if !problems.is_empty() {
+        note(diagnostics_text(Style::default(), &problems).trim_end());
+        return Ok(Exit::Failed);
+    }
+    let (mut sources, _) = manifests.sources();
+    let live = live_configs(cluster, &manifests).await?;
+    for (reference, config) in &live {
+        sources
+            .configs
+            .entry(reference.clone())
+            .or_insert_with(|| Some(Arc::clone(config)));
+    }
+    let mut configs = Vec::new();
+    for (reference, config) in &sources.configs {
+        let Some(config) = config else { continue };
+        let inputs = references(config, &sources);
+        let is_affected = inputs
+            .iter()
+            .chain([reference])
+            .any(|input| manifests.find(input).is_some());
+        if is_affected
+            && options
+                .name
+                .as_ref()
+                .is_none_or(|name| *name == reference.name)
+        {
+            let cluster = Cluster {
+                namespace: reference.namespace.clone(),
+                ..cluster.clone()
+            };
+            let live = live.get(reference).map(AsRef::as_ref);
+            configs.push(preview(&cluster, &as_applied(config, live), &sources).await?);
+        }
+    }
+    if configs.is_empty() {
+        note("the manifests affect no such DistributedConfig");
+    }
+    let previews = Previews { configs };
+    printer.print(&previews, |style| {
+        previews
+            .configs
+            .iter()
+            .map(|preview| preview.text(style))
+            .collect()
+    })?;
+    let effects = || previews.configs.iter().map(|preview| preview.effect);
+    Ok(if effects().any(|effect| effect == Effect::Invalid) {
+        Exit::Failed
+    } else if options.exit_code && effects().any(|effect| effect != Effect::Unchanged) {
+        Exit::Different
+    } else {
+        Exit::Ok
+    })
+}
+
+/// Lists the configs of all namespaces or, without that right, of those in the manifests.
+async fn live_configs(
+    cluster: &Cluster,
+    manifests: &Manifests,
+) -> Result<BTreeMap<SourceRef, Arc<DistributedConfig>>> {
+    let (client, all) = (&cluster.client, ListParams::default());
+    let configs = match list_readable(&Api::all(client.clone()), &all).await {
+        Err(error) if error.code() == Some(403) => {
+            note("configs of other namespaces are not shown: you may not list them");
+            let namespaces = manifests
+                .objects
+                .iter()
+                .map(|object| &object.reference.namespace);
+            let mut configs = Vec::new();
+            for namespace in namespaces.collect::<BTreeSet<_>>() {
+                configs.extend(
+                    list_readable(&Api::namespaced(client.clone(), namespace), &all).await?,
+                );
+            }
+            configs
+        }
+        listed => listed?,
+    };
+    let entry = |config: DistributedConfig| {
+        let (namespace, name) = (config.namespace().unwrap_or_default(), config.name_any());
+        (
+            SourceRef {
+                kind: SourceKind::DistributedConfig,
+                namespace,
+                name,
+            },
+            Arc::new(config),
+        )
+    };
+    Ok(configs.into_iter().map(entry).collect())
+}
+
+/// The config after `kubectl apply`, which keeps a pin or a suspension that no apply has set.
+fn as_applied(written: &DistributedConfig, live: Option<&DistributedConfig>) -> DistributedConfig {
+    let mut config = written.clone();
+    config.metadata.uid = live.and_then(ResourceExt::uid);
+    let Some(live) = live else { return config };
+    let stays = |field: &str| {
+        !live.managed_fields().iter().any(|entry| {
+            let applies = entry.operation.as_deref() == Some("Apply")
+                || entry.manager.as_deref() == Some("kubectl-client-side-apply");
+            applies
+                && entry
+                    .fields_v1
+                    .as_ref()
+                    .is_some_and(|fields| fields.0["f:spec"][field].is_object())
+        })
+    };
+    config.spec.pin = config
+        .spec
+        .pin
+        .or(live.spec.pin.clone().filter(|_| stays("f:pin")));
+    config.spec.suspend |= live.spec.suspend && stays("f:suspend");
+    config
+}
+
+async fn preview(
+    cluster: &Cluster,
+    config: &DistributedConfig,
+    sources: &Sources,
+) -> Result<Preview> {
+    let mut preview = Preview {
+        namespace: cluster.namespace.clone(),
+        name: config.name_any(),
+        effect: Effect::Invalid,
+        message: String::new(),
+        files: Vec::new(),
+        stages: Vec::new(),
+    };
+    let bundle = match content(cluster, config, sources).await {
+        Err(CliError {
+            exit: Exit::Failed | Exit::NotFound,
+            message,
+        }) => return Ok(Preview { message, ..preview }),
+        bundle => bundle?,
+    };
+    let head = revision_store::read(
+        cluster,
+        config,
+        &names::head_name(&preview.name),
+        names::HEAD_TYPE,
+    )
+    .await?;
+    (preview.effect, preview.message) = effect(config, head.as_ref(), &bundle.hash());
+    preview.files = compare_files(&head.map(|head| head.bundle).unwrap_or_default(), &bundle);
+    let rollout = match preview.effect {
+        Effect::Published => None,
+        Effect::RolledOut => config.spec.rollout.clone(),
+        Effect::Unchanged | Effect::Held | Effect::Invalid => return Ok(preview),
+    };
+    match pods::list(cluster, config).await {
+        Ok(pods) => preview.stages = pods::stages(&rollout.unwrap_or_default(), &pods),
+        Err(error) => note(&format!("pods are not shown: {error}")),
+    }
+    Ok(preview)
+}
+
+async fn content(
+    cluster: &Cluster,
+    config: &DistributedConfig,
+    sources: &Sources,
+) -> Result<Bundle> {
+    if let Some(pin) = &config.spec.pin {
+        return Ok(read_revision(cluster, config, pin.revision).await?.bundle);
+    }
+    let mut rules = config
+        .spec
+        .rollout
+        .iter()
+        .flat_map(|rollout| rollout.problems(config.spec.selector.is_some()));
+    if let Some(problem) = rules.next() {
+        return Err(CliError::failed(problem.to_string()));
+    }
+    let sources = sources::complete(cluster, config, sources.clone()).await?;
+    resolve(config, &sources).map_err(|problems| CliError::failed(problems.to_string()))
+}
+
+fn effect(config: &DistributedConfig, head: Option<&Head>, hash: &str) -> (Effect, String) {
+    let spec = &config.spec;
+    let rolled_back = head.and_then(|head| head.rollout_state.rolled_back.as_ref());
+    let pinned = spec
+        .pin
+        .as_ref()
+        .map(|pin| format!(", since spec.pin names revision {}", pin.revision));
+    let pinned = pinned.unwrap_or_default();
+    match head {
+        Some(head) if head.hash == hash => (
+            Effect::Unchanged,
+            format!("revision {} stays{pinned}", head.revision),
+        ),
+        _ if spec.suspend => (
+            Effect::Held,
+            "nothing is published while spec.suspend is true".into(),
+        ),
+        None => (
+            Effect::Published,
+            "the first revision would be published at once".into(),
+        ),
+        Some(_) if spec.pin.is_some() => (
+            Effect::Published,
+            format!("would be published at once{pinned}"),
+        ),
+        Some(_) if rolled_back.is_some_and(|entry| entry.hash == hash) => (
+            Effect::Held,
+            "this content was rolled back, and waits for `retry`".into(),
+        ),
+        Some(head) => {
+            let strategy = spec
+                .rollout
+                .as_ref()
+                .map(|rollout| rollout.strategy)
+                .unwrap_or_default();
+            (
+                Effect::RolledOut,
+                format!(
+                    "would replace revision {} by strategy {strategy}",
+                    head.revision
+                ),
+            )
+        }
+    }
+}
+
+impl Preview {
+    fn text(&self, style: Style) -> String {
+        let tone = if self.effect == Effect::Invalid {
+            Tone::Bad
+        } else {
+            Tone::Strong
+        };
+        let title = printable(&format!(
+            "{}/{}: {}",
+            self.namespace, self.name, self.message
+        ));
+        let stages: String = self.stages.iter().map(|stage| stage.text(style)).collect();
+        format!(
+            "{}\n{}{stages}",
+            style.paint(tone, &title),
+            files_text(style, &self.files)
+        )
+    }
+}
