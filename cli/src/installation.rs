@@ -7,7 +7,7 @@ use kube::{
 };
 use quorate_client::ApiError;
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, call, list_readable};
 
@@ -102,25 +102,16 @@ pub async fn operators(cluster: &Cluster) -> Result<Vec<Operator>, ApiError> {
     }
 }
 
-/// Whether the API server adds the sidecar to a labelled pod of the namespace. Stores no pod.
+/// Whether the API server adds the sidecar to a pod of this template. Stores no pod.
 ///
 /// # Errors
-/// Fails when the API server rejects the pod.
-pub async fn injects(cluster: &Cluster) -> Result<bool, ApiError> {
+/// Fails when the API server rejects the pod, as for an annotation that its policy does not know.
+pub async fn injects(cluster: &Cluster, template: &Value) -> Result<bool, ApiError> {
     let resource = ApiResource::erase::<Pod>(&());
-    // Pod Security's level `restricted` admits this pod.
     let mut pod =
-        DynamicObject::new("quorate-check", &resource).data(json!({"spec": {"containers": [{
-            "name": "app", "image": "none",
-            "securityContext": {
-                "runAsNonRoot": true, "allowPrivilegeEscalation": false,
-                "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},
-            },
-        }]}}));
-    pod.labels_mut()
-        .insert(crate::inject::LABEL.into(), "true".into());
-    pod.annotations_mut()
-        .insert("quorate.io/config".into(), "check".into());
+        DynamicObject::new("quorate-check", &resource).data(json!({"spec": template["spec"]}));
+    [pod.metadata.labels, pod.metadata.annotations] = ["labels", "annotations"]
+        .map(|field| serde_json::from_value(template["metadata"][field].clone()).ok());
     let pods = Api::namespaced_with(cluster.client.clone(), &cluster.namespace, &resource);
     let params = PostParams {
         dry_run: true,

@@ -29,10 +29,10 @@ spec:
       this config has a pause step, so resuming or promoting its rollout requires the verb resume on distributedconfigs: ask
       somebody with the ClusterRole admin or {{ include "quorate.fullname" . }}-approver
     reason: Forbidden
-  - expression: object.spec.?rollout.?steps == oldObject.spec.?rollout.?steps || variables.mayResume
+  - expression: object.spec.?rollout == oldObject.spec.?rollout || variables.mayResume
     message: >-
-      this config has a pause step, so changing its steps requires the verb resume on distributedconfigs: ask somebody with the
-      ClusterRole admin or {{ include "quorate.fullname" . }}-approver
+      this config has a pause step, so changing its steps requires the verb resume on distributedconfigs, as does the rest of
+      spec.rollout: ask somebody with the ClusterRole admin or {{ include "quorate.fullname" . }}-approver
     reason: Forbidden
 ---
 {{ include "quorate.policyBinding" (list . "pauses") }}

@@ -61,9 +61,8 @@ spec:
   validations:
   # Other controllers act on Secrets by their labels and annotations: they copy them, or trust them.
   - expression: >-
-      !has(object.spec.headTemplate) || oldObject != null && object.spec.?headTemplate == oldObject.spec.?headTemplate ||
-      variables.accessToSecrets.check('create').allowed()
-    message: spec.headTemplate labels a Secret, so changing it requires the right to create Secrets in this namespace
+      !has(object.spec.headTemplate) || variables.accessToSecrets.check('create').allowed()
+    message: spec.headTemplate labels a Secret, so writing a config with it requires the right to create Secrets in this namespace
     reason: Forbidden
   - expression: '!variables.includesNeighbour || variables.mayGetAllSecrets'
     message: >-

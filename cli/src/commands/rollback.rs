@@ -111,15 +111,22 @@ fn target_revision(config: &DistributedConfig, requested: Option<i64>) -> Result
     }
 }
 
-/// The newest earlier revision with other content than the published one, unless the operator
-/// has rolled it back.
+/// The newest earlier revision with other content than the published one, unless a rollback has
+/// replaced that content: a pin has no gates.
 fn newest_that_differs(config: &DistributedConfig, history: &[HistoryEntry]) -> Option<i64> {
     let status = config.status.as_ref()?;
     let (current, hash) = (status.revision?, status.hash.as_ref()?);
+    // The history has the newest entry first.
+    let was_taken_back = |hash: &String| {
+        let mut pairs = history.iter().zip(history.iter().skip(1));
+        pairs.any(|(next, entry)| {
+            entry.hash == *hash && next.hash != *hash && next.restored.is_some()
+        })
+    };
     let older = history
         .iter()
         .filter(|entry| entry.revision < current && entry.hash != *hash)
-        .filter(|entry| Some(entry.revision) != status.rolled_back);
+        .filter(|entry| !was_taken_back(&entry.hash));
     older.map(|entry| entry.revision).max()
 }
 
@@ -176,6 +183,14 @@ mod tests {
         testing::{config, config_with},
     };
     use quorate_crds::Pin;
+
+    #[test]
+    fn content_that_was_taken_back_is_skipped() {
+        let mut config = crate::testing::config();
+        assert_eq!(target_revision(&config, None), Ok(2));
+        config.status.as_mut().unwrap().history[0].restored = Some(0);
+        assert_eq!(target_revision(&config, None), Ok(1));
+    }
 
     #[test]
     fn rollback_goes_to_the_newest_other_content() {

@@ -112,7 +112,7 @@ async fn control_bake(
 ) -> Result {
     let (effect, goal) = match action {
         ControlAction::Abort => (
-            "the last good content is restored",
+            "the last good content, if there is any, is restored",
             watch::Goal::Aborted { revision },
         ),
         ControlAction::ForcePromote => (

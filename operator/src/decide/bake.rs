@@ -14,7 +14,7 @@ use super::{
     },
     rollout_of,
 };
-use crate::store::PublishedHead;
+use crate::store::{Pod, PublishedHead};
 
 /// Decides on a head that bakes. Returns `None` if it does not, or if new content replaces it at
 /// once. A candidate waits: gates could not tell its faults from those of the head.
@@ -38,10 +38,16 @@ pub(super) fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> 
     if since.as_second() > inputs.now.as_second() + MAX_CLOCK_SKEW {
         return Some(set_start(head, Some(inputs.now)).into());
     }
-    let running = inputs
-        .following()
-        .filter(|(_, report)| report.running_revision == Some(head.revision));
-    let pods: Vec<_> = running.map(|(pod, _)| pod).collect();
+    // A pod without a current report may run the revision, as one with a plain volume does.
+    let may_run_it = |pod: &&Pod| {
+        let report = inputs
+            .replicas
+            .get(&pod.uid)
+            .filter(|report| !report.is_stale());
+        !pod.terminating
+            && report.is_none_or(|report| report.running_revision == Some(head.revision))
+    };
+    let pods: Vec<_> = inputs.pods.iter().filter(may_run_it).collect();
     let bake = Bake {
         since,
         seconds: time.seconds(),
@@ -51,8 +57,9 @@ pub(super) fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> 
     let failure = failure(&rollout, head, (&bake, &gates), inputs);
     let rollback = roll_back(context, head).or_else(|| Some(reject(context, head, failure?)));
     let action = match rollback {
-        // There is nothing to restore, so only the new content can help.
-        Some(Action::Block(_)) if has_successor => set_start(head, None),
+        // There is nothing to restore, so only the new content can help. The head keeps baking, and
+        // so never counts as good.
+        Some(Action::Block(_)) if has_successor => return None,
         Some(action) => action,
         None if gates.remaining > 0 || !gates.unmet.is_empty() => {
             Action::NoOp(NoOpReason::Progressing)

@@ -340,7 +340,7 @@ fn propose(context: &DecisionInput<'_>, head: &Head, desired: &Desired) -> Actio
                 rolled_back: None,
                 superseded: head.rollout_state.superseded,
                 highest: candidate.revision,
-                baking_since: None,
+                baking_since: head.rollout_state.baking_since,
             }))
         }
         _ => Action::DeleteCandidate(version.clone()),

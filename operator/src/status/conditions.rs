@@ -45,6 +45,8 @@ pub fn conditions(
         | ApplyOutcome::Published { .. }
             if snapshot.baking_since().is_some() =>
         {
+            // The run that publishes has the progress of the candidate.
+            let progress = progress.filter(|_| matches!(outcome, ApplyOutcome::NoOp(_)));
             let waits = progress.map_or("baking", |progress| &progress.message);
             let message = format!("revision {revision} is published; {waits}");
             match problems {

@@ -86,11 +86,13 @@ impl HeadSnapshot {
         }
     }
 
-    /// When the bake time of the published revision began, while it lasts.
+    /// When the bake time of the published revision began, while it lasts without a candidate.
     #[must_use]
     pub const fn baking_since(&self) -> Option<jiff::Timestamp> {
         match &self.observed {
-            ObservedHead::Owned(published) => published.head.rollout_state.baking_since,
+            ObservedHead::Owned(published) if published.head.rollout_state.rollout.is_none() => {
+                published.head.rollout_state.baking_since
+            }
             _ => None,
         }
     }

@@ -60,6 +60,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &AdoptArgs) -> Re
     adopted.map_err(|error| CliError::failed(format!("{what} cannot be adopted: {error}")))?;
     let yaml = |template: &Value| to_yaml(&template.clone().into());
     let diff = unified(&what, (true, &yaml(&before)), (true, &yaml(template)));
+    let pod = with_claims(template.clone(), &workload.data);
 
     let account = before["spec"]["serviceAccountName"]
         .as_str()
@@ -87,7 +88,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &AdoptArgs) -> Re
         .await
     };
     if !options.plain {
-        if !installation::injects(cluster).await? {
+        if !installation::injects(cluster, &pod).await? {
             return Err(CliError::failed(format!(
                 "the pods of {what} would get no sidecar, and so no files: set the chart's injection.enabled, or use --plain"
             )));
@@ -101,6 +102,21 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &AdoptArgs) -> Re
     }
     printer.print(&update(false).await?, |_| format!("{what} adopted\n"))?;
     Ok(Exit::Ok)
+}
+
+/// Adds the volumes that a `StatefulSet` gives to each pod of its template.
+fn with_claims(mut template: Value, workload: &Value) -> Value {
+    let claims = workload["spec"]["volumeClaimTemplates"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    let names = claims.map(|claim| &claim["metadata"]["name"]);
+    if let Some(volumes) = template["spec"]["volumes"].as_array_mut() {
+        volumes.extend(
+            names.map(|name| json!({"name": name, "persistentVolumeClaim": {"claimName": name}})),
+        );
+    }
+    template
 }
 
 fn workloads(cluster: &Cluster, resource: &str) -> Api<DynamicObject> {

@@ -99,7 +99,15 @@ pub(super) async fn heads(cluster: &Cluster) -> Checked {
 
 pub(super) async fn injection(cluster: &Cluster) -> Checked {
     let namespace = &cluster.namespace;
-    Ok(match injects(cluster).await {
+    // Pod Security's level `restricted` admits this pod.
+    let pod = serde_json::json!({
+        "metadata": {"labels": {crate::inject::LABEL: "true"}, "annotations": {"quorate.io/config": "check"}},
+        "spec": {"containers": [{"name": "app", "image": "none", "securityContext": {
+            "runAsNonRoot": true, "allowPrivilegeEscalation": false,
+            "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},
+        }}]},
+    });
+    Ok(match injects(cluster, &pod).await {
         Ok(true) => Finding::Ok(format!("a labelled pod in {namespace} gets the sidecar")),
         Ok(false) => Finding::Warning(format!(
             "a labelled pod in {namespace} gets no sidecar: set injection.enabled, or use `kubectl quorate inject`"

@@ -270,6 +270,7 @@ impl RunningStep<'_> {
     /// Waits in a pause step. The canary pods run the candidate meanwhile, so the gates go on.
     fn wait_for_person(&self, mut progress: Progress) -> Evaluation {
         progress.recheck_after = None;
+        let mut unmet = Vec::new();
         if !self.tally.applied.is_empty() {
             let bake = Bake {
                 since: self.active.since,
@@ -282,12 +283,19 @@ impl RunningStep<'_> {
             }
             progress.gates_due = gates.due;
             progress.recheck_after = Some(gates.recheck_after);
+            // The pause may end at any time, so the last results count.
+            unmet = Bake { seconds: 0, ..bake }
+                .evaluate(&self.rollout.gates, self.inputs)
+                .unmet;
         }
-        if self.inputs.control.resume == Some((self.active.proposal.revision, self.index + 1)) {
+        progress.awaits_resume =
+            self.inputs.control.resume != Some((self.active.proposal.revision, self.index + 1));
+        if progress.awaits_resume {
+            unmet.insert(0, "waiting for `kubectl quorate resume`".into());
+        } else if unmet.is_empty() {
             return self.complete(progress);
         }
-        progress.awaits_resume = true;
-        progress.message = format!("{}; waiting for `kubectl quorate resume`", self.counts());
+        progress.message = format!("{}; {}", self.counts(), unmet.join("; "));
         (RolloutOutcome::Wait, progress)
     }
 

@@ -54,7 +54,7 @@ pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     }
     let following: Vec<_> = inputs.following().collect();
     if following.is_empty() {
-        return !within_deadline(rollout, head, inputs);
+        return has_lasted(rollout, head, inputs);
     }
     let proposed = head
         .rollout_state
@@ -85,6 +85,13 @@ pub fn is_running(rollout: &Rollout, revision: i64, inputs: &RolloutInputs) -> b
         .collect();
     let older = running.iter().filter(|other| **other < revision).count();
     older <= rollout.max_rejected().at_most(running.len())
+}
+
+/// Whether a revision has outlasted its deadline or its bake time.
+fn has_lasted(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
+    let age = inputs.seconds_since(head.decided_at);
+    !within_deadline(rollout, head, inputs)
+        || rollout.bake_time.is_some_and(|time| age >= time.seconds())
 }
 
 /// Whether rejections still count.

@@ -133,7 +133,7 @@ impl Simulation {
             return;
         };
         assert!(
-            state.rollout.is_none(),
+            state.rollout.is_none() || !self.can_restore(),
             "a candidate began during the bake time"
         );
         assert_ne!(
@@ -142,11 +142,7 @@ impl Simulation {
             "unbaked content counts as good"
         );
         let has_passed = after.revision == before.revision && state.baking_since.is_none();
-        if has_passed
-            && bakes
-            && self.can_restore()
-            && self.control.force_promote != Some(before.revision)
-        {
+        if has_passed && bakes && self.control.force_promote != Some(before.revision) {
             let last = inputs
                 .gates
                 .get("smoke")
@@ -361,5 +357,46 @@ fn new_content_replaces_or_awaits_a_baking_revision() {
         );
         simulation.run_for(60);
         assert_eq!(simulation.spread(), [0; 3]);
+    }
+}
+
+#[test]
+fn a_resume_waits_for_the_gates() {
+    let mut simulation = changed(ZONES);
+    simulation.run_for(60);
+    simulation.resume();
+    for (ready, step) in [(false, 2), (true, 3)] {
+        for model in &mut simulation.pods {
+            model.pod.ready = ready;
+        }
+        simulation.run_for(15);
+        assert_eq!(simulation.step().unwrap().1, step);
+    }
+}
+
+#[test]
+fn a_failed_bake_without_a_way_back_is_never_good() {
+    let mut simulation = baking(QUORUM);
+    simulation.head.as_mut().unwrap().last_good = None;
+    (simulation.control.abort, simulation.desired) = (Some(2), Some(0));
+    simulation.run_for(15);
+    assert_eq!(
+        (revision(&simulation), simulation.head.unwrap().last_good),
+        (3, None)
+    );
+}
+
+#[test]
+fn a_bake_judges_pods_without_a_sidecar() {
+    for (ready, good) in [(true, 2), (false, 1)] {
+        let mut simulation = baking(IMMEDIATE);
+        simulation.replicas.clear();
+        for model in &mut simulation.pods {
+            (model.silent, model.pod.ready) = (true, ready);
+        }
+        simulation.run_for(60);
+        simulation.desired = Some(2);
+        simulation.run_for(5);
+        assert_eq!(simulation.head.unwrap().last_good, Some(good));
     }
 }
