@@ -8,6 +8,7 @@
 
 pub mod cluster;
 pub mod commands;
+pub mod delivery;
 pub mod dry_run;
 pub mod exit;
 pub mod format;

@@ -8,7 +8,7 @@ use std::{
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    Heartbeat, Holder, Inner, LockError, Mode, RenewalRequest, Repair,
+    Claim, Heartbeat, Holder, Inner, LockError, Mode, RenewalRequest, Repair,
     claim_guard::ClaimGuard,
     renewer::{LeaseRenewer, Renewable, Renewal},
     state::LockState,
@@ -36,6 +36,8 @@ impl<R: Register<State = LockState>> Held<R> {
         let lease = HeldLease {
             inner: Arc::clone(&guard.inner),
             claim: guard.id().to_owned(),
+            mode: guard.claim.mode,
+            introduction: holder.claim.is_anonymous().then(|| guard.claim.clone()),
             token,
         };
         Self {
@@ -141,6 +143,9 @@ impl<R: Register<State = LockState>> Held<R> {
 struct HeldLease<R: Register<State = LockState>> {
     inner: Arc<Inner<R>>,
     claim: String,
+    mode: Mode,
+    /// The whole claim, if the lock has it as an anonymous one.
+    introduction: Option<Box<Claim>>,
     token: u64,
 }
 
@@ -154,13 +159,11 @@ impl<R: Register<State = LockState>> Renewable for HeldLease<R> {
     }
 
     fn interval(&self) -> Duration {
-        // The other holders wait at least a sixth of the TTL for the relay.
-        self.ttl()
-            / if self.inner.is_relay(&self.claim) {
-                8
-            } else {
-                3
-            }
+        self.inner.renewal_interval(&self.claim)
+    }
+
+    fn next_number(&self, last: u64) -> u64 {
+        self.mode.next_renewal(last, &self.inner.session.random)
     }
 
     async fn renew(&self, number: u64, limit: Duration) -> Renewal {
@@ -187,8 +190,24 @@ impl<R: Register<State = LockState>> Renewable for HeldLease<R> {
         }
     }
 
-    /// Watches the lock. A read confirms a loss.
     async fn watch(&self) -> String {
+        let introduce = async {
+            if let Some(claim) = &self.introduction {
+                Box::pin(self.inner.introduce(claim)).await;
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            reason = self.revoked() => reason,
+            never = introduce => never,
+        }
+    }
+}
+
+impl<R: Register<State = LockState>> HeldLease<R> {
+    /// Watches the lock. A read confirms a loss.
+    async fn revoked(&self) -> String {
         sleep(WATCH_AFTER).await;
         let inner = &self.inner;
         let mut updates = inner.subscribe();

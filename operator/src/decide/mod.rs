@@ -9,6 +9,7 @@ mod archive;
 mod bake;
 mod inputs_hash;
 mod next_head;
+pub mod restart;
 pub mod rollout;
 mod types;
 
@@ -19,7 +20,7 @@ use quorate_crds::{
     RolloutState, Strategy, head::Head,
 };
 
-use self::rollout::RolloutOutcome;
+use self::{restart::RestartOutcome, rollout::RolloutOutcome};
 use crate::store::{Log, LogEntry, ObservedCandidate, ObservedHead, PublishedHead};
 
 pub use archive::good_revisions;
@@ -436,12 +437,16 @@ fn roll_back(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     let DecisionInput { spec, inputs, .. } = context;
     let last_good = restorable(head, context.log);
     let rollout = rollout_of(spec);
-    let reason = match rollout.strategy {
-        Strategy::Immediate => {
+    let reason = match (rollout.strategy, &inputs.restarts) {
+        (_, RestartOutcome::Failed(workload)) if head.restored.is_none() => {
+            let deadline = rollout.progress_deadline();
+            format!("{workload} was not available within {deadline} of its restart")
+        }
+        (Strategy::Immediate, _) => {
             rollout::immediate::rejection(&rollout, head, last_good.is_some(), inputs)?
         }
         // The pods accepted the revision before it was published.
-        Strategy::Quorum | Strategy::Canary => return None,
+        (Strategy::Quorum | Strategy::Canary, _) => return None,
     };
     Some(reject(context, head, reason))
 }

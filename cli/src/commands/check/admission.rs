@@ -19,6 +19,7 @@ use crate::{
 /// The ends of the names of the policies that docs/security.md relies on.
 const POLICIES: &[&str] = &[
     "clusterquorums",
+    "delegation",
     "fencing",
     "heads",
     "kubeconfigs",

@@ -66,7 +66,10 @@ pub async fn list(cluster: &Cluster, config: &DistributedConfig) -> Result<Vec<P
             .flat_map(|status| status.conditions.iter().flatten());
         let is_ready =
             conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
-        (report.is_some() || config.spec.selector.is_some()).then(|| Participant {
+        let is_pinned = pod
+            .annotations()
+            .contains_key(&names::pin(&config.name_any()));
+        (report.is_some() || config.spec.selector.is_some() && !is_pinned).then(|| Participant {
             name: pod.name_any(),
             placement: Placement {
                 labels: pod.labels().clone(),

@@ -15,6 +15,8 @@ use jiff::Timestamp;
 use quorate_crds::{ActiveRollout, ContentRef, Rollout, RolloutMode, Strategy, head::hex};
 use sha2::{Digest, Sha256};
 
+use super::restart::RestartOutcome;
+
 pub use inputs::RolloutInputs;
 
 /// The clock difference between operators that is tolerated, in seconds. A start time further in
@@ -122,6 +124,15 @@ pub fn evaluate(rollout: &Rollout, active: &ActiveRollout, inputs: &RolloutInput
         progress.recheck_after = None;
         progress.gates_due.clear();
         return (RolloutOutcome::Wait, progress);
+    }
+    // Pinned pods can neither vote nor be canaries, so their restarts try the revision instead.
+    // Gates and pause steps are never skipped.
+    let is_for_restarts = inputs.pods.is_empty()
+        && inputs.pinned_pods > 0
+        && inputs.restarts != RestartOutcome::NoWorkloads;
+    let pauses = rollout.steps.iter().any(|step| step.pause.is_some());
+    if is_for_restarts && rollout.gates.is_empty() && !pauses {
+        return (RolloutOutcome::Accept, progress);
     }
     (outcome, progress)
 }

@@ -400,3 +400,25 @@ fn a_bake_judges_pods_without_a_sidecar() {
         assert_eq!(simulation.head.unwrap().last_good, Some(good));
     }
 }
+
+#[test]
+fn pinned_pods_do_not_skip_a_pause_step() {
+    use quorate_operator::decide::{
+        restart::RestartOutcome,
+        rollout::{RolloutOutcome, evaluate},
+    };
+
+    for (kind, outcome) in [(4, RolloutOutcome::Accept), (PAUSES, RolloutOutcome::Wait)] {
+        let mut simulation = running_pods(kind, 0);
+        simulation.spec.rollout.as_mut().unwrap().gates.clear();
+        simulation.desired = Some(1);
+        run_until_idle(&mut simulation);
+        let inputs = RolloutInputs {
+            pinned_pods: 1,
+            restarts: RestartOutcome::Succeeded,
+            ..simulation.inputs()
+        };
+        let active = state(&simulation).rollout.as_ref().unwrap();
+        assert_eq!(evaluate(&simulation.promised(), active, &inputs).0, outcome);
+    }
+}
