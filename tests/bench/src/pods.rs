@@ -36,7 +36,7 @@ pub async fn measure() -> Result<Vec<Value>> {
         client: cluster.client().await?,
         cluster,
     };
-    let mut rows = propagation::measure(&env).await?;
+    let mut rows = Box::pin(propagation::measure(&env)).await?;
     rows.push(memory::measure(&env).await?);
     rows.extend(startup::measure(&env).await?);
     Ok(rows)
