@@ -18,7 +18,18 @@ use crate::{
 /// # Errors
 /// Fails when an object cannot be read, and names it.
 pub async fn fetch_all(cluster: &Cluster, config: &DistributedConfig) -> Result<Sources, CliError> {
-    let mut sources = Sources::default();
+    complete(cluster, config, Sources::default()).await
+}
+
+/// Reads those that `sources` lacks.
+///
+/// # Errors
+/// Fails when an object cannot be read, and names it.
+pub async fn complete(
+    cluster: &Cluster,
+    config: &DistributedConfig,
+    mut sources: Sources,
+) -> Result<Sources, CliError> {
     loop {
         let missing = required(config, &sources);
         if missing.is_empty() {
@@ -28,6 +39,17 @@ pub async fn fetch_all(cluster: &Cluster, config: &DistributedConfig) -> Result<
             fetch(cluster, &reference, &mut sources).await?;
         }
     }
+}
+
+/// Reads the keys of a ConfigMap or Secret.
+///
+/// # Errors
+/// Fails when the object does not exist, or cannot be read.
+pub async fn keys(cluster: &Cluster, reference: &SourceRef) -> Result<Arc<Keys>, CliError> {
+    let mut sources = Sources::default();
+    fetch(cluster, reference, &mut sources).await?;
+    let keys = sources.keys.remove(reference).flatten();
+    keys.ok_or_else(|| CliError::not_found(format!("{reference} does not exist")))
 }
 
 async fn fetch(

@@ -64,6 +64,8 @@ pub const LAMPORT: &str = "quorate.io/lamport";
 pub const ROLLOUT: &str = "quorate.io/rollout";
 /// Annotation on the head: the versions that its last writer had read, as JSON ([`crate::Cause`]).
 pub const CAUSE: &str = "quorate.io/cause";
+/// Annotation on the head: spec.headTemplate.metadata as JSON.
+pub const TEMPLATE: &str = "quorate.io/template";
 /// Annotation on the head: spec.freshness as JSON.
 pub const FRESHNESS: &str = "quorate.io/freshness";
 /// Annotation on the candidate: the pods that were ready when it was created.
@@ -71,6 +73,8 @@ pub const ELIGIBLE_VOTERS: &str = "quorate.io/eligible-voters";
 
 /// Annotation on a config: "true" pauses its rollout.
 pub const PAUSED: &str = "quorate.io/paused";
+/// Annotation on a config: the pause step that is over, as `REVISION/STEP`.
+pub const RESUME: &str = "quorate.io/resume";
 /// Annotation on a config: the revision of the candidate whose remaining steps are skipped.
 pub const PROMOTE: &str = "quorate.io/promote";
 /// Annotation on a config: the revision of the candidate to publish regardless of what pods report.

@@ -1,18 +1,23 @@
 //! The commands, a file each.
 
+pub mod adopt;
+pub mod check;
 pub mod cluster_quorum;
 pub mod completion;
 pub mod counter;
 pub mod diff;
 pub mod explain;
 pub mod history;
+pub mod import;
 pub mod inject;
 pub mod lint;
 pub mod lock;
+pub mod preview;
 pub mod queue;
 pub mod render;
 mod restored;
 pub mod rollback;
 pub mod rollout_control;
 pub mod status;
+pub mod version;
 pub mod watch;

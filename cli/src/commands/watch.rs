@@ -16,7 +16,8 @@ use crate::{
     commands::status::{StatusView, describe_rollout, describe_votes, summary},
     exit::{CliError, Exit, Result},
     format::{Style, printable},
-    options::{Output, TimeoutArgs},
+    listing::is_rejection,
+    options::TimeoutArgs,
     outcome::ConfigOutcome,
     printer::{Printer, note, write_stdout},
     revision_store,
@@ -50,6 +51,7 @@ impl Goal {
     #[must_use]
     pub fn reached(self, config: &DistributedConfig) -> Option<Exit> {
         let status = config.status.clone().unwrap_or_default();
+        let baking = baking_revision(&status);
         let candidate = status.candidate.map(|candidate| candidate.revision);
         let finished = match ConfigOutcome::of(config) {
             ConfigOutcome::InProgress => None,
@@ -58,6 +60,16 @@ impl Goal {
         match self {
             Self::Finished => finished,
             Self::Aborted { revision } if candidate == Some(revision) => None,
+            Self::Aborted { revision } if baking == Some(revision) => finished,
+            // The revision after it has restored earlier content.
+            Self::Aborted { revision }
+                if status
+                    .history
+                    .iter()
+                    .any(|entry| entry.revision == revision + 1 && entry.restored.is_some()) =>
+            {
+                Some(Exit::Ok)
+            }
             Self::Aborted { revision } => {
                 // If the candidate was published, another revision may have replaced it since.
                 let published = status
@@ -84,6 +96,12 @@ impl Goal {
             }
         }
     }
+}
+
+/// The published revision, while it bakes.
+#[must_use]
+pub fn baking_revision(status: &quorate_crds::DistributedConfigStatus) -> Option<i64> {
+    status.baking_since.as_ref().and(status.revision)
 }
 
 /// The config that a command is about, and the output of the command.
@@ -199,18 +217,6 @@ async fn until_reached(
     }
 }
 
-fn is_rejection(error: &watcher::Error) -> bool {
-    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
-    let code = match error {
-        InitialListFailed(kube::Error::Api(status))
-        | WatchStartFailed(kube::Error::Api(status))
-        | WatchFailed(kube::Error::Api(status))
-        | WatchError(status) => status.code,
-        _ => return false,
-    };
-    matches!(code, 401 | 403 | 404)
-}
-
 /// Prints why the rollout failed to standard error, as the last line of a script's log.
 async fn print_reason(cluster: &Cluster, name: &str, config: &DistributedConfig) {
     let rolled_back = revision_store::head_annotations(cluster, name)
@@ -273,7 +279,7 @@ impl ProgressDisplay {
     }
 
     fn is_live(&self) -> bool {
-        self.printer.output == Output::Table && self.printer.style.live
+        self.printer.output.is_text() && self.printer.style.live
     }
 
     fn draw(&mut self) -> Result<()> {
@@ -288,7 +294,7 @@ impl ProgressDisplay {
             return Ok(());
         }
         let last_line = line(status);
-        if self.printer.output == Output::Table && last_line == self.last_line {
+        if self.printer.output.is_text() && last_line == self.last_line {
             return Ok(());
         }
         self.printer
@@ -371,8 +377,8 @@ mod tests {
     #[test]
     fn finished_steps_stay_until_the_next_candidate() {
         let mut display = ProgressDisplay::new(Printer {
-            output: Output::Table,
             style: PLAIN,
+            ..Printer::default()
         });
         let first = CandidateStatus {
             step: Some(1),

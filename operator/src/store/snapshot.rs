@@ -95,6 +95,17 @@ impl HeadSnapshot {
         }
     }
 
+    /// When the bake time of the published revision began, while it lasts without a candidate.
+    #[must_use]
+    pub const fn baking_since(&self) -> Option<jiff::Timestamp> {
+        match &self.observed {
+            ObservedHead::Owned(published) if published.head.rollout_state.rollout.is_none() => {
+                published.head.rollout_state.baking_since
+            }
+            _ => None,
+        }
+    }
+
     /// Whether the head or the candidate has this version.
     pub(super) fn has_version(&self, resource_version: &str) -> bool {
         let versions = self
