@@ -1128,6 +1128,33 @@ proptest! {
     }
 }
 
+#[test]
+fn a_pin_alone_does_not_make_content_good() {
+    use Event::*;
+    let mut simulation = Simulation::new(0);
+    for event in [
+        ChangeContent(3),
+        AddPod,
+        RunOperator,
+        RunSidecar(0),
+        Ready(0, false),
+        ChangeContent(0),
+        AddPod,
+        RunOperator,
+        Pin(true),
+        DeletePod(7),
+        DeliverReport(2, 0, false),
+        AddPod,
+        ChangeContent(2),
+        RunOperator,
+        Pin(false),
+        RunOperator,
+    ] {
+        simulation.apply(&event);
+    }
+    simulation.settle();
+}
+
 /// A simulation whose pods all run and report the first revision.
 pub fn running_pods(kind: u8, pods: usize) -> Simulation {
     let mut simulation = Simulation::new(kind);

@@ -41,7 +41,7 @@ pub fn excess_rejections(rollout: &Rollout, head: &Head, inputs: &RolloutInputs)
 /// All pods must run it, or have left it for the candidate, except for the tolerated number of
 /// rejections. Not having rejected it yet is not enough, since pods may not have read it yet. Pods
 /// that cannot follow the head do not count. Without any pods, a revision is good when its deadline
-/// has passed. Restored content was good before. Restarts must have succeeded.
+/// has passed. Restarts must have succeeded.
 #[must_use]
 pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     // Its gates may still fail.
@@ -49,7 +49,8 @@ pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
         return false;
     }
     let (total, rejections) = rejections(head, inputs);
-    if head.restored.is_some() {
+    // A pin may name any revision, so only a rollback is good before pods have run it.
+    if head.restored.is_some() && head.restored == head.last_good {
         return rejections.len() <= rollout.max_rejected().at_most(total);
     }
     if matches!(
