@@ -226,9 +226,10 @@ fn finish_run(
                 // The next step of a change.
                 Some(Duration::ZERO) => queue.add(key),
                 Some(mut next) => {
-                    // Configs that started together must not stay together.
+                    // Configs that started together must not stay together. A later run could miss
+                    // a deadline, so the jitter makes it earlier.
                     if next >= reconcile::RESYNC {
-                        next += Jitter::new(&key.to_string()).up_to(next / 2);
+                        next = next.saturating_sub(Jitter::new(&key.to_string()).up_to(next / 5));
                     }
                     queue.schedule(key, next, Priority::Routine);
                 }

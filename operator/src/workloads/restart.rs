@@ -21,9 +21,6 @@ use crate::{
 /// The delay after a failed call.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The controller adds minutes of jitter to long waits, by which a deadline would be missed.
-const LONGEST_WAIT: Duration = Duration::from_secs(120);
-
 /// The restarts of one run.
 pub struct Restarter<'a> {
     /// The operator.
@@ -118,8 +115,7 @@ impl Restarter<'_> {
         }
         let next = inputs.next(&restarts);
         if !may_restart || next.is_empty() {
-            let left = restarts.iter().filter_map(|r| inputs.time_left(r)).min();
-            return Ok(left.map(|left| left.min(LONGEST_WAIT)));
+            return Ok(restarts.iter().filter_map(|r| inputs.time_left(r)).min());
         }
         for restart in next {
             if let Some(template) = inputs.template(&restart.workload) {
