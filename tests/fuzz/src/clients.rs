@@ -9,7 +9,7 @@ use kube::{Api, Client, api::ListParams, client::Body};
 use quorate_coordination::{
     Counter, KubeNamespace, Lock, Mode, Random, Session, Virtual, clusters,
 };
-use quorate_crds::ConfigReplica;
+use quorate_crds::{ConfigReplica, names::RECORDED_UID};
 use quorate_sidecar::{
     Shared,
     api::{self, backend::KubeBackend},
@@ -63,6 +63,7 @@ fn namespace_with(mut object: Value) -> KubeNamespace {
     for (field, value) in [("name", "x"), ("uid", "u"), ("resourceVersion", "7")] {
         object["metadata"][field] = value.into();
     }
+    object["metadata"]["annotations"][RECORDED_UID] = "u".into();
     KubeNamespace::new(api_server(object.to_string()), "shop")
 }
 
