@@ -23,7 +23,10 @@ fn workload(kind: &str) -> Value {
         "spec": {"selector": {"matchLabels": labels}, "template": {
             "metadata": {"labels": labels},
             "spec": {"containers": [{"name": "app", "image": "none"}]}}}});
-    if kind != "DaemonSet" {
+    // No pod runs here, so none may be wanted, also not on the Node of another test.
+    if kind == "DaemonSet" {
+        workload["spec"]["template"]["spec"]["nodeSelector"] = json!({"node": "none"});
+    } else {
         workload["spec"]["replicas"] = json!(0);
     }
     workload
