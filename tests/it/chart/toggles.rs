@@ -1,6 +1,6 @@
 //! With every value toggle, the chart lints and renders, and a real API server accepts the result.
 
-use std::{fs, process::Command};
+use std::{collections::HashSet, fs, process::Command};
 
 use quorate_harness::{
     Cluster,
@@ -98,13 +98,20 @@ async fn the_api_server_accepts_every_value_toggle() {
 
     let rows = rows();
     assert!(rows.len() > 15, "{rows:?}");
+    let mut tried = HashSet::new();
     for (name, arguments) in rows {
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         let chart = chart().display().to_string();
         helm.run(&[&["lint", "--strict", "--quiet", &chart], &arguments[..]].concat())
             .unwrap();
         let manifest = helm.template(&arguments).unwrap();
-        try_out(&cluster, &manifest).unwrap_or_else(|errors| panic!("{name}: {errors}"));
+        // Dry runs are independent, and compiling the policies is slow. So each text is sent once.
+        let mut documents: Vec<_> = manifest.split("\n---\n").collect();
+        documents.retain(|text| text.contains("\nkind: ") && tried.insert((*text).to_owned()));
+        if !documents.is_empty() {
+            try_out(&cluster, &documents.join("\n---\n"))
+                .unwrap_or_else(|errors| panic!("{name}: {errors}"));
+        }
     }
 
     // Negative control: invalid manifests fail.
