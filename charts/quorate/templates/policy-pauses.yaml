@@ -1,6 +1,6 @@
 {{- if .Values.policies.pauses.enabled }}
 # A pause step waits for a person's approval, which the author of a change must not be able to give
-# just by being an editor. So every way past the step requires Quorate's own verb `resume`.
+# just by being an editor. So ending or changing the step requires Quorate's own verb `resume`.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

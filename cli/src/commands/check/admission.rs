@@ -18,6 +18,7 @@ use crate::{
 
 /// The ends of the names of the policies that docs/security.md relies on.
 const POLICIES: &[&str] = &[
+    "acceptors",
     "clusterquorums",
     "delegation",
     "fencing",
