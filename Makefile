@@ -102,6 +102,8 @@ bench-resolve: ## measures resolving 10, 1,000 and 100,000 keys
 soak: $(if $(PART),soak-$(PART),build-test) ## runs property tests and tests with faults a hundred times as long; QUORATE_SEED= repeats a run; PART=tenant runs a hostile tenant beside a good one instead, for QUORATE_SOAK=600 seconds
 	@$(if $(PART),:,tests/soak.sh)
 
+# The chart sets this for the operator.
+soak-tenant: export MALLOC_ARENA_MAX := 1
 soak-tenant: tools restored
 	@$(TOGETHER) '$(KUBE) && $(HELM_PROGRAM)' '$(CARGO) build --release $(MEASURED)'
 	@QUORATE_SEED=$${QUORATE_SEED:-$$RANDOM} target/release/bench tenant

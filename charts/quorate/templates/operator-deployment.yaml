@@ -75,6 +75,8 @@ spec:
         {{- end }}
         env:
         - {name: RUST_LOG, value: {{ .Values.operator.log.level | quote }}}
+        # Otherwise glibc keeps the memory of the largest config once for each thread.
+        - {name: MALLOC_ARENA_MAX, value: "1"}
         {{- if .Values.operator.trustedCA.configMap }}
         - {name: SSL_CERT_FILE, value: /etc/trusted-ca/{{ .Values.operator.trustedCA.key }}}
         {{- end }}
