@@ -112,12 +112,14 @@ async fn configs(member: &Member) -> Result<Api<DistributedConfig>> {
 }
 
 async fn change(api: &Api<DistributedConfig>, name: &str, version: usize) -> Result<()> {
-    let agreement = (name == "web").then(|| json!({"clusterQuorumRef": {"name": members::SET}}));
     let layers = json!([{"name": "values", "inline": {"version": version}}]);
-    let config = json!({
+    let mut config = json!({
         "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig", "metadata": {"name": name},
-        "spec": {"agreement": agreement, "layers": layers, "files": [{"path": "app.yaml"}]},
+        "spec": {"layers": layers, "files": [{"path": "app.yaml"}]},
     });
+    if name == "web" {
+        config["spec"]["agreement"] = json!({"clusterQuorumRef": {"name": members::SET}});
+    }
     api.patch(
         name,
         &PatchParams::apply("bench").force(),
