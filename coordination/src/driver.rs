@@ -19,8 +19,12 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
     Clock, Random, Register, RegisterError, RetryPolicy, Version as _, Versioned,
+    congestion::{Attempt, Congestion},
     throttle::OVERLOADED,
 };
+
+/// A wait after a conflict that is longer than this leaves half of the remaining time for retries.
+const SHORT_WAIT: Duration = Duration::from_millis(64);
 
 /// The effect of an operation on a state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,6 +102,14 @@ pub struct Driver<'a> {
 }
 
 impl Driver<'_> {
+    /// Returns a driver for operations that hundreds of clients may run at once.
+    pub(crate) fn crowded(self, congestion: &Congestion) -> Self {
+        Self {
+            retry: RetryPolicy::crowded(congestion),
+            ..self
+        }
+    }
+
     /// Runs an operation. `known` is a state to start from and may be stale: a write based on a
     /// stale state is rejected, and a result found in it is confirmed by a read. Without `known`,
     /// the driver reads the register first.
@@ -259,11 +271,19 @@ impl<'a, R: Register> Run<'a, R> {
             }
             // Until the reply arrives, the write may have landed.
             let maybe_landed = std::mem::replace(&mut self.ambiguous, true);
+            let sent = Instant::now();
             let Ok(answer) =
                 timeout_at(self.until, self.register.compare_and_swap(base, next)).await
             else {
                 return Err(self.timed_out("no answer to a write"));
             };
+            if let Ok(_) | Err(RegisterError::Conflict) = answer {
+                self.retry.record(Attempt {
+                    took: sent.elapsed(),
+                    conflicted: answer.is_err(),
+                    limit: self.driver.limit,
+                });
+            }
             let still_unknown = maybe_landed && matches!(answer, Err(RegisterError::Unknown(_)));
             match answer {
                 Ok(version) => {
@@ -295,6 +315,8 @@ impl<'a, R: Register> Run<'a, R> {
 
     async fn wait_after_conflict(&mut self) -> Result<(), OperationError> {
         let wait = self.retry.after_conflict(self.driver.random);
+        let left = self.until.saturating_duration_since(Instant::now());
+        let wait = wait.min(SHORT_WAIT.max(left / 2));
         self.wait(wait, "other writers keep changing it").await
     }
 

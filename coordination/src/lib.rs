@@ -5,6 +5,7 @@
 
 mod clock;
 pub mod clusters;
+mod congestion;
 pub mod counter;
 mod driver;
 mod election;

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use crate::Random;
+use crate::{
+    Random,
+    congestion::{Attempt, Congestion},
+};
 
 /// Upper bound of the wait after the second conflict, about the duration of a write. It doubles
 /// with each further conflict.
@@ -22,7 +25,16 @@ const OUTAGE_MAX: Duration = Duration::from_secs(1);
 pub struct RetryPolicy {
     conflicts: u32,
     failures: u32,
-    urgent: bool,
+    pace: Pace,
+}
+
+/// How an operation waits after conflicts.
+#[derive(Clone, Debug, Default)]
+enum Pace {
+    #[default]
+    Brisk,
+    Urgent,
+    Crowded(Congestion),
 }
 
 impl RetryPolicy {
@@ -30,19 +42,35 @@ impl RetryPolicy {
     #[must_use]
     pub fn urgent() -> Self {
         Self {
-            urgent: true,
+            pace: Pace::Urgent,
             ..Self::default()
         }
     }
 
-    /// Returns the wait after a conflict. The first conflict needs no wait: usually a single write
-    /// came between.
+    /// Returns a policy for an operation that hundreds of clients may run at once.
+    pub(crate) fn crowded(congestion: &Congestion) -> Self {
+        Self {
+            pace: Pace::Crowded(congestion.clone()),
+            ..Self::default()
+        }
+    }
+
+    /// Records a write that got a definite reply.
+    pub(crate) fn record(&self, attempt: Attempt) {
+        if let Pace::Crowded(congestion) = &self.pace {
+            congestion.record(attempt);
+        }
+    }
+
+    /// Returns the wait after a conflict.
     pub fn after_conflict(&mut self, random: &Random) -> Duration {
         self.conflicts += 1;
         self.failures = 0;
         match self.conflicts - 1 {
+            _ if let Pace::Crowded(congestion) = &self.pace => random.up_to(congestion.window()),
+            // Usually a single write came between.
             0 => Duration::ZERO,
-            _ if self.urgent => random.up_to(CONFLICT_BASE / 4),
+            _ if let Pace::Urgent = self.pace => random.up_to(CONFLICT_BASE / 4),
             rising if rising <= DOUBLINGS => random.up_to(CONFLICT_BASE * (1 << (rising - 1))),
             falling => {
                 let bound = CONFLICT_BASE * (1 << DOUBLINGS) / (1 << (falling - DOUBLINGS).min(16));

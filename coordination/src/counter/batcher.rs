@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use tokio::{
     sync::{mpsc, oneshot},
-    time::{Instant, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
@@ -19,7 +19,9 @@ use super::{
     state::{Batch, CounterState, Operation, OperationOutcome, WriteInfo},
     turn_timer::TurnTimer,
 };
-use crate::{Completed, OperationError, Register, Session, Step, Version, Versioned};
+use crate::{
+    Completed, OperationError, Register, Session, Step, Version, Versioned, congestion::Congestion,
+};
 
 /// The most operations in one write.
 const MAX_BATCH: usize = 4096;
@@ -50,6 +52,7 @@ pub(super) struct Batcher<R: Register<State = CounterState>, B> {
     /// The state after the last write, and its time.
     known: Option<(At<R>, Duration)>,
     turn_timer: TurnTimer,
+    congestion: Congestion,
     /// Reports the turns of the writer with this id.
     next_turn: Option<(String, BoxStream<'static, Option<At<R>>>)>,
 }
@@ -83,6 +86,7 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
             writer: None,
             known: None,
             turn_timer: TurnTimer::default(),
+            congestion: Congestion::default(),
             next_turn: None,
         }
     }
@@ -158,10 +162,17 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
             self.next_turn = None;
             return;
         }
-        let mut wait =
-            (since + self.turn_timer.next_read(before, &self.session.random)).saturating_sub(now);
+        let mut wait = (since
+            + self
+                .turn_timer
+                .next_read(before, self.limit, &self.session.random))
+        .saturating_sub(now);
         loop {
             if let Ok(at) = timeout(wait, self.notified_turn(id, &seen.version)).await {
+                if at.state.is_gap_due() {
+                    // Those without a turn read first, so they rarely get between two turns.
+                    sleep(self.congestion.fastest_write()).await;
+                }
                 self.remember(at);
                 return;
             }
@@ -181,7 +192,9 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
                 self.remember(at);
                 return;
             }
-            wait = self.turn_timer.next_read(before, &self.session.random);
+            wait = self
+                .turn_timer
+                .next_read(before, self.limit, &self.session.random);
             seen = at;
         }
     }
@@ -351,7 +364,6 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
     /// Registers this writer under a new id.
     async fn register(&mut self) -> Result<String, CounterError> {
         let id = self.session.random.id();
-        let began = self.session.clock.now();
         let registered = self
             .operate(|state, info| state.register(&id, info))
             .await?;
@@ -359,7 +371,7 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
             outcome: room,
             at,
             conflicts,
-            ..
+            sent,
         } = registered;
         if !room {
             return Err(CounterError::Full {
@@ -368,7 +380,7 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
         }
         let now = self.session.clock.now();
         self.turn_timer
-            .registered(now, now.saturating_sub(began), conflicts);
+            .registered(now, now.saturating_sub(sent), conflicts);
         let last = at.state.status.lamport;
         self.writer = Some(Writer {
             id: id.clone(),
@@ -406,6 +418,7 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
         let signed = |at: &At<R>| operation(&at.state, &info(session, &at.state));
         let done = session
             .driver(self.limit)
+            .crowded(&self.congestion)
             .run(register, known, signed)
             .await?;
         self.observe(&done.at.state);

@@ -35,6 +35,10 @@ const WRITERS: Retention = Retention {
 };
 /// Keys move to their buckets whenever the counter has this many more.
 const MOVE_EVERY: usize = 16;
+/// A registration is recent until this many others have written.
+const RECENT_WRITERS: usize = 32;
+/// One in this many turns begins with a gap.
+const GAP_EVERY: i64 = 7;
 
 const fn hours(hours: u64) -> Duration {
     Duration::from_secs(hours * 3600)
@@ -299,6 +303,21 @@ impl CounterState {
             .filter(|writer| writer.awaited)?;
         let sooner = |other: &&CounterWriter| other.awaited && other.lamport < writer.lamport;
         Some(self.status.writers.values().filter(sooner).count())
+    }
+
+    /// Returns whether the next writer leaves a gap for those without a turn: now and then, and
+    /// always if one has just registered, since more may be trying to.
+    pub(super) fn is_gap_due(&self) -> bool {
+        if self.status.lamport % GAP_EVERY == 0 {
+            return true;
+        }
+        let new = self
+            .status
+            .writers
+            .iter()
+            .filter(|(_, w)| w.sequence == 0 && w.awaited);
+        new.max_by_key(|(_, writer)| writer.lamport)
+            .is_some_and(|(id, writer)| self.others_since(writer.lamport, id) < RECENT_WRITERS)
     }
 
     /// Returns how many other writers have written since this stamp.

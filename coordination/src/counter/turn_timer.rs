@@ -14,9 +14,11 @@ use crate::Random;
 const SPARSE: u32 = 4;
 /// Even a healthy API server is sometimes this late. A shorter wait would skip live writers.
 const GRACE: Duration = Duration::from_millis(20);
-/// The longest wait between two reads. If many writers have died and writes are slow, waiting for
-/// all of them would exceed a caller's time limit.
-const LONGEST: Duration = Duration::from_secs(2);
+/// A caller's time limit has room for this many reads. If many writers have died and writes are
+/// slow, waiting for all of them would exceed it. With more reads, a crowd would slow the writes.
+const READS_PER_LIMIT: u32 = 4;
+/// The longest wait between two reads.
+const LONGEST: Duration = Duration::from_secs(5);
 
 /// The measured write rates.
 #[derive(Clone, Debug, Default)]
@@ -32,12 +34,12 @@ pub(super) struct TurnTimer {
 impl TurnTimer {
     /// Records the first write, its duration, and how many others came first.
     pub fn registered(&mut self, now: Duration, took: Duration, conflicts: u32) {
-        let slot = took / (conflicts + 1);
         // Without conflicts, there is nobody to wait for.
-        let write = if conflicts > 0 { slot } else { Duration::ZERO };
+        let write = if conflicts > 0 { took } else { Duration::ZERO };
         *self = Self {
             last: now,
-            slot,
+            // Others leave a gap before their writes.
+            slot: took * 2,
             write,
         };
     }
@@ -60,10 +62,10 @@ impl TurnTimer {
 
     /// Returns the time until the next read, if this many others write first: as long as they need,
     /// up to a limit.
-    pub fn next_read(&self, before: usize, random: &Random) -> Duration {
+    pub fn next_read(&self, before: usize, limit: Duration, random: &Random) -> Duration {
         let before = count(before);
         (GRACE + self.slot.saturating_mul(before + before / 4) + random.up_to(self.slot))
-            .min(LONGEST)
+            .min(LONGEST.min(limit / READS_PER_LIMIT))
     }
 }
 
@@ -87,7 +89,7 @@ mod tests {
         timer.wrote(millis(140), millis(4), 7);
         assert!(timer.busy());
         for (before, least) in [(1, 25), (7, 60), (31, 210)] {
-            let wait = timer.next_read(before, &random);
+            let wait = timer.next_read(before, millis(8_000), &random);
             assert!(
                 wait >= millis(least) && wait <= millis(least + 5),
                 "{before}: {wait:?}"
@@ -101,7 +103,7 @@ mod tests {
         timer.wrote(millis(1_000), millis(1_000), 0);
         timer.wrote(millis(3_000), millis(1_000), 0);
         assert!(timer.busy());
-        assert_eq!(timer.next_read(511, &random), LONGEST);
+        assert_eq!(timer.next_read(511, millis(8_000), &random), millis(2_000));
     }
 
     #[test]

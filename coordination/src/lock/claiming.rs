@@ -165,7 +165,12 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
             Duration::ZERO => self.deadline.write_limit(inner.ttl),
             left => left,
         };
-        let done = inner.run(limit, RetryPolicy::default(), |state, now| {
+        // A claim that replaces a held one blocks all others.
+        let retry = match replaces {
+            Some(_) => RetryPolicy::default(),
+            None => RetryPolicy::crowded(&inner.congestion),
+        };
+        let done = inner.run(limit, retry, |state, now| {
             // A claim that was removed before its writer knew of it must not reappear under its old
             // id, or observers would miss the change.
             if !state.has(guard.id()) {

@@ -46,7 +46,7 @@ use tokio::{sync::watch, task::JoinHandle};
 
 use crate::{
     Completed, Driver, KubeNamespace, KubeRegister, OperationError, Register, RetryPolicy, Session,
-    Step, Version, Versioned,
+    Step, Version, Versioned, congestion::Congestion,
 };
 pub use anonymous::{FEW_WAITERS, address};
 pub use claim::{Claim, Foreign, Heartbeat, Holder, Mode};
@@ -143,6 +143,7 @@ struct Inner<R: Register<State = LockState>> {
     mailboxes: OnceLock<Box<dyn Mailboxes<R::Version>>>,
     /// Whether others wrote during the last operation. The cached state is then probably outdated.
     contended: AtomicBool,
+    congestion: Congestion,
     /// Whether others tend to claim the lock as soon as it is granted.
     waiters_expected: AtomicBool,
     /// The duration of the last write, in nanoseconds.
@@ -218,6 +219,7 @@ impl<R: Register<State = LockState>> Lock<R> {
             watch_task: WatchTask::default(),
             mailboxes: OnceLock::new(),
             contended: AtomicBool::new(false),
+            congestion: Congestion::default(),
             waiters_expected: AtomicBool::new(true),
             write_nanos: AtomicU64::new(0),
             withdrawals: watch::Sender::new(0),
@@ -366,7 +368,12 @@ impl<R: Register<State = LockState>> Inner<R> {
     async fn release(&self, claim: &str, limit: Duration) -> Result<bool, OperationError> {
         // If the reply to the write was lost, a later read shows only that the claim is gone.
         let mut was_there = false;
-        let done = self.run(limit, RetryPolicy::urgent(), |state, now| {
+        let retry = if self.has_other_holders(claim) {
+            RetryPolicy::crowded(&self.congestion)
+        } else {
+            RetryPolicy::urgent()
+        };
+        let done = self.run(limit, retry, |state, now| {
             let step = state.release(claim, now);
             was_there |= matches!(step, Step::Write(..));
             step
@@ -384,6 +391,14 @@ impl<R: Register<State = LockState>> Inner<R> {
             })
             .await?;
         Ok(done.outcome)
+    }
+
+    /// Returns whether others held the lock when it was last seen. Then this claim is not what all
+    /// wait for.
+    fn has_other_holders(&self, claim: &str) -> bool {
+        let latest = self.cache.latest.borrow();
+        let mut holders = latest.iter().flat_map(|at| &at.state.holders);
+        holders.any(|holder| holder.claim.id != claim)
     }
 
     /// Returns the newest state seen in this process.

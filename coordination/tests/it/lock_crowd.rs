@@ -1,6 +1,6 @@
 //! Tests locks with more than a few waiters: their size, their order and their cost.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use kube::api::ObjectMeta;
@@ -11,7 +11,7 @@ use quorate_coordination::{
     lock::{Claim, FEW_WAITERS, Holder, MAX_HOLDERS, MAX_WAITERS, Probe, address},
 };
 use serde_json::json;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep};
 
 use crate::support::lease::{SimLease, TTL};
 
@@ -170,37 +170,4 @@ async fn readers_granted_at_once_all_get_their_names() {
     for reader in readers {
         assert!(reader.await.unwrap().valid_for() > TTL * 2 / 5);
     }
-}
-
-/// Lets clients start at once, and take turns on a server that conflicts slow down. Returns the
-/// turns of each one in four seconds, after `warm_up` seconds.
-async fn turns(clients: usize, warm_up: u64) -> Vec<usize> {
-    let lease = SimLease {
-        processor: Some(Arc::default()),
-        ..SimLease::new()
-    };
-    let from = Instant::now() + Duration::from_secs(warm_up);
-    let until = from + Duration::from_secs(4);
-    let compete = |number| {
-        let lock = lease.client(&format!("c{number}")).lock;
-        tokio::spawn(async move {
-            let mut turns = 0;
-            while let Ok(held) = timeout_at(until, lock.acquire(Exclusive, None)).await {
-                held.unwrap().release().await.unwrap();
-                turns += usize::from(Instant::now() >= from);
-            }
-            turns
-        })
-    };
-    futures::future::try_join_all((0..clients).map(compete))
-        .await
-        .unwrap()
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_crowd_keeps_the_rate_and_starves_nobody() {
-    let (few, many) = (turns(32, 2).await, turns(96, 6).await);
-    let rate = |turns: &[usize]| turns.iter().sum::<usize>();
-    assert!(rate(&many) * 10 >= rate(&few) * 7, "{few:?} {many:?}");
-    assert!(!few.contains(&0) && !many.contains(&0), "{few:?} {many:?}");
 }

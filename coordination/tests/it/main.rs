@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod counter;
+mod crowds;
 mod lock;
 mod lock_crowd;
 mod lock_histories;

@@ -37,8 +37,6 @@ pub struct SimLease {
     pub mailboxes: Arc<Mutex<BTreeMap<u32, RenewalRequest>>>,
     pub forbids_mailboxes: Arc<AtomicBool>,
     pub lists_hang: Arc<AtomicBool>,
-    /// If set, the server handles one request at a time, for a millisecond each.
-    pub processor: Option<Arc<tokio::sync::Mutex<()>>>,
 }
 
 /// A client of the lock.
@@ -66,7 +64,6 @@ impl SimLease {
             mailboxes: Arc::default(),
             forbids_mailboxes: Arc::default(),
             lists_hang: Arc::default(),
-            processor: None,
         }
     }
 
@@ -172,10 +169,6 @@ impl Connection {
 
     async fn until_online(&self) {
         self.online.subscribe().wait_for(|is| *is).await.unwrap();
-        if let Some(processor) = &self.lease.processor {
-            let _busy = processor.lock().await;
-            sleep(Duration::from_millis(1)).await;
-        }
     }
 }
 
