@@ -15,6 +15,7 @@ pub mod format;
 pub mod identity;
 pub mod inject;
 pub mod installation;
+pub mod intent;
 pub mod jsonpath;
 pub mod kubeconfig;
 pub mod listing;

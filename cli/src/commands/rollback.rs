@@ -6,12 +6,13 @@ use serde_json::json;
 
 use crate::{
     commands::{
-        rollout_control::{AppliedChange, abort, report},
+        rollout_control::{abort, report},
         watch::{ConfigTarget, Goal},
     },
     exit::{CliError, Result},
+    intent::Intent,
     options::{FollowArgs, RollbackArgs, UndoArgs},
-    patch::{PatchPlan, patch_config},
+    patch::PatchPlan,
     printer::note,
 };
 
@@ -22,19 +23,25 @@ use crate::{
 pub async fn rollback(target: ConfigTarget<'_>, options: &RollbackArgs) -> Result {
     let ConfigTarget { cluster, name, .. } = target;
     let seen = cluster.config(name).await?;
-    let revision = target_revision(&seen, options.to)?;
-    let (config, changed) = patch_config(cluster, name, |config| plan(config, revision)).await?;
+    let (config, change) = pin_intent(&seen, options.to)?.apply(cluster, name).await?;
     if config.spec.suspend {
         note("spec.suspend is true: nothing is published until it is removed");
     }
-    let change = AppliedChange {
-        changed,
-        revision: Some(revision),
-        effect: format!(
-            "pinned to revision {revision}; `kubectl quorate unpin {name}` publishes the content of the layers again"
-        ),
-    };
     report(target, change, Goal::Finished, options.follow).await
+}
+
+pub(super) fn pin_intent(seen: &DistributedConfig, to: Option<i64>) -> Result<Intent> {
+    let revision = target_revision(seen, to)?;
+    Ok(Intent {
+        revision: Some(revision),
+        plan: Box::new(move |config| plan(config, revision)),
+        effect: Box::new(move |config| {
+            format!(
+                "pinned to revision {revision}; `kubectl quorate unpin {}` publishes the content of the layers again",
+                config.name_any()
+            )
+        }),
+    })
 }
 
 /// Runs `undo`.
@@ -71,24 +78,26 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
 /// # Errors
 /// Fails when the config does not exist, or cannot be changed.
 pub async fn unpin(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
-    let (_, changed) = patch_config(target.cluster, target.name, |config| {
-        Ok(match config.spec.pin {
-            Some(_) => PatchPlan::Merge(json!({"spec": {"pin": null}})),
-            None => PatchPlan::NoOp,
-        })
-    })
-    .await?;
-    let effect = if changed {
-        "no longer pinned: the content of the layers is published again"
-    } else {
-        "not pinned: the content of the layers is published"
-    };
-    let change = AppliedChange {
-        changed,
-        revision: None,
-        effect: effect.to_owned(),
-    };
+    let (_, mut change) = unpin_intent().apply(target.cluster, target.name).await?;
+    if !change.changed {
+        change.effect = "not pinned: the content of the layers is published".into();
+    }
     report(target, change, Goal::Finished, follow).await
+}
+
+pub(super) fn unpin_intent() -> Intent {
+    Intent {
+        revision: None,
+        plan: Box::new(|config| {
+            Ok(match config.spec.pin {
+                Some(_) => PatchPlan::Merge(json!({"spec": {"pin": null}})),
+                None => PatchPlan::NoOp,
+            })
+        }),
+        effect: Box::new(|_| {
+            "no longer pinned: the content of the layers is published again".into()
+        }),
+    }
 }
 
 /// The revision to roll back to.

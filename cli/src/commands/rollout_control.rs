@@ -12,8 +12,9 @@ use crate::{
         watch::{self, ConfigTarget},
     },
     exit::{CliError, Exit, Result},
+    intent::{AppliedChange, Intent},
     options::{FollowArgs, PromoteArgs},
-    patch::{PatchPlan, patch_config, set_annotation},
+    patch::{PatchPlan, set_annotation},
     pause::{self, PauseState},
     printer::ActionResult,
     revision_store::{self, HeadAnnotations},
@@ -21,7 +22,7 @@ use crate::{
 
 /// An action on the candidate of a rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ControlAction {
+pub(super) enum ControlAction {
     Promote,
     ForcePromote,
     Abort,
@@ -82,43 +83,34 @@ async fn control_candidate(
     follow: FollowArgs,
 ) -> Result {
     let ConfigTarget { cluster, name, .. } = target;
-    let config = cluster.config(name).await?;
-    if let Some(revision) = config.status.as_ref().and_then(watch::baking_revision) {
-        return control_bake(target, action, revision, follow).await;
-    }
-    let seen = candidate(&config)?;
-    let revision = seen.revision;
-    let (config, changed) =
-        patch_config(cluster, name, |config| plan_action(config, action, &seen)).await?;
-    let goal = if action == ControlAction::Abort {
-        watch::Goal::Aborted { revision }
-    } else {
-        watch::Goal::Finished
-    };
-    let change = AppliedChange {
-        changed,
-        revision: Some(revision),
-        effect: action.describe(&seen, &config),
+    let intent = control_intent(&cluster.config(name).await?, action)?;
+    let (_, change) = intent.apply(cluster, name).await?;
+    let goal = match (action, change.revision) {
+        (ControlAction::Abort, Some(revision)) => watch::Goal::Aborted { revision },
+        _ => watch::Goal::Finished,
     };
     report(target, change, goal, follow).await
 }
 
+/// Acts on the rollout that the user has seen.
+pub(super) fn control_intent(seen: &DistributedConfig, action: ControlAction) -> Result<Intent> {
+    if let Some(revision) = seen.status.as_ref().and_then(watch::baking_revision) {
+        return bake_intent(action, revision);
+    }
+    let seen = candidate(seen)?;
+    let described = seen.clone();
+    Ok(Intent {
+        revision: Some(seen.revision),
+        plan: Box::new(move |config| plan_action(config, action, &seen)),
+        effect: Box::new(move |config| action.describe(&described, config)),
+    })
+}
+
 /// Ends the bake time of the published revision.
-async fn control_bake(
-    target: ConfigTarget<'_>,
-    action: ControlAction,
-    revision: i64,
-    follow: FollowArgs,
-) -> Result {
-    let (effect, goal) = match action {
-        ControlAction::Abort => (
-            "the last good content, if there is any, is restored",
-            watch::Goal::Aborted { revision },
-        ),
-        ControlAction::ForcePromote => (
-            "the rest of its bake time is skipped",
-            watch::Goal::Finished,
-        ),
+fn bake_intent(action: ControlAction, revision: i64) -> Result<Intent> {
+    let effect = match action {
+        ControlAction::Abort => "the last good content, if there is any, is restored",
+        ControlAction::ForcePromote => "the rest of its bake time is skipped",
         ControlAction::Promote => {
             return Err(CliError::new(format!(
                 "revision {revision} is published and has no steps to skip: --force ends its bake time"
@@ -126,15 +118,11 @@ async fn control_bake(
         }
     };
     let value = revision.to_string();
-    let plan =
-        |config: &DistributedConfig| Ok(set_annotation(config, action.annotation(), Some(&value)));
-    let (_, changed) = patch_config(target.cluster, target.name, plan).await?;
-    let change = AppliedChange {
-        changed,
+    Ok(Intent {
         revision: Some(revision),
-        effect: format!("revision {revision}: {effect}"),
-    };
-    report(target, change, goal, follow).await
+        plan: Box::new(move |config| Ok(set_annotation(config, action.annotation(), Some(&value)))),
+        effect: Box::new(move |_| format!("revision {revision}: {effect}")),
+    })
 }
 
 /// The candidate of the rollout in progress.
@@ -208,21 +196,25 @@ pub async fn retry(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
             .await?
             .unwrap_or_default(),
     )?;
-    let set = |config: &DistributedConfig| plan_retry(config, revision);
-    let (config, changed) = patch_config(cluster, name, set).await?;
-    let waits = suspension_wait(&config)
-        .map(|end| format!("; this waits {end}"))
-        .unwrap_or_default();
-    let change = AppliedChange {
-        changed,
-        revision: Some(revision),
-        effect: format!("the content of revision {revision} is rolled out again{waits}"),
-    };
+    let (config, change) = retry_intent(revision).apply(cluster, name).await?;
     let goal = watch::Goal::Retried {
         rolled_back: revision,
         published: config.status.and_then(|status| status.revision),
     };
     report(target, change, goal, follow).await
+}
+
+pub(super) fn retry_intent(revision: i64) -> Intent {
+    Intent {
+        revision: Some(revision),
+        plan: Box::new(move |config| plan_retry(config, revision)),
+        effect: Box::new(move |config| {
+            let waits = suspension_wait(config)
+                .map(|end| format!("; this waits {end}"))
+                .unwrap_or_default();
+            format!("the content of revision {revision} is rolled out again{waits}")
+        }),
+    }
 }
 
 /// Plans the annotation that rolls out the content of a rejected revision again.
@@ -242,7 +234,7 @@ fn plan_retry(config: &DistributedConfig, revision: i64) -> Result<PatchPlan> {
 }
 
 /// The revision that was rolled back last.
-fn rolled_back(config: &DistributedConfig, head: &HeadAnnotations) -> Result<i64> {
+pub(super) fn rolled_back(config: &DistributedConfig, head: &HeadAnnotations) -> Result<i64> {
     let rolled_back = head
         .rollout_state
         .rolled_back
@@ -261,21 +253,23 @@ fn rolled_back(config: &DistributedConfig, head: &HeadAnnotations) -> Result<i64
 /// # Errors
 /// Fails when a pause would have no effect, or when the config does not exist or cannot be changed.
 pub async fn pause(target: ConfigTarget<'_>) -> Result {
-    let (config, changed) = patch_config(target.cluster, target.name, plan_pause).await?;
-    let effect = match candidate(&config) {
-        Ok(candidate) => format!(
-            "{} is paused; `resume` continues it",
-            describe_rollout(&candidate)
-        ),
-        Err(_) => "the next rollout pauses at its start; `resume` continues it".to_owned(),
-    };
-    let change = AppliedChange {
-        changed,
-        revision: None,
-        effect,
-    };
+    let (_, change) = pause_intent().apply(target.cluster, target.name).await?;
     print_change(target, change)?;
     Ok(Exit::Ok)
+}
+
+pub(super) fn pause_intent() -> Intent {
+    Intent {
+        revision: None,
+        plan: Box::new(plan_pause),
+        effect: Box::new(|config| match candidate(config) {
+            Ok(candidate) => format!(
+                "{} is paused; `resume` continues it",
+                describe_rollout(&candidate)
+            ),
+            Err(_) => "the next rollout pauses at its start; `resume` continues it".to_owned(),
+        }),
+    }
 }
 
 /// Plans the annotation for a pause.
@@ -296,10 +290,17 @@ fn plan_pause(config: &DistributedConfig) -> Result<PatchPlan> {
 /// Fails when the config does not exist, or cannot be changed.
 pub async fn resume(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
     let seen = target.cluster.config(target.name).await?;
-    let step = pause::pause_step(&seen);
+    let (_, change) = resume_intent(&seen)
+        .apply(target.cluster, target.name)
+        .await?;
+    report(target, change, watch::Goal::Finished, follow).await
+}
+
+pub(super) fn resume_intent(seen: &DistributedConfig) -> Intent {
+    let step = pause::pause_step(seen);
     // Whoever ends their own `pause` has not approved a step by that.
     let (annotation, value, effect) = match step {
-        Some((revision, number)) if PauseState::of(&seen) == PauseState::NotPaused => (
+        Some((revision, number)) if PauseState::of(seen) == PauseState::NotPaused => (
             names::RESUME,
             Some(format!("{revision}/{number}")),
             format!("revision {revision} continues after step {number}"),
@@ -311,25 +312,11 @@ pub async fn resume(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
         ),
         None => (names::PAUSED, None, "rollouts continue".to_owned()),
     };
-    let plan =
-        |config: &DistributedConfig| Ok(set_annotation(config, annotation, value.as_deref()));
-    let (_, changed) = patch_config(target.cluster, target.name, plan).await?;
-    let change = AppliedChange {
-        changed,
+    Intent {
         revision: step.map(|(revision, _)| revision),
-        effect,
-    };
-    report(target, change, watch::Goal::Finished, follow).await
-}
-
-/// A change of a config by a command.
-pub struct AppliedChange {
-    /// Whether the command changed the config, or found it as requested.
-    pub changed: bool,
-    /// The revision that the command is about.
-    pub revision: Option<i64>,
-    /// A description of the effect, for people.
-    pub effect: String,
+        plan: Box::new(move |config| Ok(set_annotation(config, annotation, value.as_deref()))),
+        effect: Box::new(move |_| effect.clone()),
+    }
 }
 
 /// Prints a change, and follows the rollout if the user asked for it. Scripts that follow it get
