@@ -27,7 +27,7 @@ NODE := tests/cluster/build.sh node >/dev/null
 HELM_PROGRAM := tests/helm.sh >/dev/null
 # For a few tests, which would run these scripts themselves, and slow down others. Without what they
 # make, these tests fail or are skipped.
-FOR_FEW := for script in tests/{readers,openapi,elect,watchers}/build.sh tests/faketime.sh \
+FOR_FEW := for script in tests/{readers,openapi,elect,watchers,dashboard}/build.sh tests/faketime.sh \
   "tests/cluster/node.sh check"; do $$script >/dev/null; done; true
 TOGETHER := tests/together.sh
 # These packages have no tests, and what they run is built for them separately.
@@ -82,6 +82,22 @@ test-cluster: build-test ## runs the tests on real control planes
 
 test-node: build-test ## runs the tests with real pods on a real node; as root, and installs containerd and other packages by apt-get
 	@$(RUN) --package quorate-tests --filter node:: --filter readme:: --filter watchers:: $(MESSAGES)
+
+.PHONY: dashboard dashboard-trace dashboard-pictures with-operator
+DASHBOARD := target/debug/with-operator tests/dashboard/run.sh
+
+with-operator: tools restored
+	@$(TOGETHER) '$(KUBE)' \
+	  '$(CARGO) build -p quorate-operator -p quorate-sidecar -p quorate-cli -p quorate-harness --bins'
+
+dashboard: with-operator ## serves the dashboard with sample objects; a reload shows changes of cli/web
+	@$(DASHBOARD) serve.js
+
+dashboard-trace: with-operator ## measures the dashboard's updates with 500 pods, by Chromium's trace
+	@$(DASHBOARD) trace.js
+
+dashboard-pictures: with-operator ## takes the pictures of docs/dashboard.md
+	@$(DASHBOARD) pictures.js
 
 readers: restored ## writes hostile values in all formats, and prints how many each reader gets right: PyYAML, SnakeYAML, kubelet …
 	@$(CARGO) test --quiet -p quorate-resolve --test it readers:: -- --nocapture --test-threads 1

@@ -106,6 +106,7 @@ async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) -> R
         Command::Undo(options) => rollback::undo(of_config(&options.name), options).await,
         Command::Import(options) => import::run(cluster, printer, options).await,
         Command::Adopt(options) => adopt::run(cluster, printer, options).await,
+        Command::Dashboard(args) => commands::dashboard::run(cluster, &options.target, args).await,
         Command::Check => check::run(cluster, printer).await,
         Command::Unpin(options) => rollback::unpin(of_config(&options.name), options.follow).await,
         Command::Promote(options) => {

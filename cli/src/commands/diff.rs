@@ -90,22 +90,32 @@ pub async fn run(target: ConfigTarget<'_>, options: &options::DiffArgs) -> Resul
         printer,
         name,
     } = target;
-    let config = cluster.config(name).await?;
     let to = options.to.unwrap_or(Side::Current);
     let from = options.from.unwrap_or(if to == Side::Candidate {
         Side::Current
     } else {
         Side::Previous
     });
-    let newer = read(cluster, &config, to, None).await?;
-    let older = read(cluster, &config, from, Some(newer.revision)).await?;
-    let difference = compare(&config, &older, &newer);
+    let difference = fetch(cluster, name, from, to).await?;
     printer.print(&difference, |style| text(style, &difference))?;
     Ok(if options.exit_code && !difference.same {
         Exit::Different
     } else {
         Exit::Ok
     })
+}
+
+/// Reads two revisions, and compares them.
+pub(super) async fn fetch(
+    cluster: &Cluster,
+    name: &str,
+    from: Side,
+    to: Side,
+) -> Result<RevisionDiff> {
+    let config = cluster.config(name).await?;
+    let newer = read(cluster, &config, to, None).await?;
+    let older = read(cluster, &config, from, Some(newer.revision)).await?;
+    Ok(compare(&config, &older, &newer))
 }
 
 /// Reads one side. [`Side::Previous`] is the revision before `before`, the newer side.

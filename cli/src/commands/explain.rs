@@ -87,10 +87,7 @@ pub struct ExplainedKey {
 pub async fn run(cluster: &Cluster, printer: Printer, options: &options::ExplainArgs) -> Result {
     let prefix = pointer::tokens(options.key.as_deref().unwrap_or_default())
         .map_err(|error| CliError::new(error.to_string()))?;
-    let config = cluster.config(&options.name).await?;
-    let head = head(cluster, &config).await;
-    let sources = sources::fetch_all(cluster, &config).await;
-    let explanation = explain(&config, head, sources, &pointer::of(&prefix))?;
+    let explanation = fetch(cluster, &options.name, &pointer::of(&prefix)).await?;
     if explanation.keys.is_empty() {
         return Err(CliError::not_found(format!(
             "DistributedConfig {}/{} has no value at {}",
@@ -104,6 +101,14 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &options::Explain
     }
     printer.print(&explanation, |style| text(style, &explanation))?;
     Ok(Exit::Ok)
+}
+
+/// Explains the values below a JSON pointer.
+pub(super) async fn fetch(cluster: &Cluster, name: &str, prefix: &str) -> Result<Explanation> {
+    let config = cluster.config(name).await?;
+    let head = head(cluster, &config).await;
+    let sources = sources::fetch_all(cluster, &config).await;
+    explain(&config, head, sources, prefix)
 }
 
 async fn head(cluster: &Cluster, config: &DistributedConfig) -> Result<Option<Head>> {

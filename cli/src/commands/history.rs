@@ -63,7 +63,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, name: &str) -> Result {
     Ok(Exit::Ok)
 }
 
-fn summarize(config: &DistributedConfig, head: &HeadAnnotations) -> History {
+pub(super) fn summarize(config: &DistributedConfig, head: &HeadAnnotations) -> History {
     let status = config.status.clone().unwrap_or_default();
     let rolled_back = head.rollout_state.rolled_back.clone();
     let marks = |revision: i64, hash: &str| {

@@ -5,6 +5,7 @@ pub mod check;
 pub mod cluster_quorum;
 pub mod completion;
 pub mod counter;
+pub mod dashboard;
 pub mod diff;
 pub mod explain;
 pub mod history;

@@ -83,6 +83,8 @@ pub enum Command {
     History(ConfigArgs),
     /// Compare two revisions, or preview manifests. Files with values from Secrets are never shown.
     Diff(DiffArgs),
+    /// Serve a live view of configs, rollouts, locks, counters and queues to your browser.
+    Dashboard(DashboardArgs),
     /// Publish the content of an earlier revision again, and pin the config to it (spec.pin).
     Rollback(RollbackArgs),
     /// Take the last change back: abort its rollout, or roll back if it is published.
@@ -208,6 +210,18 @@ pub struct StatusArgs {
     /// progress.
     #[arg(long, conflicts_with = "watch")]
     pub exit_code: bool,
+}
+
+/// Arguments of dashboard.
+#[derive(Args, Clone, Debug)]
+pub struct DashboardArgs {
+    /// Show all namespaces.
+    #[arg(short = 'A', long)]
+    pub all_namespaces: bool,
+
+    /// Port on 127.0.0.1; by default a free one.
+    #[arg(long)]
+    pub port: Option<u16>,
 }
 
 /// How long to follow a rollout.

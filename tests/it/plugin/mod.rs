@@ -1,6 +1,7 @@
 //! The plugin beside the real kubectl, on a control plane with the whole chart and an operator.
 
 mod check;
+mod dashboard;
 mod dry_run;
 mod flags;
 mod gitops;

@@ -3,7 +3,7 @@
 mod admission;
 mod clocks;
 mod crds;
-mod rights;
+pub(super) mod rights;
 
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;

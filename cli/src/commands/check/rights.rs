@@ -88,7 +88,8 @@ async fn lacking(
     Ok((!lacking.is_empty()).then(|| lacking.join(", ")))
 }
 
-async fn is_allowed(
+/// Asks whether an operator has a right or, without one, the user.
+pub async fn is_allowed(
     cluster: &Cluster,
     attributes: ResourceAttributes,
     operator: Option<&Operator>,

@@ -5,7 +5,7 @@ pub mod guardian;
 mod platform;
 mod release;
 pub mod run;
-mod show;
+pub(super) mod show;
 mod signals;
 pub mod terminal;
 mod termination;

@@ -138,7 +138,7 @@ fn read_lock(lease: &Lease, now: Timestamp) -> Option<LockView> {
 }
 
 impl LockView {
-    fn of(lease: &Lease, state: &LockState, now: Timestamp) -> Self {
+    pub(crate) fn of(lease: &Lease, state: &LockState, now: Timestamp) -> Self {
         let claim = |claim: &Claim, renewals: Option<u64>| ClaimView {
             claim: claim.id.clone(),
             identity: claim.identity.clone(),

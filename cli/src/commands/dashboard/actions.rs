@@ -1,0 +1,209 @@
+//! The buttons. A command is offered if it would change the config, and the user may run it.
+
+use k8s_openapi::api::authorization::v1::ResourceAttributes;
+use quorate_client::ApiError;
+use quorate_crds::{DistributedConfig, head::hex, names};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use crate::{
+    cluster::{Cluster, call},
+    commands::{
+        check::rights::is_allowed,
+        rollback::{pin_intent, unpin_intent},
+        rollout_control::{
+            ControlAction, control_intent, pause_intent, resume_intent, retry_intent, rolled_back,
+        },
+    },
+    exit::{CliError, Result},
+    intent::Intent,
+    patch::{PatchPlan, patch_config},
+    revision_store::{HeadAnnotations, head_annotations},
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Action {
+    Resume,
+    Promote,
+    ForcePromote,
+    Retry,
+    Unpin,
+    Pause,
+    Abort,
+    Rollback,
+}
+
+impl Action {
+    const ALL: [Self; 8] = [
+        Self::Resume,
+        Self::Promote,
+        Self::ForcePromote,
+        Self::Retry,
+        Self::Unpin,
+        Self::Pause,
+        Self::Abort,
+        Self::Rollback,
+    ];
+
+    fn intent(
+        self,
+        config: &DistributedConfig,
+        head: &HeadAnnotations,
+        to: Option<i64>,
+    ) -> Result<Intent> {
+        match self {
+            Self::Resume => Ok(resume_intent(config)),
+            Self::Promote => control_intent(config, ControlAction::Promote),
+            Self::ForcePromote => control_intent(config, ControlAction::ForcePromote),
+            Self::Retry => rolled_back(config, head).map(retry_intent),
+            Self::Unpin => Ok(unpin_intent()),
+            Self::Pause => Ok(pause_intent()),
+            Self::Abort => control_intent(config, ControlAction::Abort),
+            Self::Rollback => pin_intent(config, to),
+        }
+    }
+}
+
+/// The user's rights on one config. They only hide buttons: the API server decides on each change.
+#[derive(Clone, Copy, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Rights {
+    patch: bool,
+    resume: bool,
+    pub get_head: bool,
+}
+
+impl Rights {
+    pub async fn review(cluster: &Cluster, name: &str) -> std::result::Result<Self, ApiError> {
+        let may = |verb: &str, (group, resource, name): (&str, &str, &str)| {
+            let attributes = ResourceAttributes {
+                namespace: Some(cluster.namespace.clone()),
+                group: Some(group.into()),
+                resource: Some(resource.into()),
+                name: Some(name.into()),
+                verb: Some(verb.into()),
+                ..ResourceAttributes::default()
+            };
+            call(
+                "review access",
+                Box::pin(is_allowed(cluster, attributes, None)),
+            )
+        };
+        let (config, head) = (
+            ("quorate.io", "distributedconfigs", name),
+            names::head_name(name),
+        );
+        let (patch, resume, get_head) = tokio::try_join!(
+            may("patch", config),
+            may("resume", config),
+            may("get", ("", "secrets", &head)),
+        )?;
+        Ok(Self {
+            patch,
+            resume,
+            get_head,
+        })
+    }
+
+    /// Follows RBAC, and the chart's policies `pauses` and `references`.
+    fn allow(self, config: &DistributedConfig, patch: &Value) -> bool {
+        let mut steps = config
+            .spec
+            .rollout
+            .iter()
+            .flat_map(|rollout| &rollout.steps);
+        let approves = steps.any(|step| step.pause.is_some())
+            && [names::RESUME, names::PROMOTE, names::FORCE_PROMOTE]
+                .iter()
+                .any(|command| patch["metadata"]["annotations"][command].is_string());
+        let pins = patch["spec"]["pin"].is_object();
+        self.patch && (self.resume || !approves) && (self.get_head || !pins)
+    }
+}
+
+/// A button.
+#[derive(Serialize)]
+pub struct Offer {
+    request: Confirmed,
+    revision: Option<i64>,
+    effect: String,
+}
+
+/// The request that a button sends after its confirmation.
+#[derive(Serialize, Deserialize)]
+pub struct Confirmed {
+    action: Action,
+    /// The `--to` of a rollback.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    to: Option<i64>,
+    fingerprint: String,
+}
+
+pub fn offers(config: &DistributedConfig, head: &HeadAnnotations, rights: Rights) -> Vec<Offer> {
+    let earlier = config.status.iter().flat_map(|status| {
+        status
+            .history
+            .iter()
+            .filter(|entry| Some(&entry.hash) != status.hash.as_ref())
+    });
+    let rollbacks = earlier.map(|entry| (Action::Rollback, Some(entry.revision)));
+    let offer = |(action, to): (Action, Option<i64>)| {
+        let intent = action.intent(config, head, to).ok()?;
+        let PatchPlan::Merge(patch) = (intent.plan)(config).ok()? else {
+            return None;
+        };
+        rights.allow(config, &patch).then(|| Offer {
+            request: Confirmed {
+                action,
+                to,
+                fingerprint: fingerprint(config, &patch),
+            },
+            revision: intent.revision,
+            effect: (intent.effect)(config),
+        })
+    };
+    let all = Action::ALL.into_iter().map(|action| (action, None));
+    all.chain(rollbacks).filter_map(offer).collect()
+}
+
+/// Identifies what a person confirms: this patch of this config, with these revisions. A dialog may
+/// stay open for hours.
+fn fingerprint(config: &DistributedConfig, patch: &Value) -> String {
+    let revisions = config.status.as_ref().map(|status| {
+        (
+            status.revision,
+            status
+                .candidate
+                .as_ref()
+                .map(|candidate| candidate.revision),
+        )
+    });
+    hex(&Sha256::digest(
+        json!([config.metadata.uid, revisions, patch]).to_string(),
+    ))
+}
+
+/// Makes the change if it is still the confirmed one, and returns its effect.
+pub async fn apply(cluster: &Cluster, name: &str, confirmed: &Confirmed) -> Result<String> {
+    let config = cluster.config(name).await?;
+    let head = match confirmed.action {
+        Action::Retry => head_annotations(cluster, name).await?.unwrap_or_default(),
+        _ => HeadAnnotations::default(),
+    };
+    let intent = confirmed.action.intent(&config, &head, confirmed.to)?;
+    let plan = |config: &DistributedConfig| match (intent.plan)(config)? {
+        PatchPlan::Merge(patch) if fingerprint(config, &patch) != confirmed.fingerprint => {
+            Err(CliError::failed(format!(
+                "DistributedConfig {}/{name} has changed meanwhile: check it, then try again",
+                cluster.namespace
+            )))
+        }
+        plan => Ok(plan),
+    };
+    Ok(match patch_config(cluster, name, plan).await? {
+        (config, true) => (intent.effect)(&config),
+        (_, false) => "no change: the config already has this setting".to_owned(),
+    })
+}

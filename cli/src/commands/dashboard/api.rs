@@ -1,0 +1,161 @@
+//! The routes that need the token. None passes a path or a body on to the API server.
+
+use std::sync::Arc;
+
+use axum::{
+    Router,
+    extract::{FromRequestParts, Path, Query, State},
+    response::{IntoResponse, Response},
+    routing::{get, post},
+};
+use http::{StatusCode, request::Parts};
+use k8s_openapi::{NamespaceResourceScope, api::authentication::v1::SelfSubjectReview};
+use kube::{Api, Resource, api::PostParams};
+use quorate_coordination::lock::object_name;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{actions, config::ConfigPage, lists, live};
+use crate::{
+    cluster::{Cluster, call},
+    commands::{diff, explain},
+    exit::{CliError, Exit, Result},
+};
+
+/// The cluster and the namespaces that the dashboard shows.
+pub struct Scope {
+    pub cluster: Cluster,
+    pub all_namespaces: bool,
+    /// Host and port of the API server.
+    pub server: Option<String>,
+}
+
+type Scoped = State<Arc<Scope>>;
+
+impl Scope {
+    fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(&self) -> Api<K> {
+        let client = self.cluster.client.clone();
+        if self.all_namespaces {
+            Api::all(client)
+        } else {
+            Api::namespaced(client, &self.cluster.namespace)
+        }
+    }
+}
+
+pub fn routes(scope: Arc<Scope>) -> Router {
+    let configs = |scope: Scoped| async move { live::respond(lists::configs(scope.api())) };
+    let locks = |scope: Scoped| async move { live::respond(lists::locks(scope.api())) };
+    let counters = |scope: Scoped| async move { live::respond(lists::counters(scope.api())) };
+    let queues = |scope: Scoped| async move { live::respond(lists::queues(scope.api())) };
+    let config =
+        |Named(cluster, name)| async move { live::respond(ConfigPage::new(cluster, name)) };
+    Router::new()
+        .route("/api/session", get(session))
+        .route("/api/ping", get(ping))
+        .route("/api/locks", get(locks))
+        .route("/api/counters", get(counters))
+        .route("/api/queues", get(queues))
+        .route("/api/configs", get(configs))
+        .route("/api/configs/{namespace}/{name}", get(config))
+        .route("/api/configs/{namespace}/{name}/values", get(values))
+        .route("/api/configs/{namespace}/{name}/diff", get(compare))
+        .route("/api/configs/{namespace}/{name}/actions", post(act))
+        .with_state(scope)
+}
+
+/// The config that a path names, within the scope.
+struct Named(Cluster, String);
+
+impl FromRequestParts<Arc<Scope>> for Named {
+    type Rejection = CliError;
+
+    async fn from_request_parts(parts: &mut Parts, scope: &Arc<Scope>) -> Result<Self> {
+        let Path((namespace, name)) = Path::<(String, String)>::from_request_parts(parts, scope)
+            .await
+            .map_err(|error| CliError::not_found(error.body_text()))?;
+        // Both become parts of paths and selectors.
+        if object_name(&namespace).and(object_name(&name)).is_err() {
+            return Err(CliError::not_found("this is not the name of a config"));
+        }
+        if !scope.all_namespaces && namespace != scope.cluster.namespace {
+            return Err(CliError::not_found(format!(
+                "this dashboard does not show namespace {namespace}: start one with -n or -A"
+            )));
+        }
+        Ok(Self(
+            Cluster {
+                namespace,
+                ..scope.cluster.clone()
+            },
+            name,
+        ))
+    }
+}
+
+impl IntoResponse for CliError {
+    fn into_response(self) -> Response {
+        let status = match self.exit {
+            Exit::NotFound => StatusCode::NOT_FOUND,
+            Exit::Failed => StatusCode::CONFLICT,
+            _ => StatusCode::BAD_GATEWAY,
+        };
+        (status, self.message).into_response()
+    }
+}
+
+fn respond(document: &Value) -> Response {
+    ([("content-type", "application/json")], document.to_string()).into_response()
+}
+
+async fn session(scope: Scoped) -> Response {
+    let (reviews, params) = (
+        Api::all(scope.cluster.client.clone()),
+        PostParams::default(),
+    );
+    let review = SelfSubjectReview::default();
+    let review = call("review the user", reviews.create(&params, &review)).await;
+    respond(&json!({
+        "server": scope.server,
+        "user": review.ok().and_then(|review| review.status?.user_info?.username),
+        "namespace": (!scope.all_namespaces).then_some(&scope.cluster.namespace),
+    }))
+}
+
+/// A watch takes minutes to notice a connection that has gone silent.
+async fn ping(scope: Scoped) -> Response {
+    let version = scope.cluster.client.apiserver_version();
+    let error = call("reach the API server", version).await.err();
+    let problem = error.map(|error| format!("this page may be out of date: {error}"));
+    respond(&json!({"problem": problem}))
+}
+
+async fn values(Named(cluster, name): Named) -> Result<Response> {
+    let mut explanation = Box::pin(explain::fetch(&cluster, &name, "")).await?;
+    // As text, since JavaScript rounds large integers.
+    for value in explanation.keys.iter_mut().flat_map(|key| &mut key.value) {
+        *value = value.to_string().into();
+    }
+    Ok(respond(&json!(explanation)))
+}
+
+#[derive(Deserialize)]
+struct Sides {
+    from: String,
+    to: String,
+}
+
+async fn compare(Named(cluster, name): Named, sides: Query<Sides>) -> Result<Response> {
+    let side = |text: &str| text.parse().map_err(CliError::not_found);
+    let (from, to) = (side(&sides.from)?, side(&sides.to)?);
+    let difference = Box::pin(diff::fetch(&cluster, &name, from, to)).await?;
+    Ok(respond(&json!(difference)))
+}
+
+async fn act(
+    Named(cluster, name): Named,
+    confirmed: Query<actions::Confirmed>,
+) -> Result<Response> {
+    let effect = Box::pin(actions::apply(&cluster, &name, &confirmed)).await?;
+    Ok(respond(&json!({"effect": effect})))
+}

@@ -1,0 +1,198 @@
+//! The page of one config.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Node;
+use kube::{
+    Api, ResourceExt,
+    api::ListParams,
+    core::{PartialObjectMeta, Selector},
+};
+use quorate_crds::{ConfigReplicaSpec, DistributedConfig, Gate, Span, ZONE_LABEL, names};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::{
+    actions::{Rights, offers},
+    live::Page,
+    mirror::Mirror,
+    pods::{self, PodRow},
+};
+use crate::{
+    cluster::Cluster,
+    commands::{history, status::StatusDetail},
+    exit::Result,
+    revision_store::{HeadAnnotations, head_annotations},
+};
+
+/// Rights cannot be watched.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(30);
+
+pub struct ConfigPage {
+    cluster: Cluster,
+    name: String,
+    config: Mirror<DistributedConfig>,
+    reports: Mirror<ConfigReplicaSpec>,
+    pods: Mirror<PodRow>,
+    /// The selector of `pods`.
+    selector: Option<Selector>,
+    /// The zone of each node. It is optional, since few users may list nodes.
+    zones: Mirror<(String, String)>,
+    watches_nodes: bool,
+    rights: Rights,
+    next_review: Instant,
+    head: HeadAnnotations,
+    /// The version of the config for which `head` was read. A watch would need more than `get`.
+    head_read_for: Option<String>,
+}
+
+impl ConfigPage {
+    pub fn new(cluster: Cluster, name: String) -> Self {
+        let named = ListParams::default().fields(&format!("metadata.name={name}"));
+        let labelled = ListParams::default().labels(&format!("{}={name}", names::LABEL_CONFIG));
+        Self {
+            config: Mirror::watch(cluster.configs(), named, |config| Some(Ok(config))),
+            reports: Mirror::watch(cluster.replicas(), labelled, |report| Some(Ok(report.spec))),
+            pods: Mirror::empty(),
+            selector: None,
+            zones: Mirror::empty(),
+            watches_nodes: false,
+            rights: Rights::default(),
+            next_review: Instant::now(),
+            head: HeadAnnotations::default(),
+            head_read_for: None,
+            cluster,
+            name,
+        }
+    }
+
+    fn watch_pods(&mut self, config: &DistributedConfig) {
+        let selector = Selector::try_from(config.spec.selector.clone().unwrap_or_default()).ok();
+        if selector != self.selector {
+            self.pods = selector.as_ref().map_or_else(Mirror::empty, |selector| {
+                let api = Api::namespaced(self.cluster.client.clone(), &self.cluster.namespace);
+                let (params, name) = (
+                    ListParams::default().labels_from(selector),
+                    self.name.clone(),
+                );
+                Mirror::watch(api, params, move |pod| Some(Ok(PodRow::of(&pod, &name))))
+            });
+            self.selector = selector;
+        }
+        if !self.watches_nodes && self.pods.views().any(PodRow::lacks_zone) {
+            let zone = |node: PartialObjectMeta<Node>| {
+                Some(Ok((
+                    node.name_any(),
+                    node.labels().get(ZONE_LABEL)?.clone(),
+                )))
+            };
+            let params = ListParams::default().labels(ZONE_LABEL);
+            self.zones = Mirror::watch(Api::all(self.cluster.client.clone()), params, zone);
+            self.watches_nodes = true;
+        }
+    }
+
+    async fn read_unwatched(&mut self, version: Option<String>) -> Result<()> {
+        if self.next_review <= Instant::now() {
+            self.rights = Rights::review(&self.cluster, &self.name).await?;
+            (self.next_review, self.head_read_for) = (Instant::now() + REVIEW_INTERVAL, None);
+        }
+        if !self.rights.get_head {
+            self.head = HeadAnnotations::default();
+        } else if self.head_read_for != version {
+            self.head = head_annotations(&self.cluster, &self.name)
+                .await?
+                .unwrap_or_default();
+            self.head_read_for = version;
+        }
+        Ok(())
+    }
+}
+
+impl Page for ConfigPage {
+    async fn advance(&mut self) {
+        tokio::select! {
+            () = self.config.advance() => {}
+            () = self.reports.advance() => {}
+            () = self.pods.advance() => {}
+            () = self.zones.advance() => {}
+        }
+    }
+
+    async fn document(&mut self) -> Option<Value> {
+        let Some(config) = self.config.views().next().cloned() else {
+            return self
+                .config
+                .is_settled()
+                .then(|| json!({"problems": self.config.problems()}));
+        };
+        self.watch_pods(&config);
+        if !(self.reports.is_settled() && self.pods.is_settled()) {
+            return None;
+        }
+        let read = Box::pin(self.read_unwatched(config.resource_version())).await;
+        let mut problems = [
+            self.config.problems(),
+            self.reports.problems(),
+            self.pods.problems(),
+        ]
+        .concat();
+        problems.extend(read.err().map(|error| error.message));
+        let detail = StatusDetail::of(&config, &self.head, &[]);
+        let mut status = json!(detail);
+        status["phase"] = detail.status.phase().into();
+        let zones = self.zones.views().cloned().collect();
+        Some(json!({
+            "status": status,
+            "generation": config.metadata.generation,
+            "rollout": rollout(&config),
+            "pods": pods::rows(&config, self.pods.views(), self.reports.views(), &zones),
+            "history": history::summarize(&config, &self.head).revisions,
+            "rights": self.rights,
+            "offers": offers(&config, &self.head, self.rights),
+            "problems": problems,
+        }))
+    }
+}
+
+/// Returns the rules of the rollout, with times in seconds.
+fn rollout(config: &DistributedConfig) -> Value {
+    let rules = config.spec.rollout.clone().unwrap_or_default();
+    let status = config.status.as_ref();
+    let voters = status.and_then(|status| status.candidate.as_ref()?.total.try_into().ok());
+    let quorum = rules.quorum.unwrap_or_default();
+    let steps = rules.steps.iter().map(|step| {
+        let selector = step
+            .selector
+            .clone()
+            .and_then(|it| Selector::try_from(it).ok());
+        let selector = Vec::from_iter(selector.as_ref().map(Selector::to_string));
+        let among = [selector, step.zones.clone(), step.nodes.clone()].concat();
+        json!({
+            "pods": step.pods, "among": among, "pause": step.pause.is_some(),
+            "bakeTime": step.bake_time.map(Span::seconds),
+        })
+    });
+    json!({
+        "strategy": rules.strategy,
+        "quorum": quorum,
+        "votesNeeded": voters.map(|voters| quorum.needed(voters)),
+        "steps": steps.collect::<Value>(),
+        "gates": rules.gates.iter().map(gate).collect::<Value>(),
+        "bakeTime": rules.bake_time.map(Span::seconds),
+        "bakingSince": status.map(|status| &status.baking_since),
+    })
+}
+
+/// Leaves out addresses, which may have credentials in them.
+fn gate(gate: &Gate) -> Value {
+    let query = gate.prometheus.as_ref();
+    json!({
+        "name": gate.name,
+        "podsReady": gate.pods_ready.is_some(),
+        "query": query.map(|query| &query.query),
+        "min": query.map(|query| query.min),
+        "max": query.map(|query| query.max),
+        "failureLimit": gate.failure_limit.unwrap_or_default(),
+    })
+}

@@ -1,0 +1,184 @@
+//! Joins the pods of a config with their reports: who runs what, and where. Pure.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+use quorate_crds::{ConfigReplicaSpec, DistributedConfig, ReplicaState, ZONE_LABEL, names};
+use serde::Serialize;
+
+/// The state of a pod. Those that need attention come first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+enum PodState {
+    Rejected,
+    Stale,
+    Orphaned,
+    /// Runs neither the published revision nor the candidate.
+    Outdated,
+    /// Has no report that this version can read.
+    #[default]
+    Silent,
+    Canary,
+    Staged,
+    Pinned,
+    Applied,
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct PodRow {
+    uid: String,
+    name: String,
+    state: PodState,
+    node: Option<String>,
+    zone: Option<String>,
+    /// The name of the controller.
+    owner: Option<String>,
+    running: Option<i64>,
+    /// The revision that `message` is about.
+    revision: Option<i64>,
+    message: Option<String>,
+    since: Option<Timestamp>,
+    #[serde(skip)]
+    has_ended: bool,
+}
+
+impl PodRow {
+    /// Returns the row of a pod that has not reported.
+    pub fn of(pod: &Pod, config: &str) -> Self {
+        let pin = pod.annotations().get(&names::pin(config));
+        let pinned = pin.and_then(|pin| names::pinned_revision(pin));
+        let owner = pod
+            .owner_references()
+            .iter()
+            .find(|owner| owner.controller == Some(true));
+        let phase = pod
+            .status
+            .as_ref()
+            .and_then(|status| status.phase.as_deref());
+        Self {
+            uid: pod.uid().unwrap_or_default(),
+            name: pod.name_any(),
+            state: pinned.map_or(PodState::Silent, |_| PodState::Pinned),
+            node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
+            zone: pod.labels().get(ZONE_LABEL).cloned(),
+            owner: owner.map(|owner| owner.name.clone()),
+            running: pinned,
+            has_ended: matches!(phase, Some("Succeeded" | "Failed")),
+            ..Self::default()
+        }
+    }
+
+    /// Whether only the node can tell the zone, as before Kubernetes 1.35.
+    pub const fn lacks_zone(&self) -> bool {
+        self.node.is_some() && self.zone.is_none()
+    }
+}
+
+/// Returns a row for each living pod that the config selects, or that reports or pins it.
+pub fn rows<'a>(
+    config: &DistributedConfig,
+    pods: impl Iterator<Item = &'a PodRow>,
+    reports: impl Iterator<Item = &'a ConfigReplicaSpec>,
+    zones: &BTreeMap<String, String>,
+) -> Vec<PodRow> {
+    let mut silent: BTreeMap<_, _> = pods.map(|pod| (&pod.uid, pod)).collect();
+    let reported = reports.map(|report| {
+        let pod = silent.remove(&report.pod_uid).cloned().unwrap_or_default();
+        PodRow {
+            uid: report.pod_uid.clone(),
+            name: report.pod.clone(),
+            state: state(config, report),
+            node: pod.node.or_else(|| report.node.clone()),
+            running: report.running_revision,
+            revision: report.revision,
+            message: report.message.clone(),
+            since: Some(report.since.0),
+            ..pod
+        }
+    });
+    let mut rows: Vec<_> = reported.collect();
+    let reads = |pod: &&PodRow| config.spec.selector.is_some() || pod.state == PodState::Pinned;
+    rows.extend(silent.into_values().filter(reads).cloned());
+    rows.retain(|row| !row.has_ended);
+    for row in rows.iter_mut().filter(|row| row.lacks_zone()) {
+        row.zone = row.node.as_ref().and_then(|node| zones.get(node)).cloned();
+    }
+    rows.sort_by(|a, b| (a.state, &a.name).cmp(&(b.state, &b.name)));
+    rows
+}
+
+fn state(config: &DistributedConfig, report: &ConfigReplicaSpec) -> PodState {
+    let status = config.status.as_ref();
+    let published = status.and_then(|status| status.revision);
+    let candidate = status.and_then(|status| Some(status.candidate.as_ref()?.revision));
+    let runs = |revision: Option<i64>| revision.is_some() && revision == report.running_revision;
+    match report.state {
+        ReplicaState::Rejected => PodState::Rejected,
+        ReplicaState::Stale => PodState::Stale,
+        ReplicaState::Orphaned => PodState::Orphaned,
+        ReplicaState::Unknown => PodState::Silent,
+        ReplicaState::Staged if report.revision == candidate => PodState::Staged,
+        _ if runs(published) => PodState::Applied,
+        _ if runs(candidate) => PodState::Canary,
+        _ => PodState::Outdated,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::{candidate, config, replica};
+
+    #[test]
+    fn pods_that_need_attention_come_first() {
+        let mut config = config();
+        config.status.as_mut().unwrap().candidate = Some(candidate());
+        let reports = [
+            ("applied", ReplicaState::Applied, 3),
+            ("canary", ReplicaState::Applied, 4),
+            ("ended", ReplicaState::Applied, 1),
+            ("outdated", ReplicaState::Applied, 2),
+            ("rejected", ReplicaState::Rejected, 3),
+            ("stale", ReplicaState::Stale, 3),
+        ]
+        .map(|(pod, state, running)| ConfigReplicaSpec {
+            running_revision: Some(running),
+            ..replica(pod, state, None).spec
+        });
+        let pods = [
+            ("ended", "Failed", ""),
+            ("pinned", "Running", "2"),
+            ("silent", "Running", ""),
+        ]
+        .map(|(name, phase, pin)| {
+            let pod = json!({"status": {"phase": phase}, "metadata": {
+                "name": name, "uid": format!("{name}-uid"), "annotations": {names::pin("web"): pin}
+            }});
+            PodRow::of(&serde_json::from_value(pod).unwrap(), "web")
+        });
+        let order = |config: &DistributedConfig| {
+            let rows = rows(config, pods.iter(), reports.iter(), &BTreeMap::new());
+            assert!(
+                rows.iter().all(|row| json!(row.state) == row.name),
+                "{rows:?}"
+            );
+            rows.into_iter()
+                .map(|row| row.name)
+                .collect::<Vec<_>>()
+                .join(" ")
+        };
+        assert_eq!(
+            order(&config),
+            "rejected stale outdated canary pinned applied"
+        );
+        config.spec.selector.get_or_insert_default();
+        assert_eq!(
+            order(&config),
+            "rejected stale outdated silent canary pinned applied"
+        );
+    }
+}

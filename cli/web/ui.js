@@ -1,0 +1,182 @@
+// The parts that views share. Templates give elements and text nodes, and never parse data as HTML.
+
+import { useListened, useLive } from "./api.js";
+import { useState } from "./vendor/hooks.js";
+import htm from "./vendor/htm.js";
+import { h } from "./vendor/preact.js";
+
+export const html = htm.bind(h);
+
+const ICONS = {
+  configs: "M12 3 3 8l9 5 9-5zM3 12.5l9 5 9-5M3 17l9 5 9-5",
+  locks: "M5 11h14v10H5zM8 11V7a4 4 0 0 1 8 0v4",
+  counters: "M4 9h17M3 15h17M10 3 8 21M16 3l-2 18",
+  queues: "M4 6v12M9 6v12M14 12h8M18 8l4 4-4 4",
+  check: "m5 13 5 5 9-11",
+  alert: "M12 3 2 21h20zM12 10v5M12 18v.01",
+  flag: "M6 21V4h13l-3 5 3 5H6",
+  chevron: "m9 6 6 6-6 6",
+};
+
+export const Icon = ({ name }) =>
+  html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${ICONS[name]} /></svg>`;
+
+const numbers = new Intl.NumberFormat("en");
+export const number = (value) => numbers.format(BigInt(value));
+export const count = (amount, noun) => `${number(amount)} ${noun}${amount === 1 ? "" : "s"}`;
+export const shortHash = (hash) => hash?.replace("sha256:", "").slice(0, 12);
+
+/** Shows a message of plugin or operator as a sentence, with `code` in its own font. */
+export const sentence = (text = "") =>
+  text
+    .replace(/^[a-z](?=[a-z]*[ :])/, (letter) => letter.toUpperCase())
+    .split(/`([^`]+)`/)
+    .map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
+
+export function duration(seconds, precision = 2) {
+  const amounts = [seconds / 86400, (seconds / 3600) % 24, (seconds / 60) % 60, seconds % 60];
+  const parts = amounts.map((amount, unit) => amount >= 1 && Math.floor(amount) + "dhms"[unit]);
+  return parts.filter(Boolean).slice(0, precision).join(" ") || "0s";
+}
+
+// One clock for all components, so that they change in the same frame.
+setInterval(() => dispatchEvent(new Event("tick")), 1000);
+
+/** Draws the component again whenever time changes what `read` returns. */
+export const useClock = (read) => useListened("tick", read);
+
+export const secondsSince = (time) => Math.max(0, Date.now() - Date.parse(time)) / 1000;
+
+export function Ago({ time }) {
+  const text = useClock(() => {
+    const seconds = secondsSince(time);
+    return seconds < 5 ? "just now" : `${duration(seconds - (seconds % 5), 1)} ago`;
+  });
+  return time && html`<time datetime=${time} title=${time}>${text}</time>`;
+}
+
+export const Badge = ({ tone = "plain", children }) =>
+  html`<span class="badge ${tone}">${children}</span>`;
+
+export function Phase({ status: { phase, outcome } }) {
+  const isHeld = ["Paused", "Suspended", "Pinned"].includes(phase) && outcome !== "Failed";
+  const tone = isHeld ? "warn" : { Ready: "good", InProgress: "busy", Failed: "bad" }[outcome];
+  return html`
+    <span class="badge phase ${tone}">${phase === "RolledBack" ? "Rolled back" : phase}</span>
+  `;
+}
+
+/** Draws amounts by their tone. The same numbers must stand beside it as text. */
+export function Bar({ parts, total }) {
+  const part = ([tone, amount]) =>
+    amount > 0 && html`<i class=${tone} style=${{ width: `${(100 * amount) / total}%` }} />`;
+  return html`<span class="bar">${Object.entries(parts).map(part)}</span>`;
+}
+
+export const Card = ({ title, aside, children }) => html`
+  <section class="card">
+    <header>
+      <h2>${title}</h2>
+      ${aside}
+    </header>
+    ${children}
+  </section>
+`;
+
+export const Stat = ({ label, tone = "", note, children }) => html`
+  <div class="card stat ${tone}">
+    <dt>${label}</dt>
+    <dd class="figure">${children}</dd>
+    ${note && html`<dd class="muted">${note}</dd>`}
+  </div>
+`;
+
+export const Notice = ({ tone = "warn", children }) => html`
+  <div class="notice ${tone}">
+    <${Icon} name="alert" />
+    <div>${children}</div>
+  </div>
+`;
+
+export const Problems = ({ problems }) => html`
+  <div role="alert" class="stack problems">
+    ${problems.map((text) => text && html`<${Notice}>${sentence(text)}<//>`)}
+  </div>
+`;
+
+export const Empty = ({ children }) => html`<p class="empty">${children}</p>`;
+
+export const Filter = ({ label, onText }) => html`
+  <input
+    type="search"
+    aria-label=${label}
+    placeholder=${label}
+    onInput=${(event) => onText(event.target.value.trim().toLowerCase())}
+  />
+`;
+
+export const matches = (filter, ...fields) =>
+  !filter || fields.join(" ").toLowerCase().includes(filter);
+
+/** Returns the first items, and a button for more. This bounds the work of an update. */
+export function useFirst(items, size) {
+  const [limit, setLimit] = useState(size);
+  const more =
+    items.length > limit &&
+    html`
+      <p class="more">
+        <span class="muted">${number(limit)} of ${number(items.length)}</span>
+        <button onClick=${() => setLimit(limit * 2)}>Show more</button>
+      </p>
+    `;
+  return [items.slice(0, limit), more];
+}
+
+/** `columns` maps each heading to the function that gives its cell. `id` keeps focus on a row. */
+export function Table({ label, columns, rows, id, size = 50 }) {
+  const [first, more] = useFirst(rows, size);
+  const [head, ...cells] = Object.values(columns);
+  const row = (item) => html`
+    <tr key=${id?.(item)}>
+      <th scope="row">${head(item)}</th>
+      ${cells.map((cell) => html`<td>${cell(item)}</td>`)}
+    </tr>
+  `;
+  const headings = Object.keys(columns).map((name) => html`<th scope="col">${name}</th>`);
+  return html`
+    <div class="scroll" role="group" aria-label=${label} tabindex="0">
+      <table>
+        <thead>
+          <tr>${headings}</tr>
+        </thead>
+        <tbody>${first.map(row)}</tbody>
+      </table>
+    </div>
+    ${more}
+  `;
+}
+
+/** The page of one kind: a live table with a filter. */
+export function ListPage({ kind, lead, columns, summary, order }) {
+  const { data, problems } = useLive(kind);
+  const [filter, setFilter] = useState("");
+  const id = (item) => `${item.namespace}/${item.name}`;
+  const rows = (data?.items ?? []).filter((item) => matches(filter, id(item), item.phase));
+  if (order) rows.sort((a, b) => order(a) - order(b));
+  const none = data ? `There are no ${filter && "such "}${kind}.` : "Loading…";
+  const body = rows.length
+    ? html`<${Table} label=${kind} columns=${columns} rows=${rows} id=${id} />`
+    : !problems.length && html`<${Empty}>${none}<//>`;
+  return html`
+    <header class="title">
+      <div>
+        <h1 class="kind">${kind}</h1>
+        <p class="muted">${lead}</p>
+      </div>
+      <${Filter} label="Filter ${kind}" onText=${setFilter} />
+    </header>
+    <${Problems} problems=${problems} />
+    ${data?.items.length > 0 && summary?.(data.items)}
+    ${body && html`<div class="card">${body}</div>`}
+  `;
+}

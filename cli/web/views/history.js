@@ -1,0 +1,104 @@
+// `history` beside `diff`.
+
+import { useFetched } from "../api.js";
+import { Ago, Badge, Card, Empty, Problems, html, shortHash, useFirst } from "../ui.js";
+import { useState } from "../vendor/hooks.js";
+
+const MARKS = { candidate: "busy", current: "good", pinned: "warn", "rolled-back": "bad" };
+const CHANGES = { added: "good", removed: "bad", changed: "busy" };
+
+export function History({ path, status: { candidate }, history, offers, confirm }) {
+  const entries = candidate ? [{ ...candidate, marks: ["candidate"] }, ...history] : history;
+  const [chosen, choose] = useState({});
+  if (!entries.length) return html`<${Empty}>Nothing is published yet.<//>`;
+  const kept = (revision) => entries.find((entry) => entry.revision === revision)?.revision;
+  const to = kept(chosen.to) ?? entries[0].revision;
+  const from = kept(chosen.from) ?? entries.find(({ revision }) => revision < to)?.revision ?? to;
+  const side = (revision) => (revision === candidate?.revision ? "candidate" : revision);
+  const item = (entry) => html`
+    <li key=${entry.revision}>
+      <button aria-pressed=${entry.revision === to} onClick=${() => choose({ to: entry.revision })}>
+        <${Entry} ...${entry} />
+      </button>
+    </li>
+  `;
+  const option = ({ revision }) => html`<option value=${revision}>revision ${revision}</option>`;
+  const offer = offers.find(({ request }) => request.to === to);
+  const controls = html`
+    <div class="row">
+      <label class="row muted">
+        Compared with
+        <select
+          value=${from}
+          onChange=${(event) => choose({ to, from: Number(event.target.value) })}
+        >
+          ${entries.map(option)}
+        </select>
+      </label>
+      ${
+        offer &&
+        html`<button class="danger" onClick=${() => confirm(offer)}>Roll back to ${to}</button>`
+      }
+    </div>
+  `;
+  return html`
+    <div class="split">
+      <${Card} title="Revisions">
+        <ol class="items revisions">
+          ${entries.map(item)}
+        </ol>
+      <//>
+      <${Card} title="Revision ${to}" aside=${controls}>
+        <${Diff} key="${from} ${to}" path="${path}/diff?from=${side(from)}&to=${side(to)}" />
+      <//>
+    </div>
+  `;
+}
+
+const Entry = ({ revision, marks, hash, time, changedBy, restored }) => html`
+  <span class="row">
+    <strong>Revision ${revision}</strong>
+    ${marks.map((mark) => html`<${Badge} tone=${MARKS[mark]}>${mark}<//>`)}
+  </span>
+  <small>${changedBy}</small>
+  <small>${restored && `restores revision ${restored}`}</small>
+  <small class="row">
+    <code>${shortHash(hash)}</code>
+    <${Ago} time=${time} />
+  </small>
+`;
+
+function Diff({ path }) {
+  const { data, error } = useFetched(path);
+  const note = data ? data.same && "There are no differences." : !error && "Loading…";
+  return html`
+    <div class="body stack">
+      <${Problems} problems=${[error]} />
+      ${
+        note ? html`<${Empty}>${note}<//>` : data?.files.map((file) => html`<${File} ...${file} />`)
+      }
+    </div>
+  `;
+}
+
+function File({ path, change, secret, mode, binary, diff = "" }) {
+  // The first two lines name the file.
+  const [lines, more] = useFirst(diff.split("\n").slice(2, -1), 400);
+  const notes = [
+    secret && "values from a Secret are not shown",
+    mode && `mode ${mode.join(" → ")}`,
+    binary,
+  ];
+  const line = (text) =>
+    html`<${{ "+": "ins", "-": "del", " ": "span" }[text[0]] ?? "small"}>${text}<//>`;
+  return html`
+    <div class="file">
+      <div class="row">
+        <h3><code>${path}</code></h3>
+        <${Badge} tone=${CHANGES[change]}>${change}<//>
+        <small>${notes.filter(Boolean).join(" · ")}</small>
+      </div>
+      ${diff && html`<pre>${lines.map(line)}</pre>`}${more}
+    </div>
+  `;
+}

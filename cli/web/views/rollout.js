@@ -1,0 +1,241 @@
+// A rollout: its steps, gates and pods.
+
+import {
+  Ago,
+  Badge,
+  Bar,
+  Card,
+  Icon,
+  Notice,
+  Stat,
+  Table,
+  count,
+  duration,
+  html,
+  secondsSince,
+  sentence,
+  shortHash,
+  useClock,
+} from "../ui.js";
+import { PodMap } from "./pods.js";
+
+export function Rollout({ status, rollout, pods, history }) {
+  const { candidate, pods: counts } = status;
+  const [last] = history;
+  const author = last?.changedBy?.split(" (")[0];
+  const gates = rollout.gates.map((gate) => ({
+    ...gate,
+    check: status.gates?.find(({ name }) => name === gate.name),
+  }));
+  const table = (title, columns, rows) =>
+    rows?.length > 0 &&
+    html`
+      <${Card} title=${title}><${Table} label=${title} columns=${columns} rows=${rows} /><//>
+    `;
+  return html`
+    <${Attention} ...${status} />
+    <dl class="stats">
+      <${Stat}
+        label="Published revision"
+        note=${html`<code>${shortHash(status.hash)}</code>`}
+      >
+        ${status.revision ?? "None"}
+      <//>
+      <${Stat}
+        label="Candidate"
+        tone=${candidate ? "busy" : "plain"}
+        note=${html`<code>${shortHash(candidate?.hash)}</code>`}
+      >
+        ${candidate?.revision ?? "None"}
+      <//>
+      <${Stat} label="Pods applied" note="the published revision">
+        ${counts?.applied ?? 0}
+        <span> / ${counts?.desired ?? 0}</span>
+      <//>
+      <${Stat} label="Last published" note=${author && `by ${author}`}>
+        ${last ? html`<${Ago} time=${last.time} />` : "Never"}
+      <//>
+    </dl>
+    <${Steps} rollout=${rollout} status=${status} />
+    <${PodMap} pods=${pods} />
+    ${table("Gates", GATES, gates)}
+    ${table("Outputs", OUTPUTS, status.outputs)}
+    ${table("Restarts", RESTARTS, status.restarts)}
+    ${table("Conditions", CONDITIONS, status.conditions)}
+  `;
+}
+
+function Attention({ outcome, phase, message, rolledBack, pinned, suspended, paused }) {
+  const failure =
+    phase === "RolledBack" && rolledBack
+      ? html`
+          <strong>
+            ${`Revision ${rolledBack.revision} was rolled back `}
+            <${Ago} time=${rolledBack.at} />
+          </strong>
+          <p>${sentence(rolledBack.reason)}</p>
+        `
+      : sentence(message);
+  const holds = [
+    pinned && `Pinned to revision ${pinned}: changes of the layers are not published.`,
+    suspended && "Suspended by `spec.suspend`: changes are not published.",
+    paused && "Rollouts are paused until somebody resumes them.",
+  ];
+  return [
+    outcome === "Failed" && html`<${Notice} tone="bad">${failure}<//>`,
+    holds.map((text) => text && html`<${Notice}>${sentence(text)}<//>`),
+  ];
+}
+
+function canaryStage({ pause, pods, among, bakeTime }) {
+  if (pause) return { title: "Pause", note: "until a person resumes", pause };
+  if (among.length) return { title: `${pods ?? "All"} of ${among.join(", ")}`, bakeTime };
+  return {
+    title: typeof pods === "number" ? count(pods, "pod") : `${pods ?? "100%"} of pods`,
+    bakeTime,
+  };
+}
+
+function Steps({ rollout, status: { candidate, phase } }) {
+  const vote = { title: "Vote", note: `quorum: ${rollout.quorum}`, needed: rollout.votesNeeded };
+  const stages = [
+    ...(rollout.strategy === "Quorum" ? [vote] : rollout.steps.map(canaryStage)),
+    {
+      title: "Publish",
+      note: "to all pods",
+      mark: html`<${Icon} name="flag" />`,
+      bakeTime: rollout.bakeTime,
+    },
+  ];
+  const current = rollout.bakingSince ? stages.length : candidate ? (candidate.step ?? 1) : 0;
+  if (stages.length === 1 && !current) return null;
+  const isHeld = ["Paused", "Suspended"].includes(phase);
+  const since = rollout.bakingSince ?? (!isHeld && candidate?.bakingSince);
+  const progress = ({ bakeTime, pause, needed }) => {
+    if (since && bakeTime) return html`<${Bake} since=${since} seconds=${bakeTime} />`;
+    if (pause || !candidate) return null;
+    const { accepted, rejected, total } = candidate;
+    return html`
+      <${Bar} parts=${{ busy: accepted, bad: rejected }} total=${total} />
+      <b>${accepted} of ${total} accepted${needed && `, ${needed} needed`}</b>
+    `;
+  };
+  const step = (stage, index) => {
+    const [isDone, isCurrent] = [index + 1 < current, index + 1 === current];
+    const tone = isDone ? "good" : !isCurrent ? "plain" : isHeld ? "warn" : "busy";
+    const notes = [stage.note, stage.bakeTime && `bake ${duration(stage.bakeTime)}`];
+    return html`
+      <li class=${tone} aria-current=${isCurrent && "step"}>
+        <span class="mark">
+          ${
+            isDone
+              ? html`
+                  <${Icon} name="check" />
+                  <span class="unseen">Done</span>
+                `
+              : (stage.mark ?? index + 1)
+          }
+        </span>
+        <div>
+          <strong>${stage.title}</strong>
+          <small>${notes.filter(Boolean).join(" · ")}</small>
+          ${isCurrent && progress(stage)}
+        </div>
+      </li>
+    `;
+  };
+  const waiting =
+    candidate?.message ?? (current ? "the published revision bakes" : "no rollout is in progress");
+  return html`
+    <${Card}
+      title="${rollout.strategy} rollout"
+      aside=${html`<p class="muted">${sentence(waiting)}</p>`}
+    >
+      <ol class="body steps">
+        ${stages.map(step)}
+      </ol>
+    <//>
+  `;
+}
+
+function Bake({ since, seconds }) {
+  const passed = useClock(() => Math.min(seconds, Math.floor(secondsSince(since))));
+  const text = passed < seconds ? `${duration(seconds - passed)} left to bake` : "Baked";
+  return html`
+    <${Bar} parts=${{ busy: passed }} total=${seconds} />
+    <b role="timer">${text}</b>
+  `;
+}
+
+/** Draws a value on a scale, on which the allowed range is green. */
+function Gauge({ value, min, max }) {
+  const points = [0, value, min ?? value, max ?? value];
+  const low = Math.min(...points);
+  const span = (Math.max(...points) - low) * 1.2 || 1;
+  const at = (point) => (100 * (point - low)) / span;
+  const range = { left: `${at(min ?? low)}%`, right: `${100 - at(max ?? low + span)}%` };
+  return html`
+    <span class="gauge">
+      <i style=${range} />
+      <b style=${{ left: `${at(value)}%` }} />
+    </span>
+  `;
+}
+
+const GATES = {
+  Gate: ({ name, query, podsReady }) => html`
+    ${name}
+    <small class="message">
+      ${query ? html`<code>${query}</code>` : podsReady ? "pods are ready" : "HTTP status 2xx"}
+    </small>
+  `,
+  Result: ({ check, podsReady, failureLimit }) => {
+    if (!check)
+      return html`<${Badge}>${podsReady ? "After each bake time" : "Not checked yet"}<//>`;
+    if (!check.failures) return html`<${Badge} tone="good">Passed<//>`;
+    const text = `${check.message} (${check.failures} in a row, ${failureLimit} allowed)`;
+    return html`
+      <${Badge} tone="bad">Failed<//>
+      <small class="message">${text}</small>
+    `;
+  },
+  Value: ({ check, query }) =>
+    check?.value
+      ? html`<b>${check.value}</b>`
+      : query && check && html`<span class="muted">not reported</span>`,
+  Bounds: ({ check, ...gate }) => {
+    // A result stands beside the bounds that it was checked against.
+    const { min, max } = check ?? gate;
+    const value = Number(check?.value);
+    const text = [min != null && `min ${min}`, max != null && `max ${max}`].filter(Boolean);
+    return html`
+      <span class="meter">
+        ${Number.isFinite(value) && html`<${Gauge} ...${{ value, min, max }} />`}${text.join(", ")}
+      </span>
+    `;
+  },
+  Checked: ({ check }) => html`<${Ago} time=${check?.checkedAt} />`,
+};
+
+const message = (item) => html`<p class="muted message">${sentence(item.message)}</p>`;
+
+const OUTPUTS = {
+  Output: ({ kind, name }) => `${kind}/${name}`,
+  Revision: (output) => output.revision,
+  Message: message,
+};
+
+const RESTARTS = {
+  Workload: ({ workload }) => `${workload.kind}/${workload.name}`,
+  Revision: (restart) => restart.pinned,
+  State: (restart) => restart.state,
+  Message: message,
+};
+
+const CONDITIONS = {
+  Condition: (condition) => condition.type,
+  Status: (condition) => condition.status,
+  Reason: (condition) => condition.reason,
+  Message: message,
+  Since: (condition) => html`<${Ago} time=${condition.lastTransitionTime} />`,
+};

@@ -1,0 +1,32 @@
+// `make dashboard-pictures`: takes the pictures of docs/dashboard.md.
+
+import { WIDE, browser, go, open, shows } from "./browser.js";
+import { Namespace } from "./cluster.js";
+import { showcase } from "./shop.js";
+
+const shop = await Namespace.create("shop");
+await showcase(shop);
+const page = await open((await shop.dashboard()).url, { deviceScaleFactor: 1.5 });
+
+async function take(name, route, text, { colorScheme = "light", click, ...size }) {
+  await page.emulateMedia({ colorScheme });
+  await page.setViewportSize({ ...WIDE, ...size });
+  await go(page, route);
+  await shows(page, text);
+  if (click) await page.getByRole("button", { name: click }).click();
+  await page.screenshot({ path: `../../docs/dashboard/${name}.png` });
+}
+
+const checkout = "configs/shop/checkout";
+await take("configs", "configs", /Rolled back.*baking/, { height: 540 });
+await take("rolled-back", "configs/shop/search", /eu-west-1c.*rejected/, { colorScheme: "dark" });
+await take("values", "configs/shop/payments/values", /redacted/, { height: 720 });
+await take("history", `${checkout}/history`, /oneClick/, { height: 670 });
+await take("pods", `${checkout}/pods`, /eu-west-1c/, {});
+await take("locks", "locks", /orders-1/, { height: 500 });
+await take("counters", "counters", /342/, { height: 420 });
+await take("queues", "queues", /3 of 50/, { height: 420 });
+await take("rollout", checkout, /left to bake.*eu-west-1c.*Passed/, { height: 850 });
+await take("narrow", checkout, /left to bake/, { width: 390, height: 950, colorScheme: "dark" });
+await take("confirm", checkout, /left to bake/, { height: 460, click: "Abort" });
+await browser.close();
