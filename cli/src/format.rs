@@ -39,8 +39,12 @@ impl Style {
     /// Chooses the style from the option, the environment and the kind of standard output.
     #[must_use]
     pub fn of(color: Color, wide: bool) -> Self {
-        let terminal = std::io::stdout().is_terminal()
-            && std::env::var_os("TERM").is_none_or(|term| term != "dumb");
+        // Windows Terminal understands escape sequences, and the older console does not.
+        let capable = match std::env::var_os("TERM") {
+            Some(term) => term != "dumb",
+            None => cfg!(unix) || std::env::var_os("WT_SESSION").is_some(),
+        };
+        let terminal = capable && std::io::stdout().is_terminal();
         let disabled = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         let colour = match color {
             Color::Always => true,

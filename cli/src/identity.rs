@@ -15,6 +15,9 @@ const MAX_CHARS: usize = 200;
 /// # Errors
 /// Fails when the system has no random numbers.
 pub fn session() -> Result<Session> {
+    #[cfg(windows)]
+    let machine = std::env::var("COMPUTERNAME").unwrap_or_else(|_| "windows".into());
+    #[cfg(unix)]
     let machine = rustix::system::uname()
         .nodename()
         .to_string_lossy()
@@ -58,7 +61,8 @@ impl ProcessIdentity {
     fn of(environment: impl Fn(&str) -> Option<String>, machine: &str) -> Self {
         let variable = |name: &str| environment(name).filter(|value| !value.is_empty());
         let pod = variable("POD_NAME");
-        let identity = pod.clone().unwrap_or_else(|| match variable("USER") {
+        let user = variable("USER").or_else(|| variable("USERNAME"));
+        let identity = pod.clone().unwrap_or_else(|| match user {
             Some(user) => format!("{user}@{machine}"),
             None => machine.to_owned(),
         });

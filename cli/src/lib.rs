@@ -68,12 +68,18 @@ async fn dispatch(options: &Options, printer: Printer) -> Result {
         Command::Version { client } => return version::run(target, printer, *client).await,
         Command::Completion { shell } => return completion::script(*shell),
         Command::Complete { arguments } => return completion::answer(arguments, target).await,
+        #[cfg(windows)]
+        Command::Lock(options::LockCommand::Run(_)) => return Err(lock::windows::unsupported()),
         // `lock run` connects by itself: it has an exit code of its own for a failed connection.
+        #[cfg(unix)]
         Command::Lock(options::LockCommand::Run(options)) => {
             return lock::run::run(target, options).await;
         }
+        #[cfg(unix)]
         Command::Exec { parent, command } => return lock::child::become_command(*parent, command),
+        #[cfg(unix)]
         Command::Guard { group } => return lock::guardian::guard(*group),
+        #[cfg(unix)]
         Command::Foreground { group } => return lock::terminal::reclaim(*group),
         _ => {}
     }

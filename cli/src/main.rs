@@ -10,6 +10,9 @@ use quorate_cli::{
     run,
 };
 
+/// How the program is linked. Cargo links it again when this changes: tests/cluster/static.sh.
+const _: Option<&str> = option_env!("QUORATE_LINK");
+
 fn main() -> ExitCode {
     // A panic message may hold a value of a Secret, so only the location is printed.
     std::panic::set_hook(Box::new(|panic| {

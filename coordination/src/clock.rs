@@ -4,13 +4,14 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+#[cfg(unix)]
 use rustix::time::{ClockId, clock_gettime};
 
 /// The clock that advances while the machine sleeps.
 #[cfg(target_os = "linux")]
 const SINCE_BOOT: ClockId = ClockId::Boottime;
 /// On macOS this clock includes sleep, unlike that of `std::time::Instant`.
-#[cfg(not(target_os = "linux"))]
+#[cfg(all(unix, not(target_os = "linux")))]
 const SINCE_BOOT: ClockId = ClockId::Monotonic;
 
 /// A source of monotonic and wall-clock time.
@@ -30,6 +31,15 @@ pub trait Clock: Send + Sync {
 pub struct Boottime;
 
 impl Clock for Boottime {
+    #[cfg(windows)]
+    fn now(&self) -> Duration {
+        use std::{sync::LazyLock, time::Instant};
+        // `Instant` is the performance counter here, which includes sleep.
+        static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+        START.elapsed()
+    }
+
+    #[cfg(unix)]
     fn now(&self) -> Duration {
         // Both values are never negative or out of range.
         let time = clock_gettime(SINCE_BOOT);

@@ -84,8 +84,7 @@ fn fill(seed: &mut [u8]) -> std::io::Result<()> {
 
 #[cfg(not(target_os = "linux"))]
 fn fill(seed: &mut [u8]) -> std::io::Result<()> {
-    use std::io::Read;
-    std::fs::File::open("/dev/urandom")?.read_exact(seed)
+    Ok(getrandom::fill(seed)?)
 }
 
 #[cfg(test)]

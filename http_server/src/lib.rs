@@ -8,7 +8,7 @@ use std::{io, sync::Arc, time::Duration};
 use axum::Router;
 use tokio::{
     io::AsyncWriteExt,
-    net::{TcpListener, UnixListener},
+    net::TcpListener,
     sync::{Semaphore, watch},
     task::{AbortHandle, yield_now},
     time::{sleep, timeout},
@@ -29,7 +29,8 @@ pub enum Listener {
     /// On an address.
     Tcp(TcpListener),
     /// On a Unix socket.
-    Unix(UnixListener),
+    #[cfg(unix)]
+    Unix(tokio::net::UnixListener),
 }
 
 impl From<TcpListener> for Listener {
@@ -47,6 +48,7 @@ impl Listener {
                 let _ = stream.set_nodelay(true);
                 Box::new(stream)
             }
+            #[cfg(unix)]
             Self::Unix(listener) => Box::new(listener.accept().await?.0),
         })
     }

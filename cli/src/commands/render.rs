@@ -2,9 +2,8 @@
 
 use std::{
     collections::BTreeSet,
-    fs::{self, OpenOptions, Permissions},
+    fs::{self, OpenOptions},
     io::{self, Write},
-    os::unix::fs::{OpenOptionsExt, PermissionsExt},
     path::Path,
 };
 
@@ -193,6 +192,13 @@ fn write(directory: &Path, configs: &[ResolvedConfig], show_secrets: bool) -> Re
                 left_out += 1;
                 continue;
             }
+            // `C:/a` would leave the folder, and `a:b` is a hidden stream of the file `a`.
+            if cfg!(windows) && path.contains(':') {
+                return Err(CliError::new(format!(
+                    "file {path} of config {} has a colon, which Windows does not allow: leave out --directory",
+                    config.name
+                )));
+            }
             let to = directory.join(&config.name).join(path);
             write_file(&to, file)
                 .map_err(|error| CliError::new(format!("{}: {error}", to.display())))?;
@@ -222,6 +228,20 @@ fn write_file(to: &Path, file: &BundleFile) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
+    create(to, file)
+}
+
+/// Windows has no modes: the file gets the permissions of its folder.
+#[cfg(windows)]
+fn create(to: &Path, file: &BundleFile) -> io::Result<()> {
+    let mut target = OpenOptions::new().write(true).create_new(true).open(to)?;
+    target.write_all(&file.bytes)
+}
+
+#[cfg(unix)]
+fn create(to: &Path, file: &BundleFile) -> io::Result<()> {
+    use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+
     // Files with values from Secrets are for the user alone, from their creation on.
     let mode = if file.secret {
         file.mode & 0o700
@@ -234,11 +254,13 @@ fn write_file(to: &Path, file: &BundleFile) -> io::Result<()> {
         .mode(0o600)
         .open(to)?;
     target.write_all(&file.bytes)?;
-    target.set_permissions(Permissions::from_mode(mode))
+    target.set_permissions(fs::Permissions::from_mode(mode))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
     use crate::testing::PLAIN;
 

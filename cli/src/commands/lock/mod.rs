@@ -1,14 +1,23 @@
 //! `lock`: runs a command under a lock, shows locks, and takes them by force.
 
+#[cfg(unix)]
 pub mod child;
+#[cfg(unix)]
 pub mod guardian;
+#[cfg(unix)]
 mod platform;
 mod release;
+#[cfg(unix)]
 pub mod run;
 pub(super) mod show;
+#[cfg(unix)]
 mod signals;
+#[cfg(unix)]
 pub mod terminal;
+#[cfg(unix)]
 mod termination;
+#[cfg(windows)]
+pub mod windows;
 
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Api;
