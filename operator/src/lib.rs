@@ -20,6 +20,7 @@ pub mod controller;
 pub mod decide;
 pub mod egress;
 pub mod gates;
+pub mod inventory;
 mod key;
 pub mod lock_reclaim;
 mod namespace_limit;

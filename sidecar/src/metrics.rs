@@ -20,6 +20,13 @@ struct Config {
     config: String,
 }
 
+/// The labels of a request to the local API.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Request {
+    operation: &'static str,
+    code: u16,
+}
+
 /// The sidecar's metrics.
 pub struct Metrics {
     registry: Registry,
@@ -29,6 +36,9 @@ pub struct Metrics {
     pub applied: Counter,
     /// Watches started after the first.
     pub reconnects: Counter,
+    /// Locks that the pod lost while it held them.
+    pub locks_lost: Counter,
+    requests: Family<Request, Histogram>,
     revision: Family<Config, Gauge>,
     stale: Family<Config, Gauge>,
     age: Family<Config, Gauge<f64, AtomicU64>>,
@@ -73,12 +83,21 @@ impl Default for Metrics {
         registry.register("stale", help, Family::clone(&stale));
         let help = "Time since the last successful quorum read of the published Secret was sent";
         registry.register_with_unit("age", help, Unit::Seconds, Family::clone(&age));
+        let locks_lost = Counter::default();
+        let help = "Locks that the pod lost while it held them";
+        registry.register("locks_lost", help, locks_lost.clone());
+        let requests: Family<Request, Histogram> =
+            Family::new_with_constructor(|| Histogram::new(SECONDS));
+        let help = "Time until the local API responds, including waits for a lock or a message";
+        registry.register_with_unit("request_duration", help, Unit::Seconds, requests.clone());
         errors.register(registry);
         Self {
             registry: all,
             propagation,
             applied,
             reconnects,
+            locks_lost,
+            requests,
             revision,
             stale,
             age,
@@ -91,6 +110,13 @@ impl Metrics {
     /// Counts an error.
     pub fn error(&self, category: Category) {
         self.errors.count(category);
+    }
+
+    /// Records a response of the local API, with its HTTP status code.
+    pub fn responded(&self, operation: &'static str, code: u16, after: Duration) {
+        self.requests
+            .get_or_create(&Request { operation, code })
+            .observe(after.as_secs_f64());
     }
 
     /// Sets the revision of a config's files.

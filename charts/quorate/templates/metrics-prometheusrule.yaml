@@ -91,5 +91,33 @@ spec:
         summary: {{ `The pods of config {{ $labels.namespace }}/{{ $labels.config }} have different revisions` }}
         description: A rollout is paused, or some pods reject or miss the latest revision. kubectl get crep shows which.
         runbook_url: {{ .runbookURL }}#quoraterevisionsdiffer
+  - name: quorate-coordination
+    rules:
+    - alert: QuorateLockLost
+      expr: sum by (namespace, pod) (increase(quorate_sidecar_locks_lost_total[15m])) > 0
+      labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
+      annotations:
+        summary: {{ `Pod {{ $labels.namespace }}/{{ $labels.pod }} lost a lock that it held` }}
+        description: The lock expired or was taken by force. The sidecar's log names lock and reason.
+        runbook_url: {{ .runbookURL }}#quoratelocklost
+    - alert: QuorateQueueAlmostFull
+      expr: >-
+        max by (namespace, name) (
+          sum without (state) (quorate_operator_queue_messages{state=~"ready|claimed"}) / quorate_operator_queue_max_messages > 0.8
+          or quorate_operator_queue_bytes / quorate_operator_queue_max_bytes > 0.8)
+      for: 5m
+      labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
+      annotations:
+        summary: {{ `Queue {{ $labels.namespace }}/{{ $labels.name }} is {{ $value | humanizePercentage }} full` }}
+        description: A queue rejects messages at spec.maxLength and at spec.maxBytes.
+        runbook_url: {{ .runbookURL }}#quoratequeuealmostfull
+    - alert: QuorateDeadLetters
+      expr: max by (namespace, name) (quorate_operator_queue_messages{state="dead"}) > 0
+      for: 5m
+      labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
+      annotations:
+        summary: {{ `Queue {{ $labels.namespace }}/{{ $labels.name }} has dead letters` }}
+        description: No consumer acknowledged these messages in spec.maxAttempts deliveries.
+        runbook_url: {{ .runbookURL }}#quoratedeadletters
 {{- end }}
 {{- end }}

@@ -27,7 +27,7 @@ use crate::{
     clusters::{self, Clusters},
     egress::Allowlist,
     gates::GateClient,
-    lock_reclaim,
+    inventory, lock_reclaim,
     observe::watches,
     server::{self, health::Health, metrics::Metrics},
     store::{Priority, Store},
@@ -165,6 +165,7 @@ async fn run_controllers(operator: &Arc<Operator>) -> anyhow::Result<()> {
             let (client, namespaces) = (&operator.client, &operator.namespaces);
             tokio::join!(
                 gc::run(client.clone(), namespaces, &session),
+                Box::pin(inventory::run(operator)),
                 Box::pin(restore::record_uids(client.clone(), namespaces))
             );
         }

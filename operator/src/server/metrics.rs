@@ -7,8 +7,9 @@ use prometheus_client::{
 };
 
 use quorate_telemetry::{Category, Errors};
+use tokio::sync::Notify;
 
-use super::readiness;
+use super::{gauges::Gauges, readiness};
 
 /// The buckets for durations, in seconds: from a millisecond to a minute.
 const DURATION_BUCKETS: [f64; 14] = [
@@ -39,6 +40,12 @@ pub struct Metrics {
     pub queue_depth: Gauge,
     /// The configs, each with its condition Ready.
     pub configs: readiness::Configs,
+    /// The pods of each config and of each rollout.
+    pub pods: Gauges,
+    /// The locks, counters and queues.
+    pub inventory: Gauges,
+    /// Notified at each scrape.
+    pub scraped: Notify,
     /// The claims on locks that were released because their process had ended.
     pub locks_reclaimed: Counter,
     /// 1 if this replica is the leader.
@@ -58,6 +65,9 @@ impl Default for Metrics {
             volume_refreshes: Counter::default(),
             queue_depth: Gauge::default(),
             configs: readiness::Configs::default(),
+            pods: Gauges::default(),
+            inventory: Gauges::default(),
+            scraped: Notify::new(),
             locks_reclaimed: Counter::default(),
             leader: Gauge::default(),
             errors: Errors::default(),
@@ -94,6 +104,8 @@ impl Default for Metrics {
             m.queue_depth.clone(),
         );
         registry.register_collector(Box::new(m.configs.clone()));
+        registry.register_collector(Box::new(m.pods.clone()));
+        registry.register_collector(Box::new(m.inventory.clone()));
         registry.register(
             "locks_reclaimed",
             "Claims on locks that were released because their process had ended",

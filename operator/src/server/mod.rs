@@ -2,6 +2,7 @@
 //!
 //! Does not call the API server.
 
+pub mod gauges;
 pub mod health;
 pub mod metrics;
 pub mod readiness;
@@ -11,7 +12,7 @@ use std::sync::Arc;
 use axum::{Router, extract::State, http::StatusCode, routing::get};
 
 use self::readiness::Readiness;
-use crate::Operator;
+use crate::{Key, Operator};
 
 /// Builds the routes.
 pub fn routes(operator: Arc<Operator>) -> Router {
@@ -46,10 +47,14 @@ async fn metrics(
     State(operator): State<Arc<Operator>>,
 ) -> ([(&'static str, &'static str); 1], String) {
     let withheld = operator.store.all_withheld().into_iter();
+    let configs = operator.store.configs();
+    let pods = configs
+        .iter()
+        .map(|config| (Key::of(&**config), gauges::of_config(config)));
+    operator.metrics.pods.set(pods.collect());
+    operator.metrics.scraped.notify_one();
     operator.metrics.configs.set(
-        operator
-            .store
-            .configs()
+        configs
             .iter()
             .map(|config| Readiness::of(config))
             .chain(withheld.map(Readiness::withheld)),

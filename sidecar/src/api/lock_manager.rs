@@ -177,6 +177,7 @@ impl LockManager {
         tokio::spawn(async move {
             if let Some(reason) = task.run(held).await {
                 tracing::warn!(lock = slot.lock, token, "a lock is lost: {reason}");
+                shared.metrics.locks_lost.inc();
                 shared.events.publish(Event::LockLost(LockLost {
                     lock: slot.lock.clone(),
                     token,

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use axum::{
     Router,
-    extract::Request,
-    middleware::{from_fn, from_fn_with_state},
+    extract::{Request, State},
+    middleware::{Next, from_fn, from_fn_with_state},
+    response::Response,
     routing::get,
 };
 use http::StatusCode;
+use tokio::time::Instant;
 
 use super::{
     Api,
@@ -20,6 +22,7 @@ use super::{
     problem::Problem,
     queues,
 };
+use crate::Shared;
 
 /// All operations.
 fn table<B: Backend>() -> Vec<Route<B>> {
@@ -44,7 +47,8 @@ pub fn router<B: Backend>(api: &Arc<Api<B>>) -> Router {
     let routes = table::<B>().into_iter();
     routes
         .fold(Router::new(), |router, route| {
-            router.route(route.operation.path, route.handler)
+            let timer = from_fn_with_state((Arc::clone(&api.shared), route.operation.id), measure);
+            router.route(route.operation.path, route.handler.route_layer(timer))
         })
         // Tools look for the document here.
         .route("/openapi.json", get(document::<B>))
@@ -53,6 +57,18 @@ pub fn router<B: Backend>(api: &Arc<Api<B>>) -> Router {
         .layer(from_fn_with_state(Arc::clone(api), clock::stamp::<B>))
         .layer(from_fn(guard::guard))
         .with_state(Arc::clone(api))
+}
+
+async fn measure(
+    State((shared, operation)): State<(Arc<Shared>, &'static str)>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let start = Instant::now();
+    let response = next.run(request).await;
+    let code = response.status().as_u16();
+    shared.metrics.responded(operation, code, start.elapsed());
+    response
 }
 
 async fn document<B: Backend>() -> Json<serde_json::Value> {
