@@ -24,10 +24,13 @@ NOTED := --message-format=json-render-diagnostics >$(MESSAGES)
 KUBE := tests/cluster/build.sh control-plane >/dev/null
 # After the control plane, because both share packages that are compiled once.
 NODE := tests/cluster/build.sh node >/dev/null
+# After it too. Its test reports a failure.
+STATE_METRICS := (tests/kube-state-metrics/build.sh >/dev/null || true)
 HELM_PROGRAM := tests/helm.sh >/dev/null
 # For a few tests, which would run these scripts themselves, and slow down others. Without what they
 # make, these tests fail or are skipped.
 FOR_FEW := for script in tests/{readers,openapi,elect,watchers,dashboard}/build.sh tests/faketime.sh \
+  "tests/debian.sh prometheus promtool docker-registry skopeo lua5.1" \
   "tests/cluster/node.sh check"; do $$script >/dev/null; done; true
 TOGETHER := tests/together.sh
 # These packages have no tests, and what they run is built for them separately.
@@ -40,7 +43,7 @@ MEASURED := -p quorate-operator -p quorate-sidecar -p quorate-bench -p quorate-h
   advisories fuzz build-test soak-tenant package
 
 help: ## lists the tasks
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 tools: # prints missing tools before anything is built
 	@tests/prerequisites.sh $(MAKECMDGOALS)
@@ -61,7 +64,7 @@ demo-stop: ## ends the demo that KEEP=1 left running
 # Builds programs and tests once, and the Go programs at the same time. The static programs are
 # linked last, since tests run those that they replace.
 build-test: tools restored
-	@$(TOGETHER) '$(CARGO) build --workspace $(UNTESTED) --bins --tests --examples $(NOTED)' '$(KUBE) && $(HELM_PROGRAM) && $(NODE)' '$(FOR_FEW)'
+	@$(TOGETHER) '$(CARGO) build --workspace $(UNTESTED) --bins --tests --examples $(NOTED)' '$(KUBE) && $(HELM_PROGRAM) && $(NODE) && $(STATE_METRICS)' '$(FOR_FEW)'
 	@[ "$$(id -u)" != 0 ] || tests/cluster/static.sh >/dev/null
 	@tests/cache.sh save-rust || echo "The libraries of Rust are not saved for other clones" >&2
 	@tests/skew.sh >/dev/null || true # after the libraries are saved; its test reports a failure
@@ -107,6 +110,10 @@ repeat: build-test ## repeats the end-to-end tests on a busy machine; TIMES=10, 
 
 images: tools restored ## builds the images of operator and sidecar as OCI archives in target/images; PROFILE=dev is faster
 	@PROFILE=$(or $(PROFILE),release) $(CARGO) run --quiet -p quorate-harness --bin images
+
+.PHONY: release-dry-run
+release-dry-run: tools restored ## builds a release in target/dist/files, and installs it on a real node; as root; PROFILE=dev is faster
+	@PROFILE=$(PROFILE) release/dry-run.sh
 
 bench: tools restored $(if $(PART),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: propagation, memory, rollout, pods (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); BESIDE=FOLDER also measures the programs of another build
 	@$(TOGETHER) '$(KUBE) && $(NODE)' '$(CARGO) build --release $(MEASURED)'

@@ -40,14 +40,16 @@ jobs:
         key: "chart-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'tests/cluster/go.sum') }}"
     # Lint, every value toggle on a real API server, install, upgrade, uninstall.
     - run: make chart-check
-  macos:
-    runs-on: macos-15
+  plugin:
+    strategy:
+      matrix: {runner: [macos-15, windows-2025]}
+    runs-on: "${{ matrix.runner }}"
     timeout-minutes: 30
     steps:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       with: {persist-credentials: false}
-    # A release has the plugin for macOS.
-    - run: cargo run --locked -p quorate-cli -- --version
+    - run: PROFILE=dev release/build.sh plugin out quorate/quorate-sidecar
+      shell: bash
   package:
     runs-on: ubuntu-24.04
     timeout-minutes: 30

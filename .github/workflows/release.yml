@@ -4,6 +4,7 @@
 #
 # Cargo runs the build scripts of dependencies. So a job that runs it can neither push nor sign, and
 # no job uses a cache. docs/security.md says how users verify a release.
+# `make release-dry-run` runs the same scripts.
 name: release
 on:
   push: {tags: ["v*.*.*"]}
@@ -19,7 +20,7 @@ jobs:
     steps:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       with: {persist-credentials: false}
-    - run: charts/release.sh check "${GITHUB_REF_NAME#v}"
+    - run: release/release.sh check "${GITHUB_REF_NAME#v}"
     # Fails too if the database of advisories cannot be fetched.
     - run: make deny advisories
     - run: |
@@ -30,94 +31,54 @@ jobs:
         cp {operator,sidecar,cli}/*.cdx.json sbom
     - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
       with: {name: out-sbom, path: sbom}
-  programs:
+  images:
     needs: check
     strategy:
-      matrix:
-        include:
-        - {runner: ubuntu-24.04, arch: amd64}
-        - {runner: ubuntu-24.04-arm, arch: arm64}
+      matrix: {runner: [ubuntu-24.04, ubuntu-24.04-arm]}
     runs-on: "${{ matrix.runner }}"
     timeout-minutes: 60
     steps:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       with: {persist-credentials: false}
-    - run: PROFILE=release tests/cluster/static.sh
+    - run: release/build.sh images part
     - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
-      with: {name: "programs-${{ matrix.arch }}", path: target/images/programs}
-  images:
-    needs: programs
-    runs-on: ubuntu-24.04
-    timeout-minutes: 20
-    permissions: {contents: read, packages: write, id-token: write, attestations: write}
-    outputs:
-      operator: "${{ steps.push.outputs.operator }}"
-      sidecar: "${{ steps.push.outputs.sidecar }}"
-    steps:
-    - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
-      with: {persist-credentials: false}
-    - uses: sigstore/cosign-installer@d7543c93d881b35a8faa02e8e3605f69b7a1ce62 # v3.10.0
-    - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
-      with: {path: in}
-    - id: push
-      env: {TOKEN: "${{ secrets.REGISTRY_TOKEN || secrets.GITHUB_TOKEN }}"}
-      run: |
-        version=${GITHUB_REF_NAME#v}
-        trap 'docker logout "${REGISTRY%%/*}"' EXIT
-        docker login "${REGISTRY%%/*}" -u "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
-        # Artifacts lose their modes.
-        chmod 755 in/programs-*/*
-        for name in operator sidecar; do
-          image=$REGISTRY/quorate/quorate-$name
-          for arch in amd64 arm64; do
-            docker build --platform "linux/$arch" -f "$name/Containerfile" -t "$image:$version-$arch" \
-              --build-arg "VERSION=$version" --build-arg "REVISION=$GITHUB_SHA" "in/programs-$arch"
-            docker push "$image:$version-$arch"
-          done
-          # By digests, since another writer of the registry could move a tag meanwhile.
-          mapfile -t pushed < <(docker inspect -f '{{index .RepoDigests 0}}' "$image:$version"-{amd64,arm64} | sort)
-          docker buildx imagetools create -t "$image:$version" "${pushed[@]}"
-          digest=$(docker buildx imagetools inspect "$image:$version" --format '{{json .Manifest}}' | jq -r .digest)
-          docker buildx imagetools inspect --raw "$image@$digest" | jq -r '.manifests[].digest' | sort |
-            diff - <(printf '%s\n' "${pushed[@]#*@}")
-          cosign sign --yes --recursive "$image@$digest"
-          cosign attest --yes --type cyclonedx --predicate "in/out-sbom/quorate-$name.cdx.json" "$image@$digest"
-          echo "$name=$digest" >>"$GITHUB_OUTPUT"
-        done
-    - uses: actions/attest-build-provenance@e8998f949152b193b063cb0ec769d69d929409be # v2.4.0
-      with:
-        subject-name: "${{ vars.REGISTRY }}/quorate/quorate-operator"
-        subject-digest: "${{ steps.push.outputs.operator }}"
-    - uses: actions/attest-build-provenance@e8998f949152b193b063cb0ec769d69d929409be # v2.4.0
-      with:
-        subject-name: "${{ vars.REGISTRY }}/quorate/quorate-sidecar"
-        subject-digest: "${{ steps.push.outputs.sidecar }}"
-  plugin:
+      with: {name: "part-${{ matrix.runner }}", path: part}
+  index:
     needs: images
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    outputs:
+      operator: "${{ steps.index.outputs.operator }}"
+      sidecar: "${{ steps.index.outputs.sidecar }}"
+    steps:
+    - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      with: {persist-credentials: false}
+    - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+      with: {pattern: "part-*", path: parts}
+    - id: index
+      run: |
+        release/release.sh index parts out
+        for name in operator sidecar; do
+          image=$(release/release.sh image out "$REGISTRY" $name)
+          echo "$name=${image#*@}" >>"$GITHUB_OUTPUT"
+        done
+    - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      with: {name: out-images, path: out}
+  plugin:
+    needs: index
     strategy:
-      matrix:
-        include:
-        - {runner: ubuntu-24.04, target: x86_64-unknown-linux-gnu, name: linux-amd64}
-        - {runner: ubuntu-24.04-arm, target: aarch64-unknown-linux-gnu, name: linux-arm64}
-        - {runner: macos-15, target: aarch64-apple-darwin, name: darwin-arm64}
+      matrix: {runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15, macos-15-intel, windows-2025]}
     runs-on: "${{ matrix.runner }}"
     timeout-minutes: 60
     steps:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       with: {persist-credentials: false}
-    - run: rustup target add ${{ matrix.target }}
-    - run: cargo build --locked --release -p quorate-cli --target ${{ matrix.target }}
-      env:
-        # A plugin that runs on every distribution.
-        RUSTFLAGS: "${{ startsWith(matrix.name, 'linux') && '-C target-feature=+crt-static' || '' }}"
-        # The default of `kubectl quorate inject`.
-        QUORATE_RELEASED_SIDECAR: "${{ vars.REGISTRY }}/quorate/quorate-sidecar@${{ needs.images.outputs.sidecar }}"
-    - run: |
-        tar -czf kubectl-quorate-${{ matrix.name }}.tar.gz -C target/${{ matrix.target }}/release kubectl-quorate -C "$PWD" LICENSE
+    - run: release/build.sh plugin out "$REGISTRY/quorate/quorate-sidecar@$SIDECAR"
+      env: {SIDECAR: "${{ needs.index.outputs.sidecar }}"}
     - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
-      with: {name: "out-plugin-${{ matrix.name }}", path: "*.tar.gz"}
+      with: {name: "out-plugin-${{ matrix.runner }}", path: out}
   release:
-    needs: [images, plugin]
+    needs: [index, plugin]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions: {contents: write, packages: write, id-token: write, attestations: write}
@@ -130,10 +91,13 @@ jobs:
     - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
       with: {pattern: "out-*", path: out, merge-multiple: true}
     - env:
-        OPERATOR: "${{ needs.images.outputs.operator }}"
-        SIDECAR: "${{ needs.images.outputs.sidecar }}"
+        OPERATOR: "${{ needs.index.outputs.operator }}"
+        SIDECAR: "${{ needs.index.outputs.sidecar }}"
       run: |
-        charts/release.sh package out "$REGISTRY" "$OPERATOR" "$SIDECAR"
+        # A job that built a plugin could have uploaded other images under the same names.
+        release/release.sh image out "$REGISTRY" operator | grep -F "@$OPERATOR"
+        release/release.sh image out "$REGISTRY" sidecar | grep -F "@$SIDECAR"
+        release/release.sh package out "$REGISTRY"
         cosign sign-blob --yes --bundle out/SHA256SUMS.bundle out/SHA256SUMS
     - uses: actions/attest-build-provenance@e8998f949152b193b063cb0ec769d69d929409be # v2.4.0
       with: {subject-checksums: out/SHA256SUMS}
@@ -142,8 +106,21 @@ jobs:
       run: |
         trap 'docker logout "${REGISTRY%%/*}"' EXIT
         docker login "${REGISTRY%%/*}" -u "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
-        "$(tests/helm.sh)" push out/quorate-*.tgz "oci://$REGISTRY/charts" 2>&1 | tee pushed
+        release/release.sh push out "$REGISTRY" 2>&1 | tee pushed
         cosign sign --yes "$REGISTRY/charts/quorate@$(sed -n 's/^Digest: //p' pushed)"
+        for name in operator sidecar; do
+          image=$(release/release.sh image out "$REGISTRY" $name)
+          cosign sign --yes --recursive "$image"
+          cosign attest --yes --type cyclonedx --predicate "out/quorate-$name.cdx.json" "$image"
+        done
+    - uses: actions/attest-build-provenance@e8998f949152b193b063cb0ec769d69d929409be # v2.4.0
+      with:
+        subject-name: "${{ vars.REGISTRY }}/quorate/quorate-operator"
+        subject-digest: "${{ needs.index.outputs.operator }}"
+    - uses: actions/attest-build-provenance@e8998f949152b193b063cb0ec769d69d929409be # v2.4.0
+      with:
+        subject-name: "${{ vars.REGISTRY }}/quorate/quorate-sidecar"
+        subject-digest: "${{ needs.index.outputs.sidecar }}"
     - id: publish
       run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes out/*
       env: {GH_TOKEN: "${{ secrets.GITHUB_TOKEN }}"}

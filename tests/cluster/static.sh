@@ -2,10 +2,10 @@
 # Links operator and sidecar as static, stripped programs, into target/images/programs. Prints the
 # folder. No library is compiled again: cargo only links the two programs anew, since QUORATE_LINK
 # differs, which they read. They stay in cargo's target folder until the next build.
-# PROFILE=release builds a release.
+# PROFILE=release builds a release. Arguments name other programs, such as kubectl-quorate.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-programs="quorate-operator quorate-sidecar"
+programs=${*:-quorate-operator quorate-sidecar}
 out=$PWD/target/images/programs
 mkdir -p "$out"
 [ -e "$(cc -print-file-name=libc.a)" ] || { echo "missing: libc.a, for static programs (Debian: libc6-dev, Fedora: glibc-static)" >&2; exit 1; }
@@ -15,7 +15,7 @@ for name in "${!CARGO_MANIFEST@}" "${!CARGO_PKG@}" RUSTC_BOOTSTRAP; do unset "$n
 export QUORATE_LINK=static RUSTC_WRAPPER=$PWD/tests/cluster/static-rustc.sh
 
 # Selects the whole workspace, so that the features of libraries equal those of its other builds.
-built=$(cargo build --locked --quiet --workspace --bin quorate-operator --bin quorate-sidecar --profile "${PROFILE:-dev}" \
+built=$(cargo build --locked --quiet --workspace $(printf -- '--bin %s ' $programs) --profile "${PROFILE:-dev}" \
   --message-format=json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p')
 for program in $programs; do
   cp "$(grep "/$program\$" <<<"$built")" "$out/$program.new"

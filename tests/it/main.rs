@@ -17,6 +17,7 @@ mod etcd_members;
 mod injection;
 mod leadership;
 mod local_api;
+mod monitoring;
 mod plugin;
 mod plugin_coordination;
 mod policies;

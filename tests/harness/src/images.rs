@@ -99,6 +99,8 @@ fn build(profile: &str) -> Result<Vec<Archive>> {
 
 /// An image that is being built.
 pub struct Image {
+    /// The architecture as OCI names it, by default that of this machine.
+    pub architecture: &'static str,
     layer: tar::Builder<Vec<u8>>,
     config: Map<String, Value>,
 }
@@ -106,6 +108,11 @@ pub struct Image {
 impl Default for Image {
     fn default() -> Self {
         Self {
+            architecture: match std::env::consts::ARCH {
+                "x86_64" => "amd64",
+                "aarch64" => "arm64",
+                other => other,
+            },
             layer: tar::Builder::new(Vec::new()),
             config: Map::new(),
         }
@@ -252,7 +259,7 @@ impl Image {
         packer.write_all(&layer)?;
         let packed = packer.finish()?;
         let config = json!({
-            "architecture": match std::env::consts::ARCH { "x86_64" => "amd64", "aarch64" => "arm64", other => other },
+            "architecture": self.architecture,
             "os": "linux",
             "config": self.config,
             "rootfs": {"type": "layers", "diff_ids": [digest(&layer)]},

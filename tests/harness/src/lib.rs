@@ -18,6 +18,7 @@ pub mod members;
 pub mod names;
 pub mod node;
 pub mod objects;
+pub mod pages;
 pub mod ports;
 pub mod process;
 pub mod programs;
@@ -25,6 +26,7 @@ pub mod seed;
 pub mod shared;
 pub mod soak;
 pub mod test_env;
+pub mod tools;
 pub mod version_recorder;
 pub mod wait;
 

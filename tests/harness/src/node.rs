@@ -20,6 +20,7 @@ use crate::{
     images::Image,
     machine::{self, Inside, Machine},
     programs::http_get,
+    tools,
     wait::{DEADLINE, wait_for},
 };
 
@@ -33,6 +34,7 @@ const PAUSE: &str = "localhost/pause:1";
 const SOCKET: &str = "/run/containerd/containerd.sock";
 /// The folder that contains the pods' volumes.
 const KUBELET: &str = "/var/lib/kubelet";
+const REGISTRY_PORT: u16 = 5000;
 const PROXY_HEALTH: u16 = 10256;
 
 /// The node's programs. They end when dropped, and with this process, even if that is killed.
@@ -126,6 +128,35 @@ impl Node {
     pub fn import(&self, archive: &Path) -> Result<()> {
         let file = File::open(archive).with_context(|| archive.display().to_string())?;
         self.ctr(&["images", "import", "-"], file.into()).map(drop)
+    }
+
+    /// Returns the address of the node's registry. The node also reaches it as `localhost:5000`.
+    #[must_use]
+    pub fn registry(&self) -> String {
+        format!("{}:{REGISTRY_PORT}", self.machine.address())
+    }
+
+    /// Starts an empty registry without TLS in the node's network. It ends when dropped.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub async fn start_registry(&self) -> Result<Inside> {
+        let config = json!({
+            "version": "0.1", "http": {"addr": format!(":{REGISTRY_PORT}")},
+            "storage": {"filesystem": {"rootdirectory": self.file("registry")}},
+        });
+        fs::write(self.file("registry.yaml"), config.to_string())?;
+        let registry = self.machine.launch(
+            &tools::debian("docker-registry")?,
+            &["serve".into(), self.file("registry.yaml")],
+            &self.folder.join("registry.log"),
+        )?;
+        let answers = wait_for("the registry to answer", || async {
+            let answer = http_get(&self.registry(), "/v2/").await;
+            answer.map_err(|error| error.to_string())
+        });
+        answers.await.with_context(|| output_of(Some(&registry)))?;
+        Ok(registry)
     }
 
     /// Adds another name to an imported image.
@@ -339,7 +370,10 @@ state = "/run/containerd"
     conf_dir = "{folder}/cni"
   [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
     runtime_type = "io.containerd.runc.v2"
+  [plugins."io.containerd.grpc.v1.cri".registry.mirrors."{registry}"]
+    endpoint = ["http://{registry}"]
 "#,
+            registry = self.registry(),
             plugins = plugins.display()
         );
         fs::write(self.folder.join("containerd.toml"), containerd)?;

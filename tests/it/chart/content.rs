@@ -1,4 +1,4 @@
-//! The chart's content: generated CRDs, permissions with reasons, and existing metrics.
+//! The chart's content: generated CRDs, permissions with reasons, and runbooks.
 
 use std::{collections::BTreeSet, fs};
 
@@ -251,15 +251,6 @@ fn extra_values_reach_the_operators_container() {
     assert_eq!(pod["securityContext"]["runAsNonRoot"], true);
 }
 
-/// Returns the names of Quorate's metrics in an expression.
-fn metrics_of(expression: &str) -> BTreeSet<String> {
-    let tokens = expression.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-    tokens
-        .filter(|token| token.starts_with("quorate_"))
-        .map(str::to_owned)
-        .collect()
-}
-
 /// Returns all strings below a key, at any depth.
 fn strings_of(value: &Value, key: &str, found: &mut Vec<String>) {
     match value {
@@ -273,41 +264,6 @@ fn strings_of(value: &Value, key: &str, found: &mut Vec<String>) {
         }
         Value::Array(list) => list.iter().for_each(|value| strings_of(value, key, found)),
         _ => {}
-    }
-}
-
-#[test]
-fn alerts_and_dashboard_use_existing_metrics() {
-    let operator = quorate_operator::server::metrics::Metrics::default();
-    operator.error(quorate_telemetry::Category::Config);
-    operator.rollout("rolled_back");
-    let sidecar = quorate_sidecar::metrics::Metrics::default();
-    sidecar.error(quorate_telemetry::Category::Disk);
-    sidecar.set_revision("web", 1);
-    sidecar.set_age("web", std::time::Duration::from_secs(1), false);
-    let known = metrics_of(&(operator.text() + &sidecar.text()));
-
-    let dashboard: Value =
-        serde_json::from_str(&fs::read_to_string(chart().join("files/dashboard.json")).unwrap())
-            .unwrap();
-    let alerts = rendered(
-        &[
-            EVERYTHING,
-            &["--show-only", "templates/metrics-prometheusrule.yaml"],
-        ]
-        .concat(),
-    );
-    let mut expressions = Vec::new();
-    strings_of(&dashboard, "expr", &mut expressions);
-    strings_of(&dashboard, "query", &mut expressions);
-    strings_of(&alerts[0], "expr", &mut expressions);
-    assert!(expressions.len() > 20);
-    for expression in &expressions {
-        let unknown: Vec<String> = metrics_of(expression).difference(&known).cloned().collect();
-        assert!(
-            unknown.is_empty(),
-            "{expression}: {unknown:?} are no metrics; there are {known:?}"
-        );
     }
 }
 

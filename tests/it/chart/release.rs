@@ -1,34 +1,65 @@
 //! What a release names, and who can tamper with it.
 
-use std::{fs, process::Command};
+use std::{fs, path::Path, process::Command};
 
-use quorate_harness::cluster::root;
+use quorate_harness::{cluster::root, images::Image, tools};
 use serde_json::Value;
 
-fn release(arguments: &[&str]) -> Result<(), String> {
-    let output = Command::new(root().join("charts/release.sh"))
-        .args(arguments)
+/// Runs commands in a folder, and returns their output.
+fn shell(folder: &Path, commands: &str) -> String {
+    let output = Command::new("bash")
+        .args(["-euo", "pipefail", "-c", commands])
+        .env("release", root().join("release/release.sh"))
+        .current_dir(folder)
         .output()
         .unwrap();
-    let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-    output.status.success().then_some(()).ok_or(errors)
+    assert!(output.status.success(), "{commands}: {output:?}");
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
 #[test]
 fn a_release_names_its_images_by_digest() {
-    release(&["check", env!("CARGO_PKG_VERSION")]).unwrap();
-    release(&["check", "99.0.0"]).unwrap_err();
-    let out = tempfile::tempdir().unwrap();
-    let [operator, sidecar] = ["a", "b"].map(|digit| format!("sha256:{}", digit.repeat(64)));
-    let folder = out.path().to_str().unwrap();
-    release(&["package", folder, "example.com/q", &operator, &sidecar]).unwrap();
+    tools::debian("skopeo").unwrap();
+    tools::debian("jq").unwrap();
+    tools::script("release/release.sh", &["check", env!("CARGO_PKG_VERSION")]).unwrap();
+    tools::script("release/release.sh", &["check", "99.0.0"]).unwrap_err();
+    let folder = tempfile::tempdir().unwrap();
+    let run = |commands: &str| shell(folder.path(), commands);
+    for name in ["operator", "sidecar"] {
+        for architecture in ["amd64", "arm64"] {
+            let mut image = Image::default();
+            image.architecture = architecture;
+            image.set("User", format!("{name}-{architecture}").into());
+            let path = format!("parts/{architecture}/quorate-{name}.tar");
+            image.write(name, &folder.path().join(path)).unwrap();
+        }
+    }
+    run(r#""$release" index parts out
+        echo plugin >out/kubectl-quorate-windows-amd64.tar.gz
+        "$release" package out example.com/q"#);
     // Helm has rendered the manifest from the packaged chart.
-    let manifest = fs::read_to_string(out.path().join("quorate.yaml")).unwrap();
-    for (name, digest) in [("operator", operator), ("sidecar", sidecar)] {
-        let image = format!("example.com/q/quorate/quorate-{name}@{digest}");
+    let manifest = run("cat out/quorate.yaml");
+    for name in ["operator", "sidecar"] {
+        let inspect = format!("skopeo inspect oci-archive:out/quorate-{name}.tar");
+        let digest = run(&format!("{inspect} --raw | sha256sum | cut -c -64"));
+        let image = format!("example.com/q/quorate/quorate-{name}@sha256:{digest}");
         assert!(manifest.contains(&image), "no {image}");
         assert!(!manifest.contains(&format!("/quorate-{name}:")));
+        for architecture in ["amd64", "arm64"] {
+            let chosen = run(&format!(
+                "{inspect} --config --override-arch {architecture}"
+            ));
+            assert!(chosen.contains(&format!("{name}-{architecture}")));
+        }
     }
+    let krew: Value = serde_yaml::from_str(&run("cat out/krew.yaml")).unwrap();
+    let windows = &krew["spec"]["platforms"][0];
+    assert_eq!(windows["selector"]["matchLabels"]["os"], "windows");
+    assert_eq!(windows["bin"], "kubectl-quorate.exe");
+    assert_eq!(
+        windows["sha256"],
+        run("echo plugin | sha256sum | cut -c -64")
+    );
 }
 
 /// Returns how code of others could get at a workflow's credentials.
@@ -39,7 +70,7 @@ fn weaknesses(text: &str) -> Vec<String> {
     for (name, job) in workflow["jobs"].as_object().unwrap() {
         let mut report =
             |is_so: bool, what: &str| found.extend(is_so.then(|| format!("{name}: {what}")));
-        let builds = ["cargo ", "make ", "static.sh", ".ci/run"]
+        let builds = ["cargo ", "make ", "static.sh", "build.sh", ".ci/run"]
             .iter()
             .any(|command| has(job, command));
         let writes = has(job, "secrets.")

@@ -1,0 +1,20 @@
+#!/bin/bash
+# Runs the steps of the release workflow for this machine's platform, into target/dist/files. Then
+# installs the result on a real node. Publishes nothing.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+out=target/dist/files
+# As the node of the tests reaches its own registry.
+registry=localhost:5000
+why=$(tests/cluster/node.sh check) || { echo "No node can run here: $why" >&2; exit 1; }
+tests/debian.sh jq skopeo docker-registry >/dev/null
+rm -rf target/dist
+
+release/release.sh check "$(sed -n 's/^version: //p' charts/quorate/Chart.yaml)"
+release/build.sh images target/dist/parts/this
+release/release.sh index target/dist/parts $out
+release/build.sh plugin $out "$(release/release.sh image $out $registry sidecar)"
+release/release.sh package $out $registry
+cargo run --locked --quiet -p quorate-harness --bin try-release $out
+du -h --apparent-size $out/*
+echo "Left to the workflow: other platforms than $(rustc --print host-tuple), SBOMs and signatures"

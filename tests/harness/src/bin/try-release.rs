@@ -1,0 +1,49 @@
+//! The end of `make release-dry-run`: pushes the release in a folder to an empty registry, and
+//! follows docs/releases.md on a node that has no image of Quorate.
+
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use quorate_harness::{
+    Cluster,
+    cluster::{Options, root},
+    pages::{Shell, section},
+};
+
+#[tokio::main]
+async fn main() -> Result<()> {
+    let folder = fs::canonicalize(
+        std::env::args()
+            .nth(1)
+            .context("usage: try-release FOLDER")?,
+    )?;
+    let options = Options {
+        node: true,
+        ..Options::default()
+    };
+    let cluster = Cluster::with(options).await?;
+    let node = cluster.node.as_ref().context("no node")?;
+    let _registry = node.start_registry().await?;
+    let mut shell = Shell::new(&cluster, "default")?;
+    shell.use_registry()?;
+    shell.run(&format!(
+        "cp '{}'/* .
+        '{}/release/release.sh' push . $REGISTRY --plain-http
+        rm quorate-*.tar quorate-*.tgz
+        helm pull oci://$REGISTRY/charts/quorate --version {} --plain-http",
+        folder.display(),
+        root().display(),
+        env!("CARGO_PKG_VERSION"),
+    ))?;
+    let page = fs::read_to_string(root().join("docs/releases.md"))?;
+    for heading in ["The plugin", "With Helm", "With kubectl"] {
+        let outcomes = shell.follow(section(&page, heading).context(heading)?)?;
+        ensure!(outcomes > 0, "{heading} shows no outcome");
+        println!("{heading}: works as written");
+        shell.run(
+            "helm uninstall quorate --namespace quorate-system --ignore-not-found --wait
+            kubectl delete crd -l app.kubernetes.io/name=quorate",
+        )?;
+    }
+    Ok(())
+}

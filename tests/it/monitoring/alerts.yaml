@@ -1,0 +1,191 @@
+# Unit tests of the chart's alerts, for `promtool test rules`. Series have a sample a minute. A case
+# without exp_alerts expects silence.
+rule_files: [rules.yaml]
+evaluation_interval: 1m
+tests:
+# A standby alone is not enough, and a short gap is no alert.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_leader{namespace="quorate-system",pod="a"}
+    values: 1x10 stale
+  - series: quorate_operator_leader{namespace="quorate-system",pod="b"}
+    values: 0x30
+  alert_rule_test:
+  - {alertname: QuorateOperatorAbsent, eval_time: 10m}
+  - {alertname: QuorateOperatorAbsent, eval_time: 14m}
+  - alertname: QuorateOperatorAbsent
+    eval_time: 17m
+    exp_alerts:
+    - exp_labels: {severity: critical}
+      exp_annotations: {summary: "No operator of Quorate is the leader, or none provides metrics"}
+# One rejection is enough. Conflicts are normal.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_errors_total{namespace="quorate-system",category="api_forbidden"}
+    values: 0x5 1x30
+  - series: quorate_operator_errors_total{namespace="quorate-system",category="api_conflict"}
+    values: 0+9x35
+  alert_rule_test:
+  - {alertname: QuorateOperatorForbidden, eval_time: 5m}
+  - {alertname: QuorateOperatorForbidden, eval_time: 25m}
+  - alertname: QuorateOperatorForbidden
+    eval_time: 7m
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations: {summary: "The API server rejects requests of Quorate's operator"}
+# One error a minute is tolerated.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_errors_total{namespace="quorate-system",category="api_timeout"}
+    values: 0+1x20 25+5x20
+  alert_rule_test:
+  - {alertname: QuorateOperatorApiErrors, eval_time: 20m}
+  - {alertname: QuorateOperatorApiErrors, eval_time: 28m}
+  - alertname: QuorateOperatorApiErrors
+    eval_time: 35m
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations: {summary: "Requests of Quorate's operator to the API server fail"}
+# A change of the reason does not reset the time. A rollout is normal.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_config_ready{namespace="shop",name="web",reason="SourceMissing"}
+    values: 0x5 stale
+  - series: quorate_operator_config_ready{namespace="shop",name="web",reason="SourceInvalid"}
+    values: _x6 0x20
+  - series: quorate_operator_config_ready{namespace="shop",name="db",reason="RolloutProgressing"}
+    values: 0x20
+  alert_rule_test:
+  - {alertname: QuorateConfigNotReady, eval_time: 9m}
+  - alertname: QuorateConfigNotReady
+    eval_time: 11m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: web}
+      exp_annotations: {summary: "Config shop/web is not ready"}
+# A restart of the operator is no rollback.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_rollouts_total{namespace="quorate-system",outcome="rolled_back"}
+    values: 3x2 0x2 1x30
+  - series: quorate_operator_rollouts_total{namespace="quorate-system",outcome="accepted"}
+    values: 0+1x35
+  alert_rule_test:
+  - {alertname: QuorateRolloutRolledBack, eval_time: 5m}
+  - {alertname: QuorateRolloutRolledBack, eval_time: 25m}
+  - alertname: QuorateRolloutRolledBack
+    eval_time: 7m
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations: {summary: "A revision was rolled back"}
+# Changes take more than a second from minute 20 on.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_propagation_seconds_bucket{namespace="quorate-system",le="1.0"}
+    values: 0+10x20 200x20
+  - series: quorate_operator_propagation_seconds_bucket{namespace="quorate-system",le="5.0"}
+    values: 0+10x40
+  - series: quorate_operator_propagation_seconds_bucket{namespace="quorate-system",le="+Inf"}
+    values: 0+10x40
+  alert_rule_test:
+  - {alertname: QuoratePropagationSlow, eval_time: 20m}
+  - {alertname: QuoratePropagationSlow, eval_time: 28m}
+  - alertname: QuoratePropagationSlow
+    eval_time: 35m
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations: {summary: "Changes are published slowly (4.96s at the 99th percentile)"}
+# A short outage is no alert.
+- interval: 1m
+  input_series:
+  - series: quorate_sidecar_stale{namespace="shop",pod="a",config="web"}
+    values: 0 1 1 0 1x5
+  alert_rule_test:
+  - {alertname: QuorateSidecarStale, eval_time: 2m}
+  - {alertname: QuorateSidecarStale, eval_time: 5m}
+  - alertname: QuorateSidecarStale
+    eval_time: 7m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, pod: a, config: web}
+      exp_annotations: {summary: "Pod shop/a may have outdated files of config web"}
+# Errors must go on.
+- interval: 1m
+  input_series:
+  - series: quorate_sidecar_errors_total{namespace="shop",pod="a",category="disk"}
+    values: 0+1x20
+  - series: quorate_sidecar_errors_total{namespace="shop",pod="b",category="disk"}
+    values: 0 1x20
+  alert_rule_test:
+  - {alertname: QuorateSidecarErrors, eval_time: 9m}
+  - alertname: QuorateSidecarErrors
+    eval_time: 11m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, pod: a, category: disk}
+      exp_annotations: {summary: "The sidecar of pod shop/a has errors (disk)"}
+# A canary may take an hour.
+- interval: 1m
+  input_series:
+  - series: quorate_sidecar_revision{namespace="shop",pod="a",config="web"}
+    values: 2x80
+  - series: quorate_sidecar_revision{namespace="shop",pod="b",config="web"}
+    values: 1x70 2x10
+  alert_rule_test:
+  - {alertname: QuorateRevisionsDiffer, eval_time: 59m}
+  - {alertname: QuorateRevisionsDiffer, eval_time: 75m}
+  - alertname: QuorateRevisionsDiffer
+    eval_time: 61m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, config: web}
+      exp_annotations: {summary: "The pods of config shop/web have different revisions"}
+# One loss is enough.
+- interval: 1m
+  input_series:
+  - series: quorate_sidecar_locks_lost_total{namespace="shop",pod="a"}
+    values: 0x5 1x30
+  alert_rule_test:
+  - {alertname: QuorateLockLost, eval_time: 5m}
+  - {alertname: QuorateLockLost, eval_time: 25m}
+  - alertname: QuorateLockLost
+    eval_time: 7m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, pod: a}
+      exp_annotations: {summary: "Pod shop/a lost a lock that it held"}
+# Either limit counts. Dead letters do not count towards the length.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_queue_messages{namespace="shop",name="long",state="ready"}
+    values: 10x10 70x10
+  - series: quorate_operator_queue_messages{namespace="shop",name="long",state="claimed"}
+    values: 20x20
+  - series: quorate_operator_queue_messages{namespace="shop",name="long",state="dead"}
+    values: 99x20
+  - series: quorate_operator_queue_max_messages{namespace="shop",name="long"}
+    values: 100x20
+  - series: quorate_operator_queue_bytes{namespace="shop",name="large"}
+    values: 800x10 950x10
+  - series: quorate_operator_queue_max_bytes{namespace="shop",name="large"}
+    values: 1000x20
+  alert_rule_test:
+  - {alertname: QuorateQueueAlmostFull, eval_time: 10m}
+  - {alertname: QuorateQueueAlmostFull, eval_time: 14m}
+  - alertname: QuorateQueueAlmostFull
+    eval_time: 17m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: long}
+      exp_annotations: {summary: "Queue shop/long is 90% full"}
+    - exp_labels: {severity: warning, namespace: shop, name: large}
+      exp_annotations: {summary: "Queue shop/large is 95% full"}
+# The alert ends when they are purged.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_queue_messages{namespace="shop",name="mails",state="dead"}
+    values: 0x5 2x10 0x5
+  - series: quorate_operator_queue_messages{namespace="shop",name="mails",state="ready"}
+    values: 9x25
+  alert_rule_test:
+  - {alertname: QuorateDeadLetters, eval_time: 5m}
+  - {alertname: QuorateDeadLetters, eval_time: 20m}
+  - alertname: QuorateDeadLetters
+    eval_time: 12m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: mails}
+      exp_annotations: {summary: "Queue shop/mails has dead letters"}
