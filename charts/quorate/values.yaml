@@ -221,6 +221,9 @@ injection:
     # first: the sidecar starts before the other init containers, which can then read the files.
     # last: it starts after them.
     order: first
+    # How containers wait for their files. hook starts them sooner than probe, and needs Kubernetes
+    # 1.35 on all nodes.
+    startup: probe
     # Port for probes and metrics. An application in the same pod must not use it.
     port: 8281
     # The sidecar's UID, and the group of the files in pods without an fsGroup. "" leaves each to

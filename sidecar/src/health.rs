@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use quorate_coordination::Clock;
 use quorate_crds::Freshness;
-use tokio::time::Instant;
+use tokio::{sync::Notify, time::Instant};
 
 use crate::head::freshness::{FreshnessTracker, Stale};
 
@@ -23,6 +23,7 @@ struct ConfigHealth {
 pub struct Health {
     clock: Arc<dyn Clock>,
     configs: Mutex<BTreeMap<String, ConfigHealth>>,
+    changed: Notify,
 }
 
 impl Health {
@@ -43,6 +44,7 @@ impl Health {
         Self {
             clock,
             configs: Mutex::new(configs),
+            changed: Notify::new(),
         }
     }
 
@@ -155,7 +157,16 @@ impl Health {
         self.configs.lock().iter().filter_map(describe).collect()
     }
 
+    /// Waits until no config makes the pod unready. Only one task may wait.
+    pub async fn until_ready(&self) {
+        while !self.unready().is_empty() {
+            self.changed.notified().await;
+        }
+    }
+
     fn update<T>(&self, config: &str, change: impl FnOnce(&mut ConfigHealth) -> T) -> Option<T> {
-        self.configs.lock().get_mut(config).map(change)
+        let result = self.configs.lock().get_mut(config).map(change);
+        self.changed.notify_one();
+        result
     }
 }

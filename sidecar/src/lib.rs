@@ -12,6 +12,7 @@ pub mod options;
 mod pins;
 pub mod report;
 mod serve;
+pub mod startup;
 
 use std::{collections::BTreeSet, future, sync::Arc};
 
@@ -171,6 +172,7 @@ pub async fn run(
     let ended = tokio::select! {
         () = serve_api => Ok(()),
         () = probes.run() => Ok(()),
+        Err(error) = startup::announce(&shared) => Err(error),
         ended = all_ended => ended,
         () = shutdown => {
             tracing::info!("ending");

@@ -14,6 +14,14 @@ fn main() -> anyhow::Result<()> {
     #[cfg(target_os = "linux")]
     rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
     let options = Options::of_process();
+    if let Some(file) = options
+        .started_file
+        .as_ref()
+        .filter(|_| options.await_start)
+    {
+        quorate_sidecar::startup::wait(file);
+        return Ok(());
+    }
     start_log(options.log_format);
     // The sidecar runs in every pod: one thread and another for the disk are enough.
     let runtime = tokio::runtime::Builder::new_current_thread()

@@ -35,6 +35,14 @@ pub struct Options {
     #[arg(long, env = "QUORATE_ONCE")]
     pub once: bool,
 
+    /// File to write when /readyz first succeeds. Containers wait for it by a fileKeyRef.
+    #[arg(long, env = "QUORATE_STARTED_FILE", conflicts_with = "once")]
+    pub started_file: Option<PathBuf>,
+
+    /// Only wait up to 3 s for the running sidecar to write that file, as a postStart hook.
+    #[arg(long, requires = "started_file")]
+    pub await_start: bool,
+
     /// Address of /livez, /readyz and /metrics.
     #[arg(long, env = "QUORATE_LISTEN", default_value = "0.0.0.0:8081")]
     pub listen: SocketAddr,

@@ -19,6 +19,7 @@ metadata:
     quorate.io/user: "0"
     quorate.io/group: "2147483648"
     quorate.io/group-as: owner
+    quorate.io/startup: fast
     quorate.io/notify-delay: "5"
     quorate.io/notify-interval: 500ms
     quorate.io/containers: web,wbe
@@ -59,3 +60,4 @@ rejected:
 - 'quorate.io/user must be a UID other than 0, or empty to leave it to the platform'
 - 'quorate.io/group must be a GID other than 0, or empty to leave it to the platform'
 - 'quorate.io/group-as must be fsGroup or supplementalGroups'
+- 'quorate.io/startup must be probe or hook'

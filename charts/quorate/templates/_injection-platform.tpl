@@ -22,6 +22,8 @@
     !(variables.settings['group-as'] in ['fsGroup', 'supplementalGroups']) ?
     'quorate.io/group-as must be fsGroup or supplementalGroups' : '',
 
+    !(variables.settings['startup'] in ['probe', 'hook']) ? 'quorate.io/startup must be probe or hook' : '',
+
     variables.isWindows ? 'pods on Windows are not supported: remove the label quorate.io/inject, and mount the published Secret'
     + ' (head) CONFIG.quorate as a volume' : ''
     ]).filter(problem, problem != '')

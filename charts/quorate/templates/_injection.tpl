@@ -11,7 +11,7 @@
 # The values of the annotations, or their defaults. OpenShift assigns users and groups by itself.
 - name: settings
   expression: >-
-    ['path', 'order', 'port', 'user', 'group', 'group-as', 'memory-request', 'memory-limit', 'cpu-request', 'cpu-limit', 'volume-size']
+    ['path', 'order', 'startup', 'port', 'user', 'group', 'group-as', 'memory-request', 'memory-limit', 'cpu-request', 'cpu-limit', 'volume-size']
     .transformMapEntry(_, name, {name: variables.annotations[?name].orValue(name in ['user', 'group']
     && has(namespaceObject.metadata.annotations) && 'openshift.io/sa.scc.uid-range' in namespaceObject.metadata.annotations ?
     '' : string(params.data[name]))})
@@ -25,6 +25,8 @@
   expression: variables.initContainers.exists(container, container.name == 'quorate-sidecar')
 - name: isFirst
   expression: variables.settings['order'] == 'first'
+- name: startsByHook
+  expression: variables.settings['startup'] == 'hook'
 - name: execHooks
   expression: "['check-exec', 'notify-exec'].filter(name, name in variables.annotations)"
 {{ include "quorate.injection.files" . }}
@@ -89,6 +91,7 @@ log-format: {{ .Values.injection.log.format | quote }}
 {{- with .Values.injection.defaults }}
 path: {{ .path | quote }}
 order: {{ .order | quote }}
+startup: {{ .startup | quote }}
 port: {{ .port | toString | quote }}
 {{- /* Helm reads numbers as floats, and would write large ones with an exponent. */}}
 user: "{{ with .user }}{{ int64 . }}{{ end }}"

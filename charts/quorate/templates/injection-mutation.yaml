@@ -66,7 +66,13 @@ spec:
         (has(container.volumeMounts) ? [] : [JSONPatch{op: 'add', path: '/spec/{{ $list }}/' + string(index) + '/volumeMounts', value: []}])
         + variables.mounts.transformList(place, mount, place == 0 || !(container.name in variables.earlier),
         JSONPatch{op: 'add', path: '/spec/{{ $list }}/' + string(index) + '/volumeMounts/' + string(place), value:
-        Object.spec.{{ $list }}.volumeMounts{name: 'quorate', mountPath: mount[1], subPath: mount[2], readOnly: true}})).flatten()
+        Object.spec.{{ $list }}.volumeMounts{name: 'quorate', mountPath: mount[1], subPath: mount[2], readOnly: true,
+        subPathExpr: place == 0 && variables.startsByHook && !(container.name in variables.earlier) ? '$(QUORATE_STARTED)' : ''}})).flatten()
+        + object.spec.?{{ $list }}.orValue([]).transformList(index, container, variables.startsByHook && !(container.name in variables.earlier),
+        (has(container.env) ? [] : [JSONPatch{op: 'add', path: '/spec/{{ $list }}/' + string(index) + '/env', value: []}])
+        + [JSONPatch{op: 'add', path: '/spec/{{ $list }}/' + string(index) + '/env/0', value:
+        Object.spec.{{ $list }}.env{name: 'QUORATE_STARTED',
+        valueFrom: {'fileKeyRef': {'volumeName': 'quorate', 'path': '.started', 'key': 'QUORATE_STARTED'}}}}]).flatten()
         {{- end }}
 
         + (has(object.spec.initContainers) ? [] : [JSONPatch{op: 'add', path: '/spec/initContainers', value: []}])
@@ -83,6 +89,7 @@ spec:
         fieldRef: Object.spec.initContainers.env.valueFrom.fieldRef{fieldPath: pair[1]}}})
         + ([['CONFIG', variables.configs.join(',')], ['DIRECTORY', variables.settings['path']],
         ['LISTEN', string(params.data['listen']) + ':' + variables.settings['port']], ['LOG_FORMAT', string(params.data['log-format'])]]
+        + (variables.startsByHook ? [['STARTED_FILE', variables.settings['path'] + '/.started']] : [])
         + variables.credentials.map(name, [name.upperAscii().replace('-', '_'), '/var/run/secrets/quorate.io/' + name])
         + ['check-exec', 'check-http', 'notify-exec', 'notify-http', 'notify-signal', 'notify-delay', 'notify-interval', 'hook-timeout', 'api']
         .filter(name, name in variables.annotations)
@@ -95,8 +102,11 @@ spec:
         {name: variables.settings[name + '-request']}),
         limits: ['cpu', 'memory'].transformMapEntry(_, name, variables.settings[name + '-limit'] != '',
         {name: variables.settings[name + '-limit']})},
-        startupProbe: Object.spec.initContainers.startupProbe{periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 600,
-        httpGet: Object.spec.initContainers.startupProbe.httpGet{path: '/readyz', port: 'quorate'}},
+        ?lifecycle: !variables.startsByHook ? optional.none() :
+        optional.of(Object.spec.initContainers.lifecycle{postStart: {'exec': {'command': ['/quorate-sidecar', '--await-start']}}}),
+        ?startupProbe: variables.startsByHook ? optional.none() :
+        optional.of(Object.spec.initContainers.startupProbe{periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 600,
+        httpGet: Object.spec.initContainers.startupProbe.httpGet{path: '/readyz', port: 'quorate'}}),
         livenessProbe: Object.spec.initContainers.livenessProbe{periodSeconds: 30, timeoutSeconds: 5, failureThreshold: 3,
         httpGet: Object.spec.initContainers.livenessProbe.httpGet{path: '/livez', port: 'quorate'}},
         readinessProbe: Object.spec.initContainers.readinessProbe{periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 2,

@@ -8,6 +8,7 @@ use super::{
     problems::{matches, problem_if},
     request::{InjectionProblem, PREFIX, Request, SIDECAR, list},
     sidecar::TOKEN_PATH,
+    startup,
 };
 
 /// The start of the annotations `mount.CONFIG`.
@@ -241,6 +242,9 @@ fn variable_problem(
         return Some(InjectionProblem::of_spec(format!(
             "the variable {name} is read before the sidecar starts: set quorate.io/order: first"
         )));
+    }
+    if reference["path"] == startup::FILE && startup::is_by_hook(request) {
+        return None;
     }
     let parts = reference["path"]
         .as_str()

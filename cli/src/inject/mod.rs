@@ -16,6 +16,7 @@ pub mod platform;
 pub mod problems;
 pub mod request;
 pub mod sidecar;
+mod startup;
 pub mod workload;
 
 pub use parameters::Parameters;

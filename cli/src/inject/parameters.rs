@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 /// The parameters that a pod can override by an annotation of the same name.
-pub const SETTINGS: [&str; 11] = [
+pub const SETTINGS: [&str; 12] = [
     "path",
     "order",
+    "startup",
     "port",
     "user",
     "group",
@@ -46,6 +47,7 @@ impl Default for Parameters {
             ("log-format", "text"),
             ("path", "/etc/quorate"),
             ("order", "first"),
+            ("startup", "probe"),
             ("port", "8281"),
             ("user", "65532"),
             ("group", "65532"),

@@ -64,6 +64,11 @@ pub(super) fn problems(request: &Request<'_>) -> Vec<InjectionProblem> {
             "group-as",
             "must be fsGroup or supplementalGroups",
         ),
+        problem_if(
+            !["probe", "hook"].contains(&request.setting("startup")),
+            "startup",
+            "must be probe or hook",
+        ),
         is_windows(request.spec).then(|| {
             InjectionProblem::of_spec(
                 "pods on Windows are not supported: remove the label quorate.io/inject, and mount \

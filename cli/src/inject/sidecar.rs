@@ -8,6 +8,7 @@ use super::{
     hooks::CREDENTIALS_PATH,
     platform,
     request::{Request, SIDECAR},
+    startup,
 };
 
 /// The annotations that become environment variables unchanged.
@@ -35,6 +36,8 @@ pub struct SidecarPatch {
     volumes: [Value; 2],
     /// The mounts, each with the place of its container.
     mounts: Vec<((&'static str, usize), Value)>,
+    /// The places of the containers that wait for the sidecar by a variable.
+    waiting: Vec<(&'static str, usize)>,
     sidecar: Value,
     is_first: bool,
 }
@@ -43,14 +46,18 @@ pub struct SidecarPatch {
 #[must_use]
 pub fn sidecar_patch(request: &Request<'_>, parameters: &Parameters) -> SidecarPatch {
     let (wanted, mut mounts) = (files::mounts(request), Vec::new());
+    let mut waiting = Vec::new();
     for peer in files::peers(request) {
+        let waits = startup::is_by_hook(request) && !peer.is_earlier;
+        waiting.extend(waits.then_some(peer.place));
         let own = wanted.iter().filter(|mount| peer.gets(mount));
-        mounts.extend(own.map(|mount| (peer.place, files_mount(mount))));
+        mounts.extend(own.map(|mount| (peer.place, files_mount(mount, waits))));
     }
     SidecarPatch {
         membership: platform::membership(request),
         volumes: [files_volume(request), token_volume()],
         mounts,
+        waiting,
         sidecar: sidecar(request, parameters),
         is_first: request.is_first(),
     }
@@ -73,6 +80,9 @@ impl SidecarPatch {
         for ((list, index), mount) in self.mounts.into_iter().rev() {
             insert(&mut spec[list][index]["volumeMounts"], true, mount);
         }
+        for (list, index) in self.waiting {
+            insert(&mut spec[list][index]["env"], true, startup::variable());
+        }
         insert(&mut spec["initContainers"], self.is_first, self.sidecar);
     }
 }
@@ -92,9 +102,12 @@ fn files_volume(request: &Request<'_>) -> Value {
 
 /// A `subPath` follows changes here: the sidecar switches the files within a config's directory,
 /// and never replaces that directory.
-fn files_mount(mount: &Mount<'_>) -> Value {
+fn files_mount(mount: &Mount<'_>, waits: bool) -> Value {
+    // A kubelet that does not know `fileKeyRef` leaves the variable empty, and then refuses this.
+    let guard = (waits && mount.config.is_none()).then(|| format!("$({})", startup::VARIABLE));
     without_nulls(json!({
         "name": "quorate", "mountPath": mount.path, "subPath": mount.config, "readOnly": true,
+        "subPathExpr": guard,
     }))
 }
 
@@ -124,7 +137,8 @@ fn sidecar(request: &Request<'_>, parameters: &Parameters) -> Value {
         json!({"httpGet": {"path": path, "port": "quorate"}, "periodSeconds": period, "timeoutSeconds": 5,
             "failureThreshold": failures})
     };
-    json!({
+    let is_by_hook = startup::is_by_hook(request);
+    without_nulls(json!({
         "name": SIDECAR,
         "image": parameters.get("image"),
         "imagePullPolicy": parameters.get("image-pull-policy"),
@@ -132,7 +146,8 @@ fn sidecar(request: &Request<'_>, parameters: &Parameters) -> Value {
         "env": env(request, parameters),
         "ports": [{"name": "quorate", "containerPort": number("port")}],
         "resources": {"requests": quantities(request, "request"), "limits": quantities(request, "limit")},
-        "startupProbe": probe("/readyz", 1, 600),
+        "startupProbe": (!is_by_hook).then(|| probe("/readyz", 1, 600)),
+        "lifecycle": is_by_hook.then(startup::lifecycle),
         "livenessProbe": probe("/livez", 30, 3),
         "readinessProbe": probe("/readyz", 5, 2),
         "securityContext": without_nulls(json!({
@@ -146,7 +161,7 @@ fn sidecar(request: &Request<'_>, parameters: &Parameters) -> Value {
         })),
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": mounts(request),
-    })
+    }))
 }
 
 /// Options are environment variables, since tools merge `env` by name, but replace `args` as a
@@ -170,8 +185,10 @@ fn env(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
         ),
         ("LOG_FORMAT", parameters.get("log-format").to_owned()),
     ];
+    let started = format!("{}/{}", request.setting("path"), startup::FILE);
     let settings = settings
         .into_iter()
+        .chain(startup::is_by_hook(request).then_some(("STARTED_FILE", started)))
         .map(|(name, value)| json!({"name": format!("QUORATE_{name}"), "value": value}));
     let options = CREDENTIALS
         .into_iter()

@@ -14,4 +14,5 @@ mod hooks_timing;
 mod pins;
 mod reporter;
 mod rollout;
+mod startup;
 mod support;

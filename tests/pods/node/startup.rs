@@ -1,0 +1,68 @@
+//! With `quorate.io/startup: hook`, kubelet holds the application back, whatever ends the hook.
+
+use quorate_harness::{Cluster, installation::pod};
+use serde_json::{Value, json};
+
+use super::{TestApp, cluster, config};
+
+/// Waits until the status of the pod's application contains this text.
+async fn until(app: &TestApp, cluster: &Cluster, name: &str, text: &str) -> Value {
+    let shows = |pod: &Value| {
+        pod["status"]["containerStatuses"]
+            .to_string()
+            .contains(text)
+    };
+    cluster
+        .until(("pods", &app.namespace, name), text, shows)
+        .await
+        .unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_application_starts_when_the_hook_gives_up() {
+    let Some(cluster) = cluster().await else {
+        return;
+    };
+    let app = TestApp::new(&cluster);
+    app.kubectl(&cluster, &["create", "serviceaccount", "web"])
+        .unwrap();
+    let mut gated = pod(
+        &json!({"name": "gated", "labels": {"quorate.io/inject": "true"},
+        "annotations": {"quorate.io/config": "web", "quorate.io/startup": "hook"}}),
+    );
+    gated["spec"]["serviceAccountName"] = json!("web");
+    gated["spec"]["restartPolicy"] = json!("Never");
+    gated["spec"]["containers"][0]["command"] = json!([
+        "sh",
+        "-c",
+        "cat /etc/quorate/web/f.yaml && exec sleep 86400"
+    ]);
+    app.apply(&cluster, &gated.to_string());
+    let injected = app.get(&cluster, &["pod", "gated"]).unwrap();
+    // The hook alone, which is the negative control, and what a kubelet before 1.35 sees.
+    for (name, value) in [("hook-alone", "."), ("old-kubelet", "")] {
+        let mut other = injected.clone();
+        other["metadata"] = json!({"name": name});
+        other["spec"]["containers"][0]["env"] =
+            json!([{"name": "QUORATE_STARTED", "value": value}]);
+        app.apply(&cluster, &other.to_string());
+    }
+    until(&app, &cluster, "hook-alone", r#""exitCode":1,"#).await;
+    until(
+        &app,
+        &cluster,
+        "old-kubelet",
+        "missing value for QUORATE_STARTED",
+    )
+    .await;
+    until(&app, &cluster, "gated", "env file").await;
+
+    for x in ["one", "two"] {
+        app.apply(&cluster, &config(x, "strategy: Immediate"));
+        let pod = until(&app, &cluster, "gated", "running").await;
+        assert_eq!(pod["status"]["initContainerStatuses"][0]["restartCount"], 0);
+        app.until_file_has(&cluster, ("gated", "/etc/quorate/web/f.yaml"), x)
+            .await;
+    }
+    app.close(&cluster);
+}
