@@ -106,6 +106,11 @@ impl<D: Disk> AtomicWriter<D> {
         &self.directory
     }
 
+    /// Whether no write waits for a device.
+    pub fn is_in_memory(&self) -> bool {
+        self.disk.is_in_memory(&self.directory)
+    }
+
     /// Returns the active set if it is complete, after creating missing links and removing what a
     /// crash left behind.
     ///

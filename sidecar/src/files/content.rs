@@ -74,6 +74,7 @@ pub struct ContentManager<D> {
     shared: Arc<Shared>,
     config: String,
     writer: Arc<AtomicWriter<D>>,
+    is_in_memory: bool,
     active: Option<FileSet>,
     staged: Option<StagedSet>,
     check_results: Vec<(ContentRef, CheckResult)>,
@@ -95,6 +96,7 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         Self {
             shared,
             config,
+            is_in_memory: writer.is_in_memory(),
             writer,
             active: None,
             staged: None,
@@ -108,7 +110,9 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
     /// Takes over what is on disk. A complete set counts as active at once.
     pub async fn recover(&mut self) {
         let writer = Arc::clone(&self.writer);
-        let recovered = blocking(move || Ok((writer.load(FRESHNESS), writer.recover()?))).await;
+        let recovered = self
+            .on_disk(move || Ok((writer.load(FRESHNESS), writer.recover()?)))
+            .await;
         if let Ok((Some(freshness), _)) = &recovered {
             self.freshness = Freshness::clone(freshness);
             self.shared
@@ -152,7 +156,10 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             .health
             .set_freshness(&self.config, freshness.clone());
         let (writer, freshness) = (Arc::clone(&self.writer), freshness.clone());
-        if let Err(error) = blocking(move || writer.save(FRESHNESS, &freshness)).await {
+        if let Err(error) = self
+            .on_disk(move || writer.save(FRESHNESS, &freshness))
+            .await
+        {
             self.shared.metrics.error(Category::Disk);
             tracing::warn!(
                 config = self.config,
@@ -239,7 +246,7 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             Arc::clone(head),
             candidate.map(str::to_owned),
         );
-        blocking(move || writer.stage(&head, uid.as_deref()))
+        self.on_disk(move || writer.stage(&head, uid.as_deref()))
             .await
             .map_err(unwritten(content))
     }
@@ -365,7 +372,7 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             return Ok(());
         };
         let writer = Arc::clone(&self.writer);
-        let activated = blocking(move || {
+        let activated = self.on_disk(move || {
             let previous = writer.active_folder();
             writer.activate(staged).map(|set| (previous, set))
         });
@@ -387,7 +394,10 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
     async fn clean(&self, set: FileSet, previous: Option<PathBuf>) {
         let writer = Arc::clone(&self.writer);
         // The set is active all the same; the next one cleans again.
-        if let Err(error) = blocking(move || writer.clean(&set, previous.as_deref())).await {
+        if let Err(error) = self
+            .on_disk(move || writer.clean(&set, previous.as_deref()))
+            .await
+        {
             self.shared.metrics.error(Category::Disk);
             tracing::warn!(config = self.config, "old files cannot be removed: {error}");
         }
@@ -396,7 +406,29 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
     async fn discard(&self, staged: StagedSet) {
         let writer = Arc::clone(&self.writer);
         // The next set that becomes active removes what stays.
-        let _ = spawn_blocking(move || writer.discard(&staged)).await;
+        let _ = self
+            .on_disk(move || {
+                writer.discard(&staged);
+                Ok(())
+            })
+            .await;
+    }
+
+    /// Runs disk work on another thread if it may wait for a device. In memory, as in an injected
+    /// pod, the work is shorter than the change of threads.
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, WriteError> + Send + 'static,
+    ) -> Result<T, String> {
+        let result = if self.is_in_memory {
+            work()
+        } else {
+            // The text of a panic is left out: it may hold file content.
+            spawn_blocking(work)
+                .await
+                .map_err(|_| "the disk work was interrupted")?
+        };
+        result.map_err(|error| error.to_string())
     }
 
     fn set_active(&mut self, set: FileSet) {
@@ -427,16 +459,5 @@ fn unchecked(content: &ContentRef, reason: String) -> ContentError {
     ContentError::Unchecked {
         content: content.clone(),
         reason,
-    }
-}
-
-/// Runs disk work on another thread than the one that serves everything else.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, WriteError> + Send + 'static,
-) -> Result<T, String> {
-    match spawn_blocking(work).await {
-        Ok(result) => result.map_err(|error| error.to_string()),
-        // The text of a panic is left out: it may hold file content.
-        Err(_) => Err("the disk work was interrupted".into()),
     }
 }

@@ -10,6 +10,14 @@ use std::{
 
 /// The writing system calls. Files are read directly.
 pub trait Disk {
+    /// Whether this directory is, or would be, on a tmpfs.
+    fn is_in_memory(&self, directory: &Path) -> bool {
+        let mut systems = directory.ancestors().flat_map(rustix::fs::statfs);
+        // TMPFS_MAGIC, whose type differs between platforms.
+        systems
+            .next()
+            .is_some_and(|system| system.f_type == 0x0102_1994)
+    }
     /// mkdir(2).
     ///
     /// # Errors

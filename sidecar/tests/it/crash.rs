@@ -257,8 +257,15 @@ fn crashes(directory: &Path, steps: usize, in_place: bool) -> bool {
 
 /// Returns how often a publication was killed before one succeeded, or the mixed set that was seen.
 fn crash_everywhere(before: &Files, in_place: bool) -> Result<usize, String> {
+    // The volume of an injected pod, and a disk.
+    let in_memory = crash_below("/dev/shm", before, in_place)?;
+    Ok(in_memory.min(crash_below(env!("CARGO_TARGET_TMPDIR"), before, in_place)?))
+}
+
+fn crash_below(folder: &str, before: &Files, in_place: bool) -> Result<usize, String> {
+    fs::create_dir_all(folder).unwrap();
     for steps in 0.. {
-        let above = tempfile::tempdir().unwrap();
+        let above = tempfile::tempdir_in(folder).unwrap();
         // Neither the directory nor its parent exists before the first set.
         let directory = &above.path().join("configs/web");
         if !before.is_empty() {

@@ -5,6 +5,7 @@ mod api;
 mod api_configs;
 mod api_listen;
 mod atomicity;
+mod costs;
 mod crash;
 mod head_reads;
 mod head_watcher;
