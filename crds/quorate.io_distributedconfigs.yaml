@@ -1161,9 +1161,7 @@ spec:
                   type: object
                 maxItems: 100
                 type: array
-                x-kubernetes-list-map-keys:
-                - revision
-                x-kubernetes-list-type: map
+                x-kubernetes-list-type: atomic
               observedGeneration:
                 description: |-
                   The metadata.generation that this status describes. A failed run changes only the

@@ -87,6 +87,10 @@ impl Bundle {
     /// The manifest. Equal files give an equal manifest.
     #[must_use]
     pub fn manifest(&self) -> Manifest {
+        self.manifest_with(|bytes| Sha256::digest(bytes).into())
+    }
+
+    fn manifest_with(&self, digest: impl Fn(&[u8]) -> [u8; 32]) -> Manifest {
         let mut taken = BTreeSet::new();
         let files = self
             .files
@@ -95,7 +99,7 @@ impl Bundle {
                 path: path.clone(),
                 key: data_key(path, &mut taken),
                 mode: file.mode,
-                sha256: hex(&Sha256::digest(&file.bytes)),
+                sha256: hex(&digest(&file.bytes)),
                 secret: file.secret,
             })
             .collect();
@@ -111,8 +115,9 @@ impl Bundle {
     /// The size of a Secret's data with this bundle: files, manifest and provenance, in bytes.
     #[must_use]
     pub fn size(&self) -> usize {
+        // All digests have the same length.
         self.files.values().map(|f| f.bytes.len()).sum::<usize>()
-            + self.manifest().to_json().len()
+            + self.manifest_with(|_| [0; 32]).to_json().len()
             + self.provenance.len()
     }
 }

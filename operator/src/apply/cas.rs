@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry};
 use kube::{
     Api, ResourceExt,
     api::{Patch, PatchParams, PostParams},
@@ -120,6 +120,8 @@ impl Applier<'_> {
         };
         secret.metadata.uid = base.map(|version| version.uid.clone());
         secret.metadata.resource_version = base.map(|version| version.resource_version.clone());
+        // One empty entry ends the tracking of field owners, which every pod would receive.
+        secret.metadata.managed_fields = base.map(|_| vec![ManagedFieldsEntry::default()]);
         let params = PostParams::default();
         let verb = if base.is_some() { "update" } else { "create" };
         let description = || format!("{verb} Secret {}/{name}", key.namespace);

@@ -3,7 +3,7 @@
 use k8s_openapi::api::events::v1::Event;
 use kube::{Api, Client, Resource, ResourceExt, api::PostParams, core::Request};
 use quorate_client::Raw;
-use quorate_crds::DistributedConfig;
+use quorate_crds::{DistributedConfig, DistributedConfigStatus};
 
 use crate::{
     Key, Operator,
@@ -64,11 +64,18 @@ async fn write_event(client: &Client, event: &Event) -> Result<(), ApiError> {
 pub async fn write_status(
     client: &Client,
     config: &DistributedConfig,
+    status: &DistributedConfigStatus,
 ) -> Result<Raw<DistributedConfig>, ApiError> {
     let key = Key::of(config);
+    // The API server ignores a spec. Older ones take missing labels and annotations from their
+    // field managers.
+    let object = serde_json::json!({
+        "apiVersion": DistributedConfig::api_version(&()), "kind": DistributedConfig::kind(&()),
+        "metadata": config.metadata, "status": status,
+    });
     // The response contains the whole config, at any depth of nesting, which `Api` cannot parse.
     let request = async {
-        let body = serde_json::to_vec(config).map_err(kube::Error::SerdeError)?;
+        let body = serde_json::to_vec(&object).map_err(kube::Error::SerdeError)?;
         let request = Request::new(DistributedConfig::url_path(&(), Some(&key.namespace)))
             .replace_subresource("status", &key.name, &PostParams::default(), body)
             .map_err(kube::Error::BuildRequest)?;

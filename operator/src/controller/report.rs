@@ -143,14 +143,15 @@ pub(super) async fn write_status(
     if !wait.is_zero() {
         return Ok(Some(wait));
     }
-    let conditions = report.conditions;
-    tracing::info!(config = %key, revision = status.revision, reason = %conditions.reason, message = conditions.message);
-    let config = DistributedConfig {
-        status: Some(status),
-        ..(*newest).clone()
-    };
-    match apply::write_status(&operator.client, &config).await {
+    match apply::write_status(&operator.client, &newest, &status).await {
         Ok(written) => {
+            // Most writes only count pods.
+            if newest.status.as_ref().and_then(summary) != summary(&status) {
+                let ConditionSet {
+                    reason, message, ..
+                } = report.conditions;
+                tracing::info!(config = %key, revision = status.revision, %reason, message);
+            }
             operator.store.status_attempted(&key, false);
             if let Ok(mut written) = written.parse() {
                 // The watch has the current managedFields.
@@ -166,10 +167,16 @@ pub(super) async fn write_status(
         Err(error) if matches!(error.code(), Some(404 | 409)) => {
             let current = Box::pin(read_config(operator, &key)).await?;
             // A user who changes the spec in quick succession must not delay its status.
-            let is_same = current.is_some_and(|current| has_same_spec(&current, &config));
+            let is_same = current.is_some_and(|current| has_same_spec(&current, config));
             operator.store.status_attempted(&key, is_same);
             Ok(Some(STATUS_INTERVAL))
         }
         Err(error) => Err(error),
     }
+}
+
+/// What the log says of a status.
+fn summary(status: &DistributedConfigStatus) -> Option<(Option<i64>, &str, &str)> {
+    let ready = status.conditions.iter().find(|c| c.type_ == "Ready")?;
+    Some((status.revision, &ready.reason, &ready.message))
 }

@@ -8,7 +8,7 @@
 use std::{sync::Arc, time::Duration};
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, MicroTime};
 use kube::{Api, ResourceExt, api::PostParams};
 use quorate_client::{Backoff, Jitter, timed};
 use quorate_crds::{ConfigReplica, ReplicaState};
@@ -229,7 +229,8 @@ impl Reporter {
                     metadata: old.metadata.clone(),
                     spec,
                 };
-                replica.metadata.managed_fields = None;
+                // One empty entry ends the tracking of field owners (ADR 067).
+                replica.metadata.managed_fields = Some(vec![ManagedFieldsEntry::default()]);
                 call(
                     verb,
                     &self.name,
