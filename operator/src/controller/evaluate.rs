@@ -13,7 +13,7 @@ use crate::{
         Action, Decision, DecisionInput, Desired, decide, rollout::RolloutInputs, rollout_of,
     },
     observe::{ReadError, logs, pods},
-    store::{Assessment, HeadSnapshot, StepState},
+    store::{Assessment, HeadSnapshot, StepState, Store},
 };
 
 /// The oldest list of pods that is used during a rollout.
@@ -110,30 +110,68 @@ pub(super) fn assess_at_rest(
     config: &Arc<DistributedConfig>,
     snapshot: &HeadSnapshot,
 ) {
-    let inputs = pods::rollout_inputs(&operator.store, config, snapshot);
-    let may_be_good = inputs.replicas.is_empty() || pods::is_good(config, snapshot, &inputs);
-    let rolls_back = rollout_of(&config.spec).strategy == Strategy::Immediate;
-    let is_assessed = snapshot.published().is_none() || inputs.published_is_assessed;
-    if !rolls_back || is_assessed || !may_be_good || snapshot.active_rollout().is_some() {
-        return;
-    }
-    // A list in progress triggers a run if it has news, and outdated pods have scheduled one.
     let (store, key) = (&operator.store, Key::of(&**config));
-    if store.is_listing(&key) || store.pods_are_outdated(&key) {
-        return;
-    }
-    // This only saves time later, so it is left out while the namespace is busy.
-    let Some(turn) = store.assessments.try_take(&key.namespace, 1) else {
-        return;
+    let turn = match expected_assessment(store, config, snapshot) {
+        None => return,
+        Some(Assessment::Good) => None,
+        // This one soon expires, so it is not worth a wait.
+        Some(Assessment::Unreported(_)) => match store.assessments.try_take(&key.namespace, 1) {
+            None => return,
+            turn => turn,
+        },
     };
-    let (operator, config, mut snapshot) =
-        (Arc::clone(operator), Arc::clone(config), snapshot.clone());
+    let operator = Arc::clone(operator);
     tokio::spawn(async move {
-        let _turn = turn;
-        if let Err(error) = Box::pin(strong_reads(&operator, &config, &mut snapshot)).await {
-            tracing::debug!(config = %Key::of(&*config), %error, "the published revision could not be assessed; the next change tries again");
+        let turn = match turn {
+            None => operator.store.assessment_turn(&key).await,
+            taken => taken,
+        };
+        // Boxed, so that a waiting task holds little more than its key.
+        if turn.is_some()
+            && let Err(error) = Box::pin(assess(&operator, &key)).await
+        {
+            tracing::debug!(config = %key, %error, "the published revision could not be assessed; the next change tries again");
         }
     });
+}
+
+/// Assesses the revision that is published now, if it still needs that.
+async fn assess(operator: &Operator, key: &Key) -> Result<(), ReadError> {
+    let store = &operator.store;
+    if let (Some(config), Some(mut snapshot)) = (store.config(key), store.head(key).1)
+        && config.metadata.uid.as_ref() == Some(&snapshot.config_uid)
+        && expected_assessment(store, &config, &snapshot).is_some()
+    {
+        strong_reads(operator, &config, &mut snapshot).await?;
+    }
+    Ok(())
+}
+
+/// What lists by quorum would show if the watches are right; `None` if they are of no use now.
+fn expected_assessment(
+    store: &Store,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+) -> Option<Assessment> {
+    let rolls_back = rollout_of(&config.spec).strategy == Strategy::Immediate;
+    if !rolls_back || snapshot.published().is_none() || snapshot.active_rollout().is_some() {
+        return None;
+    }
+    let (inputs, key) = (
+        pods::rollout_inputs(store, config, snapshot),
+        Key::of(config),
+    );
+    // A list in progress triggers a run if it has news, and outdated pods have scheduled one.
+    if inputs.published_is_assessed || store.is_listing(&key) || store.pods_are_outdated(&key) {
+        None
+    } else if pods::is_good(config, snapshot, &inputs) {
+        Some(Assessment::Good)
+    } else {
+        inputs
+            .replicas
+            .is_empty()
+            .then(|| Assessment::Unreported(Instant::now()))
+    }
 }
 
 /// Starts the gate checks, each in its own task, so that a gate that hangs blocks nothing. Each

@@ -9,6 +9,7 @@ pub mod leader;
 mod publish;
 pub mod reconcile;
 mod report;
+mod resolve;
 mod run_error;
 mod withheld;
 

@@ -8,11 +8,11 @@ use quorate_crds::{ConfigRef, DistributedConfig, head::Head, names};
 use quorate_resolve::{Problem, ProblemKind, Problems, SourceRef, has_same_values};
 use quorate_telemetry::Category;
 
-use super::{RunError, evaluate::decide_run, failure::Attempt};
+use super::{RunError, evaluate::decide_run, failure::Attempt, resolve::resolve};
 use crate::{
     Key, Operator, agreement,
     apply::{Applier, archive_published, emit_events},
-    decide::{Action, ApplyOutcome, Desired, RestoreReason, inputs_hash, rollout::Progress},
+    decide::{Action, ApplyOutcome, Desired, RestoreReason, rollout::Progress},
     observe::{self, ReadError, View},
     revisions, status,
     store::{HeadSnapshot, ObservedCandidate, ObservedHead, key_of},
@@ -60,15 +60,7 @@ pub(super) async fn publish(
     let desired = if let Some(problems) = unknown_configs(operator, config, &unknown) {
         Err(problems)
     } else {
-        // Large layers take a while to resolve, so this must not block the thread that serves the
-        // watches.
-        let _turn = store.resolutions.take(&Key::of(&**config).namespace).await;
-        let config = Arc::clone(config);
-        tokio::task::spawn_blocking(move || {
-            let bundle = quorate_resolve::resolve(&config, &sources.content)?;
-            Ok::<_, Problems>(Desired::new(bundle, Some(inputs_hash(&config, &sources))))
-        })
-        .await?
+        resolve(store, config, sources).await?
     };
     if let Err(problems) = &desired {
         for _ in &problems.0 {

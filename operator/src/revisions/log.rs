@@ -1,6 +1,6 @@
 //! The revision log: an immutable Secret for each published revision.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Duration};
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
@@ -13,12 +13,16 @@ use quorate_crds::{DistributedConfig, head::Head, names};
 use super::is_owned;
 use crate::{
     Key,
-    api::{ApiError, call, found},
+    api::{ApiError, CALL_LIMIT, call, found},
     store::{Log, LogEntry},
 };
 
 /// A longer annotation is not the operator's, and is not kept in memory.
 const MAX_TEXT_BYTES: usize = 1024;
+
+/// What each config adds to the time limit of a shared list. With a fixed limit, a large namespace
+/// would never start.
+const LIST_TIME_PER_CONFIG: Duration = Duration::from_millis(10);
 
 /// Why a log entry could not be written.
 #[derive(Debug, thiserror::Error)]
@@ -83,7 +87,8 @@ pub async fn list_many(
             }
         }
     });
-    call(|| name, listed).await?;
+    let count = u32::try_from(configs.len()).unwrap_or(u32::MAX);
+    quorate_client::call(CALL_LIMIT + LIST_TIME_PER_CONFIG * count, || name, listed).await?;
     Ok(logs)
 }
 

@@ -96,6 +96,8 @@ struct Inner {
     contents: HashMap<SourceRef, ContentSlot>,
     content_bytes: usize,
     budgets: Budgets,
+    /// The configs that wait for a turn of [`Store::assessments`], even deleted ones.
+    unassessed: BTreeSet<Key>,
     /// Only configs with outputs or restarts have one. Events search those of their namespace.
     deliveries: BTreeMap<Key, Delivery>,
     workloads: workloads::Workloads,

@@ -13,6 +13,9 @@ use crate::Key;
 /// The delay of a run that pod reports trigger, so that one run covers the reports of many pods.
 const REPORT_BATCH_DELAY: Duration = Duration::from_millis(20);
 
+/// The least delay for each pod that reports, since a run goes through all of them.
+const REPORT_DELAY_PER_POD: Duration = Duration::from_micros(40);
+
 /// The pause after a list of pods, before new pods cause another: at least, and for each listed
 /// pod.
 const POD_LIST_PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(1));
@@ -139,7 +142,11 @@ impl Store {
         }
         entry.replicas.insert(replica.pod_uid.clone(), replica);
         if entry.config.is_some() {
-            self.queue.add_after(key.clone(), REPORT_BATCH_DELAY);
+            let pods = u32::try_from(entry.pods.pods.len()).unwrap_or(u32::MAX);
+            self.queue.add_after(
+                key.clone(),
+                REPORT_BATCH_DELAY.max(REPORT_DELAY_PER_POD * pods),
+            );
         }
     }
 
@@ -201,6 +208,13 @@ impl Store {
         let inner = self.lock();
         let entry = inner.entries.get(key);
         entry.map_or_else(BTreeMap::new, |entry| entry.replicas.clone())
+    }
+
+    /// Has the next run list the config's pods.
+    pub fn expire_pods(&self, key: &Key) {
+        if let Some(entry) = self.lock().live_entry(key) {
+            entry.pods.expire();
+        }
     }
 
     /// The config's pods, as last listed.

@@ -140,6 +140,16 @@ impl WorkQueue {
         inner.lanes.values().map(|lane| lane.due().len()).sum()
     }
 
+    /// Whether more changes of a namespace wait than its next two turns of runs can take.
+    #[must_use]
+    pub fn has_burst(&self, namespace: &str) -> bool {
+        let inner = self.inner.lock();
+        let lane = inner.lanes.get(namespace).into_iter();
+        lane.flat_map(|lane| &lane.timetables[Priority::Change as usize].by_time)
+            .nth(2 * MAX_RUNS_OF_NAMESPACE)
+            .is_some_and(|(at, _)| *at <= Instant::now())
+    }
+
     /// Returns the names of a namespace's configs that are due or running.
     #[must_use]
     pub fn backlog(&self, namespace: &str) -> BTreeSet<String> {

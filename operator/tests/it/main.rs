@@ -4,6 +4,7 @@
 mod agreement;
 mod archive;
 mod costs;
+mod critical_path;
 mod failing_runs;
 mod newer_versions;
 mod outputs;

@@ -1,0 +1,104 @@
+//! Resolves the layers of a config, on another thread unless that would take longer than the work.
+
+use std::sync::Arc;
+
+use quorate_crds::{DistributedConfig, DistributedConfigSpec};
+use quorate_resolve::Problems;
+use serde_json::Value;
+
+use super::RunError;
+use crate::{
+    Key,
+    decide::{Desired, inputs_hash},
+    store::{SourceSnapshot, Store},
+};
+
+/// The most weight that the files of a small config have together.
+const SMALL: usize = 32 * 1024;
+
+/// The weight of a value, beside its text and its path.
+const VALUE_WEIGHT: usize = 64;
+
+pub(super) async fn resolve(
+    store: &Store,
+    config: &Arc<DistributedConfig>,
+    sources: SourceSnapshot,
+) -> Result<Result<Desired, Problems>, RunError> {
+    let owned = Arc::clone(config);
+    let work = move || {
+        let bundle = quorate_resolve::resolve(&owned, &sources.content)?;
+        Ok(Desired::new(bundle, Some(inputs_hash(&owned, &sources))))
+    };
+    if is_small(&config.spec) {
+        return Ok(work());
+    }
+    // This may take a second, and must not block the thread that serves the watches.
+    let _turn = store.resolutions.take(&Key::of(&**config).namespace).await;
+    Ok(tokio::task::spawn_blocking(work).await?)
+}
+
+/// Whether the work is certainly short. A few bytes of a template, a rule or YAML can make it long.
+fn is_small(spec: &DistributedConfigSpec) -> bool {
+    let mut room = SMALL / spec.files.len().max(1);
+    spec.validation.is_none()
+        && spec.files.iter().all(|file| {
+            file.template.is_none()
+                && file.config_map_key_ref.is_none()
+                && file.secret_key_ref.is_none()
+        })
+        && spec.layers.iter().all(|layer| {
+            let at = layer.at.as_ref().map_or(0, String::len);
+            // Keys with dots or indexes expand to further values.
+            let values = layer.inline.as_ref().filter(|_| layer.keys.is_none());
+            values.is_some_and(|values| {
+                values
+                    .iter()
+                    .all(|(key, value)| fits(value, at + key.len(), &mut room))
+            })
+        })
+}
+
+/// Takes a value from `room`. Flat formats repeat the `path` for each value below it.
+fn fits(value: &Value, path: usize, room: &mut usize) -> bool {
+    let Some(rest) = room.checked_sub(VALUE_WEIGHT + path + value.as_str().map_or(0, str::len))
+    else {
+        return false;
+    };
+    *room = rest;
+    match value {
+        Value::Array(items) => items.iter().all(|item| fits(item, path, room)),
+        Value::Object(fields) => fields
+            .iter()
+            .all(|(key, field)| fits(field, path + key.len(), room)),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_plain_and_light_configs_are_small() {
+        let layer = |values| json!([{"name": "a", "inline": values}]);
+        let with = |field: &str, value| {
+            let mut spec = json!({"layers": layer(json!({"x": "y".repeat(4096)})), "files": [{"path": "f.yaml"}]});
+            spec[field] = value;
+            is_small(&serde_json::from_value(spec).unwrap())
+        };
+        assert!(with("suspend", json!(false)));
+        assert!(!with("validation", json!({})));
+        assert!(!with("files", json!([{"path": "f", "template": ""}])));
+        assert!(!with("files", json!(vec![json!({"path": "f.yaml"}); 8])));
+        assert!(!with(
+            "layers",
+            json!([{"name": "a", "secretRef": {"name": "s"}}])
+        ));
+        assert!(!with(
+            "layers",
+            layer(json!({"k".repeat(1000): vec![0; 40]}))
+        ));
+    }
+}

@@ -1,0 +1,118 @@
+//! The calls that pods wait for: those between a change and the write of its head.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use quorate_testing::api_server::Fault;
+use serde_json::{Value, json};
+
+use crate::support::shop::{REPLICAS, SECRETS, Shop, pass};
+
+const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
+
+/// Returns the calls that a change causes.
+async fn calls(shop: &Shop, change: impl Future<Output = ()>) -> Vec<String> {
+    let before = shop.api.log().len();
+    change.await;
+    shop.api.log().split_off(before)
+}
+
+/// Writes the source `base`. The value is also valid as base64.
+async fn set_base(shop: &Shop, collection: &str, value: &str) {
+    let path = format!("{collection}/base");
+    if shop.api.get(&path).is_some() {
+        shop.api
+            .edit(&path, |base| base["data"]["x"] = json!(value));
+    } else {
+        shop.api.put(
+            collection,
+            json!({"metadata": {"name": "base", "namespace": "shop"}, "data": {"x": value}}),
+        );
+    }
+    pass(3).await;
+}
+
+fn base_layer(kind: &str) -> Value {
+    json!([{"name": "a", kind: {"name": "base"}}])
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_head_is_the_first_call_of_a_change() {
+    let shop = Shop::new();
+    let _operator = shop.operator().await;
+    shop.report("a", 1, "Applied").await;
+    let bodies = Arc::new(Mutex::new(Vec::new()));
+    let sent = Arc::clone(&bodies);
+    shop.api.inject_faults(move |call| {
+        sent.lock().push(call.body.clone());
+        None
+    });
+    assert_eq!(
+        calls(&shop, shop.set(2)).await,
+        ["put web.quorate", "post secrets", "post events", "put web"]
+    );
+    assert_eq!(bodies.lock()[0]["metadata"]["managedFields"], json!([{}]));
+    assert_eq!(bodies.lock()[3]["spec"], json!(null));
+    // The control: no list has shown whether pods run revision 2.
+    assert_ne!(calls(&shop, shop.set(3)).await[0], "put web.quorate");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_changed_source_adds_one_read() {
+    for (collection, kind) in [(MAPS, "configMapRef"), (SECRETS, "secretRef")] {
+        let shop = Shop::new();
+        set_base(&shop, collection, "YWFh").await;
+        shop.change("web", |spec| spec["layers"] = base_layer(kind))
+            .await;
+        let _operator = shop.operator().await;
+        shop.report("a", 1, "Applied").await;
+        let calls = calls(&shop, set_base(&shop, collection, "YmJi")).await;
+        assert_eq!(calls[..2], ["get base", "put web.quorate"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn in_a_burst_heads_come_before_all_reports() {
+    let shop = Shop::new();
+    set_base(&shop, MAPS, "one").await;
+    let names: Vec<String> = (0..30).map(|number| format!("c{number}")).collect();
+    for name in &names {
+        shop.create(name, &json!({}));
+        shop.change(name, |spec| spec["layers"] = base_layer("configMapRef"))
+            .await;
+        shop.pod(name, name);
+    }
+    let _operator = shop.operator().await;
+    // All revisions become good while the first of them is being assessed.
+    shop.api
+        .inject_faults(|call| (call.name == "list configreplicas").then_some(Fault::Held));
+    for name in &names {
+        shop.api.put(REPLICAS, json!({
+            "apiVersion": "quorate.io/v1alpha1", "kind": "ConfigReplica",
+            "metadata": {"name": name, "namespace": "shop", "labels": {quorate_crds::names::LABEL_CONFIG: name}},
+            "spec": {"config": name, "pod": name, "podUID": name, "runningRevision": 1, "revision": 1,
+                "state": "Applied", "since": "2026-01-01T00:00:00.000000Z"}
+        }));
+    }
+    pass(2).await;
+    shop.api.inject_faults(|_| None);
+    pass(5).await;
+
+    let calls = calls(&shop, set_base(&shop, MAPS, "two")).await;
+    let last_head = calls
+        .iter()
+        .rposition(|call| call.contains(".quorate") && call.starts_with("put"));
+    let count = |start| {
+        calls[..last_head.unwrap()]
+            .iter()
+            .filter(|call| call.starts_with(start))
+            .count()
+    };
+    // Three other runs may be beside that of the last head.
+    assert!(count("list") == 0 && count("post events") <= 3, "{calls:?}");
+    assert_eq!(
+        calls.iter().filter(|call| *call == "post events").count(),
+        30
+    );
+    assert!(names.iter().all(|name| shop.status(name)["revision"] == 2));
+}
