@@ -307,8 +307,11 @@ fn decide_same_content(
 
 /// Creates a candidate with the desired content, or begins the rollout of the one that exists.
 fn propose(context: &DecisionInput<'_>, head: &Head, desired: &Desired) -> Action {
-    // The pods that take part are those that exist now.
-    if !context.inputs.relisted {
+    // The pods that take part are those that exist now. A candidate names its voters already, and
+    // the call to vote depends on no pod.
+    let has_voters = rollout_of(context.spec).strategy == Strategy::Quorum
+        && matches!(context.candidate, ObservedCandidate::Owned { .. });
+    if !context.inputs.relisted && !has_voters {
         return Action::Relist;
     }
     let (version, candidate) = match context.candidate {

@@ -116,3 +116,25 @@ async fn in_a_burst_heads_come_before_all_reports() {
     );
     assert!(names.iter().all(|name| shop.status(name)["revision"] == 2));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_quorum_lists_once_to_ask_and_once_to_decide() {
+    let shop = Shop::new();
+    shop.change("web", |spec| {
+        spec["rollout"] = json!({"strategy": "Quorum"})
+    })
+    .await;
+    let _operator = shop.operator().await;
+    shop.report("a", 1, "Applied").await;
+    let lists = ["list configreplicas", "list pods"];
+    let asked = calls(&shop, shop.set(2)).await;
+    assert_eq!(
+        asked[..4],
+        [lists, ["post secrets", "patch web.quorate"]].concat()
+    );
+    let decided = calls(&shop, shop.report("a", 1, "Staged")).await;
+    assert_eq!(
+        decided[..4],
+        [lists, ["get web.quorate-next", "put web.quorate"]].concat()
+    );
+}
