@@ -158,9 +158,24 @@ pub async fn list_readable<K>(
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned,
 {
+    list_views(api, params, Some).await
+}
+
+/// Does the same, but keeps only a view of each object.
+///
+/// # Errors
+/// Returns an [`ApiError`] that names the call.
+pub async fn list_views<K, V>(
+    api: &Api<K>,
+    params: &ListParams,
+    view: impl Fn(K) -> Option<V>,
+) -> std::result::Result<Vec<V>, ApiError>
+where
+    K: Resource<DynamicType = ()> + Clone + DeserializeOwned,
+{
     let (kind, mut readable) = (K::kind(&()), Vec::new());
     let listed = quorate_client::list(api, params, |raw| match raw.parse() {
-        Ok(object) => readable.push(object),
+        Ok(object) => readable.extend(view(object)),
         Err(error) => note(&format!("not listed: {kind} {error}")),
     });
     call(&format!("list {kind}s"), listed).await?;

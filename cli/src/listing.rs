@@ -13,7 +13,7 @@ use quorate_client::error_chain;
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
-    cluster::{Cluster, call, list_readable},
+    cluster::{Cluster, call, list_views},
     exit::{CliError, Result},
     format::Style,
     options::ListArgs,
@@ -52,12 +52,12 @@ where
         }
     }
 
-    /// Lists the objects.
+    /// Lists the view of each object. Only one whole object is in memory at a time.
     ///
     /// # Errors
     /// Fails when the API server fails or rejects the request.
-    pub async fn list(&self) -> Result<Vec<K>> {
-        Ok(list_readable(&self.api, &self.params).await?)
+    pub async fn list<V>(&self, view: impl Fn(&K) -> Option<V>) -> Result<Vec<V>> {
+        Ok(list_views(&self.api, &self.params, |object| view(&object)).await?)
     }
 
     /// Prints the view of each object, and again after each change, until the process is ended.

@@ -265,8 +265,9 @@ async fn watch(cluster: &Cluster, printer: Printer, options: &options::StatusArg
 
 async fn list(cluster: &Cluster, printer: Printer, options: &options::ListArgs) -> Result {
     let namespaces = options.all_namespaces;
-    let listed = Listing::of(cluster, options, None).list().await?;
-    let statuses: Vec<StatusView> = listed.iter().map(StatusView::of).collect();
+    let statuses = Listing::of(cluster, options, None)
+        .list(|config| Some(StatusView::of(config)))
+        .await?;
     if statuses.is_empty() {
         let scope = if namespaces {
             "any namespace"
