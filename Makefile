@@ -36,10 +36,10 @@ TOGETHER := tests/together.sh
 # These packages have no tests, and what they run is built for them separately.
 UNTESTED := --exclude quorate-demo --exclude quorate-bench
 # The measured programs, and those that measure.
-MEASURED := -p quorate-operator -p quorate-sidecar -p quorate-bench -p quorate-harness --bins
+MEASURED := -p quorate-operator -p quorate-sidecar -p quorate-cli -p quorate-bench -p quorate-harness --bins
 
 .PHONY: help tools restored demo demo-stop test test-pure test-cluster test-node readers images bench \
-  bench-resolve soak repeat chart-check manifest crds cluster lint docs book deny \
+  bench-resolve scale soak repeat chart-check manifest crds cluster lint docs book deny \
   advisories fuzz build-test soak-tenant package
 
 help: ## lists the tasks
@@ -115,9 +115,13 @@ images: tools restored ## builds the images of operator and sidecar as OCI archi
 release-dry-run: tools restored ## builds a release in target/dist/files, and installs it on a real node; as root; PROFILE=dev is faster
 	@PROFILE=$(PROFILE) release/dry-run.sh
 
-bench: tools restored $(if $(PART),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: propagation, memory, rollout, pods (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); BESIDE=FOLDER also measures the programs of another build
+bench: tools restored $(if $(PART),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: propagation, memory, sidecar-memory, rollout, scale, pods or pod-start (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); BESIDE=FOLDER also measures the programs of another build
 	@$(TOGETHER) '$(KUBE) && $(NODE)' '$(CARGO) build --release $(MEASURED)'
 	@ulimit -Sn hard; BESIDE=$(BESIDE) target/release/bench $(PART)
+
+scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs, with pictures in target/bench; PART= selects one: sidecars, configs, hot or one-namespace; SIZES=100,1000, SAMPLES= and REST=0 shorten it
+	@$(TOGETHER) '$(KUBE)' '$(CARGO) build --release $(MEASURED)'
+	@ulimit -Sn hard; target/release/bench $(if $(PART),scale-$(PART),growth)
 
 bench-resolve: ## measures resolving 10, 1,000 and 100,000 keys
 	$(CARGO) bench -p quorate-resolve

@@ -10,7 +10,7 @@ use quorate_telemetry::Category;
 
 use super::{RunError, evaluate::decide_run, failure::Attempt, resolve::resolve};
 use crate::{
-    Key, Operator, agreement,
+    Operator, agreement,
     apply::{Applier, archive_published, emit_events},
     decide::{Action, ApplyOutcome, Desired, RestoreReason, rollout::Progress},
     observe::{self, ReadError, View},

@@ -121,7 +121,7 @@ async fn in_a_burst_heads_come_before_all_reports() {
 async fn a_quorum_lists_once_to_ask_and_once_to_decide() {
     let shop = Shop::new();
     shop.change("web", |spec| {
-        spec["rollout"] = json!({"strategy": "Quorum"})
+        spec["rollout"] = json!({"strategy": "Quorum"});
     })
     .await;
     let _operator = shop.operator().await;

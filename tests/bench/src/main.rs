@@ -16,6 +16,8 @@ mod queue;
 mod quorum;
 mod results;
 mod rollout;
+mod scale;
+mod settings;
 mod tenant;
 mod timed;
 
@@ -24,7 +26,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use kube::Client;
 use quorate_harness::{
     Cluster,
@@ -36,9 +38,10 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 /// All parts, in this order.
-const PARTS: [&str; 10] = [
+const PARTS: [&str; 12] = [
     "propagation",
     "memory",
+    "sidecar-memory",
     "rollout",
     "pods",
     "counter",
@@ -47,6 +50,7 @@ const PARTS: [&str; 10] = [
     "crowd",
     "quorum",
     "agreement",
+    "scale",
 ];
 /// A time limit for a part, in addition to the limits of its steps.
 const LIMIT: Duration = Duration::from_secs(20 * 60);
@@ -64,19 +68,11 @@ async fn main() -> Result<()> {
     if args == ["steady"] {
         return Box::pin(crowd::steady::measure()).await;
     }
-    if args == ["crowd"] && images::own_profile() != images::SHIPPED {
-        println!("This is a debug build: its figures are not stored.");
-        return crowd::measure().await.map(drop);
-    }
-    // Only release builds are measured. The programs that this one starts are built together with
-    // it.
-    ensure!(
-        images::own_profile() == images::SHIPPED,
-        "this is a debug build: run make bench"
-    );
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => measure(&PARTS).await,
-        [part] if PARTS.contains(&part) => measure(&[part]).await,
+        ["growth"] => measure(&scale::PARTS).await,
+        [part @ "pod-start"] => measure(&[part]).await,
+        [part] if PARTS.contains(&part) || scale::PARTS.contains(&part) => measure(&[part]).await,
         // Processes that the parts start.
         ["relay", kubeconfig] => propagation::relay(&client(Path::new(kubeconfig)).await?).await,
         ["mirror", kubeconfig, file] => {
@@ -85,8 +81,15 @@ async fn main() -> Result<()> {
         ["sidecars", directory, ref pods @ ..] => {
             rollout::sidecars::run(Path::new(directory), pods).await
         }
+        ["bare-watches", directory, ref pods @ ..] => {
+            scale::sidecars::bare_watches(Path::new(directory), pods).await
+        }
         ["watches", ref pods @ ..] => rollout::floor::run(pods).await,
-        _ => bail!("usage: bench [{} | steady]", PARTS.join(" | ")),
+        _ => bail!(
+            "usage: bench [{} | steady | pod-start | growth | {}]",
+            PARTS.join(" | "),
+            scale::PARTS.join(" | ")
+        ),
     }
 }
 
@@ -104,7 +107,11 @@ async fn measure(parts: &[&str]) -> Result<()> {
             continue;
         }
         results::print(&rows);
-        results::store(&rows)?;
+        if images::own_profile() == images::SHIPPED {
+            results::store(&rows)?;
+        } else {
+            println!("This is a debug build: its figures are not stored.");
+        }
         if let Some(folder) = &beside {
             println!("\nThe same with the programs of {}:", folder.display());
             programs::use_build(Some(folder.clone()));
@@ -127,7 +134,9 @@ async fn measure_part(part: &str) -> Result<Vec<Value>> {
             "handover" => handover::measure().await,
             "crowd" => crowd::measure().await,
             "memory" => memory::measure(&BenchEnv::start(&[]).await?).await,
-            "pods" => Box::pin(pods::measure()).await,
+            "sidecar-memory" => Box::pin(memory::sidecar(&BenchEnv::start(&[]).await?)).await,
+            "pods" | "pod-start" => Box::pin(pods::measure(part == "pod-start")).await,
+            _ if part.starts_with("scale") => Box::pin(scale::measure(part)).await,
             _ => {
                 let arguments = ["--namespace", rollout::NAMESPACE];
                 rollout::measure(&mut BenchEnv::start(&arguments).await?).await

@@ -20,7 +20,7 @@ struct BenchEnv {
 }
 
 /// Returns no rows, and prints the reason, where no node can run.
-pub async fn measure() -> Result<Vec<Value>> {
+pub async fn measure(only_starts: bool) -> Result<Vec<Value>> {
     if let Err(why) = machine::check() {
         println!("\nskipped: pods: {why}");
         return Ok(Vec::new());
@@ -36,6 +36,9 @@ pub async fn measure() -> Result<Vec<Value>> {
         client: cluster.client().await?,
         cluster,
     };
+    if only_starts {
+        return Box::pin(startup::measure(&env)).await;
+    }
     let mut rows = Box::pin(propagation::measure(&env)).await?;
     rows.push(memory::measure(&env).await?);
     rows.extend(startup::measure(&env).await?);

@@ -1,7 +1,11 @@
 //! The latency from apply to file, beside minimal programs and a plain mirror, and the sidecar's
 //! memory afterwards.
 
-use std::{fs, path::Path, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use anyhow::{Context, Result};
 use futures::{StreamExt, TryStreamExt};
@@ -20,14 +24,14 @@ use tokio::{
 };
 
 use crate::{
-    BenchEnv,
-    objects::{config, map, next, payload, secret},
-    results::{percentile, rounded},
+    BenchEnv, memory,
+    objects::{config, map, named, next, payload, secret},
+    results::percentile,
+    settings,
     timed::{file_seen, timed},
     volume,
 };
 
-const SAMPLES: usize = 500;
 const WARM_UP: usize = 20;
 /// A pause between samples, so that the remaining work of a publication (log, event, status) does
 /// not delay the next one.
@@ -37,6 +41,65 @@ const PAUSE: Duration = Duration::from_millis(25);
 struct Row {
     name: &'static str,
     milliseconds: Vec<f64>,
+}
+
+/// The ConfigMap and the Secret that are layers.
+const SOURCE: &str = "source";
+
+fn source_map(sample: usize) -> ConfigMap {
+    ConfigMap {
+        metadata: named(SOURCE),
+        ..map(sample)
+    }
+}
+
+/// A config, and a sidecar of its own.
+pub struct Mirrored {
+    pub sidecar: programs::Program,
+    changes: mpsc::Receiver<Instant>,
+    file: PathBuf,
+}
+
+impl Mirrored {
+    /// Creates a config whose layer is inline, or a reference of this kind to [`SOURCE`].
+    async fn create(env: &BenchEnv, volume: &Path, name: &str, kind: Option<&str>) -> Result<Self> {
+        let mut new = config(name, 0)?;
+        if let Some(kind) = kind {
+            new.spec.layers =
+                serde_json::from_value(json!([{"name": "all", kind: {"name": SOURCE}}]))?;
+        }
+        Api::default_namespaced(env.client.clone())
+            .create(&PostParams::default(), &new)
+            .await?;
+        Self::start(env, volume, name, &[]).await
+    }
+
+    pub async fn start(
+        env: &BenchEnv,
+        volume: &Path,
+        name: &str,
+        arguments: &[&str],
+    ) -> Result<Self> {
+        let directory = format!("--directory={}", volume.display());
+        let arguments = [
+            &["--config", name, "--namespace=default", &directory],
+            arguments,
+        ]
+        .concat();
+        let log = env.cluster.folder().join(format!("sidecar-{name}.log"));
+        let sidecar = programs::sidecar(&env.cluster.kubeconfig(0), &arguments, &log).await?;
+        sidecar.ready().await?;
+        Ok(Self {
+            sidecar,
+            changes: changes(&volume.join(name))?,
+            file: volume.join(name).join("value.json"),
+        })
+    }
+
+    /// Returns the time when the file got this text.
+    pub async fn seen(&mut self, text: &str) -> Result<Instant> {
+        file_seen(&mut self.changes, &self.file, text).await
+    }
 }
 
 pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
@@ -50,15 +113,13 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
     let secrets: Api<Secret> = Api::default_namespaced(client.clone());
     let maps: Api<ConfigMap> = Api::default_namespaced(client.clone());
     let configs: Api<DistributedConfig> = Api::default_namespaced(client.clone());
-    for name in ["raw", "relay-in", "relay-out"] {
+    for name in ["raw", "relay-in", "relay-out", SOURCE] {
         secrets
             .create(&PostParams::default(), &secret(name, 0))
             .await?;
     }
     maps.create(&PostParams::default(), &map(0)).await?;
-    configs
-        .create(&PostParams::default(), &config("bench", 0)?)
-        .await?;
+    maps.create(&PostParams::default(), &source_map(0)).await?;
 
     let own = std::env::current_exe()?;
     let path = |path: &Path| path.display().to_string();
@@ -76,17 +137,9 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
         vec!["mirror".into(), path(&kubeconfig), path(&file)],
         "mirror.log",
     )?;
-    let directory = volume.path().join("files");
-    let arguments = [
-        "--config",
-        "bench",
-        "--namespace",
-        "default",
-        "--directory",
-        &path(&directory),
-    ];
-    let sidecar = programs::sidecar(&kubeconfig, &arguments, &folder.join("sidecar.log")).await?;
-    sidecar.ready().await?;
+    let mut inline = Mirrored::create(env, volume.path(), "bench", None).await?;
+    let mut by_map = Mirrored::create(env, volume.path(), "map", Some("configMapRef")).await?;
+    let mut by_secret = Mirrored::create(env, volume.path(), "secret", Some("secretRef")).await?;
     wait_for("the mirror", || async {
         if file.exists() {
             Ok(())
@@ -99,21 +152,29 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
     let mut raw_seen = seen(&secrets, "raw").await?;
     let mut relay_seen = seen(&secrets, "relay-out").await?;
     let mut mirror_changes = changes(&mirrored)?;
-    let mut quorate_changes = changes(&directory.join("bench"))?;
-    let quorate_file = directory.join("bench/value.json");
 
-    let mut rows = ["quorate", "raw-watch", "relay", "plain-mirror"].map(|name| Row {
+    let mut rows = [
+        "quorate",
+        "quorate-configmap",
+        "quorate-secret",
+        "raw-watch",
+        "relay",
+        "plain-mirror",
+    ]
+    .map(|name| Row {
         name,
         milliseconds: Vec::new(),
     });
     let put = PostParams::default();
-    for sample in 1..=WARM_UP + SAMPLES {
+    let samples = settings::number("SAMPLES", 500)?;
+    for sample in 1..=WARM_UP + samples {
         if sample % 100 == 0 {
-            eprintln!("  propagation: {sample} of {}", WARM_UP + SAMPLES);
+            eprintln!("  propagation: {sample} of {}", WARM_UP + samples);
         }
         for row in &mut rows {
             sleep(PAUSE).await;
             let text = payload(sample);
+            let whole = format!("{{\n  \"value\": \"{text}\"\n}}\n");
             let milliseconds = match row.name {
                 "raw-watch" => {
                     let new = secret("raw", sample);
@@ -131,6 +192,20 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
                     )
                     .await
                 }
+                "quorate-configmap" => {
+                    timed(
+                        maps.replace(SOURCE, &put, &source_map(sample)),
+                        by_map.seen(&whole),
+                    )
+                    .await
+                }
+                "quorate-secret" => {
+                    timed(
+                        secrets.replace(SOURCE, &put, &secret(SOURCE, sample)),
+                        by_secret.seen(&whole),
+                    )
+                    .await
+                }
                 "plain-mirror" => {
                     let new = map(sample);
                     timed(
@@ -141,8 +216,9 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
                 }
                 _ => {
                     let new = next(&configs, "bench", sample).await?;
-                    let whole = format!("{{\n  \"value\": \"{text}\"\n}}\n");
-                    let seen = file_seen(&mut quorate_changes, &quorate_file, &whole);
+                    // The status may have been written a moment ago.
+                    sleep(PAUSE).await;
+                    let seen = inline.seen(&whole);
                     timed(configs.replace("bench", &put, &new), seen).await
                 }
             }
@@ -154,7 +230,11 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
     }
     let means = [
         mean(&operator.address, "quorate_operator_propagation_seconds").await?,
-        mean(&sidecar.address, "quorate_sidecar_propagation_seconds").await?,
+        mean(
+            &inline.sidecar.address,
+            "quorate_sidecar_propagation_seconds",
+        )
+        .await?,
     ];
     println!(
         "\nof which, on average: {:.1} ms in the operator (event to head written),",
@@ -164,9 +244,7 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
         "{:.1} ms from the decision to the file (the head's write and event, and the sidecar)",
         means[1]
     );
-    let resident = sidecar.process.resident_mib().context("no memory figure")?;
-    let sidecar =
-        json!({"bench": "memory", "name": "sidecar", "unit": "MiB", "value": rounded(resident)});
+    let sidecar = memory::row("sidecar", &inline.sidecar.process)?;
     Ok(rows.into_iter().map(result).chain([sidecar]).collect())
 }
 

@@ -122,9 +122,20 @@ fn propagation(rows: &[&Value]) {
 }
 
 fn memory(rows: &[&Value]) {
-    println!("\n| memory, resident MiB | |\n|---|---|");
+    println!("\n| memory, MiB | resident | anonymous | peak |\n|---|---|---|---|");
     for row in rows {
-        println!("| {} | {:.1} |", name(row), number(row, "value"));
+        let figure = |field: &str| {
+            row[field]
+                .as_f64()
+                .map_or(String::new(), |mib| format!("{mib:.1}"))
+        };
+        println!(
+            "| {} | {:.1} | {} | {} |",
+            name(row),
+            number(row, "value"),
+            figure("anonymous"),
+            figure("peak")
+        );
     }
 }
 

@@ -28,6 +28,7 @@ use crate::{
     BenchEnv,
     objects::{config, named, secret},
     results::{percentile, rounded},
+    settings,
     timed::timed,
     volume,
 };
@@ -38,7 +39,6 @@ use usage::{Usage, Writes};
 pub const NAMESPACE: &str = "rollout";
 const PODS: usize = 500;
 const PROCESSES: usize = 4;
-const SAMPLES: usize = 5;
 const WARM_UP: usize = 1;
 
 pub async fn measure(env: &mut BenchEnv) -> Result<Vec<Value>> {
@@ -119,8 +119,9 @@ async fn take_turns(env: &BenchEnv, fleet: &mut Fleet) -> Result<Vec<Turn>> {
     // No revision is rejected, so every rollout uses one revision number.
     let mut revision = 1;
     let mut before = at_rest(env, fleet, &configs, revision).await?;
-    for sample in 1..=WARM_UP + SAMPLES {
-        eprintln!("  rollout: {sample} of {}", WARM_UP + SAMPLES);
+    let samples = settings::number("SAMPLES", 5)?;
+    for sample in 1..=WARM_UP + samples {
+        eprintln!("  rollout: {sample} of {}", WARM_UP + samples);
         for turn in &mut turns {
             let milliseconds = match &turn.rollout {
                 None => {
@@ -168,7 +169,7 @@ async fn changed(
     Ok(new)
 }
 
-fn web(rollout: &Value, revision: i64) -> Result<DistributedConfig> {
+pub fn web(rollout: &Value, revision: i64) -> Result<DistributedConfig> {
     let mut config = config("web", usize::try_from(revision)?)?;
     config.spec.selector = Some(serde_json::from_value(
         json!({"matchLabels": {"app": "web"}}),
@@ -226,7 +227,7 @@ impl Fleet {
         for namespace in [NAMESPACE, floor::NAMESPACE] {
             admit(env, namespace).await?;
         }
-        let pods = pods(client).await?;
+        let pods = pods(client, PODS).await?;
         let configs: Api<DistributedConfig> = Api::namespaced(client.clone(), NAMESPACE);
         configs
             .create(
@@ -286,7 +287,7 @@ impl Fleet {
 
 /// Creates a namespace with the permissions for the sidecars of the config `web`, as documented for
 /// users.
-async fn admit(env: &BenchEnv, namespace: &str) -> Result<()> {
+pub async fn admit(env: &BenchEnv, namespace: &str) -> Result<()> {
     let namespaces: Api<Namespace> = Api::all(env.client.clone());
     let new = Namespace {
         metadata: named(namespace),
@@ -303,7 +304,7 @@ async fn admit(env: &BenchEnv, namespace: &str) -> Result<()> {
 }
 
 /// Starts processes of this program that share the pods, with the permissions of a sidecar.
-fn processes(
+pub fn processes(
     env: &BenchEnv,
     namespace: &str,
     args: &[String],
@@ -313,7 +314,7 @@ fn processes(
     // Not the administrator, whose requests bypass the API server's fair queues.
     let kubeconfig = env.cluster.kubeconfig_of(&format!("{namespace}:web"))?;
     let environment = [("KUBECONFIG", kubeconfig.display().to_string())];
-    let shares = pods.chunks(PODS.div_ceil(PROCESSES)).enumerate();
+    let shares = pods.chunks(pods.len().div_ceil(PROCESSES)).enumerate();
     shares
         .map(|(number, share)| {
             let log = env
@@ -326,7 +327,7 @@ fn processes(
 }
 
 /// Creates the pods. Returns `NAME=UID` of each.
-async fn pods(client: &Client) -> Result<Vec<String>> {
+pub async fn pods(client: &Client, count: usize) -> Result<Vec<String>> {
     let pods: Api<Pod> = Api::namespaced(client.clone(), NAMESPACE);
     let make = |number: usize| {
         let pods = pods.clone();
@@ -347,7 +348,7 @@ async fn pods(client: &Client) -> Result<Vec<String>> {
             anyhow::Ok(format!("{name}={uid}"))
         }
     };
-    futures::stream::iter((0..PODS).map(make))
+    futures::stream::iter((0..count).map(make))
         .buffer_unordered(16)
         .try_collect()
         .await

@@ -158,6 +158,12 @@ impl Process {
         self.mib("VmRSS:")
     }
 
+    /// Returns the resident memory that no file backs, in MiB (`RssAnon`).
+    #[must_use]
+    pub fn anonymous_mib(&self) -> Option<f64> {
+        self.mib("RssAnon:")
+    }
+
     /// Returns the highest resident memory so far, in MiB (`VmHWM`).
     #[must_use]
     pub fn peak_mib(&self) -> Option<f64> {

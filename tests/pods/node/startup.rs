@@ -13,7 +13,7 @@ async fn until(app: &TestApp, cluster: &Cluster, name: &str, text: &str) -> Valu
             .contains(text)
     };
     cluster
-        .until(("pods", &app.namespace, name), text, shows)
+        .until(("pod", &app.namespace, name), text, shows)
         .await
         .unwrap()
 }

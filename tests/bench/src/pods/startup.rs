@@ -10,9 +10,11 @@ use std::{
 use anyhow::Result;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
+    Api,
     api::{DeleteParams, PostParams},
     runtime::{conditions::Condition, wait::await_condition, wait::conditions::is_deleted},
 };
+use quorate_crds::Access;
 use quorate_harness::{
     installation::pod,
     wait::{DEADLINE, wait_for},
@@ -21,36 +23,77 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::{BenchEnv, injected, uid};
-use crate::results::percentile;
-
-const RUNS: usize = 9;
+use crate::{objects::config, results::percentile, settings};
 
 pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
-    let (mut without, mut with) = (Vec::new(), Vec::new());
-    eprintln!("  pods: {RUNS} starts without and with a sidecar");
-    for run in 0..RUNS {
-        // In turns, so that noise affects both equally.
-        without.push(Box::pin(started(env, &json!({"name": format!("start-{run}")}))).await?);
-        with.push(Box::pin(started(env, &injected(&format!("start-with-{run}")))).await?);
+    let mut start = config("start", 0)?;
+    start.spec.access = Some(Access {
+        service_accounts: vec!["default".into()],
+    });
+    Api::default_namespaced(env.client.clone())
+        .create(&PostParams::default(), &start)
+        .await?;
+    let runs = settings::number("SAMPLES", 9)?;
+    eprintln!("  pods: {runs} starts of each kind");
+    let mut rows =
+        ["no-sidecar", "sidecar", "sidecar-hook", "sidecar-init"].map(|name| (name, Vec::new()));
+    for run in 0..runs {
+        // In turns, so that noise affects all equally.
+        for (kind, times) in &mut rows {
+            let object = Box::pin(of_kind(env, kind, &format!("{kind}-{run}"))).await?;
+            times.push(Box::pin(started(env, object)).await?);
+        }
     }
-    let row = |name: &str, times: Vec<f64>| {
+    let row = |(name, times): (&str, Vec<f64>)| {
         let (n, at) = (times.len(), percentile(times));
         json!({"bench": "pod-start", "name": name, "unit": "ms", "n": n, "p50": at(50), "max": at(100)})
     };
-    Ok(vec![row("no-sidecar", without), row("sidecar", with)])
+    Ok(rows.map(row).into())
 }
 
-/// Returns the time until a pod's application has started, in milliseconds.
-async fn started(env: &BenchEnv, metadata: &Value) -> Result<f64> {
-    let mut object = pod(metadata);
+/// Returns the pod of a row.
+async fn of_kind(env: &BenchEnv, kind: &str, name: &str) -> Result<Value> {
+    let mut object = pod(&injected(name));
+    object["metadata"]["annotations"]["quorate.io/config"] = json!("start");
     object["spec"]["volumes"] = json!([{"name": "out", "emptyDir": {}}]);
     let container = &mut object["spec"]["containers"][0];
     container["command"] = json!(["sh", "-c", "touch /out/started && exec sleep 86400"]);
     container["volumeMounts"] = json!([{"name": "out", "mountPath": "/out"}]);
-    let (pods, name) = (
-        env.pods(),
-        metadata["name"].as_str().unwrap_or_default().to_owned(),
-    );
+    match kind {
+        "no-sidecar" => object["metadata"] = json!({"name": name}),
+        "sidecar-hook" => object["metadata"]["annotations"]["quorate.io/startup"] = json!("hook"),
+        // What ADR 066 has not chosen: an init container with --once in place of the probe.
+        "sidecar-init" => {
+            let dry = PostParams {
+                dry_run: true,
+                ..PostParams::default()
+            };
+            object = json!(
+                env.pods()
+                    .create(&dry, &serde_json::from_value(object)?)
+                    .await?
+            );
+            object["metadata"] = json!({"name": name});
+            let mut sidecar = object["spec"]["initContainers"][0].take();
+            sidecar["startupProbe"].take();
+            let mut once = json!({"name": "once", "args": ["--once"]});
+            for field in ["image", "env", "volumeMounts", "securityContext"] {
+                once[field] = sidecar[field].clone();
+            }
+            object["spec"]["initContainers"] = json!([once, sidecar]);
+        }
+        _ => {}
+    }
+    Ok(object)
+}
+
+/// Returns the time until a pod's application has started, in milliseconds.
+async fn started(env: &BenchEnv, object: Value) -> Result<f64> {
+    let pods = env.pods();
+    let name = object["metadata"]["name"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned();
     let scheduled = async {
         timeout(
             DEADLINE,

@@ -1,0 +1,268 @@
+//! An operator with many configs: its start, changes among them, its memory, and a fail-over.
+
+use std::{cell::Cell, collections::BTreeSet, time::Duration};
+
+use anyhow::{Context, Result, ensure};
+use futures::{StreamExt, TryStreamExt};
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::{
+    Api, Client, ResourceExt,
+    api::{Patch, PatchParams, WatchEvent, WatchParams},
+    core::PartialObjectMeta,
+};
+use quorate_crds::{DistributedConfig, names};
+use quorate_harness::{
+    Cluster,
+    process::Process,
+    programs::{self, Program},
+};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::{
+    at_rest, calls, cpu, float, row,
+    seed::{self, Layout, SOURCE},
+    sum,
+};
+use crate::{memory, results::rounded, settings, timed::timed};
+
+/// The pause between two changes.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// A control plane with its configs.
+struct Seeded {
+    cluster: Cluster,
+    client: Client,
+    size: usize,
+    layout: Layout,
+    changes: Cell<usize>,
+}
+
+pub async fn measure(size: usize, layout: Layout, rest: usize) -> Result<Vec<Value>> {
+    let env = Seeded::new(size, layout).await?;
+    let suffix = if layout == Layout::Together {
+        "-one-namespace"
+    } else {
+        ""
+    };
+    let row = |bench, times| row(bench, size, &format!("quorate{suffix}"), times);
+
+    let (start, server) = (Instant::now(), &env.cluster.api_servers[0]);
+    let cpu_before = cpu(server)?;
+    let leader = env.operator("first").await?;
+    leader.ready().await?;
+    let (took, during) = env.change_until_reconciled(&leader, start).await?;
+    let mut startup = row("startup", vec![took]);
+    startup["calls_each"] = json!(rounded(env.until_quiet().await? / float(size)));
+    startup["api_cpu_ms_each"] = json!(rounded((cpu(server)? - cpu_before) * 1e3 / float(size)));
+    startup["operator_cpu_ms_each"] = json!(rounded(cpu(&leader.process)? * 1e3 / float(size)));
+    let writes = calls(&env.client, r#"verb="PUT""#).await?;
+    ensure!(
+        writes <= float(4 * during.len() + 4),
+        "{writes} writes: the seeded configs were not up to date"
+    );
+    // `operator-1000` is a row of the part `memory`, with other configs.
+    let seeded = if size == 1_000 { "-seeded" } else { "" };
+    let mut memory = memory::row(&format!("operator-{size}{seeded}{suffix}"), &leader.process)?;
+    let anonymous = leader.process.anonymous_mib().context("no memory figure")?;
+    memory["kb_each"] = json!(rounded(anonymous * 1048.576 / float(size)));
+    startup["each_minute_at_rest"] = at_rest(&env.cluster, size, rest).await?;
+
+    let mut after = Vec::new();
+    for _ in 0..settings::number("SAMPLES", 50)? {
+        after.push(env.change().await?);
+    }
+    let (took, peak) = env.status().await?;
+    let mut status = row("status", vec![took]);
+    status["peak_mib"] = json!(rounded(peak));
+
+    let standby = env.operator("second").await?;
+    standby.ready().await?;
+    leader.process.signal(Signal::TERM);
+    let (took, changes) = env
+        .change_until_reconciled(&standby, Instant::now())
+        .await?;
+    let mut failover = row("operator-failover", vec![took]);
+    failover["first_change_ms"] = json!(rounded(changes[0]));
+    Ok(vec![
+        startup,
+        row("change-at-startup", during),
+        row("change", after),
+        status,
+        failover,
+        memory,
+    ])
+}
+
+/// Measures the time from a change of a ConfigMap until the heads of all its configs have it.
+pub async fn hot(size: usize) -> Result<Value> {
+    let env = Seeded::new(size, Layout::Together).await?;
+    let operator = env.operator("first").await?;
+    env.until_reconciled(&operator).await?;
+    env.until_quiet().await?;
+    let (namespace, _) = env.layout.place(0);
+    let written = env
+        .heads_written(&namespace, &format!("type={}", names::HEAD_TYPE), size)
+        .await?;
+    let maps: Api<ConfigMap> = Api::namespaced(env.client.clone(), &namespace);
+    let patch = Patch::Merge(json!({"data": {"level": "debug"}}));
+    let took = timed(maps.patch(SOURCE, &PatchParams::default(), &patch), written).await?;
+    Ok(row("hot", size, "quorate", vec![took]))
+}
+
+impl Seeded {
+    async fn new(size: usize, layout: Layout) -> Result<Self> {
+        let cluster = Box::pin(seed::cluster(size, layout)).await?;
+        Ok(Self {
+            client: cluster.client().await?,
+            cluster,
+            size,
+            layout,
+            changes: Cell::new(0),
+        })
+    }
+
+    async fn operator(&self, name: &str) -> Result<Program> {
+        let arguments = [
+            "--leader-elect",
+            "--pod-name",
+            name,
+            "--namespace-budget-mib=1024",
+        ];
+        let log = self.cluster.folder().join(format!("operator-{name}.log"));
+        programs::operator(&self.cluster.kubeconfig(0), &arguments, &log).await
+    }
+
+    async fn until_reconciled(&self, operator: &Program) -> Result<()> {
+        loop {
+            // The metrics go through all configs.
+            sleep(Duration::from_secs_f64(0.01 + float(self.size) / 20_000.0)).await;
+            let (_, metrics) = operator.get("/metrics").await?;
+            let value = |name: &str| sum(&metrics, |line| line.starts_with(name));
+            if value("quorate_operator_reconcile_duration_seconds_count") >= float(self.size)
+                && value("quorate_operator_queue_depth") < 1.0
+            {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Waits for the end of the operator's work in the background. Returns all calls so far.
+    async fn until_quiet(&self) -> Result<f64> {
+        let mut before = 0.0;
+        loop {
+            sleep(Duration::from_secs(1)).await;
+            let now = calls(&self.client, "").await?;
+            if now - before < 3.0 {
+                return Ok(now);
+            }
+            before = now;
+        }
+    }
+
+    /// Returns the time from `start` until all configs are reconciled, and those of the changes
+    /// meanwhile.
+    async fn change_until_reconciled(
+        &self,
+        operator: &Program,
+        start: Instant,
+    ) -> Result<(f64, Vec<f64>)> {
+        let is_over = Cell::new(false);
+        let reconciled = async {
+            self.until_reconciled(operator).await?;
+            is_over.set(true);
+            anyhow::Ok(start.elapsed().as_secs_f64() * 1e3)
+        };
+        let changes = async {
+            let mut times = vec![self.change().await?];
+            while !is_over.get() {
+                times.push(self.change().await?);
+            }
+            Ok(times)
+        };
+        tokio::try_join!(reconciled, changes)
+    }
+
+    /// Changes another config each time. Returns the time until its head has the change.
+    async fn change(&self) -> Result<f64> {
+        let number = self.changes.replace(self.changes.get() + 1);
+        // Steps of a prime visit all configs.
+        let (namespace, name) = self.layout.place(number * 7919 % self.size);
+        let written = self
+            .heads_written(
+                &namespace,
+                &format!("metadata.name={}", names::head_name(&name)),
+                1,
+            )
+            .await?;
+        let configs: Api<DistributedConfig> = Api::namespaced(self.client.clone(), &namespace);
+        let patch = Patch::Merge(json!({"spec": {"layers": seed::layers(100 + number)}}));
+        let took = timed(
+            configs.patch(&name, &PatchParams::default(), &patch),
+            written,
+        )
+        .await?;
+        sleep(PAUSE).await;
+        Ok(took)
+    }
+
+    /// Opens a watch on `count` heads. The result waits until each of them is written.
+    async fn heads_written(
+        &self,
+        namespace: &str,
+        fields: &str,
+        count: usize,
+    ) -> Result<impl Future<Output = Result<Instant>> + use<>> {
+        let heads: Api<PartialObjectMeta<Secret>> = Api::namespaced(self.client.clone(), namespace);
+        let mut events = heads
+            .watch(&WatchParams::default().fields(fields), "0")
+            .await?
+            .boxed();
+        let mut waiting = BTreeSet::new();
+        while waiting.len() < count {
+            if let WatchEvent::Added(head) = events.try_next().await?.context("the watch ended")? {
+                waiting.insert(head.name_any());
+            }
+        }
+        Ok(async move {
+            while !waiting.is_empty() {
+                if let WatchEvent::Modified(head) =
+                    events.try_next().await?.context("the watch ended")?
+                {
+                    waiting.remove(&head.name_any());
+                }
+            }
+            Ok(Instant::now())
+        })
+    }
+
+    /// Returns the time of `kubectl quorate status -A`, and its peak memory shortly before its end.
+    async fn status(&self) -> Result<(f64, f64)> {
+        let environment = [(
+            "KUBECONFIG",
+            self.cluster.kubeconfig(0).display().to_string(),
+        )];
+        let (program, log) = (
+            programs::path_of("kubectl-quorate")?,
+            self.cluster.folder().join("status.log"),
+        );
+        let (start, mut peak) = (Instant::now(), 0.0);
+        let mut plugin = Process::start(
+            &program,
+            &["status".to_owned(), "-A".to_owned()],
+            &environment,
+            &log,
+        )?;
+        while plugin.ended().is_none() {
+            peak = plugin.peak_mib().unwrap_or(peak);
+            sleep(Duration::from_millis(2)).await;
+        }
+        let (took, output) = (start.elapsed(), plugin.output());
+        ensure!(
+            output.lines().count() == self.size + 1,
+            "status -A printed: {output:.500}"
+        );
+        Ok((took.as_secs_f64() * 1e3, peak))
+    }
+}
