@@ -72,7 +72,8 @@ spec:
         (has(container.env) ? [] : [JSONPatch{op: 'add', path: '/spec/{{ $list }}/' + string(index) + '/env', value: []}])
         + [JSONPatch{op: 'add', path: '/spec/{{ $list }}/' + string(index) + '/env/0', value:
         Object.spec.{{ $list }}.env{name: 'QUORATE_STARTED',
-        valueFrom: {'fileKeyRef': {'volumeName': 'quorate', 'path': '.started', 'key': 'QUORATE_STARTED'}}}}]).flatten()
+        valueFrom: Object.spec.{{ $list }}.env.valueFrom{
+        fileKeyRef: Object.spec.{{ $list }}.env.valueFrom.fileKeyRef{volumeName: 'quorate', path: '.started', key: 'QUORATE_STARTED'}}}}]).flatten()
         {{- end }}
 
         + (has(object.spec.initContainers) ? [] : [JSONPatch{op: 'add', path: '/spec/initContainers', value: []}])
@@ -103,7 +104,8 @@ spec:
         limits: ['cpu', 'memory'].transformMapEntry(_, name, variables.settings[name + '-limit'] != '',
         {name: variables.settings[name + '-limit']})},
         ?lifecycle: !variables.startsByHook ? optional.none() :
-        optional.of(Object.spec.initContainers.lifecycle{postStart: {'exec': {'command': ['/quorate-sidecar', '--await-start']}}}),
+        optional.of(Object.spec.initContainers.lifecycle{postStart: Object.spec.initContainers.lifecycle.postStart{
+        exec: Object.spec.initContainers.lifecycle.postStart.exec{command: ['/quorate-sidecar', '--await-start']}}}),
         ?startupProbe: variables.startsByHook ? optional.none() :
         optional.of(Object.spec.initContainers.startupProbe{periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 600,
         httpGet: Object.spec.initContainers.startupProbe.httpGet{path: '/readyz', port: 'quorate'}}),

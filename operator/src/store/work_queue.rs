@@ -69,11 +69,15 @@ struct Lane {
     last_run: u64,
 }
 
+/// When a config is due, and its arrival among those of the same time.
+type Due = (Instant, u64);
+
 /// When configs are due.
 #[derive(Default)]
 struct Timetable {
-    by_time: BTreeSet<(Instant, String)>,
-    by_name: HashMap<String, Instant>,
+    by_time: BTreeSet<(Due, String)>,
+    by_name: HashMap<String, Due>,
+    arrivals: u64,
 }
 
 impl WorkQueue {
@@ -147,7 +151,7 @@ impl WorkQueue {
         let lane = inner.lanes.get(namespace).into_iter();
         lane.flat_map(|lane| &lane.timetables[Priority::Change as usize].by_time)
             .nth(2 * MAX_RUNS_OF_NAMESPACE)
-            .is_some_and(|(at, _)| *at <= Instant::now())
+            .is_some_and(|((at, _), _)| *at <= Instant::now())
     }
 
     /// Returns the names of a namespace's configs that are due or running.
@@ -218,7 +222,7 @@ impl Inner {
                     return None;
                 }
                 let mut by_time = lane.timetables[priority as usize].by_time.iter();
-                let (at, name) = by_time.find(|(_, name)| !lane.running.contains_key(name))?;
+                let ((at, _), name) = by_time.find(|(_, name)| !lane.running.contains_key(name))?;
                 retry_at = retry_at.min(*at);
                 (*at <= now).then_some((lane.running.len(), lane.last_run, at, namespace, name))
             });
@@ -247,7 +251,7 @@ impl Lane {
     fn due(&self) -> HashSet<&String> {
         let now = Instant::now();
         let timetables = self.timetables.iter();
-        let due = timetables.flat_map(|t| t.by_time.iter().take_while(|(at, _)| *at <= now));
+        let due = timetables.flat_map(|t| t.by_time.iter().take_while(|((at, _), _)| *at <= now));
         due.map(|(_, name)| name).collect()
     }
 
@@ -261,12 +265,14 @@ impl Lane {
 impl Timetable {
     /// Keeps the earlier of two times.
     fn insert(&mut self, name: String, at: Instant) {
+        self.arrivals += 1;
+        let at = (at, self.arrivals);
         let at = self.remove(&name).map_or(at, |other| other.min(at));
         self.by_name.insert(name.clone(), at);
         self.by_time.insert((at, name));
     }
 
-    fn remove(&mut self, name: &str) -> Option<Instant> {
+    fn remove(&mut self, name: &str) -> Option<Due> {
         let (name, at) = self.by_name.remove_entry(name)?;
         self.by_time.remove(&(at, name));
         Some(at)

@@ -14,7 +14,10 @@ const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
 async fn calls(shop: &Shop, change: impl Future<Output = ()>) -> Vec<String> {
     let before = shop.api.log().len();
     change.await;
-    shop.api.log().split_off(before)
+    let mut calls = shop.api.log().split_off(before);
+    // These come by the clock.
+    calls.retain(|call| call != "list clusterquorums" && call != "list version");
+    calls
 }
 
 /// Writes the source `base`. The value is also valid as base64.
@@ -44,7 +47,8 @@ async fn the_head_is_the_first_call_of_a_change() {
     let bodies = Arc::new(Mutex::new(Vec::new()));
     let sent = Arc::clone(&bodies);
     shop.api.inject_faults(move |call| {
-        sent.lock().push(call.body.clone());
+        sent.lock()
+            .extend(call.body.is_object().then(|| call.body.clone()));
         None
     });
     assert_eq!(
@@ -129,8 +133,12 @@ async fn a_quorum_lists_once_to_ask_and_once_to_decide() {
     let lists = ["list configreplicas", "list pods"];
     let asked = calls(&shop, shop.set(2)).await;
     assert_eq!(
-        asked[..4],
-        [lists, ["post secrets", "patch web.quorate"]].concat()
+        asked[..5],
+        [
+            &lists[..],
+            &["get web.quorate-r1", "post secrets", "patch web.quorate"]
+        ]
+        .concat()
     );
     let decided = calls(&shop, shop.report("a", 1, "Staged")).await;
     assert_eq!(
