@@ -41,3 +41,18 @@ request.userInfo.?groups.orValue([]).exists(group, group in {{ toJson .Values.po
 {{- define "quorate.mayDecide" -}}
 authorizer.group('quorate.io').resource('acceptors').namespace(request.namespace).check('decide').allowed()
 {{- end }}
+
+{{/* CEL variables, of which the last has the distinct items of another variable: up to a limit, and
+     one more. include "quorate.distinct" (list "result" "source" 24). Kubernetes 1.31 has no
+     distinct(), so each step removes all copies of the first item. */}}
+{{- define "quorate.distinct" -}}
+{{- $result := index . 0 }}{{- $rests := list (printf "variables.%s" (index . 1)) }}
+{{- range $step := until (index . 2) -}}
+- {name: rest{{ $step }}, expression: "{{ last $rests }}.filter(item, item != {{ last $rests }}[0])"}
+{{ $rests = append $rests (printf "variables.rest%d" $step) }}
+{{- end -}}
+- name: {{ $result }}
+  expression: >-
+    {{ first $rests }}.size() < 2 ? {{ first $rests }} :
+    [{{ join ", " $rests }}].filter(rest, rest.size() > 0).map(rest, rest[0])
+{{- end }}

@@ -39,8 +39,9 @@ spec:
       variables.versions.map(version, version.?metadata.?annotations[?'quorate.io/restart-on'].orValue('').split(',').map(name, name.trim()))
   - name: newRestartOn
     expression: variables.restartOn[0].filter(name, name != '' && !(name in variables.restartOn[1]))
-  - name: configs
-    expression: (variables.newPins.map(key, key.substring(20)) + variables.newRestartOn).distinct()
+  - name: references
+    expression: variables.newPins.map(key, key.substring(20)) + variables.newRestartOn
+  {{- include "quorate.distinct" (list "configs" "references" $maxConfigs) | nindent 2 }}
   validations:
   - expression: variables.newPins.all(key, variables.annotations[0][key].matches('^[1-9][0-9]{0,17}$'))
     message: quorate.io/revision.CONFIG must be a revision such as "7"

@@ -53,8 +53,7 @@ spec:
     expression: "variables.exposesHead ? [object.metadata.?name.orValue('') + '.quorate'] : []"
   - name: references
     expression: variables.ownHead + variables.layerSecrets + variables.fileSecrets + variables.gateSecrets
-  - name: secretNames
-    expression: variables.references.transformList(index, name, variables.references.indexOf(name) == index, name)
+  {{- include "quorate.distinct" (list "secretNames" "references" $maxSecrets) | nindent 2 }}
   - name: accessToSecrets
     expression: authorizer.group('').resource('secrets').namespace(request.namespace)
   # Without a name, the check covers all Secrets of the namespace.
