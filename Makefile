@@ -86,6 +86,11 @@ test-cluster: build-test ## runs the tests on real control planes
 test-node: build-test ## runs the tests with real pods on a real node; as root, and installs containerd and other packages by apt-get
 	@$(RUN) --package quorate-tests --filter node:: --filter readme:: --filter watchers:: $(MESSAGES)
 
+.PHONY: test-versions
+test-versions: tools restored ## runs tests of chart, injection, policies, rollouts and locks on other API servers, and prints a table; K8S="1.31.14 1.37.2" selects versions
+	@$(TOGETHER) '$(CARGO) build --workspace $(UNTESTED) --bins --test it $(NOTED)' '$(KUBE) && $(HELM_PROGRAM) && $(NODE)'
+	@tests/versions.py $(MESSAGES) $(or $(K8S),1.31.14 1.33.13 1.35.4 1.37.2)
+
 .PHONY: dashboard dashboard-trace dashboard-pictures with-operator
 DASHBOARD := target/debug/with-operator tests/dashboard/run.sh
 

@@ -147,11 +147,14 @@ coordination:
   aggregateToEdit: false
 
 networkPolicy:
-  # Restricts incoming traffic to metrics and probes.
+  # Restricts incoming traffic to metrics, probes and the webhook.
   enabled: true
   # Clients that may read metrics, as NetworkPolicyPeers. None by default. For example:
   # [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
   metricsFrom: []
+  # Addresses from which API servers call the injection webhook, as NetworkPolicyPeers. All by
+  # default, since they differ between clusters.
+  webhookFrom: []
   egress:
     # Also restricts outgoing traffic. Off by default, since ports and addresses of API servers
     # differ. See also operator.allowedDestinations.
@@ -204,12 +207,20 @@ metrics:
     labels: {grafana_dashboard: "1"}
     annotations: {}
 
-# Injects sidecars into pods with the label quorate.io/inject: "true", by a MutatingAdmissionPolicy:
-# docs/injection.md.
+# Injects sidecars into pods with the label quorate.io/inject: "true": docs/injection.md.
 injection:
-  # Needs Kubernetes 1.36 or newer. For older clusters, use `kubectl quorate inject`.
-  enabled: true
-  # Address at which sidecars serve probes and metrics. Use "[::]" if pods have no IPv4 address.
+  # policy: a MutatingAdmissionPolicy in the API server (Kubernetes 1.36). webhook: the operator's
+  # replicas. auto: the policy if the cluster serves that kind, else the webhook. none: only
+  # `kubectl quorate inject`.
+  mode: auto
+  webhook:
+    # Port on which API servers call the operator's pods. Firewalls usually let them reach this one,
+    # which is kubelet's too. Choose another where a pod shares kubelet's address (EKS Fargate).
+    port: 10250
+    # How long an API server waits for the operator before it rejects a pod.
+    timeoutSeconds: 10
+  # Address of the sidecars' probes and metrics, and of the webhook. Use "[::]" if pods have no IPv4
+  # address.
   listen: 0.0.0.0
   log:
     # text or json.
@@ -227,7 +238,7 @@ injection:
     # Port for probes and metrics. An application in the same pod must not use it.
     port: 8281
     # The sidecar's UID, and the group of the files in pods without an fsGroup. "" leaves each to
-    # the platform. The policy does so by itself in namespaces of OpenShift.
+    # the platform. Injection does so by itself on OpenShift.
     user: 65532
     group: 65532
     # How containers join that group. fsGroup also changes the pod's other volumes, and
@@ -258,7 +269,7 @@ policies:
     exemptUsers: []
   references:
     # Writing a config requires `get` on every Secret it references; sharing it with accounts or
-    # namespaces requires `get` on its published Secret. Needs Kubernetes 1.33 or newer.
+    # namespaces requires `get` on its published Secret.
     enabled: true
     # User names without this requirement. Everybody who can make them write a config can read every
     # Secret.

@@ -13,7 +13,6 @@ pub mod dry_run;
 pub mod exit;
 pub mod format;
 pub mod identity;
-pub mod inject;
 pub mod installation;
 pub mod intent;
 pub mod jsonpath;
@@ -33,8 +32,8 @@ mod testing;
 
 use cluster::Cluster;
 use commands::{
-    adopt, check, cluster_quorum, completion, counter, diff, explain, history, import,
-    inject as injection, lint, lock, queue, render, rollback, rollout_control, status, version,
+    adopt, check, cluster_quorum, completion, counter, diff, explain, history, import, inject,
+    lint, lock, queue, render, rollback, rollout_control, status, version,
     watch::{self, ConfigTarget},
 };
 use exit::Result;
@@ -64,7 +63,7 @@ async fn dispatch(options: &Options, printer: Printer) -> Result {
     match &options.command {
         Command::Render(options) => return render::run(printer, &offline, options),
         Command::Lint(options) => return lint::run(printer, &offline, options),
-        Command::Inject(options) => return injection::run(printer, options),
+        Command::Inject(options) => return inject::run(printer, options),
         Command::Version { client } => return version::run(target, printer, *client).await,
         Command::Completion { shell } => return completion::script(*shell),
         Command::Complete { arguments } => return completion::answer(arguments, target).await,

@@ -29,6 +29,7 @@ pub const MAX_HEADER_BYTES: usize = 8 * 1024;
 pub const MAX_UPLOADS: usize = 16;
 const SMALL_BODY_BYTES: u64 = 8 * 1024;
 
+/// The bytes of a connection.
 pub trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}

@@ -3,7 +3,7 @@
 
 mod connection;
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, pin::Pin, sync::Arc, time::Duration};
 
 use axum::Router;
 use tokio::{
@@ -14,8 +14,8 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-pub use self::connection::MAX_BODY_BYTES;
-use self::connection::{Connection, MAX_UPLOADS, Socket};
+use self::connection::{Connection, HEADER_TIMEOUT, MAX_UPLOADS};
+pub use self::connection::{MAX_BODY_BYTES, Socket};
 
 /// The most connections of a server at once, streams included, unless it sets another limit.
 pub const MAX_CONNECTIONS: u16 = 128;
@@ -60,10 +60,14 @@ struct Refusal {
     body: String,
 }
 
+/// What a connection does before HTTP, such as the handshake of TLS.
+pub type Handshake = Pin<Box<dyn Future<Output = io::Result<Box<dyn Socket>>> + Send>>;
+
 /// A server.
 pub struct Server {
     listener: Listener,
     router: Router,
+    handshake: Box<dyn Fn(Box<dyn Socket>) -> Handshake + Send + Sync>,
     /// Without it, the oldest connection makes room for a new one.
     refusal: Option<Refusal>,
     max_connections: u16,
@@ -81,10 +85,23 @@ impl Server {
         Self {
             listener: listener.into(),
             router,
+            handshake: Box::new(|socket| Box::pin(async { Ok(socket) })),
             refusal: None,
             max_connections: MAX_CONNECTIONS,
             slots: Arc::new(Semaphore::new(MAX_CONNECTIONS.into())),
             ending: watch::Sender::new(false),
+        }
+    }
+
+    /// Begins each connection with a handshake, during which it counts as waiting for a request.
+    #[must_use]
+    pub fn with_handshake(
+        self,
+        handshake: impl Fn(Box<dyn Socket>) -> Handshake + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            handshake: Box::new(handshake),
+            ..self
         }
     }
 
@@ -147,9 +164,12 @@ impl Server {
                 return;
             };
             let connection = Connection::new(self.router.clone(), Arc::clone(&uploads));
-            let served = Arc::clone(&connection).serve(socket, self.ending.subscribe());
+            let (served, ending) = (Arc::clone(&connection), self.ending.subscribe());
+            let handshake = (self.handshake)(socket);
             let task = tokio::spawn(async move {
-                served.await;
+                if let Ok(Ok(socket)) = timeout(HEADER_TIMEOUT, handshake).await {
+                    served.serve(socket, ending).await;
+                }
                 drop(slot);
             });
             open.push((connection, task.abort_handle()));
@@ -187,10 +207,7 @@ mod tests {
     use hyper::body::Bytes;
     use tokio::{io::AsyncReadExt, net::TcpStream, sync::Notify, time::Instant};
 
-    use super::{
-        connection::{HEADER_TIMEOUT, MAX_HEADER_BYTES},
-        *,
-    };
+    use super::{connection::MAX_HEADER_BYTES, *};
 
     async fn start(router: Router) -> (Arc<Server>, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

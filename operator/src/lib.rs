@@ -34,6 +34,7 @@ pub mod server;
 pub mod status;
 pub mod store;
 pub mod volume_refresh;
+pub mod webhook;
 pub mod workloads;
 
 pub use controller::{Settings, run};

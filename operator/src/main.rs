@@ -60,6 +60,7 @@ fn run() -> anyhow::Result<()> {
             allowed_destinations: options.allowed_destinations.clone(),
             reveal_gate_values: options.reveal_gate_values,
             election,
+            webhook: options.webhook(),
             namespace_budget_mib: Some(options.namespace_budget_mib),
         };
         quorate_operator::run(client, settings, listener, shutdown).await

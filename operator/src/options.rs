@@ -2,11 +2,16 @@
 
 use std::{collections::BTreeSet, net::SocketAddr};
 
+use anyhow::Context;
 use quorate_coordination::Process;
 use quorate_crds::{Span, WorkloadKind};
+use quorate_injection::Parameters;
 use quorate_telemetry::LogFormat;
+use serde_json::{Value, json};
 
-use crate::{controller::leader::Election, egress::Allowlist, store::DEFAULT_BUDGET_MIB};
+use crate::{
+    Key, controller::leader::Election, egress::Allowlist, store::DEFAULT_BUDGET_MIB, webhook,
+};
 
 /// Publishes the content of DistributedConfigs in Secrets, which pods read. Connects to the cluster
 /// of KUBECONFIG, or to its own.
@@ -89,12 +94,36 @@ pub struct Options {
     #[arg(long, env = "QUORATE_LISTEN", default_value = "0.0.0.0:8080")]
     pub listen: SocketAddr,
 
+    /// Serve the webhook that injects sidecars. Its Service, the Secret for its certificates and
+    /// its configuration must exist, all with this name.
+    #[arg(long, env = "QUORATE_WEBHOOK", value_name = "NAMESPACE/NAME", value_parser = key)]
+    webhook: Option<Key>,
+
+    /// Address of the webhook.
+    #[arg(long, env = "QUORATE_WEBHOOK_LISTEN", default_value = "0.0.0.0:10250")]
+    webhook_listen: SocketAddr,
+
+    /// Image and defaults of injected sidecars: the data of the chart's ConfigMap. Default: those
+    /// of the chart.
+    #[arg(long, env = "QUORATE_WEBHOOK_PARAMETERS", value_name = "JSON", value_parser = parameters)]
+    webhook_parameters: Option<Parameters>,
+
     /// Format of log lines.
     #[arg(long, env = "QUORATE_LOG_FORMAT", default_value = "text")]
     pub log_format: LogFormat,
 }
 
 impl Options {
+    /// The settings of the webhook, if it is enabled.
+    #[must_use]
+    pub fn webhook(&self) -> Option<webhook::Settings> {
+        Some(webhook::Settings {
+            objects: self.webhook.clone()?,
+            listen: self.webhook_listen,
+            parameters: self.webhook_parameters.clone().unwrap_or_default(),
+        })
+    }
+
     /// The parameters of the leader election, if it is enabled.
     #[must_use]
     pub fn election(&self) -> Option<Election> {
@@ -133,6 +162,19 @@ impl Options {
             .into_iter()
             .collect()
     }
+}
+
+fn key(text: &str) -> anyhow::Result<Key> {
+    let (namespace, name) = text.split_once('/').context("expected NAMESPACE/NAME")?;
+    Ok(Key {
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+    })
+}
+
+fn parameters(text: &str) -> anyhow::Result<Parameters> {
+    let data: Value = serde_json::from_str(text)?;
+    Ok(Parameters::of(&json!({"data": data}))?)
 }
 
 /// The host name, or the program's name if it is unknown.

@@ -2,6 +2,7 @@
 //! the same messages, for every case in `injection/`.
 
 mod platforms;
+mod webhook;
 
 use std::{fs, path::PathBuf, process::Command};
 
@@ -191,6 +192,28 @@ fn table() -> Vec<(String, String, Value)> {
     paths.into_iter().map(row).collect()
 }
 
+/// Returns a case that is too large for a file.
+fn large_pod() -> Value {
+    let items =
+        |count: usize, item: &dyn Fn(usize) -> Value| (0..count).map(item).collect::<Value>();
+    let container = |n: usize| {
+        json!({"name": format!("c{n}"), "image": "app", "volumeMounts": items(60, &|v| {
+            json!({"name": format!("v{v}"), "mountPath": format!("/var/lib/application/data/{v}")})
+        })})
+    };
+    let configs: Vec<String> = (0..50).map(|n| format!("config-{n}")).collect();
+    let mut large: Value =
+        serde_json::from_str(&pod("large", &[("config", &configs.join(","))])).unwrap();
+    for n in 0..4 {
+        large["metadata"]["annotations"][format!("quorate.io/mount.config-{n}")] =
+            format!("/etc/{n}").into();
+    }
+    large["spec"]["containers"] = items(40, &container);
+    large["spec"]["initContainers"] = items(40, &|n| container(40 + n));
+    large["spec"]["volumes"] = items(60, &|v| json!({"name": format!("v{v}"), "emptyDir": {}}));
+    large
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn policy_and_plugin_inject_identically() {
     let cluster = cluster_with_injection(&[]).await;
@@ -248,24 +271,7 @@ async fn policy_and_plugin_inject_identically() {
         "{injected} {untouched} {rejected}"
     );
 
-    // Cases that are too large for a file.
-    let items =
-        |count: usize, item: &dyn Fn(usize) -> Value| (0..count).map(item).collect::<Value>();
-    let container = |n: usize| {
-        json!({"name": format!("c{n}"), "image": "app", "volumeMounts": items(60, &|v| {
-            json!({"name": format!("v{v}"), "mountPath": format!("/var/lib/application/data/{v}")})
-        })})
-    };
-    let configs: Vec<String> = (0..50).map(|n| format!("config-{n}")).collect();
-    let mut large: Value =
-        serde_json::from_str(&pod("large", &[("config", &configs.join(","))])).unwrap();
-    for n in 0..4 {
-        large["metadata"]["annotations"][format!("quorate.io/mount.config-{n}")] =
-            format!("/etc/{n}").into();
-    }
-    large["spec"]["containers"] = items(40, &container);
-    large["spec"]["initContainers"] = items(40, &|n| container(40 + n));
-    large["spec"]["volumes"] = items(60, &|v| json!({"name": format!("v{v}"), "emptyDir": {}}));
+    let large = large_pod();
     let by_policy = create(&cluster, SERVED, &large.to_string()).unwrap();
     let by_plugin = plugin(&large.to_string(), &[]).unwrap();
     assert!(has_sidecar(&by_policy));

@@ -4,6 +4,7 @@
 
 mod cluster_quorums;
 mod operator;
+mod pauses;
 mod votes;
 mod workloads;
 mod writers;
@@ -69,6 +70,7 @@ async fn shared() -> Arc<Fixture> {
                 "heads",
                 "locks",
                 "operator",
+                "pauses",
                 "pins",
                 "restarts",
                 "references",

@@ -685,9 +685,17 @@ async fn upgrades_restart_no_pod_and_uninstalls_keep_files() {
     let before = test_app.ready(&cluster).await;
     helm(
         &cluster,
-        &["upgrade", "--wait", "--set", "operator.log.format=json"],
+        &["upgrade", "--wait", "--set", "injection.mode=webhook"],
     )
     .unwrap();
+    // The operator's new pods have taken the injection over.
+    let by_webhook = TestApp::with_pods(&cluster, "strategy: Immediate").await;
+    assert!(
+        cluster
+            .kubectl(&["get", "mutatingadmissionpolicy", "quorate-injection"])
+            .is_err()
+    );
+    by_webhook.close(&cluster);
     test_app.apply(&cluster, &config("two", "strategy: Immediate"));
     test_app.until_all_have(&cluster, "two").await;
     test_app.is_still(&cluster, &before).await;

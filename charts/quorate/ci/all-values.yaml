@@ -1,5 +1,6 @@
 # Turns on everything that is off by default, and fills every list.
 commonAnnotations: {example.com/owner: platform}
+injection: {mode: webhook}
 volumeRefresh: {enabled: true}
 outputs: {enabled: true}
 workloads: {enabled: true, kinds: [Deployment, StatefulSet, DaemonSet, Rollout]}
@@ -35,6 +36,7 @@ serviceAccount:
   annotations: {example.com/role: reader}
 networkPolicy:
   metricsFrom: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
+  webhookFrom: [{ipBlock: {cidr: 10.0.0.1/32}}]
   egress:
     enabled: true
     apiServerPorts: [6443]

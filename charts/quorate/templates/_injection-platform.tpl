@@ -1,4 +1,4 @@
-{{/* Operating system, user and group. In Rust: cli/src/inject/platform.rs. */}}
+{{/* Operating system, user and group. In Rust: injection/src/platform.rs. */}}
 {{- define "quorate.injection.platform" -}}
 - name: nodeSelectorTerms
   expression: object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([])

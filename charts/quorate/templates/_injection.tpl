@@ -1,4 +1,4 @@
-{{/* Shared by the mutation and the validation, so that both always agree. cli/src/inject implements
+{{/* Shared by the mutation and the validation, so that both always agree. injection/src implements
      the same in Rust, with the same messages. The pods in tests/injection go through both. */}}
 
 {{/* The CEL variables. */}}

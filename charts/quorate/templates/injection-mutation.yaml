@@ -1,4 +1,4 @@
-{{- if .Values.injection.enabled }}
+{{- if eq (include "quorate.injection.mode" .) "policy" }}
 # Adds the sidecar, its volumes and the mounts to labelled pods. The API server runs it, so there is
 # no webhook that can fail.
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,4 +1,4 @@
-{{- if .Values.injection.enabled }}
+{{- if ne .Values.injection.mode "none" }}
 # The defaults of injected sidecars, and the values that pods cannot override.
 apiVersion: v1
 kind: ConfigMap

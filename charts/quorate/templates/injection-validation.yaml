@@ -1,4 +1,4 @@
-{{- if .Values.injection.enabled }}
+{{- if eq (include "quorate.injection.mode" .) "policy" }}
 # Rejects labelled pods with invalid annotations, listing all problems, and labelled pods without a
 # sidecar.
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,3 +1,4 @@
+{{- $webhook := include "quorate.webhook" . -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -70,6 +71,11 @@ spec:
         {{- if .Values.operator.revealGateValues }}
         - --reveal-gate-values
         {{- end }}
+        {{- if $webhook }}
+        - --webhook={{ .Release.Namespace }}/{{ $webhook }}
+        - --webhook-listen={{ .Values.injection.listen }}:{{ .Values.injection.webhook.port }}
+        - {{ include "quorate.webhook.parameters" . | printf "--webhook-parameters=%s" | quote }}
+        {{- end }}
         {{- with .Values.extraArgs }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -89,15 +95,25 @@ spec:
         {{- end }}
         ports:
         - {name: metrics, containerPort: 8080}
+        {{- if $webhook }}
+        - {name: webhook, containerPort: {{ .Values.injection.webhook.port }}}
+        # API servers call a replica until they learn that it ends.
+        lifecycle: {preStop: {sleep: {seconds: 3}}}
+        {{- end }}
         # Fails if the main loop is stuck for a minute, but not if the API server is unavailable.
         livenessProbe:
           httpGet: {path: /livez, port: metrics}
           periodSeconds: 10
           timeoutSeconds: 5
           failureThreshold: 3
-        # The response names the problem, such as a failed watch or a missing CRD.
         readinessProbe:
+          {{- if $webhook }}
+          # A watch that fails in one namespace must not stop the pods of all others.
+          httpGet: {path: /readyz, port: webhook, scheme: HTTPS}
+          {{- else }}
+          # The response names the problem, such as a failed watch or a missing CRD.
           httpGet: {path: /readyz, port: metrics}
+          {{- end }}
           periodSeconds: 5
           timeoutSeconds: 5
         terminationMessagePolicy: FallbackToLogsOnError

@@ -14,12 +14,21 @@ spec:
     matchLabels:
       {{- include "quorate.operatorSelector" $ | nindent 6 }}
   policyTypes: [Ingress{{ if .egress.enabled }}, Egress{{ end }}]
-  {{- with .metricsFrom }}
+  {{- if or .metricsFrom (include "quorate.webhook" $) }}
   ingress:
+  {{- end }}
+  {{- with .metricsFrom }}
   # Metrics. Probes come from the pod's own node, which is always allowed.
   - ports: [{port: metrics, protocol: TCP}]
     from:
       {{- toYaml . | nindent 6 }}
+  {{- end }}
+  {{- if include "quorate.webhook" $ }}
+  - ports: [{port: {{ $.Values.injection.webhook.port }}, protocol: TCP}]
+    {{- with .webhookFrom }}
+    from:
+      {{- toYaml . | nindent 6 }}
+    {{- end }}
   {{- end }}
   {{- if .egress.enabled }}
   egress:

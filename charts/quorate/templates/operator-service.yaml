@@ -1,4 +1,4 @@
-# For metrics only. Nothing in Quorate calls the operator.
+# For metrics only.
 apiVersion: v1
 kind: Service
 metadata:

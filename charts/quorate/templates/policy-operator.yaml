@@ -43,6 +43,10 @@ spec:
   - expression: >-
       variables.resource != 'secrets' || variables.name.matches('[.]quorate(-[a-z0-9]+)?$') &&
       variables.versions.all(secret, secret.?type.orValue('').startsWith('quorate.io/')) || variables.isOutput
+      {{- with include "quorate.webhook" . }} ||
+      request.operation == 'UPDATE' && request.namespace == '{{ $.Release.Namespace }}' && variables.name == '{{ . }}' &&
+      ['labels', 'annotations', 'finalizers', 'ownerReferences'].all(key, dyn(object.metadata)[?key] == dyn(oldObject.metadata)[?key])
+      {{- end }}
     message: Quorate's operator may only write Secrets of the types quorate.io/…, named CONFIG.quorate…{{ if .Values.outputs.enabled }}, and outputs of a config{{ end }}
     reason: Forbidden
   - expression: >-

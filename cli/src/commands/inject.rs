@@ -2,6 +2,9 @@
 
 use std::path::Path;
 
+use quorate_injection::{
+    InjectOutcome, InjectionProblem, Parameters, inject, request, warning, workload::Places,
+};
 use quorate_resolve::to_yaml;
 use serde_json::Value;
 
@@ -9,9 +12,6 @@ use crate::{
     commands::lint::{Diagnostic, diagnostics_text},
     exit::{CliError, Exit, Result},
     format::Style,
-    inject::{
-        InjectOutcome, InjectionProblem, Parameters, inject, request, warning, workload::Places,
-    },
     manifest::{
         files::{self, ManifestText},
         yaml::{self, Node, Position},

@@ -15,6 +15,7 @@ mod withheld;
 
 use std::{collections::HashMap, future::Future, sync::Arc, time::Duration};
 
+use futures::future::OptionFuture;
 use kube::Client;
 use quorate_client::{Backoff, Jitter, bounded};
 use quorate_coordination::{Session, queue::gc, restore};
@@ -32,6 +33,7 @@ use crate::{
     observe::watches,
     server::{self, health::Health, metrics::Metrics},
     store::{Priority, Store},
+    webhook::{self, Webhook},
     workloads,
 };
 
@@ -63,6 +65,8 @@ pub struct Settings {
     pub reveal_gate_values: bool,
     /// The leader election, if there are several replicas.
     pub election: Option<leader::Election>,
+    /// The webhook that injects sidecars, if the operator serves it.
+    pub webhook: Option<webhook::Settings>,
     /// The memory for the configs of each namespace, if it is not the default.
     pub namespace_budget_mib: Option<u16>,
 }
@@ -95,6 +99,7 @@ pub async fn run(
         allowed_destinations,
         reveal_gate_values,
         election,
+        webhook,
         namespace_budget_mib,
     } = settings.into();
     let client = bounded(client, MAX_RESPONSE_MIB);
@@ -115,10 +120,21 @@ pub async fn run(
         clusters: Clusters::new(allowed_destinations),
         agreements: Agreements::default(),
     });
+    let webhook = match webhook {
+        Some(settings) => Some(Webhook::bind(settings, &operator.health).await?),
+        None => None,
+    };
+    // Standbys serve it too, so its client writes without leadership.
+    let injection = OptionFuture::from(
+        webhook
+            .as_ref()
+            .map(|webhook| Box::pin(webhook.run(&client, &operator))),
+    );
     tracing::info!(address = %listener.local_addr()?, "listening");
     let http = Server::new(listener, server::routes(Arc::clone(&operator)));
     tokio::select! {
         () = http.run() => Ok(()),
+        Some(()) = injection => Ok(()),
         () = watches::run(Arc::clone(&operator)) => Ok(()),
         () = workloads::watch(&operator, &workload_kinds) => Ok(()),
         // This does not depend on leadership, since the lock to reclaim may be that of the leader.
@@ -127,7 +143,7 @@ pub async fn run(
         () = shutdown => {
             tracing::info!("shutting down");
             leader.resign().await;
-            http.end().await;
+            tokio::join!(http.end(), OptionFuture::from(webhook.as_ref().map(Webhook::end)));
             Ok(())
         }
     }

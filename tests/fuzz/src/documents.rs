@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use kube::ResourceExt;
-use quorate_cli::inject::{Parameters, inject};
 use quorate_crds::{
     DistributedConfig,
     head::{Head, hex},
     names,
 };
+use quorate_injection::{InjectOutcome, Parameters, inject};
+use quorate_operator::webhook::review;
 use quorate_resolve::{Keys, SourceKind, SourceRef, Sources, Syntax, parse, resolve, yaml};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -96,5 +98,22 @@ pub fn pod(input: &[u8]) -> Option<()> {
     let once = pod.clone();
     let _ = inject(&mut pod, &Parameters::default());
     assert_eq!(pod, once);
+    Some(())
+}
+
+/// A request to the webhook. Its patch must apply, and give the pod that the plugin gives.
+pub fn admission(input: &[u8]) -> Option<()> {
+    let response = &review(input, &Parameters::default()).ok()?["response"];
+    let request = &serde_json::from_slice::<Value>(input).unwrap()["request"];
+    assert_eq!(response["uid"], request["uid"]);
+    let patch = STANDARD.decode(response["patch"].as_str()?).unwrap();
+    let patch: json_patch::Patch = serde_json::from_slice(&patch).unwrap();
+    let (mut patched, mut injected) = (request["object"].clone(), request["object"].clone());
+    json_patch::patch(&mut patched, &patch).unwrap();
+    assert_eq!(
+        inject(&mut injected, &Parameters::default()),
+        Ok(InjectOutcome::Injected)
+    );
+    assert_eq!(patched, injected);
     Some(())
 }

@@ -8,7 +8,8 @@ mod documents;
 pub type Target = fn(&[u8]) -> Option<()>;
 
 /// The targets, by the names of their folders in `corpus`.
-pub const TARGETS: [(&str, Target); 9] = [
+pub const TARGETS: [(&str, Target); 10] = [
+    ("admission", documents::admission),
     ("config", documents::config),
     ("counter", clients::counter),
     ("head", documents::head),

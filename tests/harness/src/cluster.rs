@@ -376,7 +376,10 @@ impl Cluster {
 
     fn launch(&self, program: &str, name: &str, arguments: &[String]) -> Result<Process> {
         let log = self.folder().join(format!("{name}.log"));
-        Process::start(&self.binaries.join(program), arguments, &[], &log)
+        // `make test-versions` names the API server of another version.
+        let other = std::env::var_os("QUORATE_API_SERVER").filter(|_| program == "kube-apiserver");
+        let path = other.map_or_else(|| self.binaries.join(program), PathBuf::from);
+        Process::start(&path, arguments, &[], &log)
     }
 
     fn start_etcd(&mut self, options: &Options) -> Result<()> {
@@ -437,6 +440,8 @@ impl Cluster {
         if self.machine.is_some() {
             arguments.extend([
                 "--enable-admission-plugins=NodeRestriction".into(),
+                // Webhooks: pods can be reached from here, but not the addresses of Services.
+                "--enable-aggregator-routing=true".into(),
                 "--kubelet-preferred-address-types=InternalIP".into(),
                 format!("--kubelet-certificate-authority={}", file("ca.crt")),
                 format!("--kubelet-client-certificate={}", file("admin.crt")),

@@ -122,6 +122,7 @@ fn roles_have_no_wildcards_or_privilege_escalation() {
 fn every_rbac_rule_has_a_comment_with_its_reason() {
     for file in [
         "_rules.tpl",
+        "injection-webhook-rbac.yaml",
         "users-rbac.yaml",
         "users-coordination.yaml",
         "users-clusterquorums.yaml",

@@ -29,6 +29,10 @@ fn workload(kind: &str) -> Value {
     } else {
         workload["spec"]["replicas"] = json!(0);
     }
+    // Required before Kubernetes 1.33.
+    if kind == "StatefulSet" {
+        workload["spec"]["serviceName"] = json!("app");
+    }
     workload
 }
 

@@ -90,7 +90,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &AdoptArgs) -> Re
     if !options.plain {
         if !installation::injects(cluster, &pod).await? {
             return Err(CliError::failed(format!(
-                "the pods of {what} would get no sidecar, and so no files: set the chart's injection.enabled, or use --plain"
+                "the pods of {what} would get no sidecar, and so no files: set the chart's injection.mode, or use --plain"
             )));
         }
         // No account gets access for a change that the API server rejects.

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use quorate_crds::{head::Manifest, names};
+use quorate_injection::{LABEL, Parameters, inject};
 use quorate_resolve::{SourceKind, SourceRef};
 use serde_json::{Value, json};
-
-use crate::inject::{LABEL, Parameters, inject};
 
 /// Why a template stays as it is.
 #[derive(Debug, thiserror::Error)]
@@ -93,7 +92,7 @@ impl Adoption<'_> {
         annotations[format!("quorate.io/mount.{}", self.config)] = path.as_str().into();
         template["metadata"]["labels"][LABEL] = "true".into();
         match inject(&mut template.clone(), &Parameters::default()) {
-            Ok(crate::inject::InjectOutcome::Injected) => Ok(()),
+            Ok(quorate_injection::InjectOutcome::Injected) => Ok(()),
             Ok(_) => refuse("the template has a sidecar already"),
             Err(problems) => refuse(
                 &problems

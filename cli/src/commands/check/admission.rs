@@ -33,6 +33,9 @@ const POLICIES: &[&str] = &[
     "writers",
 ];
 
+/// What an API server says if the chart's webhook does not respond.
+const UNREACHABLE: &str = r#"failed calling webhook "sidecar-injection.quorate.io""#;
+
 pub(super) async fn policies(cluster: &Cluster) -> Checked {
     let (client, all) = (&cluster.client, ListParams::default());
     let policies: Vec<PartialObjectMeta<ValidatingAdmissionPolicy>> =
@@ -60,7 +63,14 @@ pub(super) async fn policies(cluster: &Cluster) -> Checked {
         .filter(|policy| !denies(policy))
         .collect();
     let is_missing = |end: &&str| !own.iter().any(|policy| policy.ends_with(end));
-    let missing: Vec<&str> = POLICIES.iter().copied().filter(is_missing).collect();
+    // Only a release with the webhook needs the policy that guards it.
+    let guard = (!is_missing(&"webhook-injection")).then_some("webhook");
+    let missing: Vec<&str> = POLICIES
+        .iter()
+        .copied()
+        .chain(guard)
+        .filter(is_missing)
+        .collect();
     Ok(if !unbound.is_empty() {
         Finding::Failed(format!(
             "no binding enforces {}: upgrade the chart",
@@ -103,7 +113,7 @@ pub(super) async fn injection(cluster: &Cluster) -> Checked {
     let namespace = &cluster.namespace;
     // Pod Security's level `restricted` admits this pod.
     let pod = serde_json::json!({
-        "metadata": {"labels": {crate::inject::LABEL: "true"}, "annotations": {"quorate.io/config": "check"}},
+        "metadata": {"labels": {quorate_injection::LABEL: "true"}, "annotations": {"quorate.io/config": "check"}},
         "spec": {"containers": [{"name": "app", "image": "none", "securityContext": {
             "runAsNonRoot": true, "allowPrivilegeEscalation": false,
             "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},
@@ -112,7 +122,10 @@ pub(super) async fn injection(cluster: &Cluster) -> Checked {
     Ok(match injects(cluster, &pod).await {
         Ok(true) => Finding::Ok(format!("a labelled pod in {namespace} gets the sidecar")),
         Ok(false) => Finding::Warning(format!(
-            "a labelled pod in {namespace} gets no sidecar: set injection.enabled, or use `kubectl quorate inject`"
+            "a labelled pod in {namespace} gets no sidecar: see injection.mode and operator.namespaces, or use `kubectl quorate inject`"
+        )),
+        Err(error) if error.to_string().contains(UNREACHABLE) => Finding::Failed(format!(
+            "{error}: the API server must reach a ready operator on injection.webhook.port; check its pods, firewalls and networkPolicy.webhookFrom"
         )),
         Err(error) if error.to_string().contains("-injection") => {
             Finding::Failed(error.to_string())

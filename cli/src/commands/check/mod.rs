@@ -115,9 +115,9 @@ async fn kubernetes(cluster: &Cluster) -> Checked {
     )
     .await?;
     let version = server.git_version;
-    Ok(if major_minor(&version) < Some((1, 33)) {
+    Ok(if major_minor(&version) < Some((1, 31)) {
         Finding::Warning(format!(
-            "{version} cannot run all policies: upgrade to 1.33 or newer"
+            "{version} is not supported: upgrade to 1.31 or newer"
         ))
     } else {
         Finding::Ok(version)

@@ -1,5 +1,7 @@
 //! Which containers get the files, and where. In CEL: `_injection-files.tpl`.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::{
@@ -54,7 +56,7 @@ pub struct Mount<'r> {
     pub config: Option<&'r str>,
 }
 
-fn selected_names<'r>(request: &'r Request<'_>) -> Option<Vec<&'r str>> {
+fn selected_names<'r>(request: &'r Request<'_>) -> Option<BTreeSet<&'r str>> {
     Some(
         request
             .annotation("containers")?
@@ -113,17 +115,21 @@ pub fn mounts<'r>(request: &'r Request<'_>) -> Vec<Mount<'r>> {
     [of_all].into_iter().chain(of_one).collect()
 }
 
-/// Whether injection may replace this volume: an `emptyDir` that no container mounts. A workload
-/// must declare the volume that its `fileKeyRef` names.
+/// Whether injection may replace the volume `quorate`: an `emptyDir` that no container mounts. A
+/// workload must declare the volume that its `fileKeyRef` names.
 #[must_use]
-pub fn is_placeholder(request: &Request<'_>, volume: &Value) -> bool {
+pub fn has_placeholder(request: &Request<'_>) -> bool {
     // A volume without a source is an emptyDir.
-    let mut fields = volume.as_object().into_iter().flatten();
+    let named = request
+        .volumes()
+        .iter()
+        .filter(|volume| volume["name"] == "quorate");
+    let mut fields = named.filter_map(Value::as_object).flatten();
     fields.all(|(key, _)| key == "name" || key == "emptyDir")
         && containers(request)
             .iter()
             .flat_map(|container| list(&container.spec["volumeMounts"]))
-            .all(|mount| mount["name"] != volume["name"])
+            .all(|mount| mount["name"] != "quorate")
 }
 
 /// Warns if a container without the files may get the pod's token. This is no reason to reject the

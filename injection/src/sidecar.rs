@@ -30,68 +30,79 @@ const CREDENTIALS: [&str; 2] = ["check-credentials", "notify-credentials"];
 /// The path where Kubernetes clients read their token.
 pub const TOKEN_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// The additions to a pod.
-pub struct SidecarPatch {
-    membership: Option<(&'static str, Value)>,
-    volumes: [Value; 2],
-    /// The mounts, each with the place of its container.
-    mounts: Vec<((&'static str, usize), Value)>,
-    /// The places of the containers that wait for the sidecar by a variable.
-    waiting: Vec<(&'static str, usize)>,
-    sidecar: Value,
-    is_first: bool,
-}
-
-/// Builds the additions for a request without problems.
+/// Builds the JSON patch for a request without problems. Additions come first in each list, so that
+/// the result does not depend on when other admission plugins append theirs.
 #[must_use]
-pub fn sidecar_patch(request: &Request<'_>, parameters: &Parameters) -> SidecarPatch {
-    let (wanted, mut mounts) = (files::mounts(request), Vec::new());
-    let mut waiting = Vec::new();
+pub fn patch(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
+    let mut patch = SpecPatch {
+        spec: request.spec,
+        operations: Vec::new(),
+    };
+    if let Some((field, value)) = platform::membership(request) {
+        patch.ensure("/securityContext", &json!({}));
+        patch.add(&format!("/securityContext/{field}"), &value);
+    }
+    for (index, volume) in request.volumes().iter().enumerate().rev() {
+        // The placeholder.
+        if volume["name"] == "quorate" {
+            patch.remove(&format!("/volumes/{index}"));
+        }
+    }
+    patch.insert("/volumes", 0, [files_volume(request), token_volume()]);
+    let wanted = files::mounts(request);
     for peer in files::peers(request) {
+        let (list, index) = peer.place;
         let waits = startup::is_by_hook(request) && !peer.is_earlier;
-        waiting.extend(waits.then_some(peer.place));
+        if waits {
+            patch.insert(&format!("/{list}/{index}/env"), 0, [startup::variable()]);
+        }
         let own = wanted.iter().filter(|mount| peer.gets(mount));
-        mounts.extend(own.map(|mount| (peer.place, files_mount(mount, waits))));
+        patch.insert(
+            &format!("/{list}/{index}/volumeMounts"),
+            0,
+            own.map(|mount| files_mount(mount, waits)),
+        );
     }
-    SidecarPatch {
-        membership: platform::membership(request),
-        volumes: [files_volume(request), token_volume()],
-        mounts,
-        waiting,
-        sidecar: sidecar(request, parameters),
-        is_first: request.is_first(),
-    }
+    let place = if request.is_first() {
+        0
+    } else {
+        request.init_containers().len()
+    };
+    patch.insert("/initContainers", place, [sidecar(request, parameters)]);
+    patch.operations
 }
 
-impl SidecarPatch {
-    /// Applies the additions to the spec of a pod. They come first in each list, so that the result
-    /// does not depend on when other admission plugins append theirs.
-    pub fn apply(self, spec: &mut Value) {
-        if let Some((field, value)) = self.membership {
-            spec["securityContext"][field] = value;
-        }
-        if let Some(volumes) = spec["volumes"].as_array_mut() {
-            // Removes the placeholder.
-            volumes.retain(|volume| volume["name"] != "quorate");
-        }
-        for volume in self.volumes.into_iter().rev() {
-            insert(&mut spec["volumes"], true, volume);
-        }
-        for ((list, index), mount) in self.mounts.into_iter().rev() {
-            insert(&mut spec[list][index]["volumeMounts"], true, mount);
-        }
-        for (list, index) in self.waiting {
-            insert(&mut spec[list][index]["env"], true, startup::variable());
-        }
-        insert(&mut spec["initContainers"], self.is_first, self.sidecar);
-    }
+/// A JSON patch of a pod. The paths of its methods are within the spec.
+struct SpecPatch<'v> {
+    spec: &'v Value,
+    operations: Vec<Value>,
 }
 
-/// Inserts an item at the front or the end of a list, which is created if missing.
-fn insert(list: &mut Value, at_front: bool, item: Value) {
-    match list {
-        Value::Array(items) => items.insert(if at_front { 0 } else { items.len() }, item),
-        _ => *list = vec![item].into(),
+impl SpecPatch<'_> {
+    fn add(&mut self, path: &str, value: &Value) {
+        self.operations
+            .push(json!({"op": "add", "path": format!("/spec{path}"), "value": value}));
+    }
+
+    fn remove(&mut self, path: &str) {
+        self.operations
+            .push(json!({"op": "remove", "path": format!("/spec{path}")}));
+    }
+
+    fn ensure(&mut self, path: &str, empty: &Value) {
+        if self.spec.pointer(path).is_none_or(Value::is_null) {
+            self.add(path, empty);
+        }
+    }
+
+    /// Inserts items into a list, which the first one creates if it is missing.
+    fn insert(&mut self, list: &str, start: usize, items: impl IntoIterator<Item = Value>) {
+        for (index, item) in (start..).zip(items) {
+            if index == start {
+                self.ensure(list, &json!([]));
+            }
+            self.add(&format!("{list}/{index}"), &item);
+        }
     }
 }
 

@@ -1,6 +1,9 @@
 //! Validates the annotations of a pod, with the same messages as the chart's admission policy.
 
-use std::collections::BTreeSet;
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use quorate_crds::names::pinned_revision;
 use regex::Regex;
@@ -177,13 +180,13 @@ fn api(request: &Request<'_>) -> Option<InjectionProblem> {
 }
 
 fn names(request: &Request<'_>) -> Option<InjectionProblem> {
+    let has_placeholder = files::has_placeholder(request);
     let is_taken = request
         .containers()
         .iter()
         .any(|container| container["name"] == super::request::SIDECAR)
         || request.volumes().iter().any(|volume| {
-            volume["name"] == "quorate" && !files::is_placeholder(request, volume)
-                || volume["name"] == "quorate-token"
+            volume["name"] == "quorate" && !has_placeholder || volume["name"] == "quorate-token"
         });
     (!request.is_injected() && is_taken).then(|| {
         InjectionProblem::of_spec(
@@ -202,7 +205,16 @@ pub(super) fn problem_if(
 }
 
 pub(super) fn matches(text: &str, pattern: &str) -> bool {
-    Regex::new(pattern).is_ok_and(|pattern| pattern.is_match(text))
+    thread_local! {
+        // No pattern comes from a pod, so their number is fixed.
+        static COMPILED: RefCell<BTreeMap<String, Option<Regex>>> = RefCell::default();
+    }
+    COMPILED.with_borrow_mut(|compiled| {
+        let regex = compiled
+            .entry(pattern.to_owned())
+            .or_insert_with(|| Regex::new(pattern).ok());
+        regex.as_ref().is_some_and(|regex| regex.is_match(text))
+    })
 }
 
 /// Converts a quantity to thousandths.

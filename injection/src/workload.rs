@@ -76,7 +76,7 @@ fn below(path: &[String], token: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::yaml;
+    use quorate_resolve::yaml;
 
     /// Returns the pods and the unsupported labels of an object that has the label itself.
     fn places(kind: &str, fields: &str) -> [String; 2] {

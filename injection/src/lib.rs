@@ -1,4 +1,5 @@
-//! Sidecar injection offline, with the same result as the chart's admission policy.
+//! Sidecar injection for the plugin and the webhook, with the same result as the chart's admission
+//! policy.
 //!
 //! [`request`] reads the annotations of a pod, [`problems`] validates them, [`sidecar`] builds the
 //! container and its volumes, and [`parameters`] has the settings of the installation. [`workload`]
@@ -43,8 +44,31 @@ pub fn inject(
     pod: &mut Value,
     parameters: &Parameters,
 ) -> Result<InjectOutcome, Vec<InjectionProblem>> {
-    if pod["metadata"]["labels"][LABEL] != "true" {
+    if !is_requested(pod) {
         return Ok(InjectOutcome::NotRequested);
+    }
+    let operations = patch(pod, parameters)?;
+    if operations.is_empty() {
+        return Ok(InjectOutcome::AlreadyInjected);
+    }
+    serde_json::from_value::<json_patch::Patch>(operations.into())
+        .ok()
+        .and_then(|patch| json_patch::patch(pod, &patch).ok())
+        .ok_or_else(|| {
+            vec![InjectionProblem::of_spec(
+                "the sidecar does not fit into the pod: report this bug",
+            )]
+        })?;
+    Ok(InjectOutcome::Injected)
+}
+
+/// Returns the operations of the JSON patch that adds the sidecar. None if the pod needs none.
+///
+/// # Errors
+/// As for [`inject`].
+pub fn patch(pod: &Value, parameters: &Parameters) -> Result<Vec<Value>, Vec<InjectionProblem>> {
+    if !is_requested(pod) {
+        return Ok(Vec::new());
     }
     let request = Request::of(pod, parameters)?;
     let problems = problems::of(&request);
@@ -52,11 +76,13 @@ pub fn inject(
         return Err(problems);
     }
     if request.is_injected() {
-        return Ok(InjectOutcome::AlreadyInjected);
+        return Ok(Vec::new());
     }
-    let patch = sidecar::sidecar_patch(&request, parameters);
-    patch.apply(&mut pod["spec"]);
-    Ok(InjectOutcome::Injected)
+    Ok(sidecar::patch(&request, parameters))
+}
+
+fn is_requested(pod: &Value) -> bool {
+    pod["metadata"]["labels"][LABEL] == "true"
 }
 
 /// Returns what the user should know about a pod that got its sidecar.
@@ -70,7 +96,7 @@ mod tests {
     use std::{fs, path::Path};
 
     use super::*;
-    use crate::manifest::yaml;
+    use quorate_resolve::yaml;
 
     /// Runs the cases that the admission policy must pass too: each file has a pod and its result.
     #[test]
@@ -111,7 +137,7 @@ mod tests {
 
     #[test]
     fn the_manual_example_equals_the_injected_one() {
-        let docs = include_str!("../../../docs/injection.md");
+        let docs = include_str!("../../docs/injection.md");
         let block = |text: &str| yaml::parse(text.split("```").next().unwrap()).0[0].value();
         let mut example = block(docs.split_once("```yaml\n").unwrap().1);
         let by_hand = block(

@@ -1,0 +1,26 @@
+# What takes too long for every commit.
+name: nightly
+on:
+  schedule: [{cron: "17 2 * * *"}]
+  workflow_dispatch:
+permissions: {contents: read}
+jobs:
+  versions:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      # The oldest and the newest of docs/install.md.
+      matrix: {kubernetes: [1.31.14, 1.37.2]}
+    steps:
+    - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      with: {persist-credentials: false}
+    - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
+      with: {go-version: "1.26", cache-dependency-path: tests/cluster/go.sum}
+    - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+      with:
+        path: |
+          ~/.cargo/registry
+          ~/.cache/quorate
+        key: "${{ matrix.kubernetes }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'tests/cluster/go.sum') }}"
+    - run: make test-versions K8S=${{ matrix.kubernetes }}

@@ -1,0 +1,81 @@
+{{- $name := include "quorate.webhook" . }}
+{{- if $name }}
+# Sends labelled pods to the operator, which adds the sidecar. The operator writes the caBundle.
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingWebhookConfiguration
+metadata:
+  name: {{ $name }}
+  {{- include "quorate.annotations" (list .) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+webhooks:
+- name: sidecar-injection.quorate.io
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  # No labelled pod starts without its files.
+  failurePolicy: Fail
+  timeoutSeconds: {{ .Values.injection.webhook.timeoutSeconds }}
+  clientConfig:
+    service: {namespace: {{ .Release.Namespace }}, name: {{ $name }}, port: {{ .Values.injection.webhook.port }}, path: /inject}
+  rules:
+  - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
+  objectSelector:
+    matchLabels: {quorate.io/inject: "true"}
+  {{- with .Values.operator.namespaces }}
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: In, values: {{ toJson . }}}
+  {{- end }}
+  matchConditions:
+  # Pods from `kubectl quorate inject` do not depend on the operator.
+  - name: has-no-sidecar
+    expression: object.spec.?initContainers.orValue([]).all(container, container.name != 'quorate-sidecar')
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  {{- include "quorate.annotations" (list .) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  selector:
+    {{- include "quorate.operatorSelector" . | nindent 4 }}
+  ports:
+  - {name: https, port: {{ .Values.injection.webhook.port }}, targetPort: webhook}
+---
+# The operator stores its certificates here. So no key is in the release, and the operator needs no
+# right to create Secrets in its namespace.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  {{- include "quorate.annotations" (list .) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+type: Opaque
+---
+# Rejects labelled pods that have missed the webhook.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}-injection
+  {{- include "quorate.annotations" (list .) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    objectSelector:
+      matchLabels: {quorate.io/inject: "true"}
+    resourceRules:
+    - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
+  validations:
+  - expression: object.spec.?initContainers.orValue([]).exists(container, container.name == 'quorate-sidecar')
+    message: >-
+      the pod has the label quorate.io/inject, but no sidecar: is there the MutatingWebhookConfiguration {{ $name }}?
+---
+{{ include "quorate.policyBinding" (list . "webhook-injection") }}
+{{- end }}

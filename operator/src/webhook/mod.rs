@@ -1,0 +1,160 @@
+//! The admission webhook that injects sidecars, for clusters without mutating admission policies.
+//! Every replica serves it.
+//!
+//! Only `rotation` calls the API server. A review depends on nothing but its request.
+
+mod certificates;
+mod review;
+mod rotation;
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use anyhow::Context;
+use axum::{
+    Router,
+    body::{Body, to_bytes},
+    extract::State,
+    response::IntoResponse,
+    routing::{get, post},
+};
+use http::StatusCode;
+use kube::Client;
+use quorate_http_server::{MAX_BODY_BYTES, Server, Socket};
+use quorate_injection::Parameters;
+use rustls::{ServerConfig, crypto::ring};
+use tokio::{
+    net::TcpListener,
+    sync::{Mutex, Semaphore},
+    task::spawn_blocking,
+    time::timeout,
+};
+use tokio_rustls::TlsAcceptor;
+
+use self::rotation::Rotation;
+use crate::{Key, Operator, server::health::Health};
+
+pub use review::review;
+
+/// How long a client may take to send a request's body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The most bytes of requests that wait for their review.
+const MAX_WAITING_BYTES: usize = 8 << 20;
+
+/// The settings of the webhook.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// Its Service and its Secret. Its configuration has the same name.
+    pub objects: Key,
+    /// The address that it listens on.
+    pub listen: SocketAddr,
+    /// Image and defaults of sidecars.
+    pub parameters: Parameters,
+}
+
+/// The webhook of one replica.
+pub struct Webhook {
+    server: Server,
+    rotation: Arc<Rotation>,
+}
+
+impl Webhook {
+    /// Opens the port.
+    ///
+    /// # Errors
+    /// The address cannot be used.
+    pub async fn bind(settings: Settings, health: &Health) -> anyhow::Result<Self> {
+        let Settings {
+            objects,
+            listen,
+            parameters,
+        } = settings;
+        let listener = TcpListener::bind(listen)
+            .await
+            .with_context(|| format!("--webhook-listen {listen}: cannot listen there"))?;
+        let rotation = Arc::new(Rotation::new(objects, health));
+        let tls = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+            .with_safe_default_protocol_versions()?
+            .with_no_client_auth()
+            .with_cert_resolver(rotation.clone());
+        let tls = TlsAcceptor::from(Arc::new(tls));
+        let server = Server::new(listener, routes(parameters)).with_handshake(move |socket| {
+            let accepted = tls.accept(socket);
+            Box::pin(async { Ok(Box::new(accepted.await?) as Box<dyn Socket>) })
+        });
+        Ok(Self { server, rotation })
+    }
+
+    /// Serves requests and maintains the certificates, forever.
+    pub async fn run(&self, client: &Client, operator: &Operator) {
+        tokio::join!(self.server.run(), self.rotation.run(client, operator));
+    }
+
+    /// Waits shortly for responses in progress.
+    pub async fn end(&self) {
+        self.server.end().await;
+    }
+}
+
+struct Reviewer {
+    /// The lock allows one review at a time, so that a flood takes one thread.
+    parameters: Arc<Mutex<Parameters>>,
+    waiting_bytes: Semaphore,
+}
+
+fn routes(parameters: Parameters) -> Router {
+    Router::new()
+        .route("/inject", post(inject))
+        // Without a certificate, no probe gets this far.
+        .route("/readyz", get(async || "ok\n"))
+        .with_state(Arc::new(Reviewer {
+            parameters: Arc::new(Mutex::new(parameters)),
+            waiting_bytes: Semaphore::new(MAX_WAITING_BYTES),
+        }))
+}
+
+async fn inject(
+    State(reviewer): State<Arc<Reviewer>>,
+    body: Body,
+) -> Result<impl IntoResponse, StatusCode> {
+    let body = timeout(BODY_TIMEOUT, to_bytes(body, MAX_BODY_BYTES))
+        .await
+        .map_err(|_| StatusCode::REQUEST_TIMEOUT)?
+        .map_err(|_| StatusCode::PAYLOAD_TOO_LARGE)?;
+    let _waiting = reviewer
+        .waiting_bytes
+        .try_acquire_many(body.len().try_into().unwrap_or(u32::MAX))
+        .map_err(|_| StatusCode::TOO_MANY_REQUESTS)?;
+    let parameters = Arc::clone(&reviewer.parameters).lock_owned().await;
+    let response = spawn_blocking(move || review(&body, &parameters))
+        .await
+        .map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)??;
+    // An API server would keep using an open connection to a replica that ends, or whose node is
+    // gone, and it repeats no call.
+    let headers = [
+        ("content-type", "application/json"),
+        ("connection", "close"),
+    ];
+    Ok((headers, response.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use tower::ServiceExt;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_and_large_bodies_are_refused() {
+        let endless = futures::stream::pending::<std::io::Result<Vec<u8>>>();
+        for (body, status) in [
+            (Body::from_stream(endless), 408),
+            (Body::from(vec![b' '; MAX_BODY_BYTES + 1]), 413),
+            (Body::from("{}"), 400),
+            (Body::from(r#"{"request": {"uid": "1"}}"#), 200),
+        ] {
+            let request = http::Request::post("/inject").body(body).unwrap();
+            let response = routes(Parameters::default()).oneshot(request).await;
+            assert_eq!(response.unwrap().status(), status);
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Who can pass a pause step. The plugin's tests have the whole rollout, but only on the newest
+//! version of Kubernetes.
+
+use quorate_harness::test_env::TestEnv;
+
+use super::{assert_denied, grant, shared};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn passing_a_pause_needs_the_verb_resume() {
+    let cluster = &shared().await.cluster;
+    let env = TestEnv::new(cluster);
+    let rights = "{apiGroups: [quorate.io], resources: [distributedconfigs], verbs: [get, patch]}";
+    grant(&env, "editor", rights, &["--user=editor"]);
+    env.apply(&env.config(
+        "web",
+        "{layers: [{name: a, inline: {x: 1}}], files: [{path: f.yaml}], selector: {matchLabels: {app: web}}, \
+         rollout: {strategy: Canary, steps: [{pods: 1}, {pause: {}}]}}",
+    ));
+    let patch = |user, patch| {
+        env.kubectl(&[
+            "patch",
+            "dcfg/web",
+            "--dry-run=server",
+            "--type=merge",
+            user,
+            "-p",
+            patch,
+        ])
+    };
+    patch("--as=editor", r#"{"spec": {"suspend": true}}"#).unwrap();
+    for change in [
+        r#"{"metadata": {"annotations": {"quorate.io/resume": "2"}}}"#,
+        r#"{"spec": {"rollout": null}}"#,
+    ] {
+        assert_denied("pauses", patch("--as=editor", change));
+        patch("--as=", change).unwrap();
+    }
+}
