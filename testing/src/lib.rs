@@ -13,5 +13,6 @@
 
 pub mod api_server;
 pub mod counter;
+pub mod history;
 pub mod lock;
 pub mod queue;
