@@ -59,6 +59,9 @@ pub struct Reporter {
     reports: watch::Receiver<Option<ReplicaReport>>,
     created_at: watch::Sender<Option<Timestamp>>,
     stored: StoredReplica,
+    /// Whether a failed write may have replaced `stored`, or may still do so. Only another write of
+    /// that version rules it out.
+    in_doubt: bool,
     last: Option<ReplicaReport>,
 }
 
@@ -84,6 +87,7 @@ impl Reporter {
             reports,
             created_at,
             stored: StoredReplica::Unknown,
+            in_doubt: false,
             last: None,
             shared,
         }
@@ -149,6 +153,7 @@ impl Reporter {
                 return Ok(());
             };
             if let StoredReplica::Present(replica) = &self.stored
+                && !self.in_doubt
                 && !report.differs_from(&replica.spec)
             {
                 return Ok(());
@@ -260,11 +265,15 @@ impl Reporter {
                 self.stored = StoredReplica::Absent;
                 Ok(false)
             }
-            Err(failed) => Err(failed.error),
+            Err(failed) => {
+                self.in_doubt = true;
+                Err(failed.error)
+            }
         }
     }
 
     fn set_stored(&mut self, mut replica: ConfigReplica) {
+        self.in_doubt = false;
         self.shared.lamport.observe(replica.spec.lamport);
         let created_at = replica.creation_timestamp().map(|time| time.0);
         self.created_at.send_if_modified(|known| {
@@ -305,7 +314,8 @@ async fn call<T>(
         _ => format!("{what}: {cause}"),
     };
     // Without a response, the write may have landed. Writing it again then gives a 409.
-    let error = if cause.is_rejection() {
+    // kubelet replaces an expired token (401) by itself.
+    let error = if cause.is_rejection() && cause.code() != Some(401) {
         ReportError::Permanent(reason)
     } else {
         ReportError::Transient(reason)

@@ -96,6 +96,34 @@ async fn a_lost_response_is_resolved_by_reading() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_report_without_a_response_is_taken_back() {
+    let server = Server::default();
+    server.publish(&content(4));
+    let pod = Pod::web(&server, &[]);
+    pod.wait_for_report("Applied 4").await;
+    server.inject_faults(|call| call.starts_with("put").then_some(Fault::Lost));
+    server.delete_secret(&names::head_name("web"));
+    pod.wait_for_report("Orphaned 4").await;
+    // The pod returns to the last state that it knows to be stored.
+    server.clear_faults();
+    server.publish(&content(4));
+    pod.wait_for_report("Applied 4").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_expired_token_delays_a_report_briefly() {
+    let server = Server::default();
+    server.publish(&content(4));
+    server.inject_faults(|call| call.starts_with("post").then_some(Fault::Status(401)));
+    let pod = Pod::web(&server, &[]);
+    pod.wait_until("an attempt", || server.calls("post") > 0)
+        .await;
+    server.clear_faults();
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(pod.report(), "Applied 4");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_restarted_container_keeps_its_report() {
     let server = Server::default();
     server.publish(&content(4));
