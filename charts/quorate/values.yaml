@@ -99,9 +99,9 @@ operator:
   log:
     # text or json.
     format: text
-    # As in RUST_LOG. Keep kube_client at error: at warn, it logs responses that it cannot parse,
+    # As in RUST_LOG. Keep kube_client off: at warn, it logs responses that it cannot parse,
     # which may contain Secrets.
-    level: info,kube_client=error
+    level: info,kube_client=off
 
 # The sidecar of injected pods, and the pod of `helm test`.
 sidecar:

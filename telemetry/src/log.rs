@@ -4,6 +4,10 @@ use std::{io, panic};
 
 use tracing_subscriber::EnvFilter;
 
+/// At level WARN, kube logs responses that it cannot parse, and these may contain Secrets. At level
+/// ERROR, it logs each failed attempt without its object, which floods the log during an outage.
+const DEFAULT_FILTER: &str = "info,kube_client=off";
+
 /// The format of log lines.
 #[derive(clap::ValueEnum, Clone, Copy, Debug)]
 pub enum LogFormat {
@@ -15,9 +19,8 @@ pub enum LogFormat {
 
 /// Writes the log of this process to standard error, panics included.
 pub fn start_log(format: LogFormat) {
-    // At level WARN, kube logs responses that it cannot parse, and these may contain Secrets.
-    let filter = EnvFilter::try_from_default_env()
-        .unwrap_or_else(|_| EnvFilter::new("info,kube_client=error"));
+    let filter =
+        EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
     let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(io::stderr)

@@ -1,4 +1,4 @@
-//! `process_*`, as Prometheus' own client libraries have them.
+//! `process_*`, as Prometheus' own client libraries have them, and the number of tasks.
 
 use std::{
     fmt, fs,
@@ -72,6 +72,10 @@ impl Collector for Process {
         if let Some(most) = getrlimit(Resource::Nofile).current {
             let help = "Maximum number of open file descriptors";
             add("process_max_fds", help, None, &ConstGauge::new(most))?;
+        }
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            let tasks = ConstGauge::new(runtime.metrics().num_alive_tasks());
+            add("process_tasks", "Number of async tasks", None, &tasks)?;
         }
         Ok(())
     }
