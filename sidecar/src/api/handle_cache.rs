@@ -1,5 +1,5 @@
-//! A cache of counter and queue handles. A handle is worth keeping, since it combines the writes of
-//! concurrent callers.
+//! A cache of handles. That of a counter or queue combines the writes of concurrent callers. That
+//! of a lock knows since when a holder is silent, which no single short request can observe.
 
 use parking_lot::Mutex;
 

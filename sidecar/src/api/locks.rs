@@ -378,7 +378,9 @@ async fn acquire_lock<B: Backend>(
     let (name, mode, ttl) = (valid_name(name)?, request.mode()?, request.ttl()?);
     let wait = seconds("wait", request.wait, LONGEST_WAIT)?;
     let slot = api.locks.slot(name)?;
-    let lock = api.backend.lock(name, api.session_of(container), ttl)?;
+    let key = format!("{:?}", (name, ttl, &container.name, &container.instance));
+    let open = || api.backend.lock(name, api.session_of(container), ttl);
+    let lock = api.lock_handles.get(&key, open)?;
     // Dropping the future withdraws the claim, also when the client hangs up.
     let held = timeout(wait + API_TIMEOUT, lock.acquire(mode, Some(wait))).await;
     let held = held.map_err(|_| no_answer(name, "the claim is withdrawn: try again"))??;

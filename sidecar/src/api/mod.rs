@@ -26,7 +26,7 @@ mod routes;
 use std::sync::Arc;
 
 use axum::Router;
-use quorate_coordination::{Counter, Process, Queue, Session};
+use quorate_coordination::{Counter, Lock, Process, Queue, Session};
 
 use crate::Shared;
 use backend::Backend;
@@ -42,6 +42,7 @@ pub struct Api<B: Backend> {
     backend: B,
     session: Session,
     locks: LockManager,
+    lock_handles: HandleCache<Lock<B::Lock>>,
     counters: HandleCache<Counter>,
     queues: HandleCache<Queue<B::Queue>>,
 }
@@ -57,6 +58,7 @@ impl<B: Backend> Api<B> {
             backend,
             session,
             locks,
+            lock_handles: HandleCache::default(),
             counters: HandleCache::default(),
             queues: HandleCache::default(),
         })

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quorate_coordination::lock::Claim;
+use quorate_coordination::{Register, lock::Claim};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -51,6 +51,25 @@ async fn a_lease_is_renewed_and_released() {
     local.delete(&lease(&held)).await.is(404);
     let next = local.post("/v1/locks/job", &json!({})).await.is(201);
     assert!(token(&next) > token(&held));
+}
+
+#[tokio::test(start_paused = true)]
+async fn short_requests_outlast_a_dead_holder() {
+    for wait in [0, 2] {
+        let local = LocalApi::new(&[]).await;
+        let claim = json!({"ttl": 10, "wait": wait});
+        // Nobody renews the copy of another lock's holder.
+        local.post("/v1/locks/other", &claim).await.is(201);
+        let held = local.memory.lock_register("other").now().state;
+        let job = local.memory.lock_register("job");
+        job.compare_and_swap(&job.now().version, &held)
+            .await
+            .unwrap();
+        for status in [409, 409, 201] {
+            local.post("/v1/locks/job", &claim).await.is(status);
+            sleep(Duration::from_secs(6 - wait)).await;
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]
