@@ -80,6 +80,11 @@ pub async fn consume<S: Store>(consumer: Consumer<'_, S>, done: impl Fn() -> boo
         now,
         note,
     } = consumer;
+    // A delivery that reaches a stopped consumer after its expiry is not valid at any time.
+    let valid_until = |at: Duration, valid: Duration| match valid {
+        Duration::ZERO => Duration::ZERO,
+        valid => at + valid.div_f64(rate),
+    };
     while !done() {
         let wait = Duration::from_secs(5);
         let received = match queue.receive(Some(habits.visibility), wait).await {
@@ -101,7 +106,7 @@ pub async fn consume<S: Store>(consumer: Consumer<'_, S>, done: impl Fn() -> boo
             token: delivery.token(),
             sequence: delivery.sequence(),
             at,
-            until: at + delivery.valid_for().div_f64(rate),
+            until: valid_until(at, delivery.valid_for()),
         }));
         let roll = random.bits() % 100;
         if roll < habits.abandons {
@@ -120,7 +125,7 @@ pub async fn consume<S: Store>(consumer: Consumer<'_, S>, done: impl Fn() -> boo
         if roll < habits.abandons + habits.releases + habits.extends
             && delivery.extend(Some(habits.visibility)).await.is_ok()
         {
-            let until = now() + delivery.valid_for().div_f64(rate);
+            let until = valid_until(now(), delivery.valid_for());
             note(Event::ValidUntil {
                 item: item.clone(),
                 receipt: receipt.clone(),
