@@ -81,7 +81,7 @@ test-pure: restored ## runs the tests that need no API server
 	@$(RUN) --skip cluster:: --skip readers:: $(DOC_RESULTS) $(MESSAGES)
 
 test-cluster: build-test ## runs the tests on real control planes
-	@$(RUN) --package quorate-tests --package quorate-cli $(MESSAGES)
+	@$(RUN) --package quorate-tests --package quorate-cli --package quorate-faults $(MESSAGES)
 
 test-node: build-test ## runs the tests with real pods on a real node; as root, and installs containerd and other packages by apt-get
 	@$(RUN) --package quorate-tests --filter node:: --filter readme:: --filter watchers:: $(MESSAGES)
@@ -139,6 +139,22 @@ soak-tenant: export MALLOC_ARENA_MAX := 1
 soak-tenant: tools restored
 	@$(TOGETHER) '$(KUBE) && $(HELM_PROGRAM)' '$(CARGO) build --release $(MEASURED)'
 	@QUORATE_SEED=$${QUORATE_SEED:-$$RANDOM} target/release/bench tenant
+
+.PHONY: build-faults faults faults-check hygiene
+build-faults: tools restored
+	@$(TOGETHER) '$(KUBE) && $(HELM_PROGRAM)' '$(CARGO) build -p quorate-operator -p quorate-sidecar -p quorate-faults'
+
+# A run continues in its folder, so other code or other faults get another one.
+FAULT_RUN = $(or $(FOLDER),target/faults/$(shell git describe --always --dirty)-$(or $(SEED),1)$(FAULTS:%=-%))
+
+faults: build-faults ## runs the real programs under faults, and checks their histories; SEED=1, ROUNDS=13, FAULTS=a,b chooses them; continues an interrupted run
+	@target/debug/faults run $(FAULT_RUN) $(SEED:%=--seed=%) $(ROUNDS:%=--rounds=%) $(FAULTS:%=--faults=%) $(ARGS)
+
+faults-check: restored ## checks the histories of a fault run again, without a cluster; FOLDER= names them
+	@$(CARGO) run --quiet -p quorate-faults -- check $(FAULT_RUN)
+
+hygiene: build-faults ## runs the events of two hours in about ten minutes, and prints which resources grow
+	@target/debug/faults hygiene target/hygiene $(ARGS)
 
 fuzz: restored ## fuzzes every parser for FOR=120 seconds; TEST=NAME selects a target
 	@tests/fuzz/run.sh $(or $(FOR),120) $(TEST)

@@ -13,6 +13,9 @@ use serde_json::Value;
 
 use crate::{lock, queue};
 
+pub use configs::pods_converge;
+pub use primitives::lease_versions;
+
 /// Ends a check with this message unless the condition holds.
 #[macro_export]
 macro_rules! require {
@@ -78,7 +81,7 @@ pub struct Counted {
 /// A broken promise.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
-    /// The name of the check, as in docs/reliability.md.
+    /// The name of the check.
     pub check: String,
     pub detail: String,
 }
@@ -122,7 +125,7 @@ pub fn violations<T: ?Sized>(checks: &[Check<T>], of: &T) -> Vec<Violation> {
 }
 
 /// Returns the versions of all objects of a kind, and whether each is a deletion.
-fn stored<'a>(history: &'a [Entry], kind: &'a str) -> impl Iterator<Item = (&'a Value, bool)> {
+pub fn stored<'a>(history: &'a [Entry], kind: &'a str) -> impl Iterator<Item = (&'a Value, bool)> {
     history.iter().filter_map(move |entry| match &entry.event {
         Event::Stored { object, deleted } if object["kind"] == kind => Some((&**object, *deleted)),
         _ => None,

@@ -61,18 +61,23 @@ pub fn lock_tokens(history: &[Entry]) -> Result<(), String> {
     each_lock(history, |_, grants| lock::tokens(grants))
 }
 
+pub fn lease_versions(history: &[Entry], name: &str) -> Result<Vec<LeaseSeen>, String> {
+    let mut versions = Vec::new();
+    for (lease, deleted) in stored(history, "Lease") {
+        if meta(lease, "name") == name {
+            versions.push(LeaseSeen {
+                token: meta(lease, "resourceVersion").parse().unwrap_or_default(),
+                state: state::<LockState>(lease, deleted)?.unwrap_or_default(),
+            });
+        }
+    }
+    Ok(versions)
+}
+
 /// Compares the grants with the versions of the Lease. A lock across clusters has none.
 pub fn lock_order(history: &[Entry]) -> Result<(), String> {
     each_lock(history, |name, grants| {
-        let mut versions = Vec::new();
-        for (lease, deleted) in stored(history, "Lease") {
-            if meta(lease, "name") == name {
-                versions.push(LeaseSeen {
-                    token: meta(lease, "resourceVersion").parse().unwrap_or_default(),
-                    state: state::<LockState>(lease, deleted)?.unwrap_or_default(),
-                });
-            }
-        }
+        let versions = lease_versions(history, name)?;
         if versions.is_empty() {
             return Ok(());
         }

@@ -43,6 +43,8 @@ pub struct Options {
     pub etcd_members: usize,
     /// The number of API servers.
     pub api_servers: usize,
+    /// Further flags of the API servers.
+    pub api_server_flags: &'static [&'static str],
     /// Whether to run a controller manager (garbage collection, service accounts).
     pub controller_manager: bool,
     /// Whether etcd syncs its writes to disk, as in production. For benchmarks.
@@ -57,6 +59,7 @@ impl Default for Options {
         Self {
             etcd_members: 1,
             api_servers: 1,
+            api_server_flags: &[],
             controller_manager: false,
             fsync: false,
             node: false,
@@ -76,7 +79,9 @@ pub struct Cluster {
     pub controller_manager: Option<Process>,
     /// The scheduler, if there is a node.
     pub scheduler: Option<Process>,
-    etcd_urls: Vec<String>,
+    /// The URLs of etcd's members.
+    pub etcd_urls: Vec<String>,
+    api_server_flags: &'static [&'static str],
     etcd_arguments: Vec<Vec<String>>,
     /// The machine that the node runs in.
     machine: Option<Arc<Machine>>,
@@ -157,6 +162,7 @@ impl Cluster {
             controller_manager: None,
             scheduler: None,
             etcd_urls: Vec::new(),
+            api_server_flags: options.api_server_flags,
             etcd_arguments: Vec::new(),
             machine,
             folder,
@@ -451,6 +457,7 @@ impl Cluster {
             // Endpoints may not have loopback addresses, and there are no pods to use them.
             arguments.push("--endpoint-reconciler-type=none".into());
         }
+        arguments.extend(self.api_server_flags.iter().map(ToString::to_string));
         fs::write(
             self.folder().join(format!("apiserver{index}.args")),
             arguments.join("\n"),
@@ -647,7 +654,7 @@ pub async fn client(kubeconfig: &Path) -> Result<Client> {
 }
 
 /// Returns the configuration of a client without hidden retries.
-pub(crate) async fn config(kubeconfig: &Path) -> Result<Config> {
+pub async fn config(kubeconfig: &Path) -> Result<Config> {
     let kubeconfig = Kubeconfig::read_from(kubeconfig)?;
     let mut config =
         Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;

@@ -16,8 +16,10 @@ use tokio::time::sleep;
 
 use crate::cluster;
 
-type Boxed = Box<dyn Error + Send + Sync>;
-type Answer = Response<UnsyncBoxBody<Bytes, Boxed>>;
+/// An error of a connection.
+pub type Boxed = Box<dyn Error + Send + Sync>;
+/// A response whose body may break.
+pub type Answer = Response<UnsyncBoxBody<Bytes, Boxed>>;
 
 /// How often faults occur, and how long delays last.
 #[derive(Debug)]
@@ -91,7 +93,8 @@ pub async fn client(kubeconfig: &Path, profile: FaultProfile) -> Result<Client> 
     Ok(Client::new(service, namespace))
 }
 
-async fn send(
+/// Sends one request, perhaps with a fault.
+pub async fn send(
     client: Client,
     profile: Arc<FaultProfile>,
     request: Request<Body>,

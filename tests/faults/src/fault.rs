@@ -1,0 +1,114 @@
+//! The kinds of faults, and which of them a round has. Pure.
+
+use std::fmt;
+
+use anyhow::{Result, ensure};
+use clap::ValueEnum;
+use quorate_coordination::Random;
+
+/// The number of rounds in which each fault occurs once.
+pub const CYCLE: usize = 13;
+
+/// A fault. docs/faults.md describes each. They are sorted by [`Layer`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub enum Fault {
+    LeaderKilled,
+    LeaderStopped,
+    PodsKilled,
+    PodsStopped,
+    PodReplaced,
+    ClocksStep,
+    DiskFull,
+    DiskReadOnly,
+    ObjectsDeleted,
+    RightsRevoked,
+    MinorityLost,
+    MajorityLost,
+
+    RequestsFail,
+    RepliesLost,
+    SlowApi,
+    Partition,
+    TokensExpired,
+    WatchesCut,
+    WatchesExpired,
+    WatchesStale,
+    EventsDuplicated,
+
+    ApiServerKilled,
+    ApiServersKilled,
+    ApiServersStalled,
+    EtcdLeaderKilled,
+    EtcdLeaderStopped,
+    EtcdKilled,
+    EtcdFull,
+    EtcdRestored,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Layer {
+    Workload,
+    Network,
+    ControlPlane,
+}
+
+impl Fault {
+    pub fn layer(self) -> Layer {
+        if self < Self::RequestsFail {
+            Layer::Workload
+        } else if self < Self::ApiServerKilled {
+            Layer::Network
+        } else {
+            Layer::ControlPlane
+        }
+    }
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().ok_or(fmt::Error)?.get_name())
+    }
+}
+
+/// Returns at most one fault of each layer. Each cycle shuffles them into other combinations.
+pub fn of_round(seed: &str, round: usize) -> Vec<Fault> {
+    let random = Random::from_seed(&format!("{seed} {}", round / CYCLE));
+    let draw = |layer| {
+        let all = Fault::value_variants().iter().copied();
+        let mut deck: Vec<_> = all.filter(|one| one.layer() == layer).map(Some).collect();
+        deck.resize(CYCLE, None);
+        deck.sort_by_cached_key(|_| random.bits());
+        deck[round % CYCLE]
+    };
+    let layers = [Layer::Workload, Layer::Network, Layer::ControlPlane];
+    layers.into_iter().filter_map(draw).collect()
+}
+
+pub fn check_combination(faults: &[Fault]) -> Result<()> {
+    let outages = faults
+        .iter()
+        .filter(|one| one.layer() == Layer::ControlPlane);
+    ensure!(
+        outages.count() <= 1,
+        "a fault of the control plane needs a working one: choose only one of them"
+    );
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_cycle_has_all_faults_in_a_new_order() {
+        let cycle = |first| -> Vec<_> {
+            (first..first + CYCLE)
+                .flat_map(|round| of_round("7", round))
+                .collect()
+        };
+        let mut second = cycle(CYCLE);
+        assert_ne!(cycle(0), second);
+        second.sort();
+        assert_eq!(second, Fault::value_variants());
+    }
+}
