@@ -16,6 +16,7 @@ mod graph;
 pub mod keys;
 mod layers;
 pub mod limits;
+pub mod output;
 mod parse;
 mod paths;
 mod pointer;

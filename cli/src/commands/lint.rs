@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_crds::{Rollout, field_path};
-use quorate_resolve::{ProblemKind, Sources, merge, required, resolve};
+use quorate_crds::{DistributedConfigSpec, Rollout, field_path};
+use quorate_resolve::{Bundle, ProblemKind, Sources, merge, output, required, resolve};
 use serde::Serialize;
 
 use crate::{
@@ -205,7 +205,11 @@ impl Linter<'_> {
         // A malformed source has a problem of its own.
         let exists = |source: &_| self.manifests.find(source).is_some();
         let ignores_missing = self.allow_missing || !absent.is_empty() && absent.iter().all(exists);
-        let Err(problems) = resolve(&config, &self.sources) else {
+        let resolved = resolve(&config, &self.sources);
+        for violation in output_violations(&config.spec, resolved.as_ref().ok()) {
+            findings.push(violation_finding(object, &violation));
+        }
+        let Err(problems) = resolved else {
             return findings;
         };
         for problem in problems.0 {
@@ -221,6 +225,26 @@ impl Linter<'_> {
         }
         findings
     }
+}
+
+/// The first problem of each output. Without the files, only their paths are checked.
+fn output_violations(spec: &DistributedConfigSpec, files: Option<&Bundle>) -> Vec<Violation> {
+    let violations = spec.outputs.iter().enumerate().filter_map(|(index, of)| {
+        let mut paths = of
+            .files
+            .iter()
+            .map(|file| &file.path)
+            .chain(&of.variables_from);
+        let error = match paths.find(|path| spec.files.iter().all(|file| file.path != **path)) {
+            Some(path) => output::ContentError::NoFile(path.clone()),
+            None => output::keys(spec, of, files?).err()?,
+        };
+        Some(Violation {
+            path: vec!["spec".into(), "outputs".into(), index.to_string()],
+            reason: error.to_string(),
+        })
+    });
+    violations.collect()
 }
 
 /// Whether a violation was reported at this path, or at the layer or file that contains it.
@@ -335,6 +359,29 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn outputs_are_checked_as_the_operator_does() {
+        let secret = "{apiVersion: v1, kind: Secret, metadata: {name: s}, stringData: {k: v}}";
+        let spec = |kind, path| {
+            let output = format!("{{kind: {kind}, name: o, files: [{{path: {path}}}]}}");
+            format!(
+                "  outputs:\n  - {output}\n{FILES}  layers: [{{name: a, secretRef: {{name: s}}}}]"
+            )
+        };
+        let typo = "web.yaml:7:5: spec.outputs[0]: the revision has no file ap.yaml";
+        let leak = "web.yaml:7:5: spec.outputs[0]: file app.yaml has a value from a Secret";
+        assert_reported(&[
+            ("clean", spec("Secret", "app.yaml"), secret, &[]),
+            ("leak", spec("ConfigMap", "app.yaml"), secret, &[leak]),
+            (
+                "no source",
+                spec("Secret", "ap.yaml"),
+                "",
+                &[typo, "web.yaml:10"],
+            ),
+        ]);
     }
 
     #[test]

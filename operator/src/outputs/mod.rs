@@ -3,7 +3,6 @@
 //!
 //! Calls the API server.
 
-mod content;
 mod object;
 
 use std::time::Duration;

@@ -13,9 +13,9 @@ use quorate_crds::{
     head::{Bundle, owner},
     names,
 };
+use quorate_resolve::output::{ContentError, keys};
 use serde_json::{Value, json};
 
-use super::content::{ContentError, keys};
 use crate::{
     api::{ApiError, call, found},
     revisions::is_owned,

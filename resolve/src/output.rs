@@ -1,4 +1,4 @@
-//! Computes the keys of an output from the published files. Pure.
+//! Computes the keys of an output from the published files.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,19 @@ use quorate_crds::{Dialect, DistributedConfigSpec, Output, OutputKind, head::Bun
 /// Why an output cannot be made. No variant has a part of a file's content.
 #[derive(Debug, thiserror::Error)]
 pub enum ContentError {
-    #[error("the published revision has no file {0}: name a path of spec.files")]
+    /// The output names an unknown path.
+    #[error("the revision has no file {0}: name a path of spec.files")]
     NoFile(String),
+    /// A ConfigMap would reveal a Secret.
     #[error("file {0} has a value from a Secret: write it to an output of kind Secret")]
     Secret(String),
+    /// The file of `variablesFrom` has another format.
     #[error("variablesFrom: {0} is not an .env file of the dialect Dotenv or Shell")]
     NoVariables(String),
+    /// Two values have one key.
     #[error("file {0} has the key of another file or variable: give it a key of its own")]
     KeyTaken(String),
+    /// The output is a source of its config.
     #[error(
         "the config reads this object, so each revision could cause another: rename the output"
     )]
@@ -22,6 +27,9 @@ pub enum ContentError {
 }
 
 /// The keys of an output, and their values.
+///
+/// # Errors
+/// Returns the first problem.
 pub fn keys(
     spec: &DistributedConfigSpec,
     output: &Output,
@@ -42,7 +50,7 @@ pub fn keys(
         // In that dialect, quotes are a part of the value.
         let mut files = spec.files.iter();
         let is_docker = files.any(|f| f.path == *path && f.dialect == Some(Dialect::Docker));
-        let variables = quorate_resolve::variables(bytes(path)?)
+        let variables = crate::variables(bytes(path)?)
             .filter(|_| !is_docker)
             .ok_or_else(|| ContentError::NoVariables(path.clone()))?;
         keys.extend(variables.map(|(name, value)| (name, value.into_bytes())));
