@@ -71,7 +71,6 @@ async fn shared() -> Arc<Fixture> {
                 "locks",
                 "operator",
                 "pauses",
-                "pins",
                 "restarts",
                 "references",
                 "replica-identity",
@@ -86,6 +85,8 @@ async fn shared() -> Arc<Fixture> {
                 &["--set", FEATURES, "--set", &namespaces],
             )
             .unwrap();
+            // Pins are checked before workloads are enabled.
+            helm::apply(&cluster, &["policy-pins"], &["--set", &namespaces]).unwrap();
             in_force(&TestEnv::new(&cluster)).await;
             let operator = programs::operator(
                 &kubeconfig,

@@ -34,6 +34,12 @@ spec:
       this config has a pause step, so changing its steps requires the verb resume on distributedconfigs, as does the rest of
       spec.rollout: ask somebody with the ClusterRole admin or {{ include "quorate.fullname" . }}-approver
     reason: Forbidden
+  # A pin publishes at once, even content that was rolled back.
+  - expression: '!has(object.spec.pin) || object.spec.?pin == oldObject.spec.?pin || variables.mayResume'
+    message: >-
+      this config has a pause step, which spec.pin would pass, so it requires the verb resume on distributedconfigs: ask
+      somebody with the ClusterRole admin or {{ include "quorate.fullname" . }}-approver
+    reason: Forbidden
 ---
 {{ include "quorate.policyBinding" (list . "pauses") }}
 {{- end }}

@@ -1,11 +1,12 @@
-{{- if and .Values.workloads.enabled .Values.policies.references.enabled }}
+{{- if .Values.policies.references.enabled }}
 {{- $maxConfigs := 16 }}
 {{- $controllers := list "system:kube-controller-manager" }}
 {{- range list "deployment" "statefulset" "daemon-set" }}
 {{- $controllers = append $controllers (printf "system:serviceaccount:kube-system:%s-controller" .) }}
 {{- end }}
 # A pin opens an old revision to the config's pods, and a workload that is restarted can roll the
-# config back. So both require what spec.pin requires: `get` on the config's head.
+# config back. So both require what spec.pin requires: `get` on the config's head. It
+# applies also without workloads.enabled, since stored annotations take effect later.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

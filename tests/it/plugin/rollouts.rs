@@ -85,9 +85,21 @@ async fn a_canary_goes_by_place_pauses_and_bakes() {
     .await;
     plugin(&env, "status web").says(0, "value 0.25, max 0.5");
 
+    // Every pin needs this right.
+    kubectl(&env, "create role heads --verb=get --resource=secrets").ok();
+    kubectl(
+        &env,
+        "create rolebinding heads --role=heads --user=editor --user=approver",
+    )
+    .ok();
     grant(&env, "user=editor", "get, patch").await;
     grant(&env, "user=approver", "get, patch, resume").await;
-    for line in ["resume web", "promote web", "promote web --force"] {
+    for line in [
+        "resume web",
+        "promote web",
+        "promote web --force",
+        "rollback web --to 1",
+    ] {
         plugin(&env, &format!("{line} --as editor")).says(1, "requires the verb resume");
     }
     let patch = |spec, user| {
@@ -101,6 +113,7 @@ async fn a_canary_goes_by_place_pauses_and_bakes() {
     patch(json!({"rollout": null}), "editor").says(1, "changing its steps requires");
     patch(json!({"rollout": null}), "approver").ok();
     patch(json!({"layers": [{"name": "a", "inline": {}}]}), "editor").ok();
+    plugin(&env, "rollback web --to 1 --as approver --dry-run=server").ok();
     plugin(&env, "resume web --as approver").says(0, "continues after step 4");
     plugin(&env, "pause web --as editor --dry-run=server").ok();
     have([2; 4]).await;
