@@ -30,6 +30,9 @@ pub struct Operator {
     pub service_account: String,
     /// How many pods are available.
     pub available: i32,
+    /// The command line.
+    #[serde(skip)]
+    pub arguments: Vec<String>,
 }
 
 impl Operator {
@@ -47,6 +50,7 @@ impl Operator {
                 .get("app.kubernetes.io/version")?
                 .clone(),
             image: container.image.clone()?,
+            arguments: container.args.clone().unwrap_or_default(),
             service_account: pod.service_account_name.clone()?,
             available: deployment
                 .status

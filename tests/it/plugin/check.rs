@@ -49,6 +49,13 @@ async fn check_names_each_fault_of_an_installation() {
     plugin(&env, "version --kubeconfig missing").says(1, "Plugin:");
     plugin(&env, "check --as stranger").says(0, "you may not get distributedconfigs");
 
+    let more =
+        json!([{"name": "operator", "args": ["--workload-kinds=Deployment", "--refresh-volumes"]}]);
+    patch_operator(
+        "",
+        json!({"spec": {"template": {"spec": {"containers": more}}}}),
+    );
+    plugin(&env, "check").says(0, "not installed: restarts, volume-refresh;");
     patch_operator(
         "",
         json!({

@@ -13,7 +13,7 @@ use quorate_crds::names;
 use super::{Checked, Finding};
 use crate::{
     cluster::{Cluster, call, list_readable},
-    installation::{injects, is_of_the_chart},
+    installation::{Operator, injects, is_of_the_chart},
 };
 
 /// The ends of the names of the policies that docs/security.md relies on.
@@ -28,6 +28,7 @@ const POLICIES: &[&str] = &[
     "member-tokens",
     "operator",
     "pauses",
+    "pins",
     "references",
     "replica-identity",
     "writers",
@@ -36,7 +37,23 @@ const POLICIES: &[&str] = &[
 /// What an API server says if the chart's webhook does not respond.
 const UNREACHABLE: &str = r#"failed calling webhook "sidecar-injection.quorate.io""#;
 
-pub(super) async fn policies(cluster: &Cluster) -> Checked {
+/// The options of the operator that need further rights, and the policies that restrict these.
+const OF_OPTIONS: [(&str, &str); 2] = [
+    ("--workload-kinds", "restarts"),
+    ("--refresh-volumes", "volume-refresh"),
+];
+
+fn expected(operators: &[Operator]) -> impl Iterator<Item = &'static str> {
+    let needed = OF_OPTIONS.into_iter().filter_map(|(option, policy)| {
+        let mut arguments = operators.iter().flat_map(|operator| &operator.arguments);
+        arguments
+            .any(|given| given.starts_with(option))
+            .then_some(policy)
+    });
+    POLICIES.iter().copied().chain(needed)
+}
+
+pub(super) async fn policies(cluster: &Cluster, operators: &[Operator]) -> Checked {
     let (client, all) = (&cluster.client, ListParams::default());
     let policies: Vec<PartialObjectMeta<ValidatingAdmissionPolicy>> =
         list_readable(&Api::all(client.clone()), &all).await?;
@@ -65,9 +82,7 @@ pub(super) async fn policies(cluster: &Cluster) -> Checked {
     let is_missing = |end: &&str| !own.iter().any(|policy| policy.ends_with(end));
     // Only a release with the webhook needs the policy that guards it.
     let guard = (!is_missing(&"webhook-injection")).then_some("webhook");
-    let missing: Vec<&str> = POLICIES
-        .iter()
-        .copied()
+    let missing: Vec<&str> = expected(operators)
         .chain(guard)
         .filter(is_missing)
         .collect();

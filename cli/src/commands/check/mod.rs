@@ -78,7 +78,9 @@ pub async fn run(cluster: &Cluster, printer: Printer) -> Result {
     report.add("kubernetes", Ok(kubernetes(cluster).await?));
     report.add("crds", crds::check(cluster).await);
     let clock = clocks::read(cluster).await?;
-    match installation::operators(cluster).await {
+    let operators = installation::operators(cluster).await;
+    let policies = admission::policies(cluster, operators.as_deref().unwrap_or_default()).await;
+    match operators {
         Err(error) => report.add("operator", Err(error)),
         Ok(operators) if operators.is_empty() => {
             let message = "no Deployment of the operator exists: see docs/install.md";
@@ -95,7 +97,7 @@ pub async fn run(cluster: &Cluster, printer: Printer) -> Result {
         }
     }
     report.add("your-rights", rights::of_user(cluster).await);
-    report.add("policies", admission::policies(cluster).await);
+    report.add("policies", policies);
     report.add("heads", admission::heads(cluster).await);
     report.add("injection", admission::injection(cluster).await);
     report.add("your-clock", Ok(clock.finding()));
