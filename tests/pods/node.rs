@@ -1,6 +1,7 @@
 //! The main features on a real node. Helm installs the chart, and the operator, sidecars and
 //! applications are pods. All tests share one cluster in turns, since most of them disrupt it.
 
+mod migration;
 mod startup;
 mod workloads;
 
@@ -108,6 +109,12 @@ impl TestApp {
 
     fn kubectl(&self, cluster: &Cluster, args: &[&str]) -> anyhow::Result<String> {
         cluster.kubectl(&[&["-n", &self.namespace], args].concat())
+    }
+
+    fn plugin(&self, cluster: &Cluster, line: &str) -> String {
+        let path = quorate_harness::programs::path_of("kubectl-quorate").unwrap();
+        let args: Vec<_> = line.split(' ').chain(["-n", &self.namespace]).collect();
+        quorate_harness::cluster::kubectl(&path, &cluster.kubeconfig(0), &args).unwrap()
     }
 
     fn get(&self, cluster: &Cluster, args: &[&str]) -> Result<Value, String> {

@@ -110,3 +110,30 @@ async fn adopt_refuses_to_lose_a_file() {
         json!([{"key": "default.conf", "path": "default.conf"}])
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_kind_of_workload_is_adopted() {
+    let fixture = shared().await;
+    let env = namespace(&fixture.cluster);
+    import(&env, &example()).await;
+    let set = json!({"selector": {"matchLabels": {"app": "web"}}, "template": template(&env)});
+    let mut job = json!({"template": set["template"]});
+    job["template"]["spec"]["restartPolicy"] = json!("Never");
+    let cron = json!({"schedule": "@daily", "jobTemplate": {"spec": job}});
+    for (version, kind, spec) in [
+        ("apps/v1", "StatefulSet", &set),
+        ("apps/v1", "DaemonSet", &set),
+        ("batch/v1", "CronJob", &cron),
+    ] {
+        let object =
+            json!({"apiVersion": version, "kind": kind, "metadata": {"name": "web"}, "spec": spec});
+        env.apply(&object.to_string());
+        let kind = kind.to_lowercase();
+        plugin(&env, &format!("adopt {kind}/web --config web --apply")).ok();
+        let spec = kubectl(&env, &format!("get {kind}/web -o jsonpath={{.spec}}")).ok();
+        assert!(
+            spec.contains("mount.web") && !spec.contains("configMap"),
+            "{spec}"
+        );
+    }
+}

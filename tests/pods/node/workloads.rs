@@ -1,6 +1,6 @@
 //! Outputs, restarts and pins, as the pods of docs/examples/restart.yaml see them.
 
-use quorate_harness::{Cluster, node::BUSYBOX, programs, wait::wait_for};
+use quorate_harness::{Cluster, node::BUSYBOX, wait::wait_for};
 
 use super::{TestApp, cluster};
 
@@ -52,10 +52,7 @@ async fn files_restart_and_roll_back_with_the_code() {
             && status["pins"][0]["pods"] == 0
     })
     .await;
-    let plugin = programs::path_of("kubectl-quorate").unwrap();
-    let arguments = ["status", "web", "-n", &app.namespace];
-    let shown =
-        quorate_harness::cluster::kubectl(&plugin, &cluster.kubeconfig(0), &arguments).unwrap();
+    let shown = app.plugin(&cluster, "status web");
     let rows: Vec<String> = shown
         .lines()
         .filter(|line| line.starts_with("ReplicaSet/web-"))
@@ -67,5 +64,37 @@ async fn files_restart_and_roll_back_with_the_code() {
         })
         .collect();
     assert_eq!(rows, ["3 0", "2 1"], "{shown}");
+
+    // A pinned pod does not move, neither by a crash of its sidecar nor when it is replaced.
+    let pod = app.pods(&cluster).unwrap().remove(0);
+    cluster
+        .node
+        .as_ref()
+        .unwrap()
+        .kill_container(&pod.container)
+        .unwrap();
+    cluster
+        .until(
+            ("pod", &app.namespace, &pod.name),
+            "the next sidecar",
+            |pod| {
+                let sidecar = &pod["status"]["initContainerStatuses"][0];
+                sidecar["restartCount"] == 1 && sidecar["started"] == true
+            },
+        )
+        .await
+        .unwrap();
+    let read = [
+        "exec",
+        &pod.name,
+        "-c=app",
+        "--",
+        "cat",
+        "/etc/quorate/web/app.yaml",
+    ];
+    assert_eq!(app.kubectl(&cluster, &read).unwrap(), "greeting: two\n");
+    app.kubectl(&cluster, &["delete", "pod", &pod.name, "--wait=false"])
+        .unwrap();
+    started_with(&app, &cluster, "three", "two").await;
     app.close(&cluster);
 }
