@@ -120,9 +120,10 @@ images: tools restored ## builds the images of operator and sidecar as OCI archi
 release-dry-run: tools restored ## builds a release in target/dist/files, and installs it on a real node; as root; PROFILE=dev is faster
 	@PROFILE=$(PROFILE) release/dry-run.sh
 
-bench: tools restored $(if $(PART),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: propagation, memory, sidecar-memory, rollout, scale, pods or pod-start (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); BESIDE=FOLDER also measures the programs of another build
+bench: tools restored $(if $(PART)$(RIVALS),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: propagation, memory, sidecar-memory, rollout, scale, pods or pod-start (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); RIVALS=1 measures other systems beside Quorate instead; BESIDE=FOLDER also measures the programs of another build
 	@$(TOGETHER) '$(KUBE) && $(NODE)' '$(CARGO) build --release $(MEASURED)'
-	@ulimit -Sn hard; BESIDE=$(BESIDE) target/release/bench $(PART)
+	@ulimit -Sn hard; BESIDE=$(BESIDE) target/release/bench $(if $(RIVALS),rivals,$(PART))
+	@tests/figures.py report
 
 scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs, with pictures in target/bench; PART= selects one: sidecars, configs, hot or one-namespace; SIZES=100,1000, SAMPLES= and REST=0 shorten it
 	@$(TOGETHER) '$(KUBE)' '$(CARGO) build --release $(MEASURED)'
@@ -180,6 +181,7 @@ lint: ## checks formatting, the width of texts, and clippy
 
 docs: ## checks links, and builds the documentation of the crates in target/doc without warnings
 	tests/docs.py links
+	tests/figures.py check
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --keep-going
 
 book: ## builds the documentation as a book in target/book

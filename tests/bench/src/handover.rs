@@ -147,7 +147,7 @@ async fn handovers(cluster: &Cluster, lock_clients: usize) -> Result<Vec<Value>>
     rows.push(row(
         &bench,
         "client-go",
-        elections(cluster, lock_clients).await?,
+        elections(cluster, lock_clients, ELECTIONS).await?,
     ));
     Ok(rows)
 }
@@ -412,7 +412,7 @@ async fn floor(cluster: &Cluster, name: &str) -> Result<Vec<f64>> {
 
 /// Measures client-go's election: the time from a leader's resignation until another one leads, in
 /// milliseconds.
-async fn elections(cluster: &Cluster, candidates: usize) -> Result<Vec<f64>> {
+pub async fn elections(cluster: &Cluster, candidates: usize, number: usize) -> Result<Vec<f64>> {
     let script = root().join("tests/elect/build.sh");
     let built = Command::new(script)
         .stderr(Stdio::inherit())
@@ -426,7 +426,7 @@ async fn elections(cluster: &Cluster, candidates: usize) -> Result<Vec<f64>> {
         .args(["handovers", "-lease", &format!("elected-{candidates}")])
         .args([
             format!("-candidates={candidates}"),
-            format!("-number={ELECTIONS}"),
+            format!("-number={number}"),
         ])
         .env("KUBECONFIG", cluster.kubeconfig(0))
         .kill_on_drop(true)

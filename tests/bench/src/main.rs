@@ -15,6 +15,7 @@ mod propagation;
 mod queue;
 mod quorum;
 mod results;
+mod rivals;
 mod rollout;
 mod scale;
 mod settings;
@@ -61,6 +62,9 @@ const BESIDE: &str = "BESIDE";
 #[tokio::main]
 async fn main() -> Result<()> {
     let args: Vec<String> = std::env::args().skip(1).collect();
+    if args == ["rivals"] {
+        return Box::pin(rivals::run()).await;
+    }
     // These store no results, so they may be tried with any build.
     if args == ["tenant"] {
         return Box::pin(tenant::run()).await;

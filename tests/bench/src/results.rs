@@ -1,9 +1,9 @@
 //! The results in `target/bench/results.json`, and their tables.
 
-use std::{fs, path::PathBuf, time::Duration};
+use std::{fs, path::PathBuf, process::Command, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use quorate_harness::cluster::root;
+use quorate_harness::{cluster::root, images};
 use serde_json::{Value, json};
 
 /// The results of one measurement with several clients.
@@ -16,8 +16,34 @@ pub struct Round {
     pub failures: u64,
 }
 
+/// The results of a debug build are kept apart, so that nobody publishes them.
 pub fn path() -> PathBuf {
-    root().join("target/bench/results.json")
+    let is_shipped = images::own_profile() == images::SHIPPED;
+    root().join(if is_shipped {
+        "target/bench/results.json"
+    } else {
+        "target/bench/debug/results.json"
+    })
+}
+
+/// Describes this run: date, commit and machine.
+fn run() -> Result<String> {
+    let git = Command::new("git")
+        .args(["describe", "--always", "--dirty"])
+        .current_dir(root())
+        .output();
+    let commit = String::from_utf8(git.map(|git| git.stdout).unwrap_or_default())?;
+    let cpus = fs::read_to_string("/proc/cpuinfo")?;
+    let model = cpus
+        .lines()
+        .find_map(|line| line.strip_prefix("model name\t: "));
+    Ok(format!(
+        "{}, {}, {} cores of {}",
+        jiff::Timestamp::now().strftime("%F"),
+        commit.trim(),
+        std::thread::available_parallelism()?,
+        model.unwrap_or(std::env::consts::ARCH)
+    ))
 }
 
 pub fn rounded(value: f64) -> f64 {
@@ -70,7 +96,10 @@ pub fn throughput(
 
 /// Stores the rows in one array for all benchmarks. New measurements replace earlier ones.
 pub fn store(rows: &[Value]) -> Result<()> {
-    let path = path();
+    let (path, run, mut rows) = (path(), run()?, rows.to_vec());
+    for row in &mut rows {
+        row["run"] = json!(run);
+    }
     fs::create_dir_all(path.parent().context("no folder")?)?;
     let old: Vec<Value> = match fs::read(&path) {
         Ok(bytes) => serde_json::from_slice(&bytes)
@@ -81,7 +110,7 @@ pub fn store(rows: &[Value]) -> Result<()> {
         rows.iter()
             .any(|row| row["bench"] == old["bench"] && row["name"] == old["name"])
     };
-    let all: Vec<&Value> = old.iter().filter(|old| !anew(old)).chain(rows).collect();
+    let all: Vec<&Value> = old.iter().filter(|old| !anew(old)).chain(&rows).collect();
     ensure!(!all.is_empty(), "nothing was measured");
     Ok(fs::write(
         &path,
