@@ -32,7 +32,7 @@ QUANTITY = re.compile(rf"\d ?{UNIT}|, {UNIT} \||per second")
 OBSERVED = re.compile(
     r"\b(?:measured|took|p50|p99|median|on average|resident|(?:times|[\d.]+ ?\S+) (?:faster|slower|sooner)"
     r"|(?:about|takes) [\d.,]+ (?:[µm]s|MiB))\b|/s \|", re.I)
-COMMAND = re.compile(r"\bmake ((?:bench|soak|simulate|faults|demo|readers|images)[\w-]*)(?: PART=([\w-]+))?")
+COMMAND = re.compile(r"\bmake (?!test|lint|help)([a-z][\w-]*)(?: PART=([\w-]+))?")
 
 
 def number(value):
