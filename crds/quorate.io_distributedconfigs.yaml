@@ -1179,6 +1179,10 @@ spec:
                       - ConfigMap
                       - Secret
                       type: string
+                    mapping:
+                      description: A hash of the paths and keys that were last written to it.
+                      maxLength: 32768
+                      type: string
                     message:
                       description: Why the object is not as the spec says.
                       maxLength: 32768
@@ -1187,6 +1191,10 @@ spec:
                       description: The object's name.
                       maxLength: 32768
                       type: string
+                    remapped:
+                      description: The generation of the config that last changed these. Workloads restart for it.
+                      format: int64
+                      type: integer
                     revision:
                       description: The revision that was last written to it.
                       format: int64
@@ -1300,8 +1308,15 @@ spec:
                       description: Why the restart could not begin.
                       maxLength: 32768
                       type: string
+                    outputsOnly:
+                      description: Whether the restart is for spec.outputs alone, so that its failure rolls no content back.
+                      type: boolean
                     pinned:
                       description: The revision that the pod template pins.
+                      format: int64
+                      type: integer
+                    remapped:
+                      description: The last value of status.outputs.remapped that needs no further restart.
                       format: int64
                       type: integer
                     revision:

@@ -92,7 +92,10 @@ pub const OUTPUT_LABELS: &str = "quorate.io/output-labels";
 pub const RESTART_ON: &str = "quorate.io/restart-on";
 /// The start of the annotations that [`pin`] names.
 pub const PIN_PREFIX: &str = "quorate.io/revision.";
-/// The longest name of a config that fits into such an annotation's key.
+/// The start of the annotations of a pod template that restart it after a change of a config's
+/// `spec.outputs`. Their prefix is not that of the annotations that injection reads.
+pub const REMAP_PREFIX: &str = "outputs.quorate.io/";
+/// The longest name of a config that fits into the key of a pin.
 pub const MAX_PINNED_NAME: usize = 54;
 
 /// Annotation on a Lease: the lock's holders and waiters, as JSON.

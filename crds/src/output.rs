@@ -68,6 +68,15 @@ pub struct OutputFile {
     pub key: Option<String>,
 }
 
+impl OutputFile {
+    /// The file's key in the object.
+    #[must_use]
+    pub fn key(&self) -> &str {
+        let name = self.path.rsplit('/').next().unwrap_or_default();
+        self.key.as_deref().unwrap_or(name)
+    }
+}
+
 /// The state of an output.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutputStatus {
@@ -78,6 +87,12 @@ pub struct OutputStatus {
     /// The revision that was last written to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
+    /// A hash of the paths and keys that were last written to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mapping: Option<String>,
+    /// The generation of the config that last changed these. Workloads restart for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remapped: Option<i64>,
     /// Why the object is not as the spec says.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,

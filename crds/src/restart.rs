@@ -73,6 +73,7 @@ impl FromStr for WorkloadKind {
 
 /// What the operator has done to a workload. The next leader continues from it.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct RestartStatus {
     /// The workload.
     pub workload: WorkloadRef,
@@ -92,6 +93,12 @@ pub struct RestartStatus {
     /// The revision that the pod template pins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pinned: Option<i64>,
+    /// The last value of status.outputs.remapped that needs no further restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remapped: Option<i64>,
+    /// Whether the restart is for spec.outputs alone, so that its failure rolls no content back.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub outputs_only: bool,
     /// Why the restart could not begin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,

@@ -56,8 +56,7 @@ pub fn keys(
         keys.extend(variables.map(|(name, value)| (name, value.into_bytes())));
     }
     for file in &output.files {
-        let name = file.path.rsplit('/').next().unwrap_or_default();
-        let key = file.key.as_deref().unwrap_or(name).to_owned();
+        let key = file.key().to_owned();
         if keys.insert(key, bytes(&file.path)?.clone()).is_some() {
             return Err(ContentError::KeyTaken(file.path.clone()));
         }

@@ -1,6 +1,6 @@
 {{- if and .Values.workloads.enabled .Values.policies.operator.enabled }}
 # RBAC has no rights for single fields: an operator that may patch workloads could run any image
-# under any service account. This policy restricts it to the pins of the pod template.
+# under any service account. This policy restricts it to its annotations of the pod template.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -29,11 +29,11 @@ spec:
     "spec" "key == 'template'"
     "spec.?template" "key == 'metadata'"
     "spec.?template.?metadata" "key == 'annotations'"
-    "spec.?template.?metadata.?annotations" "key.startsWith('quorate.io/revision.')" }}
+    "spec.?template.?metadata.?annotations" "key.startsWith('quorate.io/revision.') || key.startsWith('outputs.quorate.io/')" }}
   - expression: >-
       variables.pairs.all(pair, pair[0].?{{ $path }}.orValue({}).all(key, {{ $free }} ||
       pair[0].?{{ $path }}[?key] == pair[1].?{{ $path }}[?key]))
-    message: Quorate's operator may only change the annotations quorate.io/revision.CONFIG of a pod template, not {{ replace "?" "" $path }}
+    message: Quorate's operator may only change the annotations quorate.io/revision.CONFIG and outputs.quorate.io/CONFIG of a pod template, not {{ replace "?" "" $path }}
     reason: Forbidden
   {{- end }}
 ---

@@ -42,11 +42,13 @@ impl RestartOutcome {
     #[must_use]
     pub fn of(restarts: &[RestartStatus], hash: &str) -> Self {
         let all = || restarts.iter().filter(|restart| restart.state != Missing);
-        if let Some(failed) = all().find(|r| r.state == Failed && r.hash == hash) {
+        // Such a workload has run the content before its outputs changed.
+        let state = |r: &RestartStatus| if r.outputs_only { Unchanged } else { r.state };
+        if let Some(failed) = all().find(|r| state(r) == Failed && r.hash == hash) {
             Self::Failed(failed.workload.clone())
-        } else if all().any(|r| r.hash != hash || matches!(r.state, Pending | Restarting)) {
+        } else if all().any(|r| r.hash != hash || matches!(state(r), Pending | Restarting)) {
             Self::Unfinished
-        } else if all().any(|r| matches!(r.state, Restarted | Unchanged)) {
+        } else if all().any(|r| matches!(state(r), Restarted | Unchanged)) {
             Self::Succeeded
         } else if all().next().is_some() {
             Self::Untried
@@ -99,6 +101,8 @@ pub struct RestartInputs<'a> {
     pub log: &'a Log,
     /// The workloads, and the versions of their templates.
     pub templates: Templates,
+    /// The last generation that changed which files an existing output has.
+    pub remapped: Option<i64>,
     /// The current time.
     pub now: Timestamp,
 }
@@ -125,6 +129,7 @@ impl RestartInputs<'_> {
             restart.since.0 = restart.since.0.min(self.now);
             if let Some(template) = template {
                 self.follow_pin(&mut restart, template);
+                self.follow_remap(&mut restart, template);
                 self.follow_head(&mut restart, template.availability);
                 self.follow_pods(&mut restart, template.availability);
             }
@@ -146,6 +151,8 @@ impl RestartInputs<'_> {
             hash: self.head.hash.clone(),
             due: None,
             pinned,
+            remapped: self.remapped,
+            outputs_only: false,
             message: None,
         }
     }
@@ -156,16 +163,15 @@ impl RestartInputs<'_> {
         let pinned = workload.pin(self.config);
         let was_due = |pin: &i64| *pin > restart.revision && Some(*pin) <= restart.due;
         // A restart that was undone while no operator ran has left a version of the template.
-        let versions = self.templates.values();
-        let undone = versions
-            .filter(|version| version.created_at >= self.created_at)
-            .filter(|version| version.owner.as_ref() == Some(&workload.uid))
+        let undone = self
+            .versions_of(workload)
             .filter_map(|version| version.pin(self.config).filter(was_due))
             .max();
         let (done, state) = match pinned.filter(was_due) {
             Some(own) => (Some(own), Restarting),
             None if pinned != restart.pinned => {
-                (restart.due.filter(|_| restart.state == Pending), Held)
+                let is_due = restart.state == Pending && restart.hash != self.head.hash;
+                (restart.due.filter(|_| is_due), Held)
             }
             None if undone.is_some() => (undone, Held),
             None => return,
@@ -174,11 +180,34 @@ impl RestartInputs<'_> {
             restart.revision = done;
             restart.hash = self.hash_of(done).cloned().unwrap_or_default();
         }
-        (restart.pinned, restart.due) = (pinned, None);
+        (restart.pinned, restart.due, restart.outputs_only) = (pinned, None, false);
         self.enter(restart, state);
     }
 
-    /// Makes a restart due if the content has changed, and cancels it if the content is back.
+    /// Notices that the restart for changed outputs has begun, was undone, or must not happen.
+    fn follow_remap(&self, restart: &mut RestartStatus, workload: &Template) {
+        if restart.remapped >= self.remapped {
+            return;
+        }
+        let has_it = |template: &Template| template.remapped(self.config) == self.remapped;
+        let has_content = restart.hash == self.head.hash;
+        if has_it(workload) && has_content && restart.state == Pending {
+            self.enter(restart, Restarting);
+        }
+        let is_held = has_content && restart.state == Held;
+        if has_it(workload) || is_held || self.versions_of(workload).any(has_it) {
+            restart.remapped = self.remapped;
+        }
+    }
+
+    fn versions_of(&self, workload: &Template) -> impl Iterator<Item = &Template> {
+        self.templates.values().filter(|version| {
+            version.created_at >= self.created_at && version.owner.as_ref() == Some(&workload.uid)
+        })
+    }
+
+    /// Makes a restart due if content or outputs have changed, and cancels it if the content is
+    /// back.
     fn follow_head(&self, restart: &mut RestartStatus, availability: Availability) {
         let Head { revision, hash, .. } = self.head;
         // A pin says nothing about the outputs that the pods have started with.
@@ -186,7 +215,12 @@ impl RestartInputs<'_> {
             && restart
                 .pinned
                 .is_some_and(|pin| self.hash_of(pin) == Some(hash));
-        if restart.hash == *hash {
+        if restart.hash == *hash && restart.remapped < self.remapped {
+            if restart.state != Pending {
+                restart.outputs_only |= matches!(restart.state, Unchanged | Restarted);
+                self.enter(restart, Pending);
+            }
+        } else if restart.hash == *hash {
             if restart.state == Pending {
                 // The restart for this content may never have succeeded.
                 let is_unfinished = restart.pinned == Some(restart.revision)

@@ -1,10 +1,10 @@
 //! Holds how far the published revision has reached outputs and workloads. The status is its
 //! durable copy.
 
-use std::{sync::OnceLock, time::Duration};
+use std::{collections::BTreeMap, sync::OnceLock, time::Duration};
 
 use jiff::Timestamp;
-use quorate_crds::{DistributedConfig, OutputStatus, RestartState, RestartStatus};
+use quorate_crds::{DistributedConfig, OutputStatus, RestartState, RestartStatus, names};
 use tokio::time::Instant;
 
 use super::{Inner, Store, Template};
@@ -28,6 +28,8 @@ pub struct Delivery {
     pub restarts: Vec<RestartStatus>,
     /// Whether pending restarts may begin, also together with those of another config.
     pub may_restart: bool,
+    /// The hash of the content that they are for.
+    pub hash: String,
 }
 
 /// A pass over the outputs of a config.
@@ -50,6 +52,12 @@ impl Delivery {
             restarts: status.map(|s| s.restarts.clone()).unwrap_or_default(),
             ..Self::default()
         }
+    }
+
+    /// The last generation that changed which files an existing output has.
+    #[must_use]
+    pub fn remapped(&self) -> Option<i64> {
+        remapped(&self.outputs)
     }
 
     /// Whether all outputs are as the spec says, and have this revision.
@@ -111,9 +119,13 @@ impl Store {
         }
     }
 
-    /// The configs that wait to restart a workload, and their revisions.
+    /// The configs that wait to restart a workload, and their annotations for its template.
     #[must_use]
-    pub fn due_pins(&self, namespace: &str, workload: &Template) -> Vec<(String, i64)> {
+    pub fn due_restarts(
+        &self,
+        namespace: &str,
+        workload: &Template,
+    ) -> BTreeMap<String, Vec<(String, i64)>> {
         let inner = self.lock();
         let due = inner
             .deliveries_in(namespace)
@@ -123,11 +135,21 @@ impl Store {
                         && restart.state == RestartState::Pending
                         && restart.pinned == workload.pin(&key.name)
                 };
-                let due = delivery.restarts.iter().find(is_pending)?.due?;
+                let restart = delivery.restarts.iter().find(is_pending)?;
                 // The status comes first, so that the next leader knows of every restart.
-                let stored = &inner.config(key)?.status.as_ref()?.restarts;
-                let is_stored = stored.iter().find(is_pending)?.due == Some(due);
-                (delivery.may_restart && is_stored).then(|| (key.name.clone(), due))
+                let stored = inner.config(key)?.status.as_ref()?;
+                let is_stored = stored.restarts.iter().find(is_pending)?.due == restart.due
+                    && remapped(&stored.outputs) == delivery.remapped();
+                let pin = restart.due.filter(|_| restart.hash != delivery.hash);
+                let remap = delivery
+                    .remapped()
+                    .filter(|new| Some(*new) > restart.remapped);
+                let due = [(names::PIN_PREFIX, pin), (names::REMAP_PREFIX, remap)]
+                    .into_iter()
+                    .filter_map(|(prefix, number)| {
+                        Some((format!("{prefix}{}", key.name), number?))
+                    });
+                (delivery.may_restart && is_stored).then(|| (key.name.clone(), due.collect()))
             });
         due.collect()
     }
@@ -148,6 +170,10 @@ impl Inner {
         let from = self.deliveries.range(first_key(namespace)..);
         from.take_while(move |(key, _)| key.namespace == namespace)
     }
+}
+
+fn remapped(outputs: &[OutputStatus]) -> Option<i64> {
+    outputs.iter().filter_map(|output| output.remapped).max()
 }
 
 fn first_key(namespace: &str) -> Key {

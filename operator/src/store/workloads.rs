@@ -55,6 +55,8 @@ pub struct Template {
     pub restart_on: Vec<String>,
     /// The configs that the template pins, and their revisions.
     pub pins: Vec<(String, i64)>,
+    /// The configs whose outputs restarted it, and their generations.
+    pub remaps: Vec<(String, i64)>,
     /// How many pods it has.
     pub pods: Option<i64>,
     /// How far a workload has replaced its pods.
@@ -69,8 +71,19 @@ impl Template {
         pin.map(|(_, revision)| *revision)
     }
 
+    /// The generation of a config whose outputs restarted it.
+    #[must_use]
+    pub fn remapped(&self, config: &str) -> Option<i64> {
+        let remap = self.remaps.iter().find(|(name, _)| name == config);
+        remap.map(|(_, generation)| *generation)
+    }
+
     fn configs(&self) -> impl Iterator<Item = &String> {
-        let pinned = self.pins.iter().map(|(config, _)| config);
+        let pinned = self
+            .pins
+            .iter()
+            .chain(&self.remaps)
+            .map(|(config, _)| config);
         pinned.chain(&self.restart_on)
     }
 

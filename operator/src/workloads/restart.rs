@@ -58,6 +58,7 @@ impl Restarter<'_> {
             head: self.snapshot.head()?,
             log: &self.snapshot.log,
             templates: templates.ok()?,
+            remapped: store.delivery(config).remapped(),
             now: store.clock.now(),
         })
     }
@@ -91,6 +92,7 @@ impl Restarter<'_> {
         let is_halted = self.is_rejected
             // A rollback must reach all workloads, even if one stays broken.
             || has_failed && !is_rollback
+            || restarts.iter().any(|r| r.outputs_only && r.state == RestartState::Failed)
             || config.spec.suspend
             || RolloutControl::from_annotations(config.annotations()).paused;
         // New pods read the log entry and the outputs. Restored content may lack a file that an
@@ -99,12 +101,17 @@ impl Restarter<'_> {
         let has_outputs = config.spec.outputs.is_empty()
             || before.passed == Some((config.metadata.generation, head.revision))
                 && (head.restored.is_some() || outputs.all(|output| output.message.is_none()));
-        let is_granted = self.is_granted(head.revision);
+        // A restart for outputs alone pins nothing, so no entry is granted for it.
+        let is_granted = restarts
+            .iter()
+            .all(|r| r.due.is_none() || r.hash == head.hash)
+            || self.is_granted(head.revision);
         let is_readable = self.snapshot.unarchived().is_none() && is_granted && has_outputs;
         let may_restart =
             is_readable && !is_halted && inputs.config.len() <= names::MAX_PINNED_NAME;
         store.amend_delivery(config, |known| {
             (known.restarts, known.may_restart) = (restarts.clone(), may_restart);
+            known.hash.clone_from(&head.hash);
         });
         if has_failed && outcome != RestartOutcome::of(&before.restarts, &head.hash) {
             return Ok(Some(Duration::ZERO));
@@ -136,20 +143,21 @@ impl Restarter<'_> {
             })
     }
 
-    /// Pins the due revisions of all configs by one write, unless the workload has changed.
+    /// Begins the due restarts of all configs by one write, unless the workload has changed.
     async fn restart(&self, workload: &WorkloadRef, template: &Template) -> Result<(), ApiError> {
         let (store, key) = (&self.operator.store, Key::of(self.config));
-        let due = store.due_pins(&key.namespace, template);
-        if due.iter().all(|(config, _)| *config != key.name) {
+        let due = store.due_restarts(&key.namespace, template);
+        if !due.contains_key(&key.name) {
             return Ok(());
         }
-        let pins: BTreeMap<_, _> = due
-            .iter()
-            .map(|(config, revision)| (names::pin(config), revision.to_string()))
+        let annotations: BTreeMap<_, _> = due
+            .into_values()
+            .flatten()
+            .map(|(name, number)| (name, number.to_string()))
             .collect();
         let patch = json!({
             "metadata": {"uid": template.uid, "resourceVersion": template.version.to_string()},
-            "spec": {"template": {"metadata": {"annotations": pins}}},
+            "spec": {"template": {"metadata": {"annotations": annotations}}},
         });
         match self.send(workload, Some(&patch)).await {
             Err(error) if error.code() == Some(409) => self.send(workload, None).await,

@@ -80,7 +80,7 @@ struct Status {
 }
 
 /// Reads an object. Returns `None` if it has no readable pod template, or is a version of a
-/// template without pins.
+/// template without the operator's annotations.
 pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
     let object: Object = serde_json::from_str(json).ok()?;
     let spec = &object.data.as_deref().unwrap_or(&object).spec;
@@ -88,10 +88,13 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
         .template
         .as_ref()
         .filter(|_| spec.workload_ref.is_none())?;
-    let pins = pods.metadata.annotations.iter().filter_map(|(key, value)| {
-        let config = key.strip_prefix(names::PIN_PREFIX)?;
-        Some((config.to_owned(), names::pinned_revision(value)?))
-    });
+    let numbers = |prefix| {
+        let found = pods.metadata.annotations.iter().filter_map(|(key, value)| {
+            let config = key.strip_prefix(prefix)?;
+            Some((config.to_owned(), names::pinned_revision(value)?))
+        });
+        found.collect()
+    };
     let metadata = &object.metadata;
     let mut template = Template {
         uid: metadata.uid.clone(),
@@ -102,12 +105,13 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
             .first()
             .map(|of| format!("{:.36}", of.uid)),
         created_at: metadata.creation_timestamp.as_ref().map(|time| time.0),
-        pins: pins.collect(),
+        pins: numbers(names::PIN_PREFIX),
+        remaps: numbers(names::REMAP_PREFIX),
         pods: (kind == TemplateKind::ReplicaSet).then_some(object.status.replicas),
         ..Template::default()
     };
     let TemplateKind::Workload(kind) = kind else {
-        return Some(template).filter(|template| !template.pins.is_empty());
+        return Some(template).filter(|of| !of.pins.is_empty() || !of.remaps.is_empty());
     };
     if let Some(configs) = metadata.annotations.get(names::RESTART_ON) {
         template.restart_on = configs

@@ -1,5 +1,7 @@
 //! Restarts and pinned revisions, with whole operators in virtual time.
 
+mod remaps;
+
 use quorate_crds::{WorkloadKind, names};
 use quorate_operator::Settings;
 use quorate_testing::api_server::Fault;
