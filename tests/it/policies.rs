@@ -45,7 +45,7 @@ const UNSERVED: &str = "elsewhere";
 
 struct Fixture {
     cluster: Cluster,
-    _operator: Program,
+    operator: Program,
 }
 
 async fn shared() -> Arc<Fixture> {
@@ -99,10 +99,7 @@ async fn shared() -> Arc<Fixture> {
             .await
             .unwrap();
             operator.ready().await.unwrap();
-            Fixture {
-                cluster,
-                _operator: operator,
-            }
+            Fixture { cluster, operator }
         })
         .await
 }

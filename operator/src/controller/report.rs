@@ -123,6 +123,8 @@ pub(super) async fn write_status(
     let is_current = has_same_spec(&newest, config);
     let now = Timestamp::now();
     let mut events = report.events(config, now);
+    let restarts = operator.store.delivery(config).restarts;
+    events.extend(status::restart_events(config, &restarts, now));
     if is_current {
         events.extend(report.warnings(&newest, now));
     }

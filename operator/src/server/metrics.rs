@@ -19,7 +19,7 @@ const DURATION_BUCKETS: [f64; 14] = [
 /// The outcomes of rollouts.
 const OUTCOMES: [&str; 3] = ["accepted", "rolled_back", "superseded"];
 
-/// The label of a rollout.
+/// The label of a rollout or a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct OutcomeLabel {
     outcome: &'static str,
@@ -52,6 +52,7 @@ pub struct Metrics {
     pub leader: Gauge,
     errors: Errors,
     rollouts: Family<OutcomeLabel, Counter>,
+    restarts: Family<OutcomeLabel, Counter>,
 }
 
 impl Default for Metrics {
@@ -72,6 +73,7 @@ impl Default for Metrics {
             leader: Gauge::default(),
             errors: Errors::default(),
             rollouts: Family::default(),
+            restarts: Family::default(),
             registry: Registry::default(),
         };
         let seconds = || Unit::Seconds;
@@ -127,6 +129,16 @@ impl Default for Metrics {
             "Rollouts that ended, by outcome: accepted, rolled_back or superseded",
             m.rollouts.clone(),
         );
+        for outcome in ["succeeded", "failed"] {
+            m.restarts
+                .get_or_create(&OutcomeLabel { outcome })
+                .inc_by(0);
+        }
+        registry.register(
+            "restarts",
+            "Restarts of workloads that ended, by outcome: succeeded or failed",
+            m.restarts.clone(),
+        );
         Self {
             registry: all,
             ..metrics
@@ -143,6 +155,11 @@ impl Metrics {
     /// Counts a rollout that ended: `accepted`, `rolled_back` or `superseded`.
     pub fn rollout(&self, outcome: &'static str) {
         self.rollouts.get_or_create(&OutcomeLabel { outcome }).inc();
+    }
+
+    /// Counts a restart that ended: `succeeded` or `failed`.
+    pub fn restart(&self, outcome: &'static str) {
+        self.restarts.get_or_create(&OutcomeLabel { outcome }).inc();
     }
 
     /// Encodes the metrics in the `OpenMetrics` text format.

@@ -3,7 +3,10 @@
 use jiff::Timestamp;
 use k8s_openapi::{api::events::v1::Event, apimachinery::pkg::apis::meta::v1::MicroTime};
 use kube::{Resource, ResourceExt, api::ObjectMeta};
-use quorate_crds::{ContentRef, DistributedConfig, Phase, RolledBack, RolloutState, head::hex};
+use quorate_crds::{
+    ContentRef, DistributedConfig, Phase, RestartState, RestartStatus, RolledBack, RolloutState,
+    head::hex,
+};
 use sha2::{Digest, Sha256};
 
 use super::{ACCESS_CONDITION, ConditionSet, MAX_MESSAGE_BYTES, microseconds, truncated};
@@ -144,6 +147,55 @@ pub fn rollout_events(
         );
     }
     events
+}
+
+/// The events of all steps of restarts that the status does not show yet.
+#[must_use]
+pub fn restart_events(
+    config: &DistributedConfig,
+    restarts: &[RestartStatus],
+    now: Timestamp,
+) -> Vec<Event> {
+    let is_new =
+        |restart: &&RestartStatus| config.status.iter().all(|s| !s.restarts.contains(restart));
+    let event = |restart: &RestartStatus| {
+        let (type_, reason, text) = match restart.state {
+            RestartState::Restarting => ("Normal", "Restarting", "restarts"),
+            RestartState::Restarted => ("Normal", "Restarted", "is available"),
+            RestartState::Held => (
+                "Normal",
+                "RestartHeld",
+                "keeps the revision that somebody chose",
+            ),
+            RestartState::Failed => ("Warning", "RestartFailed", "was not available in time"),
+            _ => return None,
+        };
+        let RestartStatus {
+            workload,
+            uid,
+            revision,
+            remapped,
+            ..
+        } = restart;
+        let cause = if restart.outputs_only {
+            " with other outputs"
+        } else {
+            ""
+        };
+        let note = &format!("revision {revision}{cause}: {workload} {text}");
+        let step = &format!("{reason} {uid} {}", remapped.unwrap_or_default());
+        Some(
+            Draft {
+                revision: *revision,
+                type_,
+                reason,
+                note,
+                step,
+            }
+            .build(config, now),
+        )
+    };
+    restarts.iter().filter(is_new).filter_map(event).collect()
 }
 
 /// The warning about conditions that require attention, unless the status shows them already.

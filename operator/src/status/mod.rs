@@ -31,8 +31,8 @@ use crate::{
 pub use conditions::{ConditionSet, conditions, run_failed};
 pub use delivery::DeliveryInputs;
 pub use events::{
-    access_warning, archive_warning, condition_warning, publication_events, rollout_events,
-    volume_refresh_warning,
+    access_warning, archive_warning, condition_warning, publication_events, restart_events,
+    rollout_events, volume_refresh_warning,
 };
 pub use withheld::withheld;
 

@@ -113,6 +113,13 @@ impl Restarter<'_> {
             (known.restarts, known.may_restart) = (restarts.clone(), may_restart);
             known.hash.clone_from(&head.hash);
         });
+        for restart in restarts.iter().filter(|r| !before.restarts.contains(r)) {
+            match restart.state {
+                RestartState::Restarted => self.operator.metrics.restart("succeeded"),
+                RestartState::Failed => self.operator.metrics.restart("failed"),
+                _ => {}
+            }
+        }
         if has_failed && outcome != RestartOutcome::of(&before.restarts, &head.hash) {
             return Ok(Some(Duration::ZERO));
         }

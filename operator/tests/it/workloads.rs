@@ -339,3 +339,35 @@ async fn a_restart_waits_until_pods_may_read_its_entry() {
     pass(10).await;
     assert_eq!(shop.restarts("web"), "one Restarting 2");
 }
+
+#[tokio::test(start_paused = true)]
+async fn each_step_of_a_restart_has_one_event() {
+    let shop = Shop::with_deployments(&["one"]);
+    let operator = shop.restarter().await;
+    shop.settle(2).await;
+    drop(operator);
+    let _operator = shop.restarter().await;
+    shop.becomes_available("one").await;
+    shop.settle(3).await;
+    pass(620).await;
+    shop.choose(pinning(1));
+    pass(3).await;
+    let mut events = shop.api.under("/events");
+    events.retain(|event| event["reason"].as_str().unwrap().starts_with("Restart"));
+    let mut notes: Vec<_> = events
+        .iter()
+        .filter_map(|event| event["note"].as_str())
+        .collect();
+    notes.sort_unstable();
+    assert_eq!(
+        notes,
+        [
+            "revision 2: Deployment one is available",
+            "revision 2: Deployment one restarts",
+            "revision 3: Deployment one restarts",
+            "revision 3: Deployment one was not available in time",
+            "revision 4: Deployment one keeps the revision that somebody chose",
+            "revision 4: Deployment one restarts",
+        ]
+    );
+}

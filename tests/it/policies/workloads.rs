@@ -159,7 +159,8 @@ async fn a_pin_needs_the_right_to_get_the_head() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_operator_writes_only_outputs_and_pins() {
-    let cluster = &shared().await.cluster;
+    let fixture = shared().await;
+    let cluster = &fixture.cluster;
     let env = TestEnv::new(cluster);
     let kinds = ["Deployment", "StatefulSet", "DaemonSet"];
     let workloads = json!({"apiVersion": "v1", "kind": "List", "items": kinds.map(workload)});
@@ -185,6 +186,13 @@ async fn the_operator_writes_only_outputs_and_pins() {
     }
     let written = env.kubectl(&["get", "configmap/o", "-o=jsonpath={.data}"]);
     assert!(written.unwrap().contains("x: two"));
+    let (_, metrics) = fixture.operator.get("/metrics").await.unwrap();
+    for sample in [r#"{outcome="succeeded"} 3"#, r#"{outcome="failed"} 0"#] {
+        assert!(
+            metrics.contains(&format!("_restarts_total{sample}\n")),
+            "{metrics}"
+        );
+    }
 
     create(&env, UNSERVED, &[], &workload("Deployment")).unwrap();
     let options = ["--as", OPERATOR, "--dry-run=server"];
