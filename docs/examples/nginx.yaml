@@ -36,8 +36,6 @@ metadata:
     quorate.io/user: "101"
 spec:
   serviceAccountName: web
-  # With the token, the exporter could ask the API server for the files.
-  automountServiceAccountToken: false
   shareProcessNamespace: true
   containers:
   - name: nginx

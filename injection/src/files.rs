@@ -132,17 +132,41 @@ pub fn has_placeholder(request: &Request<'_>) -> bool {
             .all(|mount| mount["name"] != "quorate")
 }
 
-/// Warns if a container without the files may get the pod's token. This is no reason to reject the
-/// pod: its service account may turn the token off, or the container may need it.
+/// Returns the containers without the files that would get the pod's token although nobody asked
+/// for it. With the token, they could read the files from the API server.
+#[must_use]
+pub fn denied_the_token<'v>(request: &Request<'v>) -> Vec<Container<'v>> {
+    let is_own_choice = |mount: &Value| {
+        let name = mount["name"].as_str().unwrap_or_default();
+        mount["mountPath"] == TOKEN_PATH && !name.starts_with("kube-api-access-")
+    };
+    let mut denied = containers(request);
+    denied.retain(|container| {
+        request.spec["automountServiceAccountToken"].is_null()
+            && !container.is_selected
+            && !list(&container.spec["volumeMounts"])
+                .iter()
+                .any(is_own_choice)
+    });
+    denied
+}
+
+/// Says what the pod's token means for containers without the files.
 #[must_use]
 pub fn warning(request: &Request<'_>) -> Option<InjectionProblem> {
-    problem_if(
-        request.spec["automountServiceAccountToken"] != false
-            && peers(request).iter().any(|peer| !peer.is_selected),
-        "containers",
-        "hides the files, but the pod's token lets the other containers ask the API server for \
-         them: set automountServiceAccountToken: false",
-    )
+    let reason = match request.spec["automountServiceAccountToken"].as_bool() {
+        Some(false) => return None,
+        Some(true) => {
+            "hides the files, but the pod's token lets the other containers ask the API server for \
+             them: remove automountServiceAccountToken"
+        }
+        None => {
+            "hides the pod's token from the other containers too: if they need it, set \
+             automountServiceAccountToken: true"
+        }
+    };
+    let hides = containers(request).iter().any(|of| !of.is_selected);
+    problem_if(hides, "containers", reason)
 }
 
 pub(super) fn problems(request: &Request<'_>) -> Vec<InjectionProblem> {

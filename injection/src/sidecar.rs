@@ -30,6 +30,9 @@ const CREDENTIALS: [&str; 2] = ["check-credentials", "notify-credentials"];
 /// The path where Kubernetes clients read their token.
 pub const TOKEN_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
+/// An empty volume for that path. Kubernetes mounts no token where the path is taken.
+const NO_TOKEN: &str = "quorate-no-token";
+
 /// Builds the JSON patch for a request without problems. Additions come first in each list, so that
 /// the result does not depend on when other admission plugins append theirs.
 #[must_use]
@@ -49,6 +52,7 @@ pub fn patch(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
         }
     }
     patch.insert("/volumes", 0, [files_volume(request), token_volume()]);
+    withhold_token(request, &mut patch);
     let wanted = files::mounts(request);
     for peer in files::peers(request) {
         let (list, index) = peer.place;
@@ -70,6 +74,24 @@ pub fn patch(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
     };
     patch.insert("/initContainers", place, [sidecar(request, parameters)]);
     patch.operations
+}
+
+fn withhold_token(request: &Request<'_>, patch: &mut SpecPatch<'_>) {
+    let denied = files::denied_the_token(request);
+    if !denied.is_empty() {
+        patch.add("/volumes/2", &json!({"name": NO_TOKEN, "emptyDir": {}}));
+    }
+    for (list, index) in denied.iter().map(|container| container.place) {
+        let path = format!("/{list}/{index}/volumeMounts");
+        let mounts = request.spec[list][index]["volumeMounts"].as_array();
+        let is_token = |mount: &Value| mount["mountPath"] == TOKEN_PATH;
+        // The API server may have mounted the token already.
+        if let Some(place) = mounts.into_iter().flatten().position(is_token) {
+            patch.remove(&format!("{path}/{place}"));
+        }
+        let empty = json!({"name": NO_TOKEN, "mountPath": TOKEN_PATH, "readOnly": true});
+        patch.insert(&path, 0, [empty]);
+    }
 }
 
 /// A JSON patch of a pod. The paths of its methods are within the spec.

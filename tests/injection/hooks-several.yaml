@@ -59,6 +59,10 @@ spec:
       readOnly: true
   - image: exporter
     name: exporter
+    volumeMounts:
+    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+      name: quorate-no-token
+      readOnly: true
   initContainers:
   - env:
     - name: POD_NAME
@@ -189,6 +193,8 @@ spec:
           - fieldRef:
               fieldPath: metadata.annotations
             path: annotations
+  - emptyDir: {}
+    name: quorate-no-token
   - name: reload
     secret:
       secretName: reload

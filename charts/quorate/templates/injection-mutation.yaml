@@ -24,6 +24,14 @@ spec:
     expression: "variables.hasFsGroup ? string(object.spec.securityContext.fsGroup) : variables.settings['group']"
   - name: credentials
     expression: "['check-credentials', 'notify-credentials'].filter(name, name in variables.annotations)"
+  # The containers without the files, which could read them with the pod's token.
+  - name: deniedTheToken
+    expression: >-
+      (variables.ownInitContainers + object.spec.containers).filter(container,
+      'containers' in variables.annotations && !has(object.spec.automountServiceAccountToken)
+      && !(container.name in variables.readerNames) && container.?volumeMounts.orValue([]).all(mount,
+      mount.mountPath != '/var/run/secrets/kubernetes.io/serviceaccount' || mount.name.startsWith('kube-api-access-')))
+      .map(container, string(container.name))
   mutations:
   - patchType: JSONPatch
     jsonPatch:
@@ -43,6 +51,8 @@ spec:
         + variables.volumes.transformList(index, volume, volume.name == 'quorate',
         JSONPatch{op: 'remove', path: '/spec/volumes/' + string(index)})
         + (has(object.spec.volumes) ? [] : [JSONPatch{op: 'add', path: '/spec/volumes', value: []}])
+        + (variables.deniedTheToken.size() == 0 ? [] : [JSONPatch{op: 'add', path: '/spec/volumes/0',
+        value: Object.spec.volumes{name: 'quorate-no-token', emptyDir: Object.spec.volumes.emptyDir{}}}])
         + [JSONPatch{op: 'add', path: '/spec/volumes/0', value: Object.spec.volumes{
         name: 'quorate-token',
         projected: Object.spec.volumes.projected{defaultMode: 420, sources: [
@@ -74,6 +84,12 @@ spec:
         Object.spec.{{ $list }}.env{name: 'QUORATE_STARTED',
         valueFrom: Object.spec.{{ $list }}.env.valueFrom{
         fileKeyRef: Object.spec.{{ $list }}.env.valueFrom.fileKeyRef{volumeName: 'quorate', path: '.started', key: 'QUORATE_STARTED'}}}}]).flatten()
+        + object.spec.?{{ $list }}.orValue([]).transformList(index, container, container.name in variables.deniedTheToken,
+        (has(container.volumeMounts) ? [] : [JSONPatch{op: 'add', path: '/spec/{{ $list }}/' + string(index) + '/volumeMounts', value: []}])
+        + container.?volumeMounts.orValue([]).transformList(place, mount, mount.mountPath == '/var/run/secrets/kubernetes.io/serviceaccount',
+        JSONPatch{op: 'remove', path: '/spec/{{ $list }}/' + string(index) + '/volumeMounts/' + string(place)})
+        + [JSONPatch{op: 'add', path: '/spec/{{ $list }}/' + string(index) + '/volumeMounts/0', value:
+        Object.spec.{{ $list }}.volumeMounts{name: 'quorate-no-token', mountPath: '/var/run/secrets/kubernetes.io/serviceaccount', readOnly: true}}]).flatten()
         {{- end }}
 
         + (has(object.spec.initContainers) ? [] : [JSONPatch{op: 'add', path: '/spec/initContainers', value: []}])

@@ -58,7 +58,7 @@ async fn an_adopted_pod_has_the_same_directory() {
     import(&env, &example()).await;
     let (adopt, before) = ("adopt deployment/web --config web", template(&env));
     plugin(&env, adopt).says(0, "+    quorate.io/mount.web");
-    plugin(&env, &format!("{adopt} --apply --dry-run=server")).ok();
+    plugin(&env, &format!("{adopt} --apply --dry-run=server")).says(0, "hides the pod's token");
     assert_eq!(
         (template(&env), &env.get("dcfg", "web")["spec"]["access"]),
         (before, &Value::Null)
@@ -80,7 +80,10 @@ async fn an_adopted_pod_has_the_same_directory() {
         web.contains(r#""mountPath":"/etc/nginx/conf.d","name":"quorate"#),
         "{web}"
     );
-    assert!(!logs.contains("quorate"), "{logs}");
+    assert!(
+        !logs.contains(r#""quorate""#) && !logs.contains("kube-api-access"),
+        "{logs}"
+    );
     plugin(&env, adopt).says(3, "it has no volume of ConfigMap");
 }
 

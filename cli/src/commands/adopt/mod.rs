@@ -7,6 +7,7 @@ use kube::{
     api::{ApiResource, DynamicObject, GroupVersionKind, PostParams},
 };
 use quorate_crds::{DistributedConfig, head::Bundle, names};
+use quorate_injection::{Parameters, warning};
 use quorate_resolve::{SourceKind, SourceRef, to_yaml};
 use serde_json::{Value, json};
 
@@ -70,6 +71,11 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &AdoptArgs) -> Re
             "--apply adds {account} to spec.access.serviceAccounts of {}",
             options.config
         ));
+    }
+    if !options.plain
+        && let Some(warning) = warning(&pod, &Parameters::default())
+    {
+        note(&format!("warning: {warning}"));
     }
     if !options.apply && !printer.dry_run {
         printer.print(&workload, |style| colorize(style, &diff))?;
