@@ -24,7 +24,7 @@ case ${2:-} in
     sed -E -e "s|^module .*|module apiserver\nrequire ${module/@/ }|" \
       -e "s|=> \./staging/src/(.*)|=> \1 v0.${version#1.}|" "$source/go.mod" >go.mod
     cat "$source/go.sum" >go.sum
-    # Without inlining, the compiler saves more time than the tests lose.
+    # Without inlining, the compiler has less to do. The tests measure no speed.
     GOGC=800 "$here/../go.sh" "the API server of Kubernetes $version" "three minutes" build \
       -mod=mod -trimpath -gcflags='all=-dwarf=false -l' -gcflags=std=-dwarf=false \
       -ldflags="$flags" -o kube-apiserver k8s.io/kubernetes/cmd/kube-apiserver
