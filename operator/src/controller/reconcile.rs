@@ -73,8 +73,12 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
             next = next.min(STATUS_INTERVAL);
         }
         // Pruning comes after the events, which are derived from the log.
-        let retained = pins::retained(store, &config, &run.snapshot.log);
-        apply::prune(operator, &config, &run.snapshot, &retained).await;
+        match Box::pin(pins::confirm_retained(operator, &config, &run.snapshot)).await {
+            Ok(retained) => apply::prune(operator, &config, &run.snapshot, &retained).await,
+            Err(error) => {
+                tracing::warn!(config = %key, %error, "old log entries stay for now");
+            }
+        }
     }
     assess_at_rest(operator, &config, &run.snapshot);
     Ok(Some(next))

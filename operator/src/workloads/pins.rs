@@ -2,11 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use kube::api::ListParams;
 use quorate_crds::{DistributedConfig, RestartState};
 
+use super::{api, template};
 use crate::{
-    Key,
-    store::{Log, Store, WorkloadsUnknown},
+    Key, Operator,
+    api::{ApiError, call, found},
+    decide::{prunable_revisions, restart::named},
+    store::{HeadSnapshot, Log, Store, TemplateKind, WorkloadsUnknown},
 };
 
 /// The most revisions of a config that pins keep. The newest come first.
@@ -52,4 +56,46 @@ pub fn retained(store: &Store, config: &DistributedConfig, log: &Log) -> BTreeSe
         retained.extend(log.keys().rev().take(MAX_REVISIONS));
     }
     retained
+}
+
+/// Like [`retained`], but confirmed by quorum if a config with workloads is about to lose an entry.
+/// Each kind has a watch of its own, so the cache may show that a workload has left a pin, and not
+/// yet the version of its template that keeps it.
+///
+/// # Errors
+/// Those of the API server.
+pub async fn confirm_retained(
+    operator: &Operator,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+) -> Result<BTreeSet<i64>, ApiError> {
+    let (store, key, log) = (&operator.store, Key::of(config), &snapshot.log);
+    let mut retained = retained(store, config, log);
+    let prunable = prunable_revisions(&config.spec, &snapshot.observed, log);
+    if prunable.iter().all(|revision| retained.contains(revision)) {
+        return Ok(retained);
+    }
+    let known = store
+        .templates(&key, named(&config.spec))
+        .unwrap_or_default();
+    if known.is_empty() {
+        return Ok(retained);
+    }
+    let kinds = known.into_keys().map(|(kind, _)| kind);
+    let workloads: BTreeSet<_> = kinds
+        .filter(|kind| matches!(kind, TemplateKind::Workload(_)))
+        .collect();
+    // A pin moves from a workload to a version, so the lists follow in this order.
+    let versions = [TemplateKind::ReplicaSet, TemplateKind::ControllerRevision];
+    let (all, mut pinned) = (ListParams::default(), BTreeSet::new());
+    for kind in workloads.into_iter().chain(versions) {
+        let objects = api(operator, Some(&key.namespace), kind);
+        let listed = quorate_client::list(&objects, &all, |raw| {
+            let pin = template::parse(kind, raw.json()).and_then(|one| one.pin(&key.name));
+            pinned.extend(pin.filter(|revision| log.contains_key(revision)));
+        });
+        found(call(|| format!("list the pod templates that pin {key}"), listed).await)?;
+    }
+    retained.extend(pinned.into_iter().rev().take(MAX_REVISIONS));
+    Ok(retained)
 }
