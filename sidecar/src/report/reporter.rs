@@ -13,7 +13,10 @@ use kube::{Api, ResourceExt, api::PostParams};
 use quorate_client::{Backoff, Jitter, timed};
 use quorate_crds::{ConfigReplica, ReplicaState};
 use quorate_telemetry::Category;
-use tokio::{sync::watch, time::sleep};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, sleep_until},
+};
 
 use crate::{
     ConfigContext, Shared,
@@ -28,6 +31,10 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::fro
 const PERMANENT_RETRY: Duration = Duration::from_secs(30);
 /// The longest time between two looks at whether the config became stale.
 const MAX_IDLE: Duration = Duration::from_secs(60);
+/// How long the stored report is trusted without a read. It is not watched, and a deletion, a
+/// restore of etcd, or a late write of an earlier container changes it.
+const REREAD_INTERVAL: Duration = Duration::from_secs(300);
+
 /// Conflicts in a row before the reporter backs off. Reading again resolves one; more of them are
 /// caused by another writer.
 const MAX_ATTEMPTS: usize = 3;
@@ -99,6 +106,7 @@ impl Reporter {
         let mut backoff = Backoff::new(BACKOFF.0, BACKOFF.1, &seed);
         let mut jitter = Jitter::new(&seed);
         let mut warned = None;
+        let mut reread_at = Instant::now() + jitter.apply(REREAD_INTERVAL);
         loop {
             let delay = match self.sync().await {
                 Ok(()) => {
@@ -114,6 +122,10 @@ impl Reporter {
                         changed = self.reports.changed() => if changed.is_err() { return },
                         // One more millisecond, so that the config is stale then.
                         () = sleep(idle + Duration::from_millis(1)) => {}
+                        () = sleep_until(reread_at) => {
+                            reread_at = Instant::now() + jitter.apply(REREAD_INTERVAL);
+                            self.stored = StoredReplica::Unknown;
+                        }
                     }
                     continue;
                 }

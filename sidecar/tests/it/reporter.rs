@@ -140,6 +140,18 @@ async fn a_restarted_container_keeps_its_report() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_report_that_went_back_is_corrected() {
+    let server = Server::default();
+    server.publish(&content(4));
+    let pod = Pod::web(&server, &[]);
+    pod.wait_for_report("Applied 4").await;
+    pod.settle().await;
+    server.change_replica(|replica| replica.spec.running_revision = Some(3));
+    sleep(Duration::from_secs(331)).await;
+    assert_eq!(server.replica().unwrap().spec.running_revision, Some(4));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_recreated_pod_has_a_report_of_its_own() {
     let server = Server::default();
     server.publish(&content(4));
