@@ -92,7 +92,11 @@ async fn dispatch(options: &Options, printer: Printer) -> Result {
     }
 }
 
-async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) -> Result {
+/// Runs a command that needs an API server, over this connection.
+///
+/// # Errors
+/// Returns the message to print and the exit code.
+pub async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) -> Result {
     let of_config = |name| ConfigTarget {
         cluster,
         printer,

@@ -41,6 +41,10 @@ impl Clock for Boottime {
 
     #[cfg(unix)]
     fn now(&self) -> Duration {
+        #[cfg(feature = "simulation")]
+        if let Some(system) = crate::SIM_SYSTEM.get() {
+            return (system.since_boot)();
+        }
         // Both values are never negative or out of range.
         let time = clock_gettime(SINCE_BOOT);
         Duration::new(

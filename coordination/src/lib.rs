@@ -28,6 +28,8 @@ mod server_time;
 mod session;
 #[cfg(feature = "simulation")]
 mod sim_register;
+#[cfg(feature = "simulation")]
+mod sim_system;
 mod stamped;
 mod throttle;
 
@@ -51,4 +53,6 @@ pub use retry::RetryPolicy;
 pub use session::Session;
 #[cfg(feature = "simulation")]
 pub use sim_register::{Fault, SimRegister};
+#[cfg(feature = "simulation")]
+pub use sim_system::{SIM_SYSTEM, SimSystem};
 pub use stamped::{Stamped, Stamps};

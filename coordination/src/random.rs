@@ -23,6 +23,10 @@ impl Random {
     pub fn from_system() -> std::io::Result<Self> {
         let mut seed = [0; 32];
         fill(&mut seed)?;
+        #[cfg(feature = "simulation")]
+        if let Some(system) = crate::SIM_SYSTEM.get() {
+            (system.fill_random)(&mut seed);
+        }
         Ok(Self {
             seed,
             count: AtomicU64::new(0),

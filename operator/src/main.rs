@@ -58,6 +58,7 @@ fn run() -> anyhow::Result<()> {
             workload_kinds: options.workload_kinds.clone(),
             disable_coordination: options.disable_coordination,
             allowed_destinations: options.allowed_destinations.clone(),
+            member_network: None,
             reveal_gate_values: options.reveal_gate_values,
             election,
             webhook: options.webhook(),

@@ -55,6 +55,8 @@ pub struct Shared {
     pub reload_hooks: Vec<LimitedHook>,
     /// Pending strong reads.
     pub strong_reads: StrongReads,
+    /// A pre-publish check within this process. The simulator has neither programs nor sockets.
+    pub check: Option<hooks::Check>,
 }
 
 impl Shared {
@@ -77,6 +79,7 @@ impl Shared {
             hlc: Arc::default(),
             events,
             strong_reads,
+            check: None,
         }
     }
 

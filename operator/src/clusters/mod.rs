@@ -40,10 +40,17 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 /// The most ClusterQuorums of a namespace that are probed at the same time.
 const CONCURRENT_PROBES: usize = 4;
 
+/// Makes the client for a member's kubeconfig in place of the network, for the simulator.
+pub trait MemberNetwork: std::fmt::Debug + Send + Sync {
+    /// Returns the client.
+    fn connect(&self, config: &kube::Config) -> Client;
+}
+
 /// The ClusterQuorums with their clients.
 #[derive(Default)]
 pub struct Clusters {
     allowed: Allowlist,
+    network: Option<Arc<dyn MemberNetwork>>,
     open: Mutex<HashMap<Key, Arc<QuorumClients>>>,
 }
 
@@ -88,9 +95,10 @@ impl QuorumClients {
 impl Clusters {
     /// Connects only to members at these destinations.
     #[must_use]
-    pub fn new(allowed: Allowlist) -> Self {
+    pub fn new(allowed: Allowlist, network: Option<Arc<dyn MemberNetwork>>) -> Self {
         Self {
             allowed,
+            network,
             ..Self::default()
         }
     }
@@ -195,7 +203,10 @@ async fn probe_quorum(operator: &Operator, cluster_quorum: &ClusterQuorum) -> Re
     let secrets = secret_versions(&operator.client, cluster_quorum).await;
     let known = known.filter(|open| open.spec == cluster_quorum.spec && open.secrets == secrets);
     let connector = Connector::new(&operator.clusters.allowed, &key.namespace);
-    let connect = |config| member_client(&connector, config);
+    let connect = |config| match &operator.clusters.network {
+        Some(network) => Ok(network.connect(&config)),
+        None => member_client(&connector, config),
+    };
     let members = match &known {
         Some(open) => open.members.clone(),
         None => clients(&operator.client, &key.namespace, cluster_quorum, &connect).await,

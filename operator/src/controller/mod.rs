@@ -61,6 +61,8 @@ pub struct Settings {
     pub disable_coordination: bool,
     /// Where gates and the members of ClusterQuorums may be.
     pub allowed_destinations: Allowlist,
+    /// The network to the members, if it is simulated.
+    pub member_network: Option<Arc<dyn clusters::MemberNetwork>>,
     /// Whether a status shows the value of a Prometheus gate that fails.
     pub reveal_gate_values: bool,
     /// The leader election, if there are several replicas.
@@ -97,6 +99,7 @@ pub async fn run(
         workload_kinds,
         disable_coordination,
         allowed_destinations,
+        member_network,
         reveal_gate_values,
         election,
         webhook,
@@ -117,7 +120,7 @@ pub async fn run(
         namespaces,
         refresh_volumes,
         serves_coordination: !disable_coordination,
-        clusters: Clusters::new(allowed_destinations),
+        clusters: Clusters::new(allowed_destinations, member_network),
         agreements: Agreements::default(),
     });
     let webhook = match webhook {

@@ -331,6 +331,9 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
                 .unwrap_or_default(),
             staged: Some(&staged.folder),
         };
+        if let Some(check) = &self.shared.check {
+            check(&payload).await?;
+        }
         if let Some(command) = &options.check_exec {
             hooks::exec(command, &payload, options.hook_timeout).await?;
         }

@@ -11,6 +11,7 @@ pub use post::post;
 
 use std::{collections::BTreeSet, fs, path::Path, process::Stdio, time::Duration};
 
+use futures::future::BoxFuture;
 use rustix::process::{Pid, kill_process};
 use tokio::{process::Command, task::spawn_blocking, time::timeout};
 
@@ -46,6 +47,10 @@ pub enum HookError {
     #[error("{0}")]
     Unavailable(String),
 }
+
+/// A pre-publish check that is a function.
+pub type Check =
+    Box<dyn Fn(&HookPayload<'_>) -> BoxFuture<'static, Result<(), HookError>> + Send + Sync>;
 
 /// Runs a program, which must exit with 0. Its output is dropped, as it may hold secrets.
 ///
