@@ -5,6 +5,8 @@
 
 mod configs;
 mod primitives;
+#[cfg(test)]
+mod tests;
 
 use std::{fmt, sync::Arc, time::Duration};
 
