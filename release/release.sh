@@ -97,6 +97,7 @@ package() {
     "$work/quorate/Chart.yaml"
   "$("$root/tests/helm.sh")" package "$work/quorate" --destination "$out"
   CHART=$out/quorate-$version.tgz "$root/charts/manifest.sh" >"$out/quorate.yaml"
+  CHART=$out/quorate-$version.tgz "$root/charts/manifest.sh" --set injection.mode=webhook >"$out/quorate-webhook.yaml"
   krew "$out" >"$out/krew.yaml"
   (cd "$out" && rm -f SHA256SUMS && sha256sum -- * >SHA256SUMS)
 }
