@@ -98,3 +98,48 @@ async fn files_restart_and_roll_back_with_the_code() {
     started_with(&app, &cluster, "three", "two").await;
     app.close(&cluster);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn outputs_restart_and_a_bad_start_rolls_back() {
+    let Some(cluster) = cluster().await else {
+        return;
+    };
+    let app = TestApp::new(&cluster);
+    let (config, deployment) = EXAMPLE.split_once("---\n").unwrap();
+    let config = config.replace(
+        "files:\n",
+        "files:\n  - {path: b.env, template: GREETING=other}\n",
+    );
+    app.apply(&cluster, &config);
+    app.status(&cluster, "the output", |status| {
+        status["outputs"][0]["revision"] == 1
+    })
+    .await;
+    let probe = "{periodSeconds: 1, exec: {command: [grep, hello, /etc/quorate/web/app.yaml]}}";
+    let deployment = deployment.replace("busybox:1.37", BUSYBOX);
+    app.apply(
+        &cluster,
+        &format!("{deployment}        readinessProbe: {probe}\n"),
+    );
+    started_with(&app, &cluster, "hello", "hello").await;
+
+    let config = config.replace("variablesFrom: app.env", "variablesFrom: b.env");
+    app.apply(&cluster, &config);
+    started_with(&app, &cluster, "other", "hello").await;
+    app.status(&cluster, "a restart without a revision", |status| {
+        status["restarts"][0]["state"] == "Restarted"
+            && status["revision"] == 1
+            && status["pods"]["summary"] == "1/1"
+    })
+    .await;
+
+    let broken = config.replace("hello", "broken") + "  rollout: {progressDeadline: 5s}\n";
+    app.apply(&cluster, &broken);
+    app.status(&cluster, "the rollback", |status| {
+        let restart = &status["restarts"][0];
+        status["rolledBack"] == 2 && restart["pinned"] == 3 && restart["state"] == "Restarted"
+    })
+    .await;
+    started_with(&app, &cluster, "other", "hello").await;
+    app.close(&cluster);
+}
