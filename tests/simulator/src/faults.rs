@@ -21,6 +21,8 @@ pub struct FaultProfile {
     pub crash: f64,
     pub stale: f64,
     pub unobserved: f64,
+    /// A kind whose watches are always far behind those of the others.
+    pub lagging_kind: &'static str,
     pub disk: f64,
     pub has_wrong_clocks: bool,
     /// The longest usual way of a packet, in seconds.
@@ -39,6 +41,7 @@ impl FaultProfile {
             crash: rate(0.04),
             stale: rate(0.15),
             unobserved: rate(0.06),
+            lagging_kind: "",
             disk: rate(0.03),
             has_wrong_clocks: dice::chance(0.4),
             latency: dice::pick(&[0.002, 0.01, 0.05]),

@@ -197,6 +197,9 @@ impl World {
             return;
         };
         let (to, cluster) = (open.to.clone(), open.cluster);
+        if open.watch.kind() == self.faults.lagging_kind {
+            open.busy_until = open.busy_until.max(now() + Duration::from_secs(40));
+        }
         let Some(events) = open.watch.events(&self.clusters[cluster].store) else {
             return self.expire_watch(id);
         };

@@ -81,6 +81,14 @@ pub fn run(world: &mut World) {
     if !is_restored {
         if dice::chance(0.15) {
             rolls_back(world);
+        } else if dice::chance(0.05) {
+            world
+                .trace
+                .note("hostile objects", "the reports are deleted");
+            for report in world.list("ConfigReplica") {
+                world.api("ConfigReplica").delete(meta(&report, "name"));
+            }
+            config::await_reports(world);
         }
         world.trace.check(&checks);
     }

@@ -9,6 +9,7 @@ use super::config::{self, QUIET};
 use crate::{checks, dice, node, world::World};
 
 pub fn run(world: &mut World) {
+    world.faults.lagging_kind = dice::pick(&["ReplicaSet", ""]);
     let has_output = dice::chance(0.5);
     let output = json!([{"kind": "Secret", "name": "output", "files": [{"path": "app.json"}]}]);
     config::create(
