@@ -167,7 +167,12 @@ async fn the_webhook_injects_as_the_table_says() {
     for (name, manifest, expected) in table() {
         let by_nobody = match create(&cluster, UNSERVED, &manifest).await {
             // Versions before 1.35 have neither of these fields.
-            Err(error) if error.contains(".valueFrom") && manifest.contains("fileKeyRef") => {
+            Err(error)
+                if error.contains(".valueFrom")
+                    && ["fileKeyRef", "quorate.io/startup"]
+                        .iter()
+                        .any(|new| manifest.contains(new)) =>
+            {
                 continue;
             }
             Err(error) if error.contains("volume type") && manifest.contains("reference:") => {
