@@ -25,9 +25,10 @@ pub const MAX_BODY_BYTES: usize = 1 << 20;
 pub const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The size of a connection's read buffer, which limits a request's head.
 pub const MAX_HEADER_BYTES: usize = 8 * 1024;
-/// The most bodies above [`SMALL_BODY_BYTES`] that a server receives at once. Further ones wait.
+/// The most large bodies that a server receives at once. Further ones wait.
 pub const MAX_UPLOADS: usize = 16;
-const SMALL_BODY_BYTES: u64 = 8 * 1024;
+/// The default size up to which a body is not large.
+pub const SMALL_BODY_BYTES: u64 = 8 * 1024;
 
 /// The bytes of a connection.
 pub trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -38,14 +39,16 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 pub struct Connection {
     router: Router,
     uploads: Arc<Semaphore>,
+    small_body_bytes: u64,
     waiting_since: Mutex<Option<Instant>>,
 }
 
 impl Connection {
-    pub fn new(router: Router, uploads: Arc<Semaphore>) -> Arc<Self> {
+    pub fn new(router: Router, uploads: Arc<Semaphore>, small_body_bytes: u64) -> Arc<Self> {
         Arc::new(Self {
             router,
             uploads,
+            small_body_bytes,
             waiting_since: Mutex::new(Some(Instant::now())),
         })
     }
@@ -82,7 +85,7 @@ impl Connection {
         request: Request<Incoming>,
     ) -> Result<Response<axum::body::Body>, Infallible> {
         let upload = match request.body().size_hint().upper() {
-            Some(..=SMALL_BODY_BYTES) => None,
+            Some(bytes) if bytes <= self.small_body_bytes => None,
             _ => Arc::clone(&self.uploads).acquire_owned().await.ok(),
         };
         let connection = Arc::clone(&self);

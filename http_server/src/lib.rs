@@ -14,7 +14,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use self::connection::{Connection, HEADER_TIMEOUT, MAX_UPLOADS};
+use self::connection::{Connection, HEADER_TIMEOUT, MAX_UPLOADS, SMALL_BODY_BYTES};
 pub use self::connection::{MAX_BODY_BYTES, Socket};
 
 /// The most connections of a server at once, streams included, unless it sets another limit.
@@ -67,6 +67,7 @@ pub type Handshake = Pin<Box<dyn Future<Output = io::Result<Box<dyn Socket>>> + 
 pub struct Server {
     listener: Listener,
     router: Router,
+    small_body_bytes: u64,
     handshake: Box<dyn Fn(Box<dyn Socket>) -> Handshake + Send + Sync>,
     /// Without it, the oldest connection makes room for a new one.
     refusal: Option<Refusal>,
@@ -85,12 +86,21 @@ impl Server {
         Self {
             listener: listener.into(),
             router,
+            small_body_bytes: SMALL_BODY_BYTES,
             handshake: Box::new(|socket| Box::pin(async { Ok(socket) })),
             refusal: None,
             max_connections: MAX_CONNECTIONS,
             slots: Arc::new(Semaphore::new(MAX_CONNECTIONS.into())),
             ending: watch::Sender::new(false),
         }
+    }
+
+    /// Receives bodies up to this size at once, even while clients stall larger ones. Each
+    /// connection may hold one.
+    #[must_use]
+    pub fn with_small_bodies(mut self, bytes: u64) -> Self {
+        self.small_body_bytes = bytes;
+        self
     }
 
     /// Begins each connection with a handshake, during which it counts as waiting for a request.
@@ -163,7 +173,11 @@ impl Server {
             let Ok(slot) = Arc::clone(&self.slots).acquire_owned().await else {
                 return;
             };
-            let connection = Connection::new(self.router.clone(), Arc::clone(&uploads));
+            let connection = Connection::new(
+                self.router.clone(),
+                Arc::clone(&uploads),
+                self.small_body_bytes,
+            );
             let (served, ending) = (Arc::clone(&connection), self.ending.subscribe());
             let handshake = (self.handshake)(socket);
             let task = tokio::spawn(async move {
@@ -295,7 +309,11 @@ mod tests {
     /// Sends the start of a request over a connection in memory, which works in virtual time.
     async fn in_memory(uploads: &Arc<Semaphore>, start: &str) -> tokio::io::DuplexStream {
         let (mut client, socket) = tokio::io::duplex(1 << 16);
-        let connection = Connection::new(Router::new().route("/", post(size)), Arc::clone(uploads));
+        let connection = Connection::new(
+            Router::new().route("/", post(size)),
+            Arc::clone(uploads),
+            SMALL_BODY_BYTES,
+        );
         tokio::spawn(async move {
             let (_never, ending) = watch::channel(false);
             connection.serve(Box::new(socket), ending).await;

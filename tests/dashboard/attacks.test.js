@@ -85,7 +85,8 @@ test("DNS rebinding fails even with the token", async () => {
   for (const [host, expected] of Object.entries({
     "localhost.example": 403,
     "127.0.0.1.example": 403,
-    localhost: 200,
+    localhost: 403,
+    "127.0.0.1": 200,
   })) {
     await page.goto(`http://${host}:${url.port}/vendor/LICENSES.txt`);
     const read = async (headers) => (await fetch("/api/session", { headers })).status;

@@ -27,5 +27,9 @@ if [ ${#missing[@]} != 0 ]; then
   [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || exit 1
   "$here/../apt.sh" install "${missing[@]}" >/dev/null
 fi
+if [ "$(node -p 'parseInt(process.versions.node)')" -lt 20 ]; then
+  echo "The dashboard's tests need Node 20 or newer, not $(node --version): put one first in PATH" >&2
+  exit 1
+fi
 key=$(cat "$here"/{package-lock.json,no-netlink.c} | "$here/../cache.sh" key)
 "$here/../cache.sh" tool dashboard "$key" "$here/build.sh"

@@ -2,3 +2,6 @@
 {{- if and (eq .Values.injection.mode "policy") (not (include "quorate.injection.hasPolicies" .)) }}
 {{- fail (printf "injection.mode=policy needs MutatingAdmissionPolicy v1, which this cluster (Kubernetes %s; without a cluster, set it by --kube-version) does not serve: set injection.mode=auto" .Capabilities.KubeVersion.Version) }}
 {{- end }}
+{{- if and (eq (toString .Values.injection.defaults.startup) "hook") (semverCompare "<1.35-0" .Capabilities.KubeVersion.Version) }}
+{{- fail (printf "injection.defaults.startup=hook needs Kubernetes 1.35, and %s would reject every injected pod: set it to probe" .Capabilities.KubeVersion.Version) }}
+{{- end }}

@@ -131,7 +131,7 @@ impl RestartInputs<'_> {
                 self.follow_pin(&mut restart, template);
                 self.follow_remap(&mut restart, template);
                 self.follow_head(&mut restart, template.availability);
-                self.follow_pods(&mut restart, template.availability);
+                self.follow_pods(&mut restart, template);
             }
             restart
         };
@@ -241,8 +241,12 @@ impl RestartInputs<'_> {
         }
     }
 
-    fn follow_pods(&self, restart: &mut RestartStatus, availability: Availability) {
-        let state = match (restart.state, availability) {
+    fn follow_pods(&self, restart: &mut RestartStatus, workload: &Template) {
+        // After an undo, the old pods are available. They say nothing about the new outputs.
+        let is_undone = restart.outputs_only && workload.remapped(self.config) != restart.remapped;
+        let state = match (restart.state, workload.availability) {
+            (Failed, _) if is_undone => return,
+            (Restarting | Paused, _) if is_undone => Failed,
             (Restarting | Paused | Failed, Availability::Available) => Restarted,
             (Restarting, Availability::Paused) => Paused,
             (Paused, Availability::Progressing) => Restarting,
@@ -262,7 +266,11 @@ impl RestartInputs<'_> {
         // A workload that is still busy with the last revision comes before one that is well.
         pending.sort_by_key(|restart| {
             let availability = self.template(&restart.workload).map(|t| t.availability);
-            restart.pinned.is_none() || availability != Some(Availability::Progressing)
+            let was_restarted = restart.pinned.is_some()
+                || self
+                    .template(&restart.workload)
+                    .is_some_and(|t| t.remapped(self.config).is_some());
+            !was_restarted || availability != Some(Availability::Progressing)
         });
         pending.truncate(limit.saturating_sub(running));
         pending.retain(|restart| self.time_left(restart).is_none());

@@ -37,6 +37,8 @@ pub use review::review;
 
 /// How long a client may take to send a request's body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Reviews up to this size never wait behind clients that stall their uploads.
+const USUAL_REVIEW_BYTES: u64 = 64 * 1024;
 /// The most bytes of requests that wait for their review.
 const MAX_WAITING_BYTES: usize = 8 << 20;
 
@@ -77,10 +79,12 @@ impl Webhook {
             .with_no_client_auth()
             .with_cert_resolver(rotation.clone());
         let tls = TlsAcceptor::from(Arc::new(tls));
-        let server = Server::new(listener, routes(parameters)).with_handshake(move |socket| {
-            let accepted = tls.accept(socket);
-            Box::pin(async { Ok(Box::new(accepted.await?) as Box<dyn Socket>) })
-        });
+        let server = Server::new(listener, routes(parameters))
+            .with_small_bodies(USUAL_REVIEW_BYTES)
+            .with_handshake(move |socket| {
+                let accepted = tls.accept(socket);
+                Box::pin(async { Ok(Box::new(accepted.await?) as Box<dyn Socket>) })
+            });
         Ok(Self { server, rotation })
     }
 

@@ -167,12 +167,7 @@ async fn the_webhook_injects_as_the_table_says() {
     for (name, manifest, expected) in table() {
         let by_nobody = match create(&cluster, UNSERVED, &manifest).await {
             // Versions before 1.35 have neither of these fields.
-            Err(error)
-                if error.contains(".valueFrom")
-                    && ["fileKeyRef", "quorate.io/startup"]
-                        .iter()
-                        .any(|new| manifest.contains(new)) =>
-            {
+            Err(error) if error.contains(".valueFrom") && manifest.contains("fileKeyRef") => {
                 continue;
             }
             Err(error) if error.contains("volume type") && manifest.contains("reference:") => {
@@ -186,9 +181,11 @@ async fn the_webhook_injects_as_the_table_says() {
                 r#"admission webhook "sidecar-injection.quorate.io" denied the request: {}"#,
                 problems.join("; ")
             )),
-            Err(_) => Ok(create(&cluster, UNSERVED, &expected.to_string())
-                .await
-                .unwrap()),
+            Err(_) => match create(&cluster, UNSERVED, &expected.to_string()).await {
+                // The hook adds a `fileKeyRef`.
+                Err(error) if error.contains(".valueFrom") && name == "startup-hook" => continue,
+                created => Ok(created.unwrap()),
+            },
         };
         assert_eq!(
             create(&cluster, SERVED, &manifest).await,

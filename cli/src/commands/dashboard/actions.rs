@@ -114,11 +114,11 @@ impl Rights {
             .rollout
             .iter()
             .flat_map(|rollout| &rollout.steps);
-        let approves = steps.any(|step| step.pause.is_some())
-            && [names::RESUME, names::PROMOTE, names::FORCE_PROMOTE]
-                .iter()
-                .any(|command| patch["metadata"]["annotations"][command].is_string());
+        let advances = [names::RESUME, names::PROMOTE, names::FORCE_PROMOTE]
+            .iter()
+            .any(|command| patch["metadata"]["annotations"][command].is_string());
         let pins = patch["spec"]["pin"].is_object();
+        let approves = (advances || pins) && steps.any(|step| step.pause.is_some());
         self.patch && (self.resume || !approves) && (self.get_head || !pins)
     }
 }

@@ -55,7 +55,7 @@ async fn require_own_origin(request: Request, next: Next) -> Response {
     if is_own_origin(request.headers()) {
         return (HEADERS, next.run(request).await).into_response();
     }
-    let message = "the dashboard answers only its own pages, at 127.0.0.1 or localhost";
+    let message = "the dashboard answers only its own pages, at 127.0.0.1";
     (StatusCode::FORBIDDEN, HEADERS, message).into_response()
 }
 
@@ -63,7 +63,8 @@ async fn require_own_origin(request: Request, next: Next) -> Response {
 fn is_own_origin(headers: &HeaderMap) -> bool {
     let host = text(headers, "host");
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
-    matches!(name, "127.0.0.1" | "localhost")
+    // Browsers try [::1] first for `localhost`, where another user may listen.
+    name == "127.0.0.1"
         && headers
             .get("origin")
             .is_none_or(|origin| *origin == format!("http://{host}"))

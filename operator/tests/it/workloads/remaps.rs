@@ -93,3 +93,18 @@ async fn a_changed_output_undoes_no_undo() {
     assert_eq!(shop.restarts("web"), "one Held 1");
     assert_eq!(shop.api.calls("patch one"), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_undo_does_not_spread_a_bad_output() {
+    let shop = Shop::with_deployments(&["one", "two"]);
+    let _operator = shop.restarter().await;
+    shop.remap("a").await;
+    shop.remap("bad").await;
+    pass(700).await;
+    assert_eq!(shop.restarts("web"), "one Failed 1, two Pending 1");
+    shop.choose(json!({"template": {}}));
+    shop.becomes_available("one").await;
+    pass(60).await;
+    assert_eq!(shop.restarts("web"), "one Failed 1, two Pending 1");
+    assert_eq!(shop.api.calls("patch two"), 0);
+}
