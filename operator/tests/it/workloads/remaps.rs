@@ -101,10 +101,10 @@ async fn an_undo_does_not_spread_a_bad_output() {
     shop.remap("a").await;
     shop.remap("bad").await;
     pass(700).await;
-    assert_eq!(shop.restarts("web"), "one Failed 1, two Pending 1");
+    assert_eq!(shop.restarts("web"), "one Failed -, two Pending -");
     shop.choose(json!({"template": {}}));
     shop.becomes_available("one").await;
     pass(60).await;
-    assert_eq!(shop.restarts("web"), "one Failed 1, two Pending 1");
+    assert_eq!(shop.restarts("web"), "one Failed -, two Pending -");
     assert_eq!(shop.api.calls("patch two"), 0);
 }
