@@ -4,6 +4,7 @@
 #![allow(clippy::expect_used, clippy::panic, clippy::unwrap_used)]
 
 mod checks;
+mod child;
 mod cluster;
 mod dice;
 mod faults;
@@ -17,10 +18,10 @@ mod world;
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    io, panic,
+    fs, io, panic,
     path::PathBuf,
     process::ExitCode,
-    sync::{LazyLock, OnceLock},
+    sync::OnceLock,
 };
 
 use clap::Parser;
@@ -29,6 +30,7 @@ use quorate_sim_kernel as kernel;
 use quorate_testing::history::Violation;
 use tracing_subscriber::EnvFilter;
 
+use child::Child;
 use trace::Report;
 use world::World;
 
@@ -59,12 +61,21 @@ struct Options {
     /// The number of seeds that run at once.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..))]
     jobs: u8,
+    /// Be the child process that simulates this seed.
+    #[arg(long, hide = true)]
+    child: Option<u64>,
 }
 
 fn main() -> io::Result<ExitCode> {
     let options = Options::parse();
     let is_replay = options.seed.is_some();
-    prepare(is_replay);
+    if let Some(seed) = options.child {
+        prepare(is_replay);
+        let report = kernel::host::run(move || simulate(seed, is_replay, options.history))?;
+        fs::write(child::REPORT_FILE, serde_json::to_vec(&report)?)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let libfaketime = child::libfaketime()?;
     let all = options.from..options.from + options.seeds;
     let is_wanted = |seed: &u64| {
         options
@@ -76,11 +87,6 @@ fn main() -> io::Result<ExitCode> {
         .seed
         .map_or(all, |seed| seed..seed + 1)
         .filter(is_wanted);
-    let history = options
-        .history
-        .as_ref()
-        .map(std::path::absolute)
-        .transpose()?;
     let (mut running, mut counts) = (VecDeque::new(), BTreeMap::<String, u64>::new());
     let (mut done, mut failed) = (0, 0);
     while failed == 0 || !options.fail_fast {
@@ -88,18 +94,13 @@ fn main() -> io::Result<ExitCode> {
             .by_ref()
             .take(usize::from(options.jobs) - running.len())
         {
-            let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())?;
-            // Paths get into reports, so they are relative.
-            std::env::set_current_dir(&folder)?;
-            let history = history.clone();
-            let work = move || serde_json::to_string(&simulate(seed, is_replay, history)).unwrap();
-            running.push_back((seed, kernel::fork(!is_replay, work)?, folder));
+            running.push_back((seed, Child::start(seed, &options, &libfaketime)?));
         }
-        let Some((seed, child, _folder)) = running.pop_front() else {
+        let Some((seed, child)) = running.pop_front() else {
             break;
         };
-        let report: Report = match child.wait() {
-            Ok(report) => serde_json::from_str(&report)?,
+        let report = match child.wait() {
+            Ok(report) => report,
             Err(error) => Report {
                 violations: vec![crash(&error)],
                 ..Report::default()
@@ -122,7 +123,7 @@ fn main() -> io::Result<ExitCode> {
         done += 1;
         failed += usize::from(!report.violations.is_empty());
     }
-    for (_, child, _folder) in running {
+    for (_, child) in running {
         drop(child.wait());
     }
     for (what, count) in counts {
@@ -132,17 +133,16 @@ fn main() -> io::Result<ExitCode> {
     Ok(u8::from(failed > 0).into())
 }
 
-/// Does once what is slow and the same for all seeds.
 fn prepare(is_replay: bool) {
-    LazyLock::force(&quorate_sim_api_server::KINDS);
-    programs::prepare();
     SIM_SYSTEM.get_or_init(|| SimSystem {
         since_boot: kernel::since_boot,
         fill_random: kernel::fill_random,
     });
+    // The filter draws random numbers, and a replay must draw no more than any other run.
+    let filter = EnvFilter::new("quorate=debug");
     if is_replay {
         let log = tracing_subscriber::fmt().without_time().with_ansi(false);
-        log.with_env_filter(EnvFilter::new("quorate=debug")).init();
+        log.with_env_filter(filter).init();
     }
 }
 
@@ -156,7 +156,7 @@ fn simulate(seed: u64, is_replay: bool, history: Option<PathBuf>) -> Report {
     }));
     if let Some(path) = history {
         let line = |entry| serde_json::to_string(entry).unwrap() + "\n";
-        std::fs::write(
+        fs::write(
             path,
             world.trace.history.iter().map(line).collect::<String>(),
         )

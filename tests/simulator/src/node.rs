@@ -29,7 +29,7 @@ use tokio::{task::JoinSet, time::sleep};
 
 use crate::{cluster::NAMESPACE, dice, link::Link, trace::Trace, world::World};
 
-pub static OPTIONS: LazyLock<Options> = LazyLock::new(|| {
+static OPTIONS: LazyLock<Options> = LazyLock::new(|| {
     Options::parse_from([
         "sidecar",
         "--config=web",

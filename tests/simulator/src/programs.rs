@@ -1,11 +1,6 @@
 //! Starts the operator and the plugin as their `main` does.
 
-use std::{
-    collections::BTreeMap,
-    future::pending,
-    sync::{Arc, LazyLock},
-    time::Duration,
-};
+use std::{future::pending, sync::Arc, time::Duration};
 
 use clap::Parser;
 use quorate_cli::{cluster::Cluster, options::Options, printer::Printer};
@@ -18,32 +13,6 @@ use crate::{
     link::Link,
     world::{World, user},
 };
-
-static COMMANDS: LazyLock<BTreeMap<&str, Options>> = LazyLock::new(|| {
-    let parse = |line: &'static str| {
-        (
-            line,
-            Options::parse_from(["kubectl-quorate"].into_iter().chain(line.split(' '))),
-        )
-    };
-    [
-        "abort web",
-        "pause web",
-        "promote web",
-        "promote web --force",
-        "resume web",
-        "retry web",
-        "rollback web",
-        "unpin web",
-    ]
-    .map(parse)
-    .into()
-});
-
-pub fn prepare() {
-    LazyLock::force(&COMMANDS);
-    LazyLock::force(&crate::node::OPTIONS);
-}
 
 /// Runs an operator in a cluster, until it fails or `shutdown` ends.
 pub async fn operator(link: Link, cluster: usize, settings: Settings, shutdown: Option<Duration>) {
@@ -104,13 +73,15 @@ impl World {
     pub fn command(&mut self, line: &'static str) {
         self.trace.note("commands of the plugin", line);
         self.spawn(user("person"), async move |link| {
+            let options =
+                Options::parse_from(["kubectl-quorate"].into_iter().chain(line.split(' ')));
             let cluster = Cluster {
                 client: link.client(0),
                 namespace: NAMESPACE.to_owned(),
             };
             let _ = Box::pin(quorate_cli::run_online(
                 &cluster,
-                &COMMANDS[line],
+                &options,
                 Printer::default(),
             ))
             .await;

@@ -6,13 +6,16 @@ use serde_json::json;
 
 use crate::schema::Schema;
 
+/// Compiling a schema is slow, and a seed needs only a few.
+type LazySchema = LazyLock<Schema, Box<dyn FnOnce() -> Schema + Send>>;
+
 pub struct Kind {
     pub name: String,
     pub plural: String,
     pub api_version: String,
     pub(crate) has_status: bool,
     /// Only custom resources have one.
-    pub(crate) schema: Option<Schema>,
+    pub(crate) schema: Option<LazySchema>,
     /// The fields for selectors, besides name and namespace.
     pub(crate) fields: Vec<String>,
 }
@@ -44,7 +47,9 @@ pub static KINDS: LazyLock<Vec<Kind>> = LazyLock::new(|| {
             schema: None,
             fields: fields.iter().map(ToString::to_string).collect(),
         });
-    let custom = quorate_crds::crds().into_iter().map(|crd| {
+    let custom = quorate_crds::crds().into_iter().map(|mut crd| {
+        let schema = crd.spec.versions[0].schema.take();
+        let compile = move || Schema::new(&json!(schema)["openAPIV3Schema"]);
         let version = &crd.spec.versions[0];
         let fields = version.selectable_fields.iter().flatten();
         Kind {
@@ -52,7 +57,7 @@ pub static KINDS: LazyLock<Vec<Kind>> = LazyLock::new(|| {
             plural: crd.spec.names.plural,
             api_version: format!("{}/{}", crd.spec.group, version.name),
             has_status: json!(version.subresources)["status"].is_object(),
-            schema: Some(Schema::new(&json!(version.schema)["openAPIV3Schema"])),
+            schema: Some(LazyLock::new(Box::new(compile))),
             fields: fields
                 .map(|field| field.json_path[1..].to_owned())
                 .collect(),

@@ -24,7 +24,8 @@ use http::Method;
 use jiff::Timestamp;
 use serde_json::json;
 
-pub use kinds::{KINDS, Kind};
+use kinds::KINDS;
+pub use kinds::Kind;
 pub use read::Watch;
 use request::Target;
 pub use request::{Request, User};

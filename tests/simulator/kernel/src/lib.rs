@@ -1,24 +1,32 @@
 //! Runs unchanged Tokio programs as simulated processes: one at a time, in virtual time.
 //!
 //! Each process has a runtime and clocks of its own, and can be stopped and killed. It runs until
-//! its runtime would wait. Then time jumps to the next moment at which a process has work.
+//! its runtime would wait. Then time jumps to the next moment at which a process may have work.
 //!
 //! For tests only: a failure of the system panics.
+#![allow(
+    clippy::expect_used,
+    clippy::missing_panics_doc,
+    clippy::must_use_candidate
+)]
 
 mod blocking;
-#[allow(unsafe_code)]
-mod fork;
-#[allow(unsafe_code)]
+pub mod host;
+mod runtime;
 mod system;
 
-use std::{mem::ManuallyDrop, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 
-use blocking::BlockingPool;
-pub use fork::{Child, fork};
+use host::WallClock;
+use runtime::Runtime;
 pub use system::{Clock, EPOCH, fill_random, now, since_boot};
+
+/// Tokio does not tell when its next timer is due. So an idle process gets turns at intervals that
+/// double between these two, and a timer may be that late, as on a busy machine.
+const SHORTEST_NAP: Duration = Duration::from_millis(1);
+const LONGEST_NAP: Duration = Duration::from_millis(32);
 
 /// A handle of a process.
 #[derive(Clone)]
@@ -28,6 +36,7 @@ struct State {
     clock: Clock,
     is_alive: bool,
     wakes_at: Duration,
+    next_nap: Duration,
     stopped_until: Duration,
 }
 
@@ -38,6 +47,7 @@ impl Process {
             clock,
             is_alive: true,
             wakes_at: Duration::ZERO,
+            next_nap: SHORTEST_NAP,
             stopped_until: Duration::ZERO,
         })))
     }
@@ -64,7 +74,8 @@ impl Process {
 
     /// Lets the process run. Whoever wakes one of its tasks from outside must call this.
     pub fn wake(&self) {
-        self.0.lock().wakes_at = Duration::ZERO;
+        let mut state = self.0.lock();
+        (state.wakes_at, state.next_nap) = (Duration::ZERO, SHORTEST_NAP);
     }
 
     /// Returns the process's clock.
@@ -77,55 +88,61 @@ impl Process {
         self.0.lock().clock.wall_offset = seconds;
     }
 
+    fn nap(&self) {
+        let mut state = self.0.lock();
+        state.wakes_at = now() + state.next_nap;
+        state.next_nap = LONGEST_NAP.min(state.next_nap * 2);
+    }
+
     fn due(&self) -> Duration {
         let state = self.0.lock();
         state.wakes_at.max(state.stopped_until)
     }
 }
 
-/// The scheduler. A real process has only one: see [`fork`].
+/// The scheduler. A real process has only one: see [`host`].
 pub struct Kernel {
-    processes: Vec<(Process, ManuallyDrop<LocalRuntime>, BlockingPool)>,
+    processes: Vec<(Process, Runtime)>,
+    wall_clock: WallClock,
 }
 
 impl Kernel {
-    /// Takes over clocks and randomness. The calling thread must not have made a hash map yet.
+    /// Takes over clocks and randomness, within [`host::run`].
     pub fn boot(seed: u64) -> Self {
-        system::take_over(seed);
+        system::seed(seed);
         Self {
             processes: Vec::new(),
+            wall_clock: WallClock::open().expect("the file of the wall clock"),
         }
     }
 
     /// Gives a process its program.
     pub fn spawn(&mut self, process: &Process, program: impl Future<Output = ()> + 'static) {
         system::switch_to(process.clock());
-        let mut builder = Builder::new_current_thread();
-        let pool = BlockingPool::of(builder.enable_all());
-        let runtime = builder.build_local(LocalOptions::default());
-        let (runtime, own) = (runtime.expect("a runtime"), process.clone());
-        runtime.spawn_local(async move {
+        let own = process.clone();
+        let runtime = Runtime::new(async move {
             program.await;
             own.kill();
         });
         self.processes
-            .push((process.clone(), ManuallyDrop::new(runtime), pool));
+            .push((process.clone(), runtime.expect("a runtime")));
     }
 
-    /// Runs the next process until it waits. If none has work by `limit`, advances the time to
+    /// Runs the next process until it waits. If none is due by `limit`, advances the time to
     /// that, and returns false.
     pub fn step(&mut self, limit: Duration) -> bool {
         self.processes.retain(|(process, ..)| process.is_alive());
-        let next = self.processes.iter().min_by_key(|(one, ..)| one.due());
-        let Some((process, runtime, pool)) = next.filter(|(one, ..)| one.due() <= limit) else {
+        let next = self.processes.iter_mut().min_by_key(|(one, ..)| one.due());
+        let Some((process, runtime)) = next.filter(|(one, ..)| one.due() <= limit) else {
             system::advance_to(limit);
             return false;
         };
         system::advance_to(process.due());
         system::switch_to(process.clock());
-        let wakes_at = runtime.block_on(system::until_idle());
-        process.0.lock().wakes_at = wakes_at;
-        if pool.run() {
+        self.wall_clock.set(system::wall()).expect("a wall clock");
+        runtime.run_until_idle();
+        process.nap();
+        if runtime.pool.run() {
             process.wake();
         }
         true

@@ -1,20 +1,13 @@
-//! Replaces the three functions of libc by which a Tokio program learns anything unrepeatable. The
-//! linker prefers these definitions, also for the standard library.
+//! Virtual time and seeded randomness.
 
-use std::{
-    cell::Cell,
-    future::poll_fn,
-    task::{Poll, Waker},
-    time::Duration,
-};
+use std::time::Duration;
 
-use libc::{c_int, c_uint, clockid_t, epoll_event, timespec};
 use parking_lot::Mutex;
 
 /// The true wall-clock time at the start, in seconds since 1970.
 pub const EPOCH: i64 = 1_800_000_000;
 
-/// The time that a turn of a process takes. Without it, polling a clock would never end.
+/// The time that a turn of a process takes. Within a turn, its clocks stand still.
 const TURN: Duration = Duration::from_micros(1);
 
 /// The clocks of a process.
@@ -47,15 +40,8 @@ static SYSTEM: Mutex<System> = Mutex::new(System {
     random: 0,
 });
 
-thread_local! {
-    static IS_SCHEDULER: Cell<bool> = const { Cell::new(false) };
-    static ON_IDLE: Cell<Option<Waker>> = const { Cell::new(None) };
-    static IDLE_UNTIL: Cell<Option<Duration>> = const { Cell::new(None) };
-}
-
-pub fn take_over(seed: u64) {
+pub fn seed(seed: u64) {
     SYSTEM.lock().random = seed;
-    IS_SCHEDULER.set(true);
 }
 
 /// Returns the true time since the start.
@@ -80,7 +66,13 @@ pub fn since_boot() -> Duration {
     Duration::from_secs(86_400) + system.now.mul_f64(system.clock.rate)
 }
 
-/// Fills a buffer from the seed, by SplitMix64.
+/// Returns the time since 1970 by the wall clock of the running process.
+pub fn wall() -> Duration {
+    let system = SYSTEM.lock();
+    Duration::from_secs((EPOCH + system.clock.wall_offset).unsigned_abs()) + system.now
+}
+
+/// Fills a buffer from the seed, by `SplitMix64`.
 pub fn fill_random(buffer: &mut [u8]) {
     let mut system = SYSTEM.lock();
     for chunk in buffer.chunks_mut(8) {
@@ -90,62 +82,4 @@ pub fn fill_random(buffer: &mut [u8]) {
         bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         chunk.copy_from_slice(&(bits ^ (bits >> 31)).to_le_bytes()[..chunk.len()]);
     }
-}
-
-/// Ends when all tasks of the runtime wait. Returns the time of its next timer.
-pub fn until_idle() -> impl Future<Output = Duration> {
-    poll_fn(|context| {
-        ON_IDLE.set(Some(context.waker().clone()));
-        IDLE_UNTIL.take().map_or(Poll::Pending, Poll::Ready)
-    })
-}
-
-/// Returns to the scheduler instead of waiting. No socket is ever ready.
-#[unsafe(no_mangle)]
-extern "C" fn epoll_wait(_: c_int, _: *mut epoll_event, _: c_int, milliseconds: c_int) -> c_int {
-    let rate = SYSTEM.lock().clock.rate;
-    let until = match u64::try_from(milliseconds) {
-        Ok(0) => {
-            SYSTEM.lock().now += TURN;
-            return 0;
-        }
-        Ok(wait) => now() + Duration::from_millis(wait).div_f64(rate),
-        Err(_) => Duration::MAX,
-    };
-    IDLE_UNTIL.set(Some(until));
-    if let Some(scheduler) = ON_IDLE.take() {
-        scheduler.wake();
-    }
-    0
-}
-
-#[unsafe(no_mangle)]
-unsafe extern "C" fn clock_gettime(id: clockid_t, result: *mut timespec) -> c_int {
-    let (offset, time) = if id == libc::CLOCK_REALTIME {
-        let system = SYSTEM.lock();
-        (EPOCH + system.clock.wall_offset, system.now)
-    } else if IS_SCHEDULER.get() {
-        (0, since_boot())
-    } else {
-        // A blocking thread gives this time to the real kernel, as the deadline of a wait.
-        // SAFETY: the arguments are the caller's.
-        return unsafe { libc::syscall(libc::SYS_clock_gettime, id, result) } as c_int;
-    };
-    let time = timespec {
-        tv_sec: offset + time.as_secs() as i64,
-        tv_nsec: time.subsec_nanos().into(),
-    };
-    // SAFETY: the caller provides room for a timespec.
-    unsafe { result.write(time) };
-    0
-}
-
-/// Seeds hash maps, and through them Tokio's `select!`.
-#[unsafe(no_mangle)]
-unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _: c_uint) -> isize {
-    let mut bytes = vec![0; length];
-    fill_random(&mut bytes);
-    // SAFETY: the caller provides room for `length` bytes.
-    unsafe { buffer.copy_from(bytes.as_ptr(), length) };
-    length as isize
 }

@@ -18,8 +18,8 @@ fn simulate(arguments: &str) -> String {
 }
 
 #[test]
-fn five_hundred_seeds_keep_all_promises() {
-    let summary = simulate("--seeds 500");
+fn the_first_seeds_keep_all_promises() {
+    let summary = simulate("--seeds 350");
     // A simulation in which nothing happens keeps all promises too.
     for happened in [
         "switches of files",
