@@ -157,6 +157,14 @@ faults-check: restored ## checks the histories of a fault run again, without a c
 hygiene: build-faults ## runs the events of two hours in about ten minutes, and prints which resources grow
 	@target/debug/faults hygiene target/hygiene $(ARGS)
 
+.PHONY: simulate simulate-planted
+simulate: restored ## runs operators, sidecars and clients under faults in virtual time; SEEDS=500 from FROM=0; SEED= replays one
+	@$(CARGO) run --quiet -p quorate-simulator -- $(if $(SEED),--seed $(SEED),--jobs $(JOBS) \
+	  --from $(or $(FROM),0) --seeds $(or $(SEEDS),500))
+
+simulate-planted: restored ## plants bugs, and prints how many seeds find each; PATCH=FILE plants yours
+	@tests/simulator/planted.sh $(PATCH)
+
 fuzz: restored ## fuzzes every parser for FOR=120 seconds; TEST=NAME selects a target
 	@tests/fuzz/run.sh $(or $(FOR),120) $(TEST)
 

@@ -36,6 +36,8 @@ soak PROPTEST_CASES=20000 quorate-coordination redlock:: quorum::
 soak EXAMPLES=1000 quorate-tests local_api::document::schemathesis
 soak QUORATE_SOAK=600 quorate-tests \
   coordination_lock:: coordination_election:: coordination_queue:: etcd_members:: quorum_chaos::
+soak REQUESTS=5000 quorate-sim-api-server cluster::
+target/debug/simulator --seeds 10000 || failed+=("make simulate SEEDS=10000")
 tests/fuzz/run.sh 120 || failed+=("make fuzz")
 
 echo

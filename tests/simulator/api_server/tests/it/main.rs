@@ -1,0 +1,5 @@
+//! Holds the model to reality.
+#![allow(clippy::unwrap_used, clippy::panic)]
+
+mod cluster;
+mod requests;

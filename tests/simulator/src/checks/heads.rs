@@ -1,0 +1,125 @@
+//! What is published, and what the status says about it.
+
+use std::collections::BTreeSet;
+
+use quorate_testing::{history::Check, require};
+
+use super::{PASSWORD, values};
+use crate::{node, trace::Trace};
+
+pub const CHECKS: &[Check<Trace>] = &[
+    ("content-forward", content_forward),
+    ("valid-only", valid_only),
+    ("checked-only", checked_only),
+    ("true-status", true_status),
+    ("events-once", events_once),
+    ("secrets-stay", secrets_stay),
+    ("newer-fields-stay", newer_fields_stay),
+];
+
+/// Only a restore publishes older layers than those of an earlier revision.
+fn content_forward(trace: &Trace) -> Result<(), String> {
+    for layer in ["spec", "source"] {
+        let mut newest = 0;
+        for (at, head) in trace.heads().filter(|(_, head)| head.restored.is_none()) {
+            let edit = values(head)[layer].as_u64().unwrap_or(newest);
+            require!(edit >= newest, "at {at:?}, {layer} {edit} follows {newest}");
+            newest = edit;
+        }
+    }
+    Ok(())
+}
+
+fn valid_only(trace: &Trace) -> Result<(), String> {
+    for head in trace
+        .writes
+        .iter()
+        .filter_map(|write| write.content.as_ref())
+    {
+        require!(
+            values(head)["quality"] != "invalid",
+            "revision {}",
+            head.revision
+        );
+    }
+    Ok(())
+}
+
+/// No application sees content that its check rejects.
+fn checked_only(trace: &Trace) -> Result<(), String> {
+    for (_, files) in trace.files() {
+        if let Some((_, hash)) = &files.set {
+            require!(node::accepts(&files.pod, &trace.values(hash)), "{files:?}");
+        }
+    }
+    Ok(())
+}
+
+/// A status may be late, but never early.
+fn true_status(trace: &Trace) -> Result<(), String> {
+    for write in trace.configs().filter(|write| write.is_by_operator()) {
+        let (status, at) = (&write.after["status"], write.at);
+        let Some(revision) = status["revision"].as_i64() else {
+            continue;
+        };
+        let head = trace
+            .heads()
+            .find(|(since, head)| *since <= at && head.revision == revision);
+        let (_, head) = head.ok_or_else(|| format!("at {at:?}, no such revision: {status}"))?;
+        let is_current = status["observedGeneration"] == write.after["metadata"]["generation"];
+        if is_current && status["phase"] == "Published" {
+            let edit = &write.after["spec"]["layers"][0]["inline"]["spec"];
+            require!(
+                values(head)["spec"] == *edit,
+                "at {at:?}, spec {edit} is not published: {status}"
+            );
+        }
+        let had_it = trace.files().filter(|(since, files)| {
+            *since <= at && files.set.as_ref().is_some_and(|set| set.0 == revision)
+        });
+        let (pods, had_it) = (&status["pods"], had_it.count() as u64);
+        require!(
+            pods["applied"].as_u64() <= Some(had_it),
+            "at {at:?}, {had_it} pods had revision {revision}: {pods}"
+        );
+    }
+    Ok(())
+}
+
+fn events_once(trace: &Trace) -> Result<(), String> {
+    let mut seen = BTreeSet::new();
+    for event in trace.of("Event").map(|write| &write.after) {
+        if event["reason"] == "Published" || event["reason"] == "Restored" {
+            require!(seen.insert(event["note"].as_str()), "twice: {event}");
+        }
+    }
+    Ok(())
+}
+
+/// No object shows a value of a Secret. The data of Secrets are encoded, and so do not match.
+fn secrets_stay(trace: &Trace) -> Result<(), String> {
+    for write in trace
+        .writes
+        .iter()
+        .filter(|write| write.kind != "Lease" && write.by != "admin")
+    {
+        require!(
+            !write.after.to_string().contains(PASSWORD),
+            "{}",
+            write.after
+        );
+    }
+    Ok(())
+}
+
+/// The operator leaves a head alone that it does not fully understand.
+fn newer_fields_stay(trace: &Trace) -> Result<(), String> {
+    for step in trace.transitions() {
+        require!(
+            step.before.unknown.is_none(),
+            "overwritten at {:?}",
+            step.at
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,288 @@
+//! The kubelet: runs the real sidecar for each pod, on a real directory, and plays the application.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io::{self, Write},
+    path::{Path, PathBuf},
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
+
+use clap::Parser;
+use quorate_coordination::Boottime;
+use quorate_crds::{
+    head::{Bundle, BundleFile},
+    names,
+};
+use quorate_sidecar::{
+    ConfigContext, Shared,
+    files::{atomic_writer::FileSet, disk::Disk},
+    hooks::{Check, HookError},
+    options::Options,
+};
+use quorate_sim_api_server::User;
+use quorate_sim_kernel::now;
+use quorate_testing::history::{Event, Files, annotation, meta};
+use serde_json::{Value, json};
+use tokio::{task::JoinSet, time::sleep};
+
+use crate::{cluster::NAMESPACE, dice, link::Link, trace::Trace, world::World};
+
+static OPTIONS: LazyLock<Options> = LazyLock::new(|| {
+    Options::parse_from([
+        "sidecar",
+        "--config=web",
+        "--directory=.",
+        "--namespace",
+        NAMESPACE,
+    ])
+});
+
+/// How long after its start a sidecar's disk and check may fail.
+const TROUBLED: Duration = Duration::from_secs(40);
+
+/// Returns whether the pre-publish check of a pod accepts these values.
+pub fn accepts(pod: &str, values: &Value) -> bool {
+    let is_picky = pod.ends_with(['0', '3', '6', '9']);
+    values["quality"] == "good" || values["quality"] == "mixed" && !is_picky
+}
+
+pub fn is_live(pod: &Value) -> bool {
+    !pod.is_null() && pod["status"]["phase"] != "Succeeded"
+}
+
+pub fn is_ready(pod: &Value) -> bool {
+    pod["status"]["phase"] == "Running"
+}
+
+/// Returns the revision that a pod or a pod template is pinned to.
+pub fn pin(pod: &Value) -> Option<i64> {
+    annotation(pod, &names::pin("web"))?.parse().ok()
+}
+
+impl Trace {
+    pub fn files(&self) -> impl DoubleEndedIterator<Item = (Duration, &Files)> {
+        self.history.iter().filter_map(|entry| match &entry.event {
+            Event::Files(files) => Some((entry.at, files)),
+            _ => None,
+        })
+    }
+
+    /// Returns the revision and the hash that a pod has now.
+    pub fn files_of(&self, pod: &str) -> Option<&(i64, String)> {
+        self.files()
+            .rfind(|(_, files)| files.pod == pod)?
+            .1
+            .set
+            .as_ref()
+    }
+}
+
+impl World {
+    /// Creates a pod with a new name, and returns that.
+    pub fn create_pod(&mut self, mut template: Value) -> String {
+        let name = format!(
+            "pod-{}",
+            self.trace.of("Pod").filter(|w| w.before.is_null()).count()
+        );
+        template["spec"] = json!({"nodeName": "node", "containers": [{"name": "app"}]});
+        self.api("Pod").apply(&name, template);
+        name
+    }
+
+    /// Reports that the containers of a pod have ended.
+    pub fn finish_pod(&mut self, name: &str) {
+        let state = json!({"terminated": {"containerID": "containerd://1", "exitCode": 0}});
+        let status = json!({
+            "phase": "Succeeded", "conditions": [],
+            "containerStatuses": [{"name": "app", "state": state}],
+        });
+        self.api("Pod").set_status(name, status);
+    }
+
+    /// Starts the kubelet, and the garbage collector of ConfigReplicas.
+    pub fn start_node(&mut self) {
+        let mut sidecars = BTreeMap::<String, Link>::new();
+        self.control(move |world| {
+            sidecars.retain(|name, link| {
+                if !is_live(&world.get("Pod", name)) {
+                    link.process.kill();
+                }
+                link.process.is_alive()
+            });
+            for pod in world.list("Pod").iter().filter(|pod| is_live(pod)) {
+                let name = meta(pod, "name");
+                if !sidecars.contains_key(name) && dice::chance(0.6) {
+                    sidecars.insert(name.to_owned(), world.start_sidecar(pod));
+                }
+                if !is_ready(pod) && world.trace.files_of(name).is_some() {
+                    let conditions = json!([{"type": "Ready", "status": "True"}]);
+                    world
+                        .api("Pod")
+                        .set_status(name, json!({"phase": "Running", "conditions": conditions}));
+                }
+            }
+            if dice::chance(0.15) {
+                for replica in world.list("ConfigReplica") {
+                    if world
+                        .get("Pod", replica["spec"]["pod"].as_str().unwrap())
+                        .is_null()
+                    {
+                        world.api("ConfigReplica").delete(meta(&replica, "name"));
+                    }
+                }
+            }
+        });
+    }
+
+    fn start_sidecar(&mut self, pod: &Value) -> Link {
+        let (name, uid, pin) = (meta(pod, "name"), meta(pod, "uid"), pin(pod));
+        let options = Options {
+            directory: name.into(),
+            pod_name: name.to_owned(),
+            pod_uid: uid.to_owned(),
+            pins: pin.map(|pin| ("web".to_owned(), pin)).into_iter().collect(),
+            ..OPTIONS.clone()
+        };
+        let trouble = Trouble {
+            probability: self.faults.disk,
+            until: now() + TROUBLED,
+        };
+        let user = User {
+            name: name.to_owned(),
+            pod_uid: Some(uid.to_owned()),
+        };
+        self.spawn(user, async move |link| {
+            let mut shared = Shared::new(options, Arc::new(Boottime));
+            shared.check = Some(check(link.name().to_owned(), trouble));
+            let context = ConfigContext {
+                shared: Arc::new(shared),
+                client: link.client(0),
+                config: "web".to_owned(),
+            };
+            let mut tasks = JoinSet::new();
+            quorate_sidecar::start(context, SimDisk { link, pin, trouble }, &mut tasks);
+            tasks.join_all().await;
+        })
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Trouble {
+    probability: f64,
+    until: Duration,
+}
+
+impl Trouble {
+    fn strikes(self) -> bool {
+        now() < self.until && dice::chance(self.probability)
+    }
+}
+
+/// Returns the application's check. It is slow in some pods, so that they vote late.
+fn check(pod: String, trouble: Trouble) -> Check {
+    let slowness = dice::pick(&[0.01, 0.01, 5.0]);
+    Box::new(move |payload| {
+        let text = fs::read_to_string(payload.staged.unwrap().join("app.json")).unwrap();
+        let result = if trouble.strikes() {
+            Err(HookError::Unavailable("the application is starting".into()))
+        } else if accepts(&pod, &text.parse().unwrap()) {
+            Ok(())
+        } else {
+            Err(HookError::Rejected("bad content".into()))
+        };
+        Box::pin(async move {
+            sleep(dice::skewed(slowness)).await;
+            result
+        })
+    })
+}
+
+/// A disk on which calls fail or end the process. The application reads after each call that could
+/// change what it sees.
+struct SimDisk {
+    link: Link,
+    pin: Option<i64>,
+    trouble: Trouble,
+}
+
+impl SimDisk {
+    fn attempt(&self) -> io::Result<()> {
+        if self.link.process.is_alive() && !self.trouble.strikes() {
+            return Ok(());
+        }
+        self.link.tell(|world| world.trace.note("fault: disk", ""));
+        if dice::chance(0.3) {
+            self.link.process.kill();
+        }
+        Err(io::ErrorKind::StorageFull.into())
+    }
+
+    fn observe(&self) {
+        let pod = self.link.name().to_owned();
+        let files = Files {
+            set: read_set(&pod),
+            pod,
+            config: "web".to_owned(),
+            pin: self.pin,
+        };
+        self.link.tell(|world| {
+            if world.trace.files_of(&files.pod) != files.set.as_ref() {
+                world.trace.count("switches of files");
+                world.trace.record(Event::Files(files));
+            }
+        });
+    }
+}
+
+/// Returns the revision, and the hash of the bytes that are really there.
+fn read_set(pod: &str) -> Option<(i64, String)> {
+    let folder = PathBuf::from(pod).join("web/..data");
+    let set: FileSet =
+        serde_json::from_slice(&fs::read(folder.join("..manifest.json")).ok()?).ok()?;
+    let mut bundle = Bundle::default();
+    for file in set.files {
+        let bytes = fs::read(folder.join(&file.path)).ok()?;
+        bundle.files.insert(
+            file.path,
+            BundleFile {
+                mode: file.mode,
+                secret: file.secret,
+                bytes,
+            },
+        );
+    }
+    Some((set.revision, bundle.hash()))
+}
+
+impl Disk for SimDisk {
+    /// Some pods write on the blocking thread, whatever file system this machine has.
+    fn is_in_memory(&self, _: &Path) -> bool {
+        self.link.name() != "pod-1"
+    }
+
+    fn write(&self, file: &mut File, bytes: &[u8]) -> io::Result<()> {
+        self.attempt()?;
+        file.write_all(bytes)
+    }
+
+    fn sync(&self, _: &File) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn link(&self, target: &Path, path: &Path) -> io::Result<()> {
+        self.attempt()?;
+        std::os::unix::fs::symlink(target, path)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.attempt()?;
+        fs::rename(from, to).inspect(|()| self.observe())
+    }
+
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        self.observe();
+        fs::remove_dir(path)
+    }
+}

@@ -1,0 +1,177 @@
+//! The config `web`. Its content tells what it was made from: each edit has a rising number.
+
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use quorate_crds::{head::Head, names};
+use quorate_testing::{history::meta, require};
+use serde_json::{Value, json};
+
+use crate::{
+    checks::{PASSWORD, values},
+    dice, node,
+    world::World,
+};
+
+/// How long nothing may happen for a state to count as stable.
+pub const QUIET: Duration = Duration::from_secs(12);
+
+/// Creates the config and its sources, with these further fields.
+pub fn create(world: &mut World, mut spec: Value) {
+    edit_secret(world);
+    edit_source(world);
+    spec["layers"] = layers(world, "good");
+    spec["files"] = json!([{"path": "app.json"}, {"path": "app.env"}]);
+    spec["revisionHistoryLimit"] = dice::pick(&[1, 3]).into();
+    patch(world, spec);
+}
+
+pub fn patch(world: &mut World, spec: Value) {
+    world
+        .api("DistributedConfig")
+        .apply("web", Value::from_iter([("spec", spec)]));
+}
+
+fn layers(world: &World, quality: &str) -> Value {
+    json!([
+        {"name": "own", "inline": {"spec": world.trace.writes.len(), "quality": quality}},
+        {"name": "source", "configMapRef": {"name": "source", "key": "v.json", "optional": true}},
+        {"name": "secret", "secretRef": {"name": "secret"}},
+    ])
+}
+
+/// Changes the inline layer. All pods accept `good` content, some `mixed`, and none `bad`.
+pub fn edit(world: &mut World, quality: &str) {
+    world.trace.note("edits", quality);
+    // Parsing a rule in each run is slow.
+    let validation = (quality == "invalid").then(|| json!({"rules": [{"rule": "self.spec < 0"}]}));
+    patch(
+        world,
+        json!({"layers": layers(world, quality), "validation": validation}),
+    );
+}
+
+pub fn edit_source(world: &mut World) {
+    let text = json!({"source": world.trace.writes.len()}).to_string();
+    world
+        .api("ConfigMap")
+        .apply("source", json!({"data": {"v.json": text}}));
+}
+
+pub fn edit_secret(world: &mut World) {
+    let password = BASE64_STANDARD.encode(format!("{PASSWORD}-{}", world.trace.writes.len()));
+    world
+        .api("Secret")
+        .apply("secret", json!({"data": {"password": password}}));
+}
+
+/// Returns the values that the layers have now, without the resolver's code.
+fn desired(world: &World) -> Value {
+    let mut values = world.get("DistributedConfig", "web")["spec"]["layers"][0]["inline"].clone();
+    if let Some(text) = world.get("ConfigMap", "source")["data"]["v.json"].as_str() {
+        values["source"] = text.parse::<Value>().unwrap()["source"].take();
+    }
+    let secret = world.get("Secret", "secret");
+    let password = BASE64_STANDARD.decode(secret["data"]["password"].as_str().unwrap());
+    values["password"] = String::from_utf8(password.unwrap()).unwrap().into();
+    values
+}
+
+pub fn head(world: &World) -> Result<&Head, String> {
+    let stored = world.get("Secret", "web.quorate");
+    let write = world
+        .trace
+        .of("Secret")
+        .rfind(|write| std::sync::Arc::ptr_eq(&write.after, &stored));
+    write
+        .and_then(|write| write.content.as_ref())
+        .ok_or_else(|| "no valid head".to_owned())
+}
+
+/// Checks that head, log, status and files all agree with the layers.
+pub fn is_reconciled(world: &World) -> Result<(), String> {
+    let (config, desired) = (world.get("DistributedConfig", "web"), desired(world));
+    let (status, is_invalid) = (&config["status"], desired["quality"] == "invalid");
+    require!(
+        status["observedGeneration"] == config["metadata"]["generation"],
+        "old status {status}"
+    );
+    if is_invalid && status["revision"].is_null() {
+        return Ok(());
+    }
+    let head = head(world)?;
+    let (state, published) = (&head.rollout_state, values(head));
+    // Rejected content without a way back keeps baking, so that it never counts as good.
+    let may_bake = published["quality"] != "good" && head.last_good.is_none();
+    require!(
+        state.rollout.is_none() && (state.baking_since.is_none() || may_bake),
+        "a rollout goes on: {status}"
+    );
+    let rolled_back = state
+        .rolled_back
+        .as_ref()
+        .map(|last| world.trace.values(&last.hash));
+    let phases: &[&str] = match () {
+        () if is_invalid => &["Failed"],
+        () if published == desired
+            && desired["quality"] == "good"
+            && status["restarts"].is_null() =>
+        {
+            &["Published"]
+        }
+        () if published == desired => &["Published", "Failed", "RolledBack"],
+        () if rolled_back.as_ref() == Some(&desired) => &["RolledBack"],
+        () => return Err(format!("{published} is published, not {desired}: {status}")),
+    };
+    let is_shown =
+        status["revision"] == head.revision && phases.iter().any(|p| status["phase"] == *p);
+    require!(
+        is_shown,
+        "revision {} should be {phases:?}: {status}",
+        head.revision
+    );
+    require!(
+        world.get("Secret", "web.quorate-next").is_null(),
+        "a candidate is left"
+    );
+    let entry = names::revision_name("web", head.revision);
+    require!(!world.get("Secret", &entry).is_null(), "{entry} is missing");
+    for pod in world
+        .list("Pod")
+        .iter()
+        .filter(|pod| node::is_live(pod) && node::pin(pod).is_none())
+    {
+        let name = meta(pod, "name");
+        let (files, accepts) = (world.trace.files_of(name), node::accepts(name, &published));
+        let has_head = files == Some(&(head.revision, head.hash.clone()));
+        require!(
+            has_head == accepts,
+            "{name} has {files:?}, the head {} {}",
+            head.revision,
+            head.hash
+        );
+    }
+    Ok(())
+}
+
+/// Expects that each pod reports the revision that it runs, if only after it has read its report
+/// again.
+pub fn await_reports(world: &mut World) {
+    let are_true = |world: &World| {
+        for pod in world.list("Pod").iter().filter(|pod| node::is_live(pod)) {
+            let running = world.trace.files_of(meta(pod, "name")).map(|set| set.0);
+            let replica = world.get("ConfigReplica", &format!("web.{}", meta(pod, "uid")));
+            let report = &replica["spec"];
+            let is_true =
+                report["runningRevision"].as_i64() == running && report["state"] != "Stale";
+            require!(is_true, "a pod has {running:?}, and reports {report}");
+        }
+        Ok(())
+    };
+    for _ in 0..40 {
+        if are_true(world).is_err() {
+            world.run_for(Duration::from_secs(10));
+        }
+    }
+    world.trace.expect("true-reports", are_true(world));
+}

@@ -1,0 +1,31 @@
+//! What people and applications do. Each scenario has faults for a while, and then expects that
+//! everything settles.
+
+mod agreement;
+mod config;
+mod counters;
+mod locks;
+mod queues;
+mod registers;
+mod rollouts;
+mod workloads;
+
+use crate::world::World;
+
+type Scenario = (&'static str, fn(&mut World));
+
+pub const ALL: [Scenario; 7] = [
+    ("rollouts", rollouts::run),
+    ("workloads", workloads::run),
+    ("locks", locks::run),
+    ("counters", counters::run),
+    ("queues", queues::run),
+    ("registers", registers::run),
+    ("agreement", agreement::run),
+];
+
+/// Returns the scenario of a seed. Rollouts have the most states, and so get the most seeds.
+pub fn of(seed: u64) -> Scenario {
+    const TURNS: [usize; 20] = [0, 1, 2, 0, 3, 0, 4, 5, 0, 6, 0, 1, 2, 0, 3, 0, 1, 5, 0, 2];
+    ALL[TURNS[(seed % 20) as usize]]
+}

@@ -1,0 +1,101 @@
+//! Producers, consumers that fail and die, and the operator that looks after their queue.
+
+use std::{cell::Cell, future::pending, sync::Arc, time::Duration};
+
+use quorate_coordination::{Queue, Random, queue::Store};
+use quorate_operator::Settings;
+use quorate_sim_kernel::now;
+use quorate_testing::{
+    history::Event,
+    queue::{
+        history::{self, Notes},
+        worker::{Consumer, Habits, Shared, consume},
+    },
+    require,
+};
+use serde_json::json;
+use tokio::time::sleep;
+
+use super::counters::LIMIT;
+use crate::{dice, link::Link, world::World};
+
+const HABITS: Habits = Habits {
+    visibility: Duration::from_secs(4),
+    work: Duration::from_secs(5),
+    abandons: 15,
+    releases: 15,
+    extends: 25,
+};
+
+pub fn run(world: &mut World) {
+    world
+        .api("DistributedQueue")
+        .apply("queue", json!({"spec": {"maxAttempts": 3}}));
+    world.start_operators(&Settings::default());
+    for number in 0..2 {
+        let next = Cell::new(0);
+        world.supervise(&format!("producer-{number}"), async move |link| {
+            produce(&link, &next).await;
+        });
+    }
+    for number in 0..3 {
+        world.supervise(&format!("consumer-{number}"), async |link| {
+            let consumer = Consumer {
+                queue: &open(&link),
+                habits: HABITS,
+                random: &Random::from_system().unwrap(),
+                rate: link.process.clock().rate,
+                now: &(Arc::new(now) as Shared),
+                note: &notes(link.clone()),
+            };
+            Box::pin(consume(consumer, || false)).await;
+        });
+    }
+    for _ in 0..6 {
+        world.run_for(dice::skewed(15.0));
+        world.disturb(1);
+    }
+    world.heal();
+    world.settle("queue-drains", LIMIT, |world| {
+        for item in world.list("QueueItem") {
+            let state = &item["status"]["state"];
+            require!(state == "Acknowledged" || state == "Dead", "{item}");
+        }
+        require!(world.trace.of("QueueItem").count() > 0, "nothing was sent");
+        Ok(())
+    });
+    world.trace.check(&[]);
+}
+
+fn open(link: &Link) -> Queue<impl Store + use<>> {
+    Queue::on_object(&link.namespace(0), "queue", link.session(), LIMIT).unwrap()
+}
+
+fn notes(link: Link) -> Notes {
+    Arc::new(move |event| {
+        if matches!(event, history::Event::Delivered(_)) {
+            link.tell(|world| world.trace.count("deliveries of messages"));
+        }
+        link.record(Event::Queue("queue".to_owned(), event));
+    })
+}
+
+/// Sends messages from `next` on. One with a name is repeated until it is confirmed, also by the
+/// next process. One without is tried once.
+async fn produce(link: &Link, next: &Cell<u32>) {
+    let (queue, note) = (open(link), notes(link.clone()));
+    while let number @ ..5 = next.get() {
+        sleep(dice::skewed(8.0)).await;
+        let payload = format!("{}-{number}", link.name());
+        let name = (number % 2 == 0).then_some(payload.as_str());
+        next.set(number + u32::from(name.is_none()));
+        if let Ok(sent) = Box::pin(queue.send(payload.as_str(), name)).await {
+            next.set(number + 1);
+            note(history::Event::Sent {
+                payload,
+                item: sent.id,
+            });
+        }
+    }
+    pending::<()>().await;
+}

@@ -1,0 +1,78 @@
+//! Runs the simulator. `make simulate SEED=…` replays a seed that fails here.
+#![allow(clippy::unwrap_used)]
+
+use std::process::Command;
+
+fn run(program: &str, arguments: &str) -> String {
+    let output = Command::new(program)
+        .args(arguments.split(' '))
+        .output()
+        .unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.success(), "{text}");
+    text
+}
+
+fn simulate(arguments: &str) -> String {
+    run(env!("CARGO_BIN_EXE_simulator"), arguments)
+}
+
+/// An open fault of docs/reliability.md: `Published` for a generation with invalid layers.
+const KNOWN_VIOLATIONS: [&str; 2] = [
+    "seed 35 (rollouts) violates true-status",
+    "seed 320 (rollouts) violates true-status",
+];
+
+#[test]
+fn the_first_seeds_show_only_the_known_fault() {
+    let mut simulator = Command::new(env!("CARGO_BIN_EXE_simulator"));
+    let output = simulator.arg("--seeds=350").output().unwrap();
+    let summary = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let violations: Vec<&str> = summary
+        .lines()
+        .filter(|line| line.contains(" violates "))
+        .filter_map(|line| line.split(':').next())
+        .collect();
+    assert_eq!(violations, KNOWN_VIOLATIONS, "{summary}");
+    // A simulation in which nothing happens keeps all promises too.
+    for happened in [
+        "switches of files",
+        "grants of locks",
+        "operations of counters",
+        "deliveries of messages",
+        "rollouts undone",
+        "commands of the plugin",
+        "etcd restored",
+        "acceptor lost",
+        "got 410",
+        "intermediate state",
+        "stale state",
+        "unobserved state",
+    ] {
+        assert!(summary.contains(happened), "no {happened}: {summary}");
+    }
+}
+
+#[test]
+fn one_seed_has_one_history() {
+    let hashes = |arguments: &str| -> Vec<String> {
+        let text = simulate(arguments);
+        let hashes = text
+            .lines()
+            .filter_map(|line| line.split_once(" has the hash "));
+        hashes.map(|(_, hash)| hash.to_owned()).collect()
+    };
+    // These include every scenario.
+    let all = hashes("--seeds 11 --hashes");
+    assert_eq!(all[1..], hashes("--from 1 --seeds 10 --hashes --jobs 3"));
+    assert_eq!(all[3..4], hashes("--seed 3"), "a replay differs");
+    assert_ne!(all[0], all[3]);
+}
+
+#[test]
+fn the_planted_bugs_still_apply() {
+    run(
+        concat!(env!("CARGO_MANIFEST_DIR"), "/planted.sh"),
+        "--check",
+    );
+}
