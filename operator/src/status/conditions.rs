@@ -55,10 +55,14 @@ pub fn conditions(
             }
         }
         ApplyOutcome::NoOp(NoOpReason::Current)
-        | ApplyOutcome::Published { restored: None, .. } => ready(
-            Reason::Published,
-            format!("revision {revision} is published"),
-        ),
+        | ApplyOutcome::Published { restored: None, .. } => {
+            let message = format!("revision {revision} is published");
+            // The layers may have become invalid during the rollout that has just ended.
+            match problems {
+                Some(problems) => invalid(problems, &message),
+                None => ready(Reason::Published, message),
+            }
+        }
         ApplyOutcome::Published {
             restored: Some(reason),
             ..

@@ -299,7 +299,7 @@ fn truncated(text: &str, bytes: usize) -> String {
 mod tests {
     use k8s_openapi::api::events::v1::Event;
     use quorate_crds::head::{Bundle, Head};
-    use quorate_resolve::{ProblemKind, Problems, SourceKind, SourceRef};
+    use quorate_resolve::{Problem, ProblemKind, Problems, SourceKind, SourceRef};
 
     use super::{
         conditions::{invalid, stalled},
@@ -415,6 +415,20 @@ mod tests {
             archive_failure: None,
             assessment: None,
         }
+    }
+
+    #[test]
+    fn a_published_candidate_hides_no_invalid_layers() {
+        let outcome = ApplyOutcome::Published {
+            restored: None,
+            repaired: None,
+        };
+        let problems = Problems(vec![Problem::new(ProblemKind::SourceInvalid, "no YAML")]);
+        let ready = |problems| conditions(&outcome, &snapshot(1..=2), None, problems).ready;
+        assert_eq!(
+            (ready(Some(&problems)), ready(None)),
+            (Some(false), Some(true))
+        );
     }
 
     #[test]
