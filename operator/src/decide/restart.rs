@@ -161,13 +161,12 @@ impl RestartInputs<'_> {
     /// somebody's choice.
     fn follow_pin(&self, restart: &mut RestartStatus, workload: &Template) {
         let pinned = workload.pin(self.config);
-        let was_due = |pin: &i64| *pin > restart.revision && Some(*pin) <= restart.due;
         // A restart that was undone while no operator ran has left a version of the template.
         let undone = self
             .versions_of(workload)
-            .filter_map(|version| version.pin(self.config).filter(was_due))
+            .filter_map(|version| version.due_pin(self.config, restart))
             .max();
-        let (done, state) = match pinned.filter(was_due) {
+        let (done, state) = match workload.due_pin(self.config, restart) {
             Some(own) => (Some(own), Restarting),
             None if pinned != restart.pinned => {
                 let is_due = restart.state == Pending && restart.hash != self.head.hash;
@@ -201,9 +200,9 @@ impl RestartInputs<'_> {
     }
 
     fn versions_of(&self, workload: &Template) -> impl Iterator<Item = &Template> {
-        self.templates.values().filter(|version| {
-            version.created_at >= self.created_at && version.owner.as_ref() == Some(&workload.uid)
-        })
+        self.templates
+            .values()
+            .filter(|version| version.is_version_of(workload, self.created_at))
     }
 
     /// Makes a restart due if content or outputs have changed, and cancels it if the content is

@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, sync::OnceLock, time::Duration};
 
 use jiff::Timestamp;
+use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, OutputStatus, RestartState, RestartStatus, names};
 use tokio::time::Instant;
 
@@ -137,19 +138,30 @@ impl Store {
                 };
                 let restart = delivery.restarts.iter().find(is_pending)?;
                 // The status comes first, so that the next leader knows of every restart.
-                let stored = inner.config(key)?.status.as_ref()?;
+                let config = inner.config(key)?;
+                let stored = config.status.as_ref()?;
                 let is_stored = stored.restarts.iter().find(is_pending)?.due == restart.due
                     && remapped(&stored.outputs) == delivery.remapped();
                 let pin = restart.due.filter(|_| restart.hash != delivery.hash);
                 let remap = delivery
                     .remapped()
                     .filter(|new| Some(*new) > restart.remapped);
+                // The config's last run may not have known all versions.
+                let created_at = config.creation_timestamp().map(|time| time.0);
+                let was_undone = inner
+                    .templates_in(namespace)
+                    .filter(|version| version.is_version_of(workload, created_at))
+                    .any(|version| {
+                        version.due_pin(&key.name, restart).is_some()
+                            || remap.is_some() && version.remapped(&key.name) == remap
+                    });
                 let due = [(names::PIN_PREFIX, pin), (names::REMAP_PREFIX, remap)]
                     .into_iter()
                     .filter_map(|(prefix, number)| {
                         Some((format!("{prefix}{}", key.name), number?))
                     });
-                (delivery.may_restart && is_stored).then(|| (key.name.clone(), due.collect()))
+                (delivery.may_restart && is_stored && !was_undone)
+                    .then(|| (key.name.clone(), due.collect()))
             });
         due.collect()
     }

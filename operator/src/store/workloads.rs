@@ -6,7 +6,7 @@ use std::{
 };
 
 use jiff::Timestamp;
-use quorate_crds::{WorkloadKind, WorkloadRef};
+use quorate_crds::{RestartStatus, WorkloadKind, WorkloadRef};
 
 use super::{Inner, Priority, Store};
 use crate::Key;
@@ -76,6 +76,19 @@ impl Template {
     pub fn remapped(&self, config: &str) -> Option<i64> {
         let remap = self.remaps.iter().find(|(name, _)| name == config);
         remap.map(|(_, generation)| *generation)
+    }
+
+    /// The pinned revision of a config, if it is one that this restart was about to set.
+    #[must_use]
+    pub fn due_pin(&self, config: &str, restart: &RestartStatus) -> Option<i64> {
+        self.pin(config)
+            .filter(|pin| *pin > restart.revision && Some(*pin) <= restart.due)
+    }
+
+    /// Whether this is a version of the workload's template, and not older than `since`.
+    #[must_use]
+    pub fn is_version_of(&self, workload: &Self, since: Option<Timestamp>) -> bool {
+        self.created_at >= since && self.owner.as_ref() == Some(&workload.uid)
     }
 
     fn configs(&self) -> impl Iterator<Item = &String> {
@@ -276,6 +289,11 @@ impl Store {
 }
 
 impl Inner {
+    pub(super) fn templates_in(&self, namespace: &str) -> impl Iterator<Item = &Template> {
+        let known = self.workloads.namespaces.get(namespace);
+        known.into_iter().flat_map(|known| known.templates.values())
+    }
+
     /// The configs that restart a workload.
     fn restarters_of(&self, kind: TemplateKind, object: &Key) -> Vec<Key> {
         let restarters = self

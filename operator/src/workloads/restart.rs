@@ -4,13 +4,15 @@ use std::{collections::BTreeMap, time::Duration};
 
 use kube::{
     ResourceExt,
-    api::{GetParams, Patch, PatchParams},
+    api::{GetParams, ListParams, Patch, PatchParams},
     core::Request,
 };
-use quorate_crds::{DistributedConfig, RestartState, RolloutControl, WorkloadRef, names};
+use quorate_crds::{
+    DistributedConfig, RestartState, RolloutControl, WorkloadKind, WorkloadRef, names,
+};
 use serde_json::{Value, json};
 
-use super::{api, record};
+use super::{api, record, template::parse};
 use crate::{
     Key, Operator,
     api::{ApiError, call, found},
@@ -153,10 +155,17 @@ impl Restarter<'_> {
     /// Begins the due restarts of all configs by one write, unless the workload has changed.
     async fn restart(&self, workload: &WorkloadRef, template: &Template) -> Result<(), ApiError> {
         let (store, key) = (&self.operator.store, Key::of(self.config));
-        let due = store.due_restarts(&key.namespace, template);
-        if !due.contains_key(&key.name) {
+        let due = || {
+            Some(store.due_restarts(&key.namespace, template))
+                .filter(|due| due.contains_key(&key.name))
+        };
+        if due().is_none() {
             return Ok(());
         }
+        self.list_versions(workload, template).await?;
+        let Some(due) = due() else {
+            return Ok(());
+        };
         let annotations: BTreeMap<_, _> = due
             .into_values()
             .flatten()
@@ -176,6 +185,30 @@ impl Restarter<'_> {
                 });
             }),
         }
+    }
+
+    /// Records the versions of a workload's template, by quorum. After a restart and its undo, the
+    /// workload looks untouched. Only a version shows the difference, and its watch may lag.
+    async fn list_versions(
+        &self,
+        workload: &WorkloadRef,
+        template: &Template,
+    ) -> Result<(), ApiError> {
+        let kind = match workload.kind {
+            WorkloadKind::Deployment | WorkloadKind::Rollout => TemplateKind::ReplicaSet,
+            WorkloadKind::StatefulSet | WorkloadKind::DaemonSet => TemplateKind::ControllerRevision,
+        };
+        let (operator, all) = (self.operator, ListParams::default());
+        let versions = api(operator, self.config.metadata.namespace.as_deref(), kind);
+        let listed = quorate_client::list(&versions, &all, |raw| {
+            if parse(kind, raw.json()).is_some_and(|version| version.is_version_of(template, None))
+            {
+                record(operator, kind, &raw);
+            }
+        });
+        call(|| format!("list the versions of {workload}"), listed)
+            .await
+            .map(drop)
     }
 
     /// Patches a workload, or reads it by quorum, and records the response.

@@ -244,6 +244,27 @@ async fn an_undo_stays_until_the_content_changes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_undo_stays_while_replica_sets_lag() {
+    let shop = Shop::with_deployments(&["one"]);
+    shop.choose(pinning(1));
+    shop.api.inject_faults(|call| match call.name.as_str() {
+        "watch replicasets" => Some(Fault::Stalled),
+        "patch one" => Some(Fault::Lost),
+        _ => None,
+    });
+    let _operator = shop.restarter().await;
+    shop.settle(2).await;
+    assert_eq!(shop.restarts("web"), "one Pending 2");
+    shop.replica_set(2);
+    shop.choose(pinning(1));
+    pass(900).await;
+    assert_eq!(
+        (shop.restarts("web"), shop.api.calls("patch one")),
+        ("one Held 1".into(), 1)
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_restart_waits_for_what_it_depends_on() {
     for call in ["put out", "post secrets", "put web", "patch one"] {
         let shop = Shop::with_deployments(&["one"]);

@@ -17,23 +17,9 @@ fn simulate(arguments: &str) -> String {
     run(env!("CARGO_BIN_EXE_simulator"), arguments)
 }
 
-/// An open fault of docs/reliability.md: `Published` for a generation with invalid layers.
-const KNOWN_VIOLATIONS: [&str; 2] = [
-    "seed 35 (rollouts) violates true-status",
-    "seed 320 (rollouts) violates true-status",
-];
-
 #[test]
-fn the_first_seeds_show_only_the_known_fault() {
-    let mut simulator = Command::new(env!("CARGO_BIN_EXE_simulator"));
-    let output = simulator.arg("--seeds=350").output().unwrap();
-    let summary = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    let violations: Vec<&str> = summary
-        .lines()
-        .filter(|line| line.contains(" violates "))
-        .filter_map(|line| line.split(':').next())
-        .collect();
-    assert_eq!(violations, KNOWN_VIOLATIONS, "{summary}");
+fn the_first_seeds_keep_all_promises() {
+    let summary = simulate("--seeds=500");
     // A simulation in which nothing happens keeps all promises too.
     for happened in [
         "switches of files",
