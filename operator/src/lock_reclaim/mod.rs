@@ -4,10 +4,13 @@
 //! in namespaces with such claims, and are not cached: an event that proves the end of a process
 //! releases its claims, and every other event is dropped.
 //!
+//! Also removes holders that have long been silent, for clients that never wait a whole TTL.
+//!
 //! Calls the API server.
 
 mod allowance;
 mod pod_reads;
+mod silence;
 mod termination;
 
 use std::{
@@ -32,10 +35,10 @@ use quorate_telemetry::Category;
 use tokio::{
     sync::mpsc,
     task::JoinSet,
-    time::{MissedTickBehavior, interval},
+    time::{Instant, MissedTickBehavior, interval},
 };
 
-use self::allowance::Allowance;
+use self::{allowance::Allowance, silence::Silence};
 use crate::{
     Key, NamespaceLimit, Operator,
     api::{call, found, in_scope, scopes},
@@ -51,6 +54,9 @@ const LONGEST_DELAY: Duration = Duration::from_secs(15);
 /// The interval at which the pods of new claims are looked up. A claim that comes and goes in
 /// between costs no call.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The interval at which silent holders are removed.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The claims of a namespace that are released at the same time.
 static RELEASES: NamespaceLimit<16> = NamespaceLimit::new();
@@ -90,6 +96,7 @@ pub async fn run(client: &Client, operator: &Arc<Operator>) {
         session,
         allowance: Allowance::default(),
         claims: BTreeMap::new(),
+        silence: Silence::default(),
         watches: HashMap::new(),
         reads: PodReads::new(client.clone(), pod_events.clone()),
         pod_events,
@@ -97,6 +104,8 @@ pub async fn run(client: &Client, operator: &Arc<Operator>) {
     };
     let (mut lookups, mut is_current) = (interval(LOOKUP_INTERVAL), true);
     lookups.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut sweeps = interval(SWEEP_INTERVAL);
+    sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             Some((scope, event)) = leases.next() => match event {
@@ -112,7 +121,7 @@ pub async fn run(client: &Client, operator: &Arc<Operator>) {
             },
             Some(pod) = pods.recv() => reclaimer.pod_changed(&pod),
             _ = lookups.tick(), if !is_current => is_current = reclaimer.look_up_pods(),
-            else => std::future::pending().await,
+            _ = sweeps.tick() => reclaimer.sweep(),
         }
     }
 }
@@ -124,6 +133,7 @@ struct LeaseReclaimer<'a> {
     allowance: Allowance,
     /// The claims that name their process, by Lease.
     claims: BTreeMap<Key, Vec<Claim>>,
+    silence: Silence,
     /// The watches on pods, by namespace.
     watches: HashMap<String, JoinSet<()>>,
     reads: PodReads,
@@ -151,14 +161,16 @@ impl LeaseReclaimer<'_> {
         for key in &gone {
             self.allowance.release(key);
             self.claims.remove(key);
+            self.silence.forget(key);
         }
     }
 
     fn lease_changed(&mut self, lease: &Lease) {
         let key = Key::of(lease);
         let Ok(state) = LockState::from_object(lease) else {
-            return;
+            return self.silence.forget(&key);
         };
+        self.silence.observe(&key, &state, Instant::now());
         let claims = state
             .holders
             .into_iter()
@@ -236,16 +248,11 @@ impl LeaseReclaimer<'_> {
             })
             .collect();
         for (key, claim) in ended {
-            self.reclaim_in_background(&key, &claim, pod);
+            self.reclaim(&key, &claim, pod);
         }
     }
 
-    /// Releases a claim in a task of its own, so that one which hangs does not delay the others.
-    fn reclaim_in_background(&mut self, key: &Key, claim: &Claim, pod: &Pod) {
-        while self.reclaims.try_join_next().is_some() {}
-        let Some(place) = BACKLOG.try_take(&key.namespace, 1) else {
-            return;
-        };
+    fn reclaim(&mut self, key: &Key, claim: &Claim, pod: &Pod) {
         let node = pod
             .spec
             .as_ref()
@@ -259,10 +266,48 @@ impl LeaseReclaimer<'_> {
             node,
         };
         let operator = Arc::clone(self.operator);
+        self.in_background(key, || async move {
+            ended.release_with_retries(&operator).await
+        });
+    }
+
+    fn sweep(&mut self) {
+        for (key, heartbeats) in self.silence.take_due(Instant::now()) {
+            let (operator, session) = (Arc::clone(self.operator), self.session.clone());
+            let leases = KubeNamespace::new(self.client.clone(), &key.namespace);
+            self.in_background(&key.clone(), || async move {
+                let removed = async {
+                    let lock = Lock::on_lease(&leases, &key.name, session, DEFAULT_TTL)?;
+                    for heartbeat in &heartbeats {
+                        // The watch may lag, so a holder stays if it has another heartbeat by now.
+                        if lock.steal(heartbeat).await? {
+                            operator.metrics.locks_reclaimed.inc();
+                            tracing::info!(lock = %key, ?heartbeat, "removed an expired holder");
+                        }
+                    }
+                    Ok::<_, LockError>(())
+                };
+                if let Err(error) = removed.await {
+                    tracing::warn!(lock = %key, %error, "an expired holder stays for now");
+                }
+            });
+        }
+    }
+
+    /// Changes a lock in a task of its own, so that one which hangs does not delay the others.
+    fn in_background<F>(&mut self, lock: &Key, change: impl FnOnce() -> F + Send + 'static)
+    where
+        F: Future<Output = ()> + Send,
+    {
+        while self.reclaims.try_join_next().is_some() {}
+        let namespace = lock.namespace.clone();
+        let Some(place) = BACKLOG.try_take(&namespace, 1) else {
+            return;
+        };
         self.reclaims.spawn(async move {
-            let _permits = (place, RELEASES.take(&ended.lock.namespace).await);
-            // Boxed so that a claim that waits is small.
-            Box::pin(ended.release_with_retries(&operator)).await;
+            let _permits = (place, RELEASES.take(&namespace).await);
+            // Boxed so that a change that waits is small.
+            Box::pin(change()).await;
         });
     }
 }

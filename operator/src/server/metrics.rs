@@ -46,7 +46,7 @@ pub struct Metrics {
     pub inventory: Gauges,
     /// Notified at each scrape.
     pub scraped: Notify,
-    /// The claims on locks that were released because their process had ended.
+    /// The claims on locks that were released because their process had ended or was silent.
     pub locks_reclaimed: Counter,
     /// 1 if this replica is the leader.
     pub leader: Gauge,

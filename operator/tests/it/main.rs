@@ -11,6 +11,7 @@ mod outputs;
 mod pods;
 mod restart;
 mod rollout_simulation;
+mod silent_holders;
 mod stale_views;
 mod support;
 mod tenants;
