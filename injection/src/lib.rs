@@ -91,6 +91,20 @@ pub fn warning(pod: &Value, parameters: &Parameters) -> Option<InjectionProblem>
     files::warning(&Request::of(pod, parameters).ok()?)
 }
 
+/// Returns the names of the containers from which injection takes the pod's token.
+#[must_use]
+pub fn denied_the_token(pod: &Value, parameters: &Parameters) -> Vec<String> {
+    let Ok(request) = Request::of(pod, parameters) else {
+        return Vec::new();
+    };
+    let places = files::denied_the_token(&request)
+        .into_iter()
+        .map(|container| container.place);
+    places
+        .filter_map(|(list, index)| Some(pod["spec"][list][index]["name"].as_str()?.to_owned()))
+        .collect()
+}
+
 #[cfg(test)]
 mod tests {
     use std::{fs, path::Path};

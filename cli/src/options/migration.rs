@@ -45,6 +45,11 @@ pub struct AdoptArgs {
     #[arg(long)]
     pub plain: bool,
 
+    /// Accept that containers without the files lose the pod's service account token, with which
+    /// they could read the files from the API server.
+    #[arg(long, conflicts_with = "plain")]
+    pub hide_token: bool,
+
     /// Change the workload, which replaces its pods, instead of printing the change.
     #[arg(long)]
     pub apply: bool,

@@ -58,12 +58,17 @@ async fn an_adopted_pod_has_the_same_directory() {
     import(&env, &example()).await;
     let (adopt, before) = ("adopt deployment/web --config web", template(&env));
     plugin(&env, adopt).says(0, "+    quorate.io/mount.web");
-    plugin(&env, &format!("{adopt} --apply --dry-run=server")).says(0, "hides the pod's token");
+    plugin(&env, &format!("{adopt} --apply")).says(3, "would lose the pod's token: logs");
+    plugin(
+        &env,
+        &format!("{adopt} --apply --hide-token --dry-run=server"),
+    )
+    .says(0, "hides the pod's token");
     assert_eq!(
         (template(&env), &env.get("dcfg", "web")["spec"]["access"]),
         (before, &Value::Null)
     );
-    plugin(&env, &format!("{adopt} --apply")).says(0, "adopted");
+    plugin(&env, &format!("{adopt} --apply --hide-token")).says(0, "adopted");
     assert_eq!(
         env.get("dcfg", "web")["spec"]["access"]["serviceAccounts"],
         json!(["default"])
@@ -132,7 +137,11 @@ async fn each_kind_of_workload_is_adopted() {
             json!({"apiVersion": version, "kind": kind, "metadata": {"name": "web"}, "spec": spec});
         env.apply(&object.to_string());
         let kind = kind.to_lowercase();
-        plugin(&env, &format!("adopt {kind}/web --config web --apply")).ok();
+        plugin(
+            &env,
+            &format!("adopt {kind}/web --config web --apply --hide-token"),
+        )
+        .ok();
         let spec = kubectl(&env, &format!("get {kind}/web -o jsonpath={{.spec}}")).ok();
         assert!(
             spec.contains("mount.web") && !spec.contains("configMap"),

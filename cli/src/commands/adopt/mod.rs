@@ -7,7 +7,7 @@ use kube::{
     api::{ApiResource, DynamicObject, GroupVersionKind, PostParams},
 };
 use quorate_crds::{DistributedConfig, head::Bundle, names};
-use quorate_injection::{Parameters, warning};
+use quorate_injection::{Parameters, denied_the_token, warning};
 use quorate_resolve::{SourceKind, SourceRef, to_yaml};
 use serde_json::{Value, json};
 
@@ -26,7 +26,7 @@ use crate::{
 /// Runs the command.
 ///
 /// # Errors
-/// Fails, before any change, when a container would lose a file.
+/// Fails, before any change, when a container would lose a file, or its token without consent.
 pub async fn run(cluster: &Cluster, printer: Printer, options: &AdoptArgs) -> Result {
     let Workload { kind, name } = &options.workload;
     let what = format!("{}/{name}", kind.resource);
@@ -94,6 +94,9 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &AdoptArgs) -> Re
         .await
     };
     if !options.plain {
+        if !options.hide_token {
+            keeps_tokens(&what, &before, &pod)?;
+        }
         if !installation::injects(cluster, &pod).await? {
             return Err(CliError::failed(format!(
                 "the pods of {what} would get no sidecar, and so no files: set the chart's injection.mode, or use --plain"
@@ -108,6 +111,20 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &AdoptArgs) -> Re
     }
     printer.print(&update(false).await?, |_| format!("{what} adopted\n"))?;
     Ok(Exit::Ok)
+}
+
+/// Fails if a container that has the pod's token today would lose it.
+fn keeps_tokens(what: &str, before: &Value, after: &Value) -> Result<()> {
+    let [before, mut after] =
+        [before, after].map(|pod| denied_the_token(pod, &Parameters::default()));
+    after.retain(|container| !before.contains(container));
+    if after.is_empty() {
+        return Ok(());
+    }
+    Err(CliError::failed(format!(
+        "{what} is unchanged, since these containers would lose the pod's token: {}. If they do not call the API server, add --hide-token",
+        after.join(", ")
+    )))
 }
 
 /// Adds the volumes that a `StatefulSet` gives to each pod of its template.
