@@ -186,11 +186,13 @@ fn names(request: &Request<'_>) -> Option<InjectionProblem> {
         .iter()
         .any(|container| container["name"] == super::request::SIDECAR)
         || request.volumes().iter().any(|volume| {
-            volume["name"] == "quorate" && !has_placeholder || volume["name"] == "quorate-token"
+            volume["name"] == "quorate" && !has_placeholder
+                || volume["name"] == "quorate-token"
+                || volume["name"] == "quorate-no-token"
         });
     (!request.is_injected() && is_taken).then(|| {
         InjectionProblem::of_spec(
-            "the names quorate-sidecar (of a container), quorate and quorate-token (of volumes) are those of injection: \
+            "the names quorate-sidecar (of a container), quorate, quorate-token and quorate-no-token (of volumes) are those of injection: \
              use others",
         )
     })

@@ -12,4 +12,4 @@ spec:
   - {name: quorate, emptyDir: {}}
 ---
 rejected:
-- 'the names quorate-sidecar (of a container), quorate and quorate-token (of volumes) are those of injection: use others'
+- 'the names quorate-sidecar (of a container), quorate, quorate-token and quorate-no-token (of volumes) are those of injection: use others'

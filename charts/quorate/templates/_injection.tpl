@@ -76,8 +76,8 @@
     'quorate.io/api must be unix, or 127.0.0.1 and a port from 1024 to 65535 other than quorate.io/port, such as 127.0.0.1:8082' : '',
 
     !variables.isInjected && (object.spec.containers.exists(container, container.name == 'quorate-sidecar')
-    || variables.volumes.exists(volume, volume.name == 'quorate-token' || volume.name == 'quorate' && !variables.hasPlaceholder)) ?
-    'the names quorate-sidecar (of a container), quorate and quorate-token (of volumes) are those of injection: use others' : ''
+    || variables.volumes.exists(volume, volume.name in ['quorate-token', 'quorate-no-token'] || volume.name == 'quorate' && !variables.hasPlaceholder)) ?
+    'the names quorate-sidecar (of a container), quorate, quorate-token and quorate-no-token (of volumes) are those of injection: use others' : ''
     ].filter(problem, problem != '')
     + variables.fileProblems + variables.hookProblems + variables.platformProblems
 {{- end }}
