@@ -35,8 +35,10 @@ FOR_FEW := for script in tests/{readers,openapi,elect,watchers,dashboard}/build.
 TOGETHER := tests/together.sh
 # These packages have no tests, and what they run is built for them separately.
 UNTESTED := --exclude quorate-demo --exclude quorate-bench
-# The measured programs, and those that measure.
-MEASURED := -p quorate-operator -p quorate-sidecar -p quorate-cli -p quorate-bench -p quorate-harness --bins
+# Builds the measured programs, linked as in a release, and the one that measures.
+BUILD_MEASURED := QUORATE_LINK=static RUSTC_WRAPPER="$(CURDIR)/tests/cluster/static-rustc.sh" \
+  $(CARGO) build --release --workspace --bin quorate-operator --bin quorate-sidecar \
+  --bin kubectl-quorate --bin bench
 
 .PHONY: help tools restored demo demo-stop test test-pure test-cluster test-node readers images bench \
   bench-resolve scale soak repeat chart-check manifest crds cluster lint docs book deny \
@@ -121,12 +123,12 @@ release-dry-run: tools restored ## builds a release in target/dist/files, and in
 	@PROFILE=$(PROFILE) release/dry-run.sh
 
 bench: tools restored $(if $(PART)$(RIVALS),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: propagation, memory, sidecar-memory, rollout, scale, pods or pod-start (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); RIVALS=1 measures other systems beside Quorate instead; BESIDE=FOLDER also measures the programs of another build
-	@$(TOGETHER) '$(KUBE) && $(NODE)' '$(CARGO) build --release $(MEASURED)'
+	@$(TOGETHER) '$(KUBE) && $(NODE)' '$(BUILD_MEASURED)'
 	@ulimit -Sn hard; BESIDE=$(BESIDE) target/release/bench $(if $(RIVALS),rivals,$(PART))
 	@tests/figures.py report
 
 scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs, with pictures in target/bench; PART= selects one: sidecars, configs, hot or one-namespace; SIZES=100,1000, SAMPLES= and REST=0 shorten it
-	@$(TOGETHER) '$(KUBE)' '$(CARGO) build --release $(MEASURED)'
+	@$(TOGETHER) '$(KUBE)' '$(BUILD_MEASURED)'
 	@ulimit -Sn hard; target/release/bench $(if $(PART),scale-$(PART),growth)
 
 bench-resolve: ## measures resolving 10, 1,000 and 100,000 keys
@@ -135,10 +137,8 @@ bench-resolve: ## measures resolving 10, 1,000 and 100,000 keys
 soak: $(if $(PART),soak-$(PART),build-test) ## runs property tests and tests with faults a hundred times as long; QUORATE_SEED= repeats a run; PART=tenant runs a hostile tenant beside a good one instead, for QUORATE_SOAK=600 seconds
 	@$(if $(PART),:,tests/soak.sh)
 
-# The chart sets this for the operator.
-soak-tenant: export MALLOC_ARENA_MAX := 1
 soak-tenant: tools restored
-	@$(TOGETHER) '$(KUBE) && $(HELM_PROGRAM)' '$(CARGO) build --release $(MEASURED)'
+	@$(TOGETHER) '$(KUBE) && $(HELM_PROGRAM)' '$(BUILD_MEASURED)'
 	@QUORATE_SEED=$${QUORATE_SEED:-$$RANDOM} target/release/bench tenant
 
 .PHONY: build-faults faults faults-check hygiene

@@ -2,6 +2,7 @@
 //! memory afterwards.
 
 use std::{
+    fmt::Debug,
     fs,
     path::{Path, PathBuf},
     time::Duration,
@@ -11,12 +12,13 @@ use anyhow::{Context, Result};
 use futures::{StreamExt, TryStreamExt};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{
-    Api, Client, ResourceExt,
+    Api, Client, Resource, ResourceExt,
     api::{PostParams, WatchEvent, WatchParams},
     runtime::{WatchStreamExt, watcher},
 };
 use quorate_crds::DistributedConfig;
 use quorate_harness::{files::changes, process::Process, programs, wait::wait_for};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::{
     sync::mpsc,
@@ -149,6 +151,10 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
     })
     .await?;
 
+    configs
+        .create(&PostParams::default(), &suspended(config("raw", 0)?))
+        .await?;
+    let mut raw_config_seen = seen(&configs, "raw").await?;
     let mut raw_seen = seen(&secrets, "raw").await?;
     let mut relay_seen = seen(&secrets, "relay-out").await?;
     let mut mirror_changes = changes(&mirrored)?;
@@ -158,6 +164,7 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
         "quorate-configmap",
         "quorate-secret",
         "raw-watch",
+        "raw-watch-config",
         "relay",
         "plain-mirror",
     ]
@@ -184,6 +191,7 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
                     )
                     .await
                 }
+                "raw-watch-config" => raw_config(&configs, &mut raw_config_seen, sample).await,
                 "relay" => {
                     let new = secret("relay-in", sample);
                     timed(
@@ -263,6 +271,36 @@ async fn mean(address: &str, metric: &str) -> Result<f64> {
     mean.with_context(|| format!("no {metric} in {address}/metrics"))
 }
 
+fn suspended(mut config: DistributedConfig) -> DistributedConfig {
+    config.spec.suspend = true;
+    config
+}
+
+/// Measures the first hop alone. The API server takes longer for a config than for a Secret, since
+/// it checks the schema and the rules.
+async fn raw_config(
+    configs: &Api<DistributedConfig>,
+    seen: &mut mpsc::Receiver<(Instant, DistributedConfig)>,
+    sample: usize,
+) -> Result<f64> {
+    let mut new = suspended(config("raw", sample)?);
+    new.metadata = configs.get("raw").await?.metadata;
+    sleep(PAUSE).await;
+    let arrived = async {
+        loop {
+            let (at, config) = seen.recv().await.context("the watch ended")?;
+            if config.metadata.generation > new.metadata.generation {
+                return Ok(at);
+            }
+        }
+    };
+    timed(
+        configs.replace("raw", &PostParams::default(), &new),
+        arrived,
+    )
+    .await
+}
+
 async fn secret_seen(
     seen: &mut mpsc::Receiver<(Instant, Secret)>,
     sample: usize,
@@ -280,20 +318,19 @@ async fn secret_seen(
     }
 }
 
-/// Watches one Secret.
-async fn seen(secrets: &Api<Secret>, name: &str) -> Result<mpsc::Receiver<(Instant, Secret)>> {
-    let version = secrets
-        .get(name)
-        .await?
-        .resource_version()
-        .unwrap_or_default();
+/// Watches one object.
+async fn seen<K>(api: &Api<K>, name: &str) -> Result<mpsc::Receiver<(Instant, K)>>
+where
+    K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
+{
+    let version = api.get(name).await?.resource_version().unwrap_or_default();
     let params = WatchParams::default().fields(&format!("metadata.name={name}"));
-    let mut events = secrets.watch(&params, &version).await?.boxed();
+    let mut events = api.watch(&params, &version).await?.boxed();
     let (sender, receiver) = mpsc::channel(16);
     tokio::spawn(async move {
         while let Some(Ok(event)) = events.next().await {
-            if let WatchEvent::Modified(secret) = event
-                && sender.send((Instant::now(), secret)).await.is_err()
+            if let WatchEvent::Modified(object) = event
+                && sender.send((Instant::now(), object)).await.is_err()
             {
                 return;
             }

@@ -3,10 +3,16 @@
 //!
 //! The abuse also slows down the API server, which the tenants share and Quorate cannot protect. So
 //! each change is followed by the same two writes and two watch events without Quorate: the floor.
+//! With `API_SERVERS=2`, the abuse enters through a second API server of the same etcd.
 
 mod abuse;
 
-use std::{fs, path::PathBuf, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, stream::BoxStream};
@@ -19,7 +25,7 @@ use kube::{
 use quorate_crds::DistributedConfig;
 use quorate_harness::{
     Cluster,
-    cluster::{client, root},
+    cluster::{Options, client, root},
     files, helm, images,
     programs::{self, Program},
     soak::Soak,
@@ -27,7 +33,7 @@ use quorate_harness::{
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{objects, results::percentile, volume};
+use crate::{objects, results::percentile, settings, volume};
 
 /// The default length of the abuse. `QUORATE_SOAK` sets another.
 const SECONDS: u64 = 600;
@@ -39,7 +45,15 @@ const FLOOR: &str = "floor";
 
 pub async fn run() -> Result<()> {
     println!("profile: {}", images::own_profile());
-    let cluster = Cluster::start().await?;
+    let api_servers = settings::number("API_SERVERS", 1)?.clamp(1, 2);
+    let cluster = Cluster::with(Options {
+        api_servers,
+        ..Options::default()
+    })
+    .await?;
+    if let Some(second) = cluster.api_servers.get(1) {
+        run_when_idle(second.pid())?;
+    }
     cluster.install_crds().await?;
     helm::give_operator_rights(&cluster, &[])?;
     let operator = start_operator(&cluster).await?;
@@ -65,7 +79,7 @@ pub async fn run() -> Result<()> {
             .await?,
     );
 
-    let tenant = abuse::Tenant::new(client(&abuse::kubeconfig(&cluster)?).await?);
+    let hostile = abuse::kubeconfig(&cluster)?;
     let ports = [
         (operator.address.clone(), "/livez"),
         (sidecar.address.clone(), "/livez"),
@@ -73,13 +87,16 @@ pub async fn run() -> Result<()> {
     ];
     // Tasks of their own, so that they do not delay the clock of the measurement.
     let mut floods = tokio::spawn(abuse::flood_ports(ports));
-    let writes = tokio::spawn(async move { tenant.write_during(&Soak::start(SECONDS)).await });
+    let writes = std::thread::spawn(move || abuse_from(&hostile));
     let disturbed = tokio::select! {
         measured = neighbour.measure(|samples| samples == 0 || !writes.is_finished()) => measured?,
         failed = &mut floods => match failed?? {},
     };
     floods.abort();
-    writes.await??;
+    writes
+        .join()
+        .ok()
+        .context("the hostile tenant has panicked")??;
     println!("beside the abuse:");
     let [abused, abused_floor] = report(disturbed);
 
@@ -99,6 +116,26 @@ pub async fn run() -> Result<()> {
     );
     ensure!(ratio <= 2.0, "the changes took more than twice as long");
     Ok(())
+}
+
+/// Leaves a process only the CPU time that others do not want, as if it had another machine.
+fn run_when_idle(pid: u32) -> Result<()> {
+    let arguments = ["--idle", "--all-tasks", "--pid", "0", &pid.to_string()];
+    let status = Command::new("chrt")
+        .args(arguments)
+        .status()
+        .context("chrt")?;
+    ensure!(status.success(), "chrt has failed");
+    Ok(())
+}
+
+/// Runs the hostile tenant on this thread. Building its objects is no work of the cluster.
+#[tokio::main(flavor = "current_thread")]
+async fn abuse_from(kubeconfig: &Path) -> Result<()> {
+    // On Linux, each thread has its own priority.
+    rustix::process::setpriority_process(None, 19)?;
+    let tenant = abuse::Tenant::new(client(kubeconfig).await?);
+    tenant.write_during(&Soak::start(SECONDS)).await
 }
 
 async fn start_operator(cluster: &Cluster) -> Result<Program> {

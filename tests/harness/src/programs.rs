@@ -80,11 +80,15 @@ pub async fn start(
     let _ = std::fs::remove_file(log);
     let mut args: Vec<String> = arguments.iter().map(|arg| (*arg).to_owned()).collect();
     args.push("--listen=127.0.0.1:0".into());
-    let environment = [
+    let mut environment = vec![
         ("KUBECONFIG", kubeconfig.display().to_string()),
         // The gates and clusters of tests are on this machine.
         ("QUORATE_ALLOWED_DESTINATIONS", "127.0.0.1".to_owned()),
     ];
+    if program.ends_with("quorate-operator") {
+        // As in the chart.
+        environment.push(("MALLOC_ARENA_MAX", "1".to_owned()));
+    }
     let mut process = Process::start(program, &args, &environment, log)?;
     let address = wait_for(&format!("{} to listen", program.display()), || {
         // In this order, so that the output of an ended program is complete.
