@@ -16,8 +16,8 @@ crds:
   # Makes the CustomResourceDefinitions part of the release. Only one release in a cluster may have
   # them.
   install: true
-  # Keeps them when the release is uninstalled. Deleting them deletes all DistributedConfigs, so
-  # that new pods find no files.
+  # Keeps the CRDs when the release is uninstalled. Deleting them deletes all configs, counters and
+  # queues, and new pods find no files.
   keep: true
 
 # The operator's Deployment: from here to extraVolumeMounts.
@@ -84,9 +84,9 @@ operator:
     # Lease duration: how long standbys wait before they replace an unreachable leader. A leader
     # that shuts down is replaced at once.
     leaseDuration: 15s
-  # Where gates and the members of ClusterQuorums may be: host names, "*.DOMAIN", IP addresses,
-  # CIDRs, or "*". Loopback, link-local and cloud metadata addresses are only allowed by an address
-  # or CIDR within their range.
+  # Allowed destinations of gates and of the members of ClusterQuorums: host names, "*.DOMAIN", IP
+  # addresses, CIDRs, or "*". Loopback, link-local and cloud metadata addresses are only allowed by
+  # an address or CIDR within their range.
   allowedDestinations: ["*"]
   # Shows the value of each Prometheus gate in the config's status and events.
   revealGateValues: false
@@ -121,7 +121,7 @@ sidecar:
     limits: {memory: 64Mi}
 
 serviceAccount:
-  # Creates the operator's service account. Without it, `name` must exist.
+  # Creates the operator's service account. If false, the account in `name` must exist.
   create: true
   # The operator's name by default.
   name: ""
@@ -141,7 +141,8 @@ rbac:
 
 # Locks, counters and queues: docs/coordination.md.
 coordination:
-  # Creates their roles, and lets the operator clean up queues and release the locks of ended pods.
+  # Creates the roles for locks, counters and queues, and lets the operator clean up queues and
+  # release the locks of ended pods.
   enabled: true
   # Adds their rights to the roles edit and admin.
   aggregateToEdit: false
@@ -279,7 +280,7 @@ policies:
     # `resume` on that config.
     enabled: true
   fencing:
-    # The annotation quorate.io/fencing-token can neither fall nor be removed.
+    # The annotation quorate.io/fencing-token can neither decrease nor be removed.
     enabled: true
     # Kinds that this policy applies to. It evaluates every update of them.
     resources:

@@ -23,7 +23,7 @@ pub const MAX_ACCEPTOR_VALUE: usize = 256 * 1024;
     category = "quorate",
     namespaced,
     derive = "PartialEq",
-    doc = "Acceptor is one cluster's vote in a register that a majority of clusters decides by CASPaxos. It is created once, with the register or when its cluster becomes a member. A lost acceptor is never replaced: the other members continue without it.",
+    doc = "Acceptor is one cluster's vote in a register that a majority of clusters decides by CASPaxos. It is created once, with the register or when its cluster becomes a member. A lost acceptor is not replaced automatically: the other members continue without it until `kubectl quorate clusterquorum members change`.",
     printcolumn = r#"{"name":"Epoch","type":"integer","description":"The epoch of the register's members; 0 before the acceptor joins.","jsonPath":".spec.epoch"}"#,
     printcolumn = r#"{"name":"Promised","type":"integer","description":"The round of the lowest ballot that it still accepts.","jsonPath":".spec.promised.round"}"#,
     printcolumn = r#"{"name":"Accepted","type":"integer","description":"The round in which the value was accepted.","jsonPath":".spec.accepted.ballot.round"}"#,
@@ -55,8 +55,9 @@ pub struct AcceptorSpec {
     #[schemars(length(max = 15))]
     pub members: BTreeMap<String, AcceptorUid>,
 
-    /// The uids of the acceptors that the register was created with, by cluster name. They tell it
-    /// from other registers of the same name. In epoch 0, they reserve this acceptor for it.
+    /// The uids of the acceptors that the register was created with, by cluster name. They
+    /// distinguish the register from other registers of the same name. In epoch 0, they reserve
+    /// this acceptor for it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(length(max = 15))]
     pub first_members: BTreeMap<String, AcceptorUid>,

@@ -77,7 +77,7 @@ pub struct KubeconfigRef {
     #[schemars(length(min = 1, max = 253), regex(pattern = crate::names::NAME_PATTERN))]
     pub name: String,
 
-    /// The key in the Secret.
+    /// The key in the Secret; `kubeconfig` by default.
     #[serde(default = "kubeconfig")]
     #[schemars(length(min = 1, max = 253))]
     pub key: String,

@@ -92,7 +92,8 @@ pub struct DistributedConfigSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub head_template: Option<crate::HeadTemplate>,
 
-    /// How many published revisions are kept for rollbacks, including the current one.
+    /// How many published revisions are kept for rollbacks, including the current one; 10 by
+    /// default.
     #[serde(default = "ten")]
     #[schemars(range(min = 1, max = 100))]
     pub revision_history_limit: i32,
@@ -306,7 +307,7 @@ pub enum KeyStyle {
     Literal,
 }
 
-/// The programs that read a file of the format Env, as they do not agree on quotes. Dotenv (the
+/// The quoting style of a file of the format Env. Dotenv (the
 /// default): KEY='value', which shells, dotenv libraries, Node.js, Compose and kubelet read alike;
 /// a value that one of them cannot read is an error. Shell: any value, for shells only. Docker:
 /// KEY=value without line breaks, for docker run --env-file.

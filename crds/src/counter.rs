@@ -44,7 +44,7 @@ pub const MAX_BUCKET_KEYS: usize = 64;
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DistributedCounterSpec {
-    /// The value before the first operation. It cannot be changed.
+    /// The value before the first operation; 0 by default. It cannot be changed.
     #[serde(default)]
     pub initial: i64,
 
@@ -87,8 +87,8 @@ pub struct DistributedCounterStatus {
     #[schemars(extend("maxProperties" = MAX_COUNTER_KEYS, "x-kubernetes-map-type" = "atomic"))]
     pub keys: BTreeMap<String, CounterKey>,
 
-    /// How often keys were moved to CounterKeyBuckets. A writer reads a bucket again after each
-    /// move.
+    /// How many times keys were moved to CounterKeyBuckets. A writer reads a bucket again after
+    /// each move.
     #[serde(default)]
     #[schemars(range(min = 0))]
     #[x_kube(validation = Rule::new("self >= oldSelf").message("status.keyMoves never falls"))]

@@ -83,7 +83,8 @@ impl HeadMetadata {
         }
     }
 
-    /// Labels and annotations, with a record of both. It tells them from those that webhooks add.
+    /// Labels and annotations, with a record of both. The record distinguishes them from those that
+    /// webhooks add.
     fn entries(&self) -> [BTreeMap<String, String>; 2] {
         let [labels, mut annotations] =
             [&self.labels, &self.annotations].map(|map| map.clone().unwrap_or_default());

@@ -90,7 +90,8 @@ pub struct OutputStatus {
     /// A hash of the paths and keys that were last written to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mapping: Option<String>,
-    /// The generation of the config that last changed these. Workloads restart for it.
+    /// The generation of the config that last changed the output's paths or keys. Such a change
+    /// restarts workloads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remapped: Option<i64>,
     /// Why the object is not as the spec says.

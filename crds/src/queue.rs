@@ -48,31 +48,31 @@ pub const MAX_VISIBILITY_SECONDS: i64 = 43_200;
 )]
 pub struct DistributedQueueSpec {
     /// How long a delivered message is hidden from other consumers, unless its consumer requests
-    /// another time. From 1s to 12h.
+    /// another timeout. From 1s to 12h; 30s by default.
     #[serde(default = "thirty_seconds")]
     pub visibility_timeout: Span,
 
-    /// How often a message is delivered. After its last attempt expires or is released, it becomes
-    /// a dead letter.
+    /// The maximum number of deliveries of a message; 5 by default. After its last attempt expires
+    /// or is released, it becomes a dead letter.
     #[serde(default = "five")]
     #[schemars(with = "i32", range(min = 1, max = 1000))]
     pub max_attempts: u32,
 
-    /// The maximum number of messages that are ready or claimed. A full queue rejects more. The
-    /// limit is soft: concurrent senders may exceed it.
+    /// The maximum number of messages that are ready or claimed; 1000 by default. A full queue
+    /// rejects more. The limit is soft: concurrent senders may exceed it.
     #[serde(default = "one_thousand")]
     #[schemars(with = "i32", range(min = 1, max = 10_000))]
     pub max_length: u32,
 
-    /// The maximum size of all stored messages, including dead letters and acknowledged messages
-    /// that are still kept. A message counts as its payload in JSON and 2 KiB. From 1 MiB to 1 GiB;
-    /// the default is 128 MiB.
+    /// The maximum size of all stored messages in bytes, including dead letters and acknowledged
+    /// messages that are still kept. A message counts as its payload in JSON plus 2 KiB. From 1 MiB
+    /// to 1 GiB; the default is 128 MiB.
     #[serde(default = "default_max_bytes")]
     #[schemars(range(min = 1_048_576, max = 1_073_741_824))]
     pub max_bytes: i64,
 
     /// How long an acknowledged message that has a name is kept, so that the name is not used
-    /// again. From 2m to 168h. Messages without a name are kept for two minutes.
+    /// again. From 2m to 168h; 1h by default. Messages without a name are kept for two minutes.
     #[serde(default = "one_hour")]
     pub keep_acknowledged: Span,
 
@@ -128,7 +128,7 @@ pub struct DistributedQueueStatus {
     #[schemars(range(min = 0))]
     pub sequence: i64,
 
-    /// The size of all messages that were ever assigned a number.
+    /// The size of all messages that were ever assigned a number, in bytes.
     #[serde(default)]
     #[schemars(range(min = 0))]
     pub sent_bytes: i64,
@@ -167,7 +167,7 @@ pub struct QueueCounts {
     #[schemars(range(min = 0))]
     pub acknowledged: i64,
 
-    /// The size of all these messages.
+    /// The size of all counted messages, in bytes.
     #[serde(default)]
     #[schemars(range(min = 0))]
     pub bytes: i64,
@@ -329,12 +329,12 @@ pub struct QueueItemStatus {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub out_of_turn: bool,
 
-    /// How long the message is hidden from other consumers after each heartbeat.
+    /// How long the message is hidden from other consumers after each heartbeat, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 43_200))]
     pub visibility_seconds: Option<i64>,
 
-    /// How often the current attempt was extended.
+    /// How many times the current attempt was extended.
     #[serde(default)]
     #[schemars(range(min = 0))]
     pub extensions: i64,

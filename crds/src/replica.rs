@@ -44,7 +44,7 @@ pub struct ConfigReplicaSpec {
     #[schemars(length(min = 1, max = 64))]
     pub pod_uid: String,
 
-    /// The node it runs on.
+    /// The pod's node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub node: Option<String>,
@@ -53,19 +53,22 @@ pub struct ConfigReplicaSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running_revision: Option<i64>,
 
-    /// The state of `revision` in this pod.
+    /// The state of `revision` in this pod. Staged: checked, a vote for it. Applied: the pod has
+    /// its files. Rejected: the pre-publish check rejected it. Stale: the pod cannot confirm, check
+    /// or write it. Orphaned: the published Secret is gone.
     pub state: ReplicaState,
 
     /// The revision that `state` refers to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
 
-    /// The hash of that revision's content (sha256:…).
+    /// The content hash of `revision` (sha256:…).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 80))]
     pub hash: Option<String>,
 
-    /// The uid of the Secret that the revision was read from: a candidate's, or the head's.
+    /// The uid of the Secret that the revision was read from: a candidate, or the published Secret
+    /// (head).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub proposal: Option<String>,

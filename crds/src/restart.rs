@@ -79,13 +79,14 @@ pub struct RestartStatus {
     pub workload: WorkloadRef,
     /// The workload's uid; empty if it is missing.
     pub uid: String,
-    /// The state of its restart.
+    /// The state of the workload's restart. Paused: the workload is paused, or updates only on
+    /// deletion. Failed: it was not available in time. Held: another writer changed its pin.
     pub state: RestartState,
     /// When this state began.
     pub since: MicroTime,
     /// The last revision that needs no further restart.
     pub revision: i64,
-    /// The hash of that revision's content.
+    /// The content hash of `revision`.
     pub hash: String,
     /// The newest later revision that a restart was due for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -134,10 +135,10 @@ pub struct PinStatus {
     pub template: String,
     /// The pinned revision.
     pub revision: i64,
-    /// How many pods it has, if it counts them.
+    /// The template's number of pods, if its object reports one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods: Option<i64>,
-    /// Whether the log lacks the revision, so that no pod of the template can start.
+    /// Whether the history lacks the revision, so that no pod of the template can start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub missing: bool,
 }

@@ -18,9 +18,9 @@ use crate::{IntOrPercent, Span, Step, field_path, names};
 #[x_kube(validation = Rule::new("!has(self.gates) || self.strategy == 'Canary' || has(self.bakeTime)").message("gates require strategy Canary, or a bakeTime in which they are checked"))]
 #[x_kube(validation = Rule::new("!has(self.maxRejected) || self.strategy != 'Quorum'").message("maxRejected requires strategy Immediate or Canary: in a Quorum, the votes decide"))]
 pub struct Rollout {
-    /// Immediate: every pod gets a new revision at once, and too many rejections roll it back.
-    /// Quorum: the pods check a candidate and vote, and no pod gets it before a quorum accepts it.
-    /// Canary: a few pods, the canary pods, get it first, in steps.
+    /// Immediate (the default): every pod gets a new revision at once, and too many rejections roll
+    /// it back. Quorum: the pods check a candidate and vote, and no pod gets it before a quorum
+    /// accepts it. Canary: a few pods, the canary pods, get it first, in steps.
     #[serde(default)]
     pub strategy: Strategy,
 
@@ -36,11 +36,12 @@ pub struct Rollout {
     pub steps: Vec<Step>,
 
     /// How long a revision is observed after it is published to all pods. A failing gate restores
-    /// the last good content. The config is ready only after this time.
+    /// the last good content. The config is ready only after this time. A duration such as 10m;
+    /// none by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bake_time: Option<Span>,
 
-    /// Further conditions beside the pods' reports: for every step of a Canary, and for bakeTime.
+    /// Conditions in addition to the pods' reports: for every step of a Canary, and for bakeTime.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub gates: Vec<Gate>,
@@ -324,7 +325,7 @@ pub struct CaRef {
     )]
     pub name: String,
 
-    /// The key with the certificates.
+    /// The key with the certificates; `ca.crt` by default.
     #[serde(default = "ca_key")]
     #[schemars(length(min = 1, max = 253))]
     pub key: String,
@@ -392,8 +393,8 @@ pub struct Freshness {
     #[x_kube(validation = Rule::new("self.matches('[3-9]s|[1-9][0-9]+s|[1-9][0-9]*[mh]')").message("must be at least 3s, because pods confirm their revision three times within it"))]
     pub max_age: Span,
 
-    /// What a pod with an older configuration does, beside reporting it. Keep: it continues with
-    /// its files. Unready: its sidecar fails the readiness probe.
+    /// What a pod with an older configuration does, besides reporting it. Keep (the default): it
+    /// continues with its files. Unready: its sidecar fails the readiness probe.
     #[serde(default)]
     pub on_stale: OnStale,
 }

@@ -16,7 +16,7 @@ use crate::Freshness;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ContentRef {
-    /// The uid of the Secret that holds the content: a candidate's, or the head's.
+    /// The uid of the Secret that holds the content: a candidate, or the published Secret (head).
     pub uid: String,
     /// The revision number. A number is never used for other content, even after a rollback.
     pub revision: i64,

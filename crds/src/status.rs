@@ -11,15 +11,16 @@ use crate::{AgreementStatus, OutputStatus, PinStatus, RestartStatus, Strategy};
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DistributedConfigStatus {
-    /// The metadata.generation that this status describes. A failed run changes only the
+    /// The metadata.generation that this status describes. A failed reconciliation changes only the
     /// conditions, which name their own generation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Ready: the latest content is published; Unknown while runs fail. Reconciling: the operator
-    /// is working on it, or waits for the API server. Stalled: a person must act; the last good
-    /// revision stays. AccessGranted, with spec.access: the listed accounts may read the config.
-    /// Archived, only while False: the published revision could not be added to the history.
+    /// Ready: the latest content is published; Unknown while reconciliation fails. Reconciling: the
+    /// operator is working on it, or waits for the API server. Stalled: a person must act; the last
+    /// good revision stays. AccessGranted, with spec.access: the listed accounts may read the
+    /// config. Archived, only while False: the published revision could not be added to the
+    /// history. OutputsWritten and WorkloadsRestarted summarize status.outputs and status.restarts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -29,7 +30,8 @@ pub struct DistributedConfigStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
 
-    /// The SHA-256 hash of that revision's files (sha256:…). Equal content has an equal hash.
+    /// The SHA-256 hash of the published revision's files (sha256:…). Equal content has an equal
+    /// hash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash: Option<String>,
 
@@ -208,7 +210,8 @@ pub struct PodCounts {
     pub applied: i32,
     /// How many pods rejected it.
     pub rejected: i32,
-    /// How many pods have not confirmed it within the maximum age.
+    /// How many pods report Stale or Orphaned, or lack the published revision 60s after its
+    /// publication.
     pub stale: i32,
     /// How many pods mount the config as a plain volume and got the revision's annotation. They
     /// have no sidecar, so they never confirm it.

@@ -39,9 +39,9 @@ pub struct Options {
     #[arg(long, env = "QUORATE_DISABLE_COORDINATION")]
     pub disable_coordination: bool,
 
-    /// Where gates and the members of ClusterQuorums may be: host names, *.DOMAIN, IP addresses,
-    /// CIDRs or *, separated by commas. Loopback, link-local and cloud metadata addresses are only
-    /// allowed by an address or CIDR within their range.
+    /// Allowed destinations of gates and of the members of ClusterQuorums: host names, *.DOMAIN, IP
+    /// addresses, CIDRs or *, separated by commas. Loopback, link-local and cloud metadata
+    /// addresses are only allowed by an address or CIDR within their range.
     #[arg(long, env = "QUORATE_ALLOWED_DESTINATIONS", default_value = "*")]
     pub allowed_destinations: Allowlist,
 
@@ -66,7 +66,7 @@ pub struct Options {
     )]
     pub leader_elect_lease: String,
 
-    /// Namespace of that Lease.
+    /// Namespace of the Lease for the leader election.
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     pub leader_elect_namespace: String,
 
@@ -82,11 +82,11 @@ pub struct Options {
     #[arg(long, env = "POD_NAME", default_value = "")]
     pub pod_name: String,
 
-    /// Uid of this pod.
+    /// UID of this pod, recorded in the leader's Lease.
     #[arg(long, env = "POD_UID", default_value = "")]
     pub pod_uid: String,
 
-    /// Name of this container.
+    /// Name of this container, recorded in the leader's Lease.
     #[arg(long, env = "CONTAINER_NAME")]
     pub container_name: Option<String>,
 
@@ -108,7 +108,7 @@ pub struct Options {
     #[arg(long, env = "QUORATE_WEBHOOK_PARAMETERS", value_name = "JSON", value_parser = parameters)]
     webhook_parameters: Option<Parameters>,
 
-    /// Format of log lines.
+    /// Format of log lines. The environment variable `RUST_LOG` sets the level.
     #[arg(long, env = "QUORATE_LOG_FORMAT", default_value = "text")]
     pub log_format: LogFormat,
 }

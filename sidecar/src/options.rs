@@ -31,7 +31,7 @@ pub struct Options {
     #[arg(long, env = "QUORATE_DIRECTORY")]
     pub directory: PathBuf,
 
-    /// Exit after the first publication of each config, as an init container does.
+    /// Exit once the files of each config are written, for use as an init container.
     #[arg(long, env = "QUORATE_ONCE")]
     pub once: bool,
 
@@ -39,7 +39,8 @@ pub struct Options {
     #[arg(long, env = "QUORATE_STARTED_FILE", conflicts_with = "once")]
     pub started_file: Option<PathBuf>,
 
-    /// Only wait up to 3 s for the running sidecar to write that file, as a postStart hook.
+    /// Wait up to 3s for the running sidecar to write --started-file, and exit. For use as a
+    /// postStart hook.
     #[arg(long, requires = "started_file")]
     pub await_start: bool,
 
@@ -53,7 +54,7 @@ pub struct Options {
     #[arg(long, env = "QUORATE_API", value_name = "ADDRESS")]
     pub api: Option<Address>,
 
-    /// Most connections to the local API at a time, streams included.
+    /// Maximum number of concurrent connections to the local API, streams included.
     #[arg(long, env = "QUORATE_API_MAX_CONNECTIONS", default_value_t = MAX_CONNECTIONS, value_parser = clap::value_parser!(u16).range(1..))]
     pub api_max_connections: u16,
 
@@ -61,7 +62,7 @@ pub struct Options {
     #[arg(long, env = "QUORATE_CONTAINER", value_parser = container)]
     pub container: Option<String>,
 
-    /// Pre-publish check: a program, with arguments separated by blanks, that must exit with 0
+    /// Pre-publish check: a program, with arguments separated by spaces, that must exit with 0
     /// before files are published. Its environment has QUORATE_CONFIG, QUORATE_REVISION and
     /// QUORATE_STAGED, the folder of the new files. Its output is dropped, as it may hold secrets.
     #[arg(long, env = "QUORATE_CHECK_EXEC")]
@@ -114,7 +115,7 @@ pub struct Options {
     #[arg(long, env = "POD_NAME", default_value = "")]
     pub pod_name: String,
 
-    /// Uid of this pod.
+    /// UID of this pod.
     #[arg(long, env = "POD_UID", default_value = "")]
     pub pod_uid: String,
 
@@ -135,7 +136,7 @@ pub struct Options {
     #[arg(skip)]
     pub pins: BTreeMap<String, i64>,
 
-    /// Format of log lines.
+    /// Format of log lines. The environment variable RUST_LOG sets the level.
     #[arg(long, env = "QUORATE_LOG_FORMAT", default_value = "text")]
     pub log_format: LogFormat,
 

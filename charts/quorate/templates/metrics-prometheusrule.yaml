@@ -23,7 +23,7 @@ spec:
       labels: {{ merge (dict "severity" "critical") .alertLabels | toJson }}
       annotations:
         summary: No operator of Quorate is the leader, or none provides metrics
-        description: Changes of configs do not reach the pods. Pods keep their files.
+        description: Changes of configs do not reach the pods. Running pods keep their files. With the injection webhook, labelled pods cannot be created while no replica is ready.
         runbook_url: {{ .runbookURL }}#quorateoperatorabsent
     - alert: QuorateOperatorForbidden
       expr: sum(increase(quorate_operator_errors_total{namespace="{{ $.Release.Namespace }}",category="api_forbidden"}[15m])) > 0

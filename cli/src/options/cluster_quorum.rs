@@ -5,7 +5,8 @@ use clap::{Args, Subcommand};
 /// The commands of `clusterquorum`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum ClusterQuorumCommand {
-    /// List, change and replace the member clusters of registers.
+    /// List, change and replace the member clusters of registers. A register is the replicated
+    /// state of one config, counter or lock.
     #[command(subcommand)]
     Members(Members),
 }

@@ -12,9 +12,10 @@ pub enum LockCommand {
     /// Run a command while holding a lock.
     ///
     /// The lock is released when the command ends. The environment of the command has QUORATE_LOCK,
-    /// QUORATE_NAMESPACE, QUORATE_CLAIM and QUORATE_TOKEN, the fencing token. The token rises each
-    /// time the lock is acquired, so that the target of the command's writes can reject a former
-    /// holder. Signals are forwarded to the command.
+    /// QUORATE_NAMESPACE, QUORATE_CLAIM, QUORATE_SLOTS (the numbers of its permits) and
+    /// QUORATE_TOKEN (the fencing token). The token rises each time the lock is acquired, so that
+    /// the target of the command's writes can reject a former holder. Signals are forwarded to the
+    /// command.
     ///
     /// If the lock is lost or cannot be renewed, the command gets SIGTERM. Its process group gets
     /// SIGKILL before the lock expires.
@@ -23,8 +24,9 @@ pub enum LockCommand {
     /// available or rejects the request, 123 the lock was lost, 124 the lock was not acquired in
     /// time, 125 wrong usage, 126 the command cannot be run, 127 the command is not found.
     ///
-    /// In a pod, set POD_NAME, POD_UID and CONTAINER_NAME by the downward API: they identify the
-    /// holder, and the lock is released as soon as the kubelet reports the end of the container.
+    /// In a pod, set CONTAINER_NAME, and POD_NAME and POD_UID from the downward API: they identify
+    /// the holder, and the lock is released as soon as the kubelet reports the end of the
+    /// container.
     Run(LockRunArgs),
     /// List locks, their holders and the number of waiters.
     List(LockListArgs),
@@ -134,7 +136,8 @@ pub struct LockReleaseArgs {
     #[arg(value_name = "NAME")]
     pub lock: String,
 
-    /// Take the lock although its holder may still be working, and does not notice at once.
+    /// Confirm the release (required). The holder may still be working, and does not notice at
+    /// once.
     #[arg(long)]
     pub force: bool,
 
@@ -163,7 +166,8 @@ pub struct CounterResumeArgs {
     #[arg(value_name = "NAME")]
     pub counter: String,
 
-    /// New value. For ids, it must be above all that were handed out, also after the backup.
+    /// New value. For unique IDs, it must exceed every issued ID, including those issued since the
+    /// backup.
     #[arg(allow_negative_numbers = true)]
     pub value: i64,
 }
@@ -188,7 +192,7 @@ pub struct CounterAddArgs {
     pub delta: i64,
 
     /// Idempotency key: a repetition with the same key within an hour changes nothing, and prints
-    /// the same.
+    /// the first result.
     #[arg(long)]
     pub key: Option<String>,
 }
@@ -214,7 +218,7 @@ pub struct CounterSetArgs {
     pub force: bool,
 
     /// Idempotency key: a repetition with the same key within an hour changes nothing, and prints
-    /// the same.
+    /// the first result.
     #[arg(long, conflicts_with = "force")]
     pub key: Option<String>,
 }

@@ -47,8 +47,8 @@ pub struct Target {
     #[arg(long, global = true, value_name = "UID")]
     pub as_uid: Option<String>,
 
-    /// Time limit of each request, such as 500ms or 2m; by default 15s. 0 waits for as long as the
-    /// connection lives.
+    /// Time limit of each request, such as 500ms or 2m; by default 15s. With 0, a request fails
+    /// only after 100s of silence.
     #[arg(long, global = true, value_name = "DURATION", value_parser = duration)]
     pub request_timeout: Option<Duration>,
 
@@ -94,7 +94,7 @@ pub enum DryRun {
 /// The objects to list.
 #[derive(Args, Clone, Debug)]
 pub struct ListArgs {
-    /// List all namespaces.
+    /// List objects in all namespaces.
     #[arg(short = 'A', long)]
     pub all_namespaces: bool,
 

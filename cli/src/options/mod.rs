@@ -87,15 +87,15 @@ pub enum Command {
     Dashboard(DashboardArgs),
     /// Publish the content of an earlier revision again, and pin the config to it (spec.pin).
     Rollback(RollbackArgs),
-    /// Take the last change back: abort its rollout, or roll back if it is published.
+    /// Undo the last change: abort its rollout, or roll back if it is published.
     Undo(UndoArgs),
-    /// Remove spec.pin, so that the layers give the content again.
+    /// Remove spec.pin, so that the content of the layers is published again.
     Unpin(ConfigFollowArgs),
     /// Skip the remaining steps of a Canary rollout.
     Promote(PromoteArgs),
     /// Abort a rollout. The published revision stays, unless it is still baking.
     Abort(ConfigFollowArgs),
-    /// Roll out the content again that was rolled back last.
+    /// Retry the rollout that was last rolled back or aborted.
     Retry(ConfigFollowArgs),
     /// Pause the rollouts of a config with strategy Quorum or Canary.
     Pause(ConfigArgs),
@@ -103,13 +103,13 @@ pub enum Command {
     Resume(ConfigFollowArgs),
     /// Print a config that publishes the keys of a ConfigMap or Secret, or create it.
     Import(ImportArgs),
-    /// Show how a workload reads a config in place of a mounted ConfigMap or Secret, or change it.
+    /// Switch a workload from a mounted ConfigMap or Secret to a config; a preview without --apply.
     Adopt(AdoptArgs),
     /// Check CRDs, operator, rights, policies, injection and clocks: exit code 3 if one fails.
     Check,
     /// Print the versions of plugin, operator and Kubernetes.
     Version {
-        /// Print only that of the plugin, without a cluster.
+        /// Print only the plugin's version, without contacting a cluster.
         #[arg(long)]
         client: bool,
     },
@@ -128,7 +128,7 @@ pub enum Command {
     /// Send and receive messages, which are redelivered until they are acknowledged.
     #[command(subcommand)]
     Queue(QueueCommand),
-    /// Manage what the clusters of a ClusterQuorum decide on.
+    /// Manage the member clusters of a ClusterQuorum.
     #[command(subcommand, name = "clusterquorum")]
     ClusterQuorum(ClusterQuorumCommand),
     /// Print a completion script for a shell.
@@ -206,7 +206,7 @@ pub struct StatusArgs {
     #[command(flatten)]
     pub list: ListArgs,
 
-    /// Exit with code 3 if a config is not ready or rolled back, with 4 if a rollout is in
+    /// Exit with code 3 if a config is rolled back or not ready, and with 4 if a rollout is in
     /// progress.
     #[arg(long, conflicts_with = "watch")]
     pub exit_code: bool,
@@ -227,7 +227,8 @@ pub struct DashboardArgs {
 /// How long to follow a rollout.
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct TimeoutArgs {
-    /// How long to wait, such as 90s or 5m, before exiting with code 4. By default forever.
+    /// How long "watch" or --wait follows the rollout, such as 90s or 5m, before exiting with
+    /// code 4. By default forever.
     #[arg(long)]
     pub timeout: Option<Span>,
 }
@@ -341,7 +342,8 @@ pub struct RollbackArgs {
     #[arg(value_parser = global::config_name)]
     pub name: String,
 
-    /// Revision to roll back to; by default the newest earlier one with other content.
+    /// Revision to roll back to; by default the newest earlier one with different content that no
+    /// rollback has replaced.
     #[arg(long)]
     pub to: Option<i64>,
 
@@ -428,14 +430,15 @@ pub struct InjectArgs {
     pub manifests: ManifestArgs,
 
     /// File with the chart's ConfigMap RELEASE-injection-…, which holds the image and the defaults.
-    /// By default the values that the chart has by default.
+    /// Without it, the chart's default values apply.
     #[arg(long = "params")]
     pub parameters: Option<PathBuf>,
 
-    /// Image of the sidecar.
+    /// Image of the sidecar; by default that of --params, or the chart's default.
     #[arg(long)]
     pub image: Option<String>,
-    /// Only note labels that are in no pod template, such as those of an Argo Workflow.
+    /// Warn instead of failing if the injection label is outside a pod template, as in an Argo
+    /// Workflow.
     #[arg(long)]
     pub skip_unsupported: bool,
 }

@@ -25,7 +25,8 @@ pub enum QueueCommand {
     Extend(QueueExtendArgs),
     /// Release a received message: it is redelivered at once.
     Release(QueueReleaseArgs),
-    /// List the dead letters: messages that were delivered too often.
+    /// List the dead letters: messages without an acknowledgement after spec.maxAttempts
+    /// deliveries.
     Dead(QueuePeekArgs),
     /// Make dead letters ready again, with their delivery count reset.
     Redrive(DeadLetterArgs),
@@ -42,7 +43,8 @@ pub struct QueueResumeArgs {
     #[command(flatten)]
     pub queue: QueueArgs,
 
-    /// Sequence number above all that were used, also after the backup.
+    /// Sequence number to continue from. It must exceed every used number, including those used
+    /// since the backup.
     #[arg(value_parser = clap::value_parser!(i64).range(0..=1 << 60))]
     pub sequence: i64,
 }
@@ -83,7 +85,7 @@ pub struct QueueReceiveArgs {
     #[command(flatten)]
     pub queue: QueueArgs,
 
-    /// How long to wait for a message, such as 90s or 5m. By default not at all.
+    /// How long to wait for a message, such as 90s or 5m. By default, the command does not wait.
     #[arg(long)]
     pub wait: Option<Span>,
 
@@ -91,7 +93,8 @@ pub struct QueueReceiveArgs {
     #[arg(long)]
     pub visibility: Option<Span>,
 
-    /// Acknowledge the message as soon as it is printed. It is not redelivered if you fail later.
+    /// Acknowledge the message as soon as it is printed. It is not redelivered, even if its
+    /// processing fails.
     #[arg(long)]
     pub ack: bool,
 
@@ -145,7 +148,7 @@ pub struct QueueReleaseArgs {
     #[command(flatten)]
     pub received: ReceiptArgs,
 
-    /// Reason, for people.
+    /// Reason for the release, stored in the message's status.
     #[arg(long)]
     pub message: Option<String>,
 }
@@ -168,7 +171,7 @@ pub struct QueuePurgeArgs {
     #[command(flatten)]
     pub letters: DeadLetterArgs,
 
-    /// Confirm the deletion: the payloads are lost.
+    /// Confirm the deletion (required): the payloads are lost.
     #[arg(long)]
     pub force: bool,
 }
