@@ -243,7 +243,8 @@ pub struct HistoryEntry {
     /// The older revision whose content was restored by a rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored: Option<i64>,
-    /// The author of the change, from metadata.managedFields of the changed object.
+    /// The author of the change, from metadata.managedFields of the changed object. Of changes
+    /// within one second, any may be named.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_by: Option<String>,
 }

@@ -13,6 +13,7 @@ use crate::jsonpath::Template;
 
 /// The cluster, the user and the namespace, selected as for kubectl.
 #[derive(Args, Clone, Debug, Default)]
+#[command(next_help_heading = "Global options")]
 pub struct Target {
     /// Namespace; by default the one of the context.
     #[arg(short, long, global = true)]

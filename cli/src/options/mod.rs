@@ -325,6 +325,7 @@ pub struct ConfigFollowArgs {
 
 /// Whether to follow the rollout that a command causes.
 #[derive(Args, Clone, Copy, Debug, Default)]
+#[command(mut_arg("timeout", |timeout| timeout.requires("wait")))]
 pub struct FollowArgs {
     /// Follow the rollout to its end, with the output and exit codes of "watch".
     #[arg(long)]
