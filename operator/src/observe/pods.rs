@@ -78,7 +78,7 @@ pub fn rollout_inputs(
         pinned_pods: store.pinned_pods(&key),
         restarts: snapshot
             .head()
-            .map(|head| RestartOutcome::of(&store.delivery(config).restarts, &head.hash))
+            .map(|head| RestartOutcome::of(&store.restarts_with_pods(config), &head.hash))
             .unwrap_or_default(),
         eligible_voters,
         gates: step_state.gates,

@@ -120,6 +120,23 @@ impl Store {
         }
     }
 
+    /// The restarts of a config, without the successes of workloads that have no pods: those are
+    /// available with any content.
+    #[must_use]
+    pub fn restarts_with_pods(&self, config: &DistributedConfig) -> Vec<RestartStatus> {
+        let mut restarts = self.delivery(config).restarts;
+        let (inner, namespace) = (self.lock(), config.namespace().unwrap_or_default());
+        restarts.retain(|restart| {
+            !matches!(
+                restart.state,
+                RestartState::Restarted | RestartState::Unchanged
+            ) || !inner
+                .templates_in(&namespace)
+                .any(|of| of.is_scaled_to_zero && of.uid == restart.uid)
+        });
+        restarts
+    }
+
     /// The configs that wait to restart a workload, and their annotations for its template.
     #[must_use]
     pub fn due_restarts(

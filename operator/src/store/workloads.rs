@@ -59,6 +59,8 @@ pub struct Template {
     pub remaps: Vec<(String, i64)>,
     /// How many pods it has.
     pub pods: Option<i64>,
+    /// Whether a workload wants no pods.
+    pub is_scaled_to_zero: bool,
     /// How far a workload has replaced its pods.
     pub availability: Availability,
 }

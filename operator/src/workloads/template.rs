@@ -121,7 +121,15 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
             .collect();
     }
     template.availability = availability(kind, &object);
+    template.is_scaled_to_zero = desired_pods(&object) == 0;
     Some(template)
+}
+
+fn desired_pods(Object { spec, status, .. }: &Object) -> i64 {
+    status
+        .desired_number_scheduled
+        .or(spec.replicas)
+        .unwrap_or(1)
 }
 
 /// Judges as `kubectl rollout status` does.
@@ -132,10 +140,7 @@ fn availability(kind: WorkloadKind, object: &Object) -> Availability {
         Some(IntOrString::String(text)) => text.parse().ok(),
         None => None,
     };
-    let desired = status
-        .desired_number_scheduled
-        .or(spec.replicas)
-        .unwrap_or(1);
+    let desired = desired_pods(object);
     let is_complete = if kind == WorkloadKind::Rollout {
         status.phase == "Healthy"
     } else {

@@ -201,6 +201,22 @@ async fn an_unavailable_workload_rolls_the_config_back() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_workload_without_pods_proves_no_revision() {
+    for (replicas, restored) in [(0, "r4 x: 1"), (1, "r4 x: 2")] {
+        let shop = Shop::with_deployments(&["one"]);
+        shop.api.remove(&format!("{PODS}/a"));
+        let _operator = shop.restarter().await;
+        shop.set(2).await;
+        shop.choose(json!({"template": {}, "replicas": replicas}));
+        pass(5).await;
+        shop.becomes_available("one").await;
+        shop.settle(3).await;
+        pass(620).await;
+        assert_eq!(shop.published(), restored);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lagging_watch_fails_no_restart() {
     let shop = Shop::with_deployments(&["one"]);
     shop.fail("watch deployments", Fault::Stalled);
