@@ -39,7 +39,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: 'Acceptor is one cluster''s vote in a register that a majority of clusters decides by CASPaxos. It is created once, with the register or when its cluster becomes a member. A lost acceptor is never replaced: the other members continue without it.'
+        description: 'Acceptor is one cluster''s vote in a register that a majority of clusters decides by CASPaxos. It is created once, with the register or when its cluster becomes a member. A lost acceptor is not replaced automatically: the other members continue without it until `kubectl quorate clusterquorum members change`.'
         properties:
           spec:
             description: |-
@@ -87,8 +87,9 @@ spec:
                   maxLength: 64
                   type: string
                 description: |-
-                  The uids of the acceptors that the register was created with, by cluster name. They tell it
-                  from other registers of the same name. In epoch 0, they reserve this acceptor for it.
+                  The uids of the acceptors that the register was created with, by cluster name. They
+                  distinguish the register from other registers of the same name. In epoch 0, they reserve
+                  this acceptor for it.
                 maxProperties: 256
                 type: object
               members:

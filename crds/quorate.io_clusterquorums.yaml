@@ -61,7 +61,7 @@ spec:
                       properties:
                         key:
                           default: kubeconfig
-                          description: The key in the Secret.
+                          description: The key in the Secret; `kubeconfig` by default.
                           maxLength: 253
                           minLength: 1
                           type: string

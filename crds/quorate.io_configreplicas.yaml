@@ -65,7 +65,7 @@ spec:
                 minLength: 1
                 type: string
               hash:
-                description: The hash of that revision's content (sha256:…).
+                description: The content hash of `revision` (sha256:…).
                 maxLength: 80
                 type: string
               lamport:
@@ -78,7 +78,7 @@ spec:
                 maxLength: 1024
                 type: string
               node:
-                description: The node it runs on.
+                description: The pod's node.
                 maxLength: 253
                 type: string
               pod:
@@ -92,7 +92,9 @@ spec:
                 minLength: 1
                 type: string
               proposal:
-                description: 'The uid of the Secret that the revision was read from: a candidate''s, or the head''s.'
+                description: |-
+                  The uid of the Secret that the revision was read from: a candidate, or the published Secret
+                  (head).
                 maxLength: 64
                 type: string
               revision:
@@ -109,7 +111,10 @@ spec:
                 pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
               state:
-                description: The state of `revision` in this pod.
+                description: |-
+                  The state of `revision` in this pod. Staged: checked, a vote for it. Applied: the pod has
+                  its files. Rejected: the pre-publish check rejected it. Stale: the pod cannot confirm, check
+                  or write it. Orphaned: the published Secret is gone.
                 enum:
                 - Staged
                 - Applied

@@ -134,7 +134,7 @@ spec:
                       type: object
                     dialect:
                       description: |-
-                        The programs that read a file of the format Env, as they do not agree on quotes. Dotenv (the
+                        The quoting style of a file of the format Env. Dotenv (the
                         default): KEY='value', which shells, dotenv libraries, Node.js, Compose and kubelet read alike;
                         a value that one of them cannot read is an error. Shell: any value, for shells only. Docker:
                         KEY=value without line breaks, for docker run --env-file.
@@ -245,8 +245,8 @@ spec:
                   onStale:
                     default: Keep
                     description: |-
-                      What a pod with an older configuration does, beside reporting it. Keep: it continues with
-                      its files. Unready: its sidecar fails the readiness probe.
+                      What a pod with an older configuration does, besides reporting it. Keep (the default): it
+                      continues with its files. Unready: its sidecar fails the readiness probe.
                     enum:
                     - Keep
                     - Unready
@@ -550,7 +550,9 @@ spec:
                 type: object
               revisionHistoryLimit:
                 default: 10
-                description: How many published revisions are kept for rollbacks, including the current one.
+                description: |-
+                  How many published revisions are kept for rollbacks, including the current one; 10 by
+                  default.
                 format: int32
                 maximum: 100.0
                 minimum: 1.0
@@ -561,12 +563,13 @@ spec:
                   bakeTime:
                     description: |-
                       How long a revision is observed after it is published to all pods. A failing gate restores
-                      the last good content. The config is ready only after this time.
+                      the last good content. The config is ready only after this time. A duration such as 10m;
+                      none by default.
                     maxLength: 32
                     pattern: ^([0-9]{1,6}[hms]){1,3}$
                     type: string
                   gates:
-                    description: 'Further conditions beside the pods'' reports: for every step of a Canary, and for bakeTime.'
+                    description: 'Conditions in addition to the pods'' reports: for every step of a Canary, and for bakeTime.'
                     items:
                       description: A condition for every step of a Canary, and for the bake time after a publication.
                       properties:
@@ -575,7 +578,7 @@ spec:
                           properties:
                             key:
                               default: ca.crt
-                              description: The key with the certificates.
+                              description: The key with the certificates; `ca.crt` by default.
                               maxLength: 253
                               minLength: 1
                               type: string
@@ -810,9 +813,9 @@ spec:
                   strategy:
                     default: Immediate
                     description: |-
-                      Immediate: every pod gets a new revision at once, and too many rejections roll it back.
-                      Quorum: the pods check a candidate and vote, and no pod gets it before a quorum accepts it.
-                      Canary: a few pods, the canary pods, get it first, in steps.
+                      Immediate (the default): every pod gets a new revision at once, and too many rejections roll
+                      it back. Quorum: the pods check a candidate and vote, and no pod gets it before a quorum
+                      accepts it. Canary: a few pods, the canary pods, get it first, in steps.
                     enum:
                     - Immediate
                     - Quorum
@@ -1034,10 +1037,11 @@ spec:
                 type: object
               conditions:
                 description: |-
-                  Ready: the latest content is published; Unknown while runs fail. Reconciling: the operator
-                  is working on it, or waits for the API server. Stalled: a person must act; the last good
-                  revision stays. AccessGranted, with spec.access: the listed accounts may read the config.
-                  Archived, only while False: the published revision could not be added to the history.
+                  Ready: the latest content is published; Unknown while reconciliation fails. Reconciling: the
+                  operator is working on it, or waits for the API server. Stalled: a person must act; the last
+                  good revision stays. AccessGranted, with spec.access: the listed accounts may read the
+                  config. Archived, only while False: the published revision could not be added to the
+                  history. OutputsWritten and WorkloadsRestarted summarize status.outputs and status.restarts.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -1125,7 +1129,9 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               hash:
-                description: The SHA-256 hash of that revision's files (sha256:…). Equal content has an equal hash.
+                description: |-
+                  The SHA-256 hash of the published revision's files (sha256:…). Equal content has an equal
+                  hash.
                 maxLength: 32768
                 type: string
               history:
@@ -1134,7 +1140,9 @@ spec:
                   description: One published revision.
                   properties:
                     changedBy:
-                      description: The author of the change, from metadata.managedFields of the changed object.
+                      description: |-
+                        The author of the change, from metadata.managedFields of the changed object. Of changes
+                        within one second, any may be named.
                       maxLength: 32768
                       type: string
                     hash:
@@ -1164,7 +1172,7 @@ spec:
                 x-kubernetes-list-type: atomic
               observedGeneration:
                 description: |-
-                  The metadata.generation that this status describes. A failed run changes only the
+                  The metadata.generation that this status describes. A failed reconciliation changes only the
                   conditions, which name their own generation.
                 format: int64
                 type: integer
@@ -1192,7 +1200,9 @@ spec:
                       maxLength: 32768
                       type: string
                     remapped:
-                      description: The generation of the config that last changed these. Workloads restart for it.
+                      description: |-
+                        The generation of the config that last changed the output's paths or keys. Such a change
+                        restarts workloads.
                       format: int64
                       type: integer
                     revision:
@@ -1226,10 +1236,10 @@ spec:
                   description: A version of a pod template that pins a revision.
                   properties:
                     missing:
-                      description: Whether the log lacks the revision, so that no pod of the template can start.
+                      description: Whether the history lacks the revision, so that no pod of the template can start.
                       type: boolean
                     pods:
-                      description: How many pods it has, if it counts them.
+                      description: The template's number of pods, if its object reports one.
                       format: int64
                       type: integer
                     revision:
@@ -1275,7 +1285,9 @@ spec:
                     format: int32
                     type: integer
                   stale:
-                    description: How many pods have not confirmed it within the maximum age.
+                    description: |-
+                      How many pods report Stale or Orphaned, or lack the published revision 60s after its
+                      publication.
                     format: int32
                     type: integer
                   summary:
@@ -1301,7 +1313,7 @@ spec:
                       format: int64
                       type: integer
                     hash:
-                      description: The hash of that revision's content.
+                      description: The content hash of `revision`.
                       maxLength: 32768
                       type: string
                     message:
@@ -1329,7 +1341,9 @@ spec:
                       pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                     state:
-                      description: The state of its restart.
+                      description: |-
+                        The state of the workload's restart. Paused: the workload is paused, or updates only on
+                        deletion. Failed: it was not available in time. Held: another writer changed its pin.
                       enum:
                       - Unchanged
                       - Pending

@@ -64,7 +64,7 @@ spec:
                 type: object
               initial:
                 default: 0
-                description: The value before the first operation. It cannot be changed.
+                description: The value before the first operation; 0 by default. It cannot be changed.
                 format: int64
                 type: integer
               max:
@@ -90,8 +90,8 @@ spec:
               keyMoves:
                 default: 0
                 description: |-
-                  How often keys were moved to CounterKeyBuckets. A writer reads a bucket again after each
-                  move.
+                  How many times keys were moved to CounterKeyBuckets. A writer reads a bucket again after
+                  each move.
                 format: int64
                 minimum: 0.0
                 type: integer

@@ -60,7 +60,7 @@ spec:
                 default: 1h
                 description: |-
                   How long an acknowledged message that has a name is kept, so that the name is not used
-                  again. From 2m to 168h. Messages without a name are kept for two minutes.
+                  again. From 2m to 168h; 1h by default. Messages without a name are kept for two minutes.
                 maxLength: 32
                 pattern: ^([0-9]{1,6}[hms]){1,3}$
                 type: string
@@ -74,8 +74,8 @@ spec:
               maxAttempts:
                 default: 5
                 description: |-
-                  How often a message is delivered. After its last attempt expires or is released, it becomes
-                  a dead letter.
+                  The maximum number of deliveries of a message; 5 by default. After its last attempt expires
+                  or is released, it becomes a dead letter.
                 format: int32
                 maximum: 1000.0
                 minimum: 1.0
@@ -83,9 +83,9 @@ spec:
               maxBytes:
                 default: 134217728
                 description: |-
-                  The maximum size of all stored messages, including dead letters and acknowledged messages
-                  that are still kept. A message counts as its payload in JSON and 2 KiB. From 1 MiB to 1 GiB;
-                  the default is 128 MiB.
+                  The maximum size of all stored messages in bytes, including dead letters and acknowledged
+                  messages that are still kept. A message counts as its payload in JSON plus 2 KiB. From 1 MiB
+                  to 1 GiB; the default is 128 MiB.
                 format: int64
                 maximum: 1073741824.0
                 minimum: 1048576.0
@@ -93,8 +93,8 @@ spec:
               maxLength:
                 default: 1000
                 description: |-
-                  The maximum number of messages that are ready or claimed. A full queue rejects more. The
-                  limit is soft: concurrent senders may exceed it.
+                  The maximum number of messages that are ready or claimed; 1000 by default. A full queue
+                  rejects more. The limit is soft: concurrent senders may exceed it.
                 format: int32
                 maximum: 10000.0
                 minimum: 1.0
@@ -103,7 +103,7 @@ spec:
                 default: 30s
                 description: |-
                   How long a delivered message is hidden from other consumers, unless its consumer requests
-                  another time. From 1s to 12h.
+                  another timeout. From 1s to 12h; 30s by default.
                 maxLength: 32
                 pattern: ^([0-9]{1,6}[hms]){1,3}$
                 type: string
@@ -128,7 +128,7 @@ spec:
                     type: integer
                   bytes:
                     default: 0
-                    description: The size of all these messages.
+                    description: The size of all counted messages, in bytes.
                     format: int64
                     minimum: 0.0
                     type: integer
@@ -178,7 +178,7 @@ spec:
                 type: integer
               sentBytes:
                 default: 0
-                description: The size of all messages that were ever assigned a number.
+                description: The size of all messages that were ever assigned a number, in bytes.
                 format: int64
                 minimum: 0.0
                 type: integer

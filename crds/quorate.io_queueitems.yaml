@@ -143,7 +143,7 @@ spec:
                 type: string
               extensions:
                 default: 0
-                description: How often the current attempt was extended.
+                description: How many times the current attempt was extended.
                 format: int64
                 minimum: 0.0
                 type: integer
@@ -179,7 +179,7 @@ spec:
                 - Dead
                 type: string
               visibilitySeconds:
-                description: How long the message is hidden from other consumers after each heartbeat.
+                description: How long the message is hidden from other consumers after each heartbeat, in seconds.
                 format: int64
                 maximum: 43200.0
                 minimum: 1.0

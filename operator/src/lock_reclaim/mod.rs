@@ -267,7 +267,7 @@ impl LeaseReclaimer<'_> {
         };
         let operator = Arc::clone(self.operator);
         self.in_background(key, || async move {
-            ended.release_with_retries(&operator).await
+            ended.release_with_retries(&operator).await;
         });
     }
 
