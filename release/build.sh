@@ -13,7 +13,7 @@ images() {
 }
 
 plugin() {
-  local host os arch folder=target/${PROFILE/dev/debug} program=kubectl-quorate
+  local host os arch folder=target/${PROFILE/dev/debug} program=kubectl-quorate python=python3
   export QUORATE_RELEASED_SIDECAR=${1:?no image of the sidecar}
   host=$(rustc --print host-tuple)
   case $host in
@@ -24,7 +24,7 @@ plugin() {
     *-linux-*) os=linux ;;
     *-darwin) os=darwin ;;
     *-windows-msvc)
-      os=windows program=$program.exe
+      os=windows program=$program.exe python=python
       # The parsers' limits of depth assume the 8 MiB of stack that the other systems give.
       export RUSTFLAGS="-C target-feature=+crt-static -C link-arg=-STACK:8388608"
       ;;
@@ -37,9 +37,10 @@ plugin() {
     cargo build --locked --profile "$PROFILE" -p quorate-cli
   fi
   "$folder/$program" render -f docs/examples/hello.yaml | grep 'greeting: hello' >/dev/null
+  "$python" release/notices.py >"$folder/NOTICES.txt"
   # The variable keeps the tar of macOS from adding files with attributes.
   COPYFILE_DISABLE=1 tar -czf "$out/kubectl-quorate-$os-$arch.tar.gz" \
-    LICENSE cli/web/vendor/LICENSES.txt -C "$folder" "$program"
+    LICENSE -C "$folder" NOTICES.txt "$program"
 }
 
 case ${1:-}:$# in

@@ -14,6 +14,7 @@ release/release.sh check "$(sed -n 's/^version: //p' charts/quorate/Chart.yaml)"
 release/build.sh images target/dist/parts/this
 release/release.sh index target/dist/parts $out
 release/build.sh plugin $out "$(release/release.sh image $out $registry sidecar)"
+release/notices.py >$out/NOTICES.txt
 release/release.sh package $out $registry
 cargo run --locked --quiet -p quorate-harness --bin try-release $out
 du -h --apparent-size $out/*

@@ -29,6 +29,7 @@ jobs:
         cargo cyclonedx --format json --target all
         mkdir sbom
         cp {operator,sidecar,cli}/*.cdx.json sbom
+        release/notices.py >sbom/NOTICES.txt
     - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
       with: {name: out-sbom, path: sbom}
   images:
