@@ -91,7 +91,7 @@ package() {
   # Not by a YAML tool, which would drop the comments. The sidecar's image is one level deeper.
   sed -i -e "s|^\( *registry:\) \"\"|\1 \"$registry\"|" -e "s|^  digest: \"\"|  digest: ${operator#*@}|" \
     -e "s|^    digest: \"\"|    digest: ${sidecar#*@}|" "$work/quorate/values.yaml"
-  sed -i "s|oci://REGISTRY|oci://$registry|" "$work/quorate/README.md"
+  sed -i -e '/^Nothing is released yet/,/^$/d' -e "s|oci://REGISTRY|oci://$registry|" "$work/quorate/README.md"
   # Artifact Hub would not find the sidecar's image, which no Deployment names.
   sed -i "/^annotations:/a\\  artifacthub.io/images: '[{name: operator, image: \"$operator\"}, {name: sidecar, image: \"$sidecar\"}]'" \
     "$work/quorate/Chart.yaml"

@@ -37,6 +37,9 @@ fn a_release_names_its_images_by_digest() {
     run(r#""$release" index parts out
         echo plugin >out/kubectl-quorate-windows-amd64.tar.gz
         "$release" package out example.com/q"#);
+    let readme = run("tar -xOf out/quorate-*.tgz quorate/README.md");
+    assert!(readme.contains("oci://example.com/q/charts"), "{readme}");
+    assert!(!readme.contains("released yet"), "{readme}");
     // Helm has rendered the manifest from the packaged chart.
     let manifest = run("cat out/quorate.yaml");
     for name in ["operator", "sidecar"] {
