@@ -9,6 +9,8 @@ export PROFILE=${PROFILE:-release}
 
 images() {
   cargo run --locked --quiet -p quorate-harness --bin images
+  target/images/programs/quorate-operator --version
+  target/images/programs/quorate-sidecar --version
   cp target/images/quorate-{operator,sidecar}.tar "$out"
 }
 

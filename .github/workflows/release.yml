@@ -14,7 +14,22 @@ defaults:
 env:
   REGISTRY: "${{ vars.REGISTRY }}"
 jobs:
+  # Does not call ci.yml, whose jobs use caches and could then upload artifacts to this run.
+  tested:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    permissions: {actions: read}
+    steps:
+    - env: {GH_TOKEN: "${{ github.token }}"}
+      run: |
+        result=$(gh run list --repo "$GITHUB_REPOSITORY" --workflow ci.yml --event push \
+          --commit "$GITHUB_SHA" --limit 1 --json conclusion --jq '.[].conclusion')
+        [ "$result" = success ] || {
+          echo "CI has not passed on $GITHUB_SHA: let it pass on main, and run this job again" >&2
+          exit 1
+        }
   check:
+    needs: tested
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
