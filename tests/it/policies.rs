@@ -38,7 +38,8 @@ use serde_json::{Value, json};
 use writers::Writer;
 
 const OPERATOR: &str = "system:serviceaccount:quorate-system:quorate-operator";
-const FEATURES: &str = "volumeRefresh.enabled=true,outputs.enabled=true,workloads.enabled=true";
+const FEATURES: &str = "volumeRefresh.enabled=true,outputs.enabled=true,workloads.enabled=true,\
+    workloads.kinds={Deployment,StatefulSet,DaemonSet,Rollout}";
 const RECOVERY: [&str; 2] = ["--as-group=system:masters", "--as-group=quorate:recovery"];
 /// A namespace without the policies, since the operator does not serve it.
 const UNSERVED: &str = "elsewhere";
@@ -87,12 +88,13 @@ async fn shared() -> Arc<Fixture> {
             .unwrap();
             // Pins are checked before workloads are enabled.
             helm::apply(&cluster, &["policy-pins"], &["--set", &namespaces]).unwrap();
+            workloads::install_rollout_crd(&cluster).await;
             in_force(&TestEnv::new(&cluster)).await;
             let operator = programs::operator(
                 &kubeconfig,
                 &[
                     "--refresh-volumes",
-                    "--workload-kinds=Deployment,StatefulSet,DaemonSet",
+                    "--workload-kinds=Deployment,StatefulSet,DaemonSet,Rollout",
                 ],
                 &log,
             )

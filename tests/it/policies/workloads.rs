@@ -1,6 +1,9 @@
 //! Outputs, restarts and pins give nobody a right: neither their writers nor the operator.
 
+use std::fs;
+
 use quorate_harness::{
+    Cluster,
     test_env::{TestEnv, condition},
     wait::wait_for,
 };
@@ -33,7 +36,50 @@ fn workload(kind: &str) -> Value {
     if kind == "StatefulSet" {
         workload["spec"]["serviceName"] = json!("app");
     }
+    if kind == "Rollout" {
+        workload["apiVersion"] = json!("argoproj.io/v1alpha1");
+    }
     workload
+}
+
+/// Installs Argo's kind `Rollout`, without its schema and its controller.
+pub(super) async fn install_rollout_crd(cluster: &Cluster) {
+    let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+    let crd = json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        "metadata": {"name": "rollouts.argoproj.io"},
+        "spec": {"group": "argoproj.io", "scope": "Namespaced",
+            "names": {"kind": "Rollout", "plural": "rollouts"},
+            "versions": [{"name": "v1alpha1", "served": true, "storage": true,
+                "subresources": {"status": {}}, "schema": {"openAPIV3Schema": schema}}]}});
+    let file = cluster.folder().join("rollouts.json").display().to_string();
+    fs::write(&file, crd.to_string()).unwrap();
+    cluster.kubectl(&["create", "-f", &file]).unwrap();
+    wait_for("Rollouts to be served", || async {
+        let listed = cluster.kubectl(&["get", "rollouts.argoproj.io"]);
+        listed.map_err(|error| error.to_string())
+    })
+    .await
+    .unwrap();
+}
+
+/// Waits for the restart of the Rollout, and completes it as Argo's controller would.
+async fn complete_rollout(env: &TestEnv<'_>) {
+    env.until("web", "the Rollout to restart", |config| {
+        config["status"]["restarts"][3]["state"] == "Restarting"
+    })
+    .await;
+    let pin = r"-o=jsonpath={.spec.template.metadata.annotations.quorate\.io/revision\.web}";
+    assert_eq!(env.kubectl(&["get", "rollout/app", pin]).unwrap(), "2");
+    let healthy = r#"{"status": {"observedGeneration": "2", "phase": "Healthy"}}"#;
+    env.kubectl(&[
+        "patch",
+        "rollout/app",
+        "--subresource=status",
+        "--type=merge",
+        "-p",
+        healthy,
+    ])
+    .unwrap();
 }
 
 /// Waits until `dev` gets this error, or none: grants and policies apply with a delay.
@@ -162,19 +208,25 @@ async fn the_operator_writes_only_outputs_and_pins() {
     let fixture = shared().await;
     let cluster = &fixture.cluster;
     let env = TestEnv::new(cluster);
-    let kinds = ["Deployment", "StatefulSet", "DaemonSet"];
+    let kinds = ["Deployment", "StatefulSet", "DaemonSet", "Rollout"];
     let workloads = json!({"apiVersion": "v1", "kind": "List", "items": kinds.map(workload)});
     env.apply(&workloads.to_string());
     let mut config = config(
         &env,
         "access: {serviceAccounts: [web]}, outputs: [{kind: ConfigMap, name: o, files: [{path: f.yaml}]}, \
-         {kind: Secret, name: o, type: kubernetes.io/basic-auth, files: [{path: f.yaml, key: password}]}]",
+         {kind: Secret, name: o, type: kubernetes.io/basic-auth, files: [{path: f.yaml, key: password}]}, \
+         {kind: Secret, name: pull, type: kubernetes.io/dockerconfigjson, \
+          files: [{path: f.json, key: .dockerconfigjson}]}]",
     );
+    config["spec"]["files"] = json!([{"path": "f.yaml"}, {"path": "f.json"}]);
     let named = kinds.map(|kind| json!({"kind": kind, "name": "app"}));
     config["spec"]["restart"] = json!({"settleTime": "0s", "workloads": named});
-    for (x, pins) in [("one", 0), ("two", 3)] {
+    for (x, pins) in [("one", 0), ("two", 4)] {
         config["spec"]["layers"][0]["inline"]["x"] = json!(x);
         env.apply(&config.to_string());
+        if pins > 0 {
+            complete_rollout(&env).await;
+        }
         env.until("web", "outputs and restarts", |config| {
             let conditions = ["OutputsWritten", "WorkloadsRestarted", "AccessGranted"];
             conditions
@@ -186,8 +238,11 @@ async fn the_operator_writes_only_outputs_and_pins() {
     }
     let written = env.kubectl(&["get", "configmap/o", "-o=jsonpath={.data}"]);
     assert!(written.unwrap().contains("x: two"));
+    let pull = env.get("secret", "pull");
+    assert_eq!(pull["type"], "kubernetes.io/dockerconfigjson");
+    assert!(pull["data"][".dockerconfigjson"].is_string());
     let (_, metrics) = fixture.operator.get("/metrics").await.unwrap();
-    for sample in [r#"{outcome="succeeded"} 3"#, r#"{outcome="failed"} 0"#] {
+    for sample in [r#"{outcome="succeeded"} 4"#, r#"{outcome="failed"} 0"#] {
         assert!(
             metrics.contains(&format!("_restarts_total{sample}\n")),
             "{metrics}"
@@ -218,6 +273,17 @@ async fn the_operator_writes_only_outputs_and_pins() {
         assert!(message.contains("may only change"), "{message}");
         attempt(UNSERVED).unwrap();
     }
+    let scale = [
+        "patch",
+        "rollout/app",
+        "--type=merge",
+        "-p",
+        r#"{"spec": {"replicas": 1}}"#,
+    ];
+    assert_denied(
+        "restarts",
+        env.kubectl(&[&scale[..], &options[..]].concat()),
+    );
     let written = env.get("secret", "o");
     let token = json!({"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/service-account-token",
         "metadata": {"name": "token", "annotations": {"kubernetes.io/service-account.name": "default"},
