@@ -100,6 +100,44 @@ async fn files_restart_and_roll_back_with_the_code() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_pinned_statefulset_undoes_its_first_restart() {
+    let Some(cluster) = cluster().await else {
+        return;
+    };
+    let app = TestApp::new(&cluster);
+    let (config, deployment) = EXAMPLE.split_once("---\n").unwrap();
+    let set = deployment
+        .replace("busybox:1.37", BUSYBOX)
+        .replace("kind: Deployment", "kind: StatefulSet")
+        .replace("\nspec:\n", "\nspec:\n  serviceName: web\n")
+        .replace("config: web", "config: web, quorate.io/revision.web: '1'");
+    app.apply(&cluster, config);
+    app.status(&cluster, "the output", |status| {
+        status["outputs"][0]["revision"] == 1
+    })
+    .await;
+    app.apply(&cluster, &set);
+    started_with(&app, &cluster, "hello", "hello").await;
+
+    app.apply(&cluster, &config.replace("hello", "two"));
+    started_with(&app, &cluster, "two", "two").await;
+    app.status(&cluster, "the restart", |status| {
+        status["restarts"][0]["state"] == "Restarted"
+    })
+    .await;
+
+    // Only a ControllerRevision has pinned revision 1 in the meantime.
+    app.kubectl(&cluster, &["rollout", "undo", "statefulset/web"])
+        .unwrap();
+    started_with(&app, &cluster, "two", "hello").await;
+    app.status(&cluster, "the undo to be left alone", |status| {
+        status["restarts"][0]["state"] == "Held"
+    })
+    .await;
+    app.close(&cluster);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn outputs_restart_and_a_bad_start_rolls_back() {
     let Some(cluster) = cluster().await else {
         return;
