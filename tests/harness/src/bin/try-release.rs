@@ -1,5 +1,6 @@
 //! The end of `make release-dry-run`: pushes the release in a folder to an empty registry, and
-//! follows docs/releases.md on a node that has no image of Quorate.
+//! follows docs/releases.md on a node that has no image of Quorate. Then tries the manifest with
+//! the webhook.
 
 use std::fs;
 
@@ -7,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_harness::{
     Cluster,
     cluster::{Options, root},
+    node::BUSYBOX,
     pages::{Shell, section},
 };
 
@@ -45,5 +47,18 @@ async fn main() -> Result<()> {
             kubectl delete crd -l app.kubernetes.io/name=quorate",
         )?;
     }
+    // The policy of quorate.yaml must be gone, so that only the webhook can inject.
+    shell.run(&format!(
+        "kubectl delete -f quorate.yaml --ignore-not-found
+        kubectl apply -f quorate-webhook.yaml
+        kubectl get mutatingwebhookconfigurations -o name | grep quorate
+        kubectl -n quorate-system rollout status deployment/quorate-operator
+        until kubectl quorate check | grep 'gets the sidecar'; do sleep 2; done
+        sed 's|replicas: 3|replicas: 1|; s|busybox:1.37|{BUSYBOX}|' '{}' | kubectl apply -f -
+        kubectl rollout status deployment/hello
+        kubectl exec deployment/hello -c app -- grep hello /etc/quorate/hello/app.yaml",
+        root().join("docs/examples/hello.yaml").display(),
+    ))?;
+    println!("quorate-webhook.yaml: an injected pod has its file");
     Ok(())
 }
