@@ -221,7 +221,8 @@ async fn the_operator_writes_only_outputs_and_pins() {
     config["spec"]["files"] = json!([{"path": "f.yaml"}, {"path": "f.json"}]);
     let named = kinds.map(|kind| json!({"kind": kind, "name": "app"}));
     config["spec"]["restart"] = json!({"settleTime": "0s", "workloads": named});
-    for (x, pins) in [("one", 0), ("two", 4)] {
+    // Without its controller, the Rollout has no ReplicaSet for `status.pins`.
+    for (x, pins) in [("one", 0), ("two", 3)] {
         config["spec"]["layers"][0]["inline"]["x"] = json!(x);
         env.apply(&config.to_string());
         if pins > 0 {
