@@ -1,13 +1,13 @@
 //! Clients for the clusters of a ClusterQuorum, and the check that no cluster is listed twice.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, fmt::Display, time::Duration};
 
 use futures::future::join_all;
 use http::Request;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
-use kube::{Api, Client, Config, client::Body, config::Kubeconfig};
+use kube::{Api, Client, Config, ResourceExt, client::Body, config::Kubeconfig};
 use quorate_client::{ConnectError, config_of};
-use quorate_crds::{ClusterMember, ClusterQuorum, KubeconfigRef};
+use quorate_crds::{ClusterQuorum, KubeconfigRef};
 
 use crate::kube_register::timed_call;
 
@@ -16,6 +16,10 @@ pub const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A member's name and its client.
 pub type NamedClient = (String, Client);
+
+/// The resourceVersions of kubeconfig Secrets, in the order of the members. `None` stands for this
+/// cluster, and for a Secret that is missing or could not be read.
+pub type SecretVersions = Vec<Option<String>>;
 
 /// Makes the client for a member's kubeconfig, as [`quorate_client::client`] does.
 pub type Connect<'a> = &'a (dyn Fn(Config) -> kube::Result<Client> + Sync);
@@ -59,7 +63,8 @@ pub enum ClusterQuorumError {
 /// Returns a client for each member of the ClusterQuorum `name`.
 ///
 /// # Errors
-/// See [`ClusterQuorumError`]. Unreachable members are not an error.
+/// See [`ClusterQuorumError`]. Unreachable members are not an error. Kubeconfigs are read once, so
+/// call this again if one was unreadable or has changed.
 pub async fn members(
     own: &Client,
     namespace: &str,
@@ -73,7 +78,7 @@ pub async fn members(
         .map_err(|failure| unread(failure.to_string()))?;
     let found =
         found.ok_or_else(|| unread("it does not exist: create it (docs/quorum.md)".to_owned()))?;
-    let members = clients(own, namespace, &found, &quorate_client::client).await;
+    let (members, _) = clients(own, namespace, &found, &quorate_client::client).await;
     let uids = cluster_uids(&members).await;
     check_distinct(uids.iter().map(|(name, uid)| (*name, uid.as_str())))
         .map_err(|same| ClusterQuorumError::Same { set: set(), same })?;
@@ -82,39 +87,41 @@ pub async fn members(
 
 /// Returns a client for each member of `set`, which is stored in the cluster of `own`. If a
 /// member's kubeconfig is missing or unusable, every call of its client fails with the reason.
+/// The clients are outdated when the Secrets have other versions than the returned ones.
 pub async fn clients(
     own: &Client,
     namespace: &str,
     set: &ClusterQuorum,
     connect: Connect<'_>,
-) -> Vec<NamedClient> {
-    join_all(set.spec.members.iter().map(|member| async move {
-        let client = match client(own, namespace, member, connect).await {
-            Ok(client) => client,
-            Err(why) => failing_client(why),
+) -> (Vec<NamedClient>, SecretVersions) {
+    let secrets: &Api<Secret> = &Api::namespaced(own.clone(), namespace);
+    let members = set.spec.members.iter().map(|member| async move {
+        let Some(reference) = &member.kubeconfig_secret_ref else {
+            return ((member.name.clone(), own.clone()), None);
         };
-        (member.name.clone(), client)
-    }))
-    .await
+        let secret = timed_call(CALL_TIMEOUT, "get", secrets.get_opt(&reference.name)).await;
+        let version = secret
+            .iter()
+            .flatten()
+            .find_map(ResourceExt::resource_version);
+        let client = client(namespace, reference, secret, connect).unwrap_or_else(failing_client);
+        ((member.name.clone(), client), version)
+    });
+    join_all(members).await.into_iter().unzip()
 }
 
 /// The most memory for a response of a member, whose address anybody may have chosen. The largest
 /// object that is read is a Secret.
 const MAX_RESPONSE_MIB: usize = 4;
 
-async fn client(
-    own: &Client,
+fn client(
     namespace: &str,
-    member: &ClusterMember,
+    KubeconfigRef { name, key }: &KubeconfigRef,
+    secret: Result<Option<Secret>, impl Display>,
     connect: Connect<'_>,
 ) -> Result<Client, String> {
-    let Some(KubeconfigRef { name, key }) = &member.kubeconfig_secret_ref else {
-        return Ok(own.clone());
-    };
     let problem =
         |why: &str| format!("its kubeconfig (key {key} of Secret {namespace}/{name}) {why}");
-    let secrets: Api<Secret> = Api::namespaced(own.clone(), namespace);
-    let secret = timed_call(CALL_TIMEOUT, "get", secrets.get_opt(name)).await;
     let secret = secret.map_err(|failure| problem(&format!("cannot be read: {failure}")))?;
     let make = format!(
         "kubectl create secret generic {name} --namespace {namespace} --from-file={key}=FILE"

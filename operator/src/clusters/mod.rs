@@ -21,7 +21,7 @@ use kube::{
 };
 use parking_lot::{Mutex, MutexGuard};
 use quorate_client::{Cause, timed};
-use quorate_coordination::clusters::{CALL_TIMEOUT, NamedClient, clients};
+use quorate_coordination::clusters::{CALL_TIMEOUT, NamedClient, SecretVersions, clients};
 use quorate_crds::{Acceptor, ClusterQuorum, ClusterQuorumSpec};
 use tokio::{
     task::JoinSet,
@@ -60,8 +60,8 @@ pub struct QuorumClients {
     pub spec: ClusterQuorumSpec,
     /// The members, each with its client.
     pub members: Vec<NamedClient>,
-    /// The versions of the kubeconfig Secrets.
-    secrets: BTreeMap<String, Option<String>>,
+    /// The versions of the kubeconfig Secrets that the clients were made from.
+    secrets: SecretVersions,
     /// Why the ClusterQuorum must not be used, or `None`.
     pub unusable_reason: Option<String>,
     /// The watches on the other members, once a config needs them.
@@ -75,7 +75,7 @@ impl QuorumClients {
         Self {
             spec,
             members,
-            secrets: BTreeMap::new(),
+            secrets: Vec::new(),
             unusable_reason: None,
             watches: OnceLock::new(),
         }
@@ -207,8 +207,8 @@ async fn probe_quorum(operator: &Operator, cluster_quorum: &ClusterQuorum) -> Re
         Some(network) => Ok(network.connect(&config)),
         None => member_client(&connector, config),
     };
-    let members = match &known {
-        Some(open) => open.members.clone(),
+    let (members, secrets) = match &known {
+        Some(open) => (open.members.clone(), secrets),
         None => clients(&operator.client, &key.namespace, cluster_quorum, &connect).await,
     };
     let probes = join_all(
@@ -250,26 +250,18 @@ async fn probe_quorum(operator: &Operator, cluster_quorum: &ClusterQuorum) -> Re
     }
 }
 
-/// The versions of the kubeconfig Secrets; `None` for one that cannot be read.
-async fn secret_versions(
-    client: &Client,
-    cluster_quorum: &ClusterQuorum,
-) -> BTreeMap<String, Option<String>> {
+/// The versions of the kubeconfig Secrets, as they are now.
+async fn secret_versions(client: &Client, cluster_quorum: &ClusterQuorum) -> SecretVersions {
     let secrets: Api<Secret> = Api::namespaced(
         client.clone(),
         &cluster_quorum.namespace().unwrap_or_default(),
     );
-    let named = cluster_quorum
-        .spec
-        .members
-        .iter()
-        .filter_map(|member| member.kubeconfig_secret_ref.as_ref());
-    let requests = named.map(|reference| async {
-        let current = timed(CALL_TIMEOUT, secrets.get_metadata(&reference.name)).await;
-        let version = current.ok().and_then(|secret| secret.resource_version());
-        (reference.name.clone(), version)
+    let requests = cluster_quorum.spec.members.iter().map(|member| async {
+        let name = &member.kubeconfig_secret_ref.as_ref()?.name;
+        let current = timed(CALL_TIMEOUT, secrets.get_metadata(name)).await;
+        current.ok()?.resource_version()
     });
-    join_all(requests).await.into_iter().collect()
+    join_all(requests).await
 }
 
 /// Checks that a member can be used, and reads which cluster it is.

@@ -15,7 +15,7 @@ use quorate_testing::api_server::Fault;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use crate::support::Server;
+use crate::support::{Server, shop::Shop};
 
 const API: &str = "/apis/quorate.io/v1alpha1/namespaces/shop";
 const SECRETS: &str = "/api/v1/namespaces/shop/secrets";
@@ -238,4 +238,26 @@ async fn the_archive_is_pruned_without_a_decision() {
         eu.run().await.unwrap();
         assert_eq!(eu.server.under(&unused).len(), left);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unread_kubeconfig_is_read_again() {
+    let shop = Shop::new();
+    let members = json!([{"name": "us", "kubeconfigSecretRef": {"name": "us"}}]);
+    let quorum = json!({"apiVersion": "quorate.io/v1alpha1", "kind": "ClusterQuorum",
+        "metadata": {"name": "world", "namespace": "shop"}, "spec": {"members": members}});
+    shop.api.put(&format!("{API}/clusterquorums"), quorum);
+    shop.api.put(
+        SECRETS,
+        json!({"metadata": {"name": "us", "namespace": "shop"}}),
+    );
+    shop.api.inject_faults(|call| {
+        (call.name == "get us" && !call.is_metadata_only).then_some(Fault::Status(500))
+    });
+    let status = || shop.api.under("clusterquorums/world")[0]["status"].to_string();
+    let _operator = shop.operator().await;
+    assert!(status().contains("cannot be read"), "{}", status());
+    shop.api.inject_faults(|_| None);
+    sleep(10 * SECOND).await;
+    assert!(status().contains("is missing"), "{}", status());
 }
