@@ -167,7 +167,10 @@ impl Store {
         match entry.config.replace(Arc::clone(&config)) {
             Some(known) if has_same_intent(&known, &config) => {
                 // The report of a failure may land after a later run has succeeded.
-                if entry.failures.is_none() && shows_failure(&config) && !shows_failure(&known) {
+                let is_late =
+                    entry.failures.is_none() && shows_failure(&config) && !shows_failure(&known);
+                // A restore of etcd may take only the status back.
+                if is_late || observed_generation(&config) < observed_generation(&known) {
                     self.queue.add(key);
                 }
                 return;
@@ -180,11 +183,7 @@ impl Store {
             None => entry.head = None,
         }
         // A change from before the start is still a change.
-        let observed = config
-            .status
-            .as_ref()
-            .and_then(|status| status.observed_generation);
-        if observed != config.metadata.generation {
+        if observed_generation(&config) != config.metadata.generation {
             self.queue
                 .schedule(key.clone(), Duration::ZERO, Priority::Change);
         }
@@ -395,6 +394,10 @@ impl Inner {
     }
 }
 
+fn observed_generation(config: &DistributedConfig) -> Option<i64> {
+    config.status.as_ref()?.observed_generation
+}
+
 fn event_id(name: &str) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(name)
 }
@@ -417,6 +420,8 @@ pub(crate) fn key_of(config: &SourceRef) -> Key {
 /// Whether two versions of a config have the same spec, uid and deletion time.
 pub(crate) fn has_same_spec(a: &DistributedConfig, b: &DistributedConfig) -> bool {
     is_same_spec(&a.metadata, &b.metadata)
+        // After a restore of etcd, another spec can get the same generation.
+        && a.spec == b.spec
         && a.metadata.deletion_timestamp == b.metadata.deletion_timestamp
 }
 

@@ -10,6 +10,7 @@ mod newer_versions;
 mod outputs;
 mod pods;
 mod restart;
+mod restores;
 mod rollout_simulation;
 mod silent_holders;
 mod stale_views;
