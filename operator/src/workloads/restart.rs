@@ -74,7 +74,13 @@ impl Restarter<'_> {
         // A lagging watch can look like a failure, or like somebody's choice.
         for restart in cached.advance(&before.restarts) {
             let is_final = matches!(restart.state, RestartState::Failed | RestartState::Held);
-            if is_final && !before.restarts.contains(&restart) {
+            // With a newer revision, `Held` has become `Pending` at once.
+            let is_repinned = restart.state != RestartState::Restarting
+                && before
+                    .restarts
+                    .iter()
+                    .any(|old| old.uid == restart.uid && old.pinned != restart.pinned);
+            if is_repinned || is_final && !before.restarts.contains(&restart) {
                 self.send(&restart.workload, None).await?;
             }
         }

@@ -233,6 +233,22 @@ async fn a_lagging_watch_fails_no_restart() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_old_pin_in_the_cache_is_nobodys_choice() {
+    let shop = Shop::with_deployments(&["one"]);
+    let _operator = shop.restarter().await;
+    shop.settle(2).await;
+    shop.becomes_available("one").await;
+    let path = format!("{DEPLOYMENTS}/one");
+    let mut stale = shop.api.get(&path).unwrap();
+    stale["spec"] = pinning(1);
+    shop.api.replay(&path, &stale);
+    shop.set(3).await;
+    assert_eq!(shop.status("web")["restarts"][0]["pinned"], 2);
+    pass(5).await;
+    assert_eq!(shop.restarts("web"), "one Restarting 3");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_undo_stays_until_the_content_changes() {
     // The operator ends before or after its status tells of the restart.
     for is_recorded in [true, false] {
