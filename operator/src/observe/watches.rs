@@ -423,6 +423,7 @@ impl<'a> SourceListing<'a> {
                 for gone in store.unlisted(self.kind, self.namespace, &listed) {
                     store.source_changed(&gone, None);
                 }
+                store.outputs_listed(self.namespace);
             }
             Event::Apply(object) => {
                 store.source_changed(&source(object), object.metadata.resource_version.as_deref());

@@ -120,6 +120,19 @@ impl Store {
         }
     }
 
+    /// Triggers all configs with outputs in a namespace (`None` is all). A new list has no event
+    /// for an output that was deleted since the last watch.
+    pub fn outputs_listed(&self, scope: Option<&str>) {
+        for (key, delivery) in &mut self.lock().deliveries {
+            if scope.is_none_or(|scope| scope == key.namespace)
+                && let Some(pass) = &mut delivery.pass
+            {
+                pass.is_outdated = true;
+                self.queue.add_after(key.clone(), OUTPUT_INTERVAL);
+            }
+        }
+    }
+
     /// The restarts of a config, without the successes of workloads that have no pods: those are
     /// available with any content.
     #[must_use]

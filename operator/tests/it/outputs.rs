@@ -76,6 +76,21 @@ async fn outputs_are_repaired_relabelled_and_deleted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_output_deleted_between_watches_comes_back() {
+    let shop = shop().await;
+    shop.api
+        .inject_faults(|call| (call.name == "watch configmaps").then_some(Fault::Held));
+    let _operator = shop.operator().await;
+    shop.api.remove(MAP);
+    let mut gone = Some(Fault::Status(410));
+    shop.api
+        .inject_faults(move |call| gone.take_if(|_| call.name == "watch configmaps"));
+    pass(30).await;
+    assert_eq!(shop.api.calls("list configmaps"), 2);
+    assert_eq!(data(&shop)["X"], "1");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_output_never_touches_a_foreign_object() {
     let shop = shop().await;
     let theirs = json!({"metadata": {"name": "out", "namespace": "shop"}, "data": {"a": "b"}});
