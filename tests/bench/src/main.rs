@@ -69,6 +69,9 @@ async fn main() -> Result<()> {
     if args == ["tenant"] {
         return Box::pin(tenant::run()).await;
     }
+    if args == ["tenant-floor"] {
+        return Box::pin(tenant::run_without_quorate()).await;
+    }
     if args == ["steady"] {
         return Box::pin(crowd::steady::measure()).await;
     }
@@ -90,7 +93,7 @@ async fn main() -> Result<()> {
         }
         ["watches", ref pods @ ..] => rollout::floor::run(pods).await,
         _ => bail!(
-            "usage: bench [{} | steady | pod-start | growth | {}]",
+            "usage: bench [{} | steady | tenant-floor | pod-start | growth | {}]",
             PARTS.join(" | "),
             scale::PARTS.join(" | ")
         ),

@@ -3,16 +3,10 @@
 //!
 //! The abuse also slows down the API server, which the tenants share and Quorate cannot protect. So
 //! each change is followed by the same two writes and two watch events without Quorate: the floor.
-//! With `API_SERVERS=2`, the abuse enters through a second API server of the same etcd.
 
 mod abuse;
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-    time::Duration,
-};
+use std::{fs, path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, stream::BoxStream};
@@ -25,7 +19,7 @@ use kube::{
 use quorate_crds::DistributedConfig;
 use quorate_harness::{
     Cluster,
-    cluster::{Options, client, root},
+    cluster::{client, root},
     files, helm, images,
     programs::{self, Program},
     soak::Soak,
@@ -33,7 +27,7 @@ use quorate_harness::{
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{objects, results::percentile, settings, volume};
+use crate::{objects, results::percentile, volume};
 
 /// The default length of the abuse. `QUORATE_SOAK` sets another.
 const SECONDS: u64 = 600;
@@ -45,15 +39,7 @@ const FLOOR: &str = "floor";
 
 pub async fn run() -> Result<()> {
     println!("profile: {}", images::own_profile());
-    let api_servers = settings::number("API_SERVERS", 1)?.clamp(1, 2);
-    let cluster = Cluster::with(Options {
-        api_servers,
-        ..Options::default()
-    })
-    .await?;
-    if let Some(second) = cluster.api_servers.get(1) {
-        run_when_idle(second.pid())?;
-    }
+    let cluster = Cluster::start().await?;
     cluster.install_crds().await?;
     helm::give_operator_rights(&cluster, &[])?;
     let operator = start_operator(&cluster).await?;
@@ -79,7 +65,7 @@ pub async fn run() -> Result<()> {
             .await?,
     );
 
-    let hostile = abuse::kubeconfig(&cluster)?;
+    let tenant = abuse::Tenant::new(client(&abuse::kubeconfig(&cluster)?).await?);
     let ports = [
         (operator.address.clone(), "/livez"),
         (sidecar.address.clone(), "/livez"),
@@ -87,16 +73,13 @@ pub async fn run() -> Result<()> {
     ];
     // Tasks of their own, so that they do not delay the clock of the measurement.
     let mut floods = tokio::spawn(abuse::flood_ports(ports));
-    let writes = std::thread::spawn(move || abuse_from(&hostile));
+    let writes = tokio::spawn(async move { tenant.write_during(&Soak::start(SECONDS)).await });
     let disturbed = tokio::select! {
         measured = neighbour.measure(|samples| samples == 0 || !writes.is_finished()) => measured?,
         failed = &mut floods => match failed?? {},
     };
     floods.abort();
-    writes
-        .join()
-        .ok()
-        .context("the hostile tenant has panicked")??;
+    writes.await??;
     println!("beside the abuse:");
     let [abused, abused_floor] = report(disturbed);
 
@@ -112,30 +95,32 @@ pub async fn run() -> Result<()> {
     println!("p99: {ratio:.2} times the undisturbed one; of the floor: {of_floor:.2} times");
     ensure!(
         ratio <= 2.0 || of_floor <= 2.0,
-        "inconclusive: the API server alone took more than twice as long: use a larger machine"
+        "inconclusive: the API server alone took more than twice as long: see docs/limits.md"
     );
     ensure!(ratio <= 2.0, "the changes took more than twice as long");
     Ok(())
 }
 
-/// Leaves a process only the CPU time that others do not want, as if it had another machine.
-fn run_when_idle(pid: u32) -> Result<()> {
-    let arguments = ["--idle", "--all-tasks", "--pid", "0", &pid.to_string()];
-    let status = Command::new("chrt")
-        .args(arguments)
-        .status()
-        .context("chrt")?;
-    ensure!(status.success(), "chrt has failed");
+/// Measures the floor beside the same objects, while no program of Quorate runs and no port is
+/// flooded. No operator can be faster than that.
+pub async fn run_without_quorate() -> Result<()> {
+    let cluster = Cluster::start().await?;
+    cluster.install_crds().await?;
+    let mut neighbour = Neighbour::new(&cluster.client().await?, PathBuf::new());
+    let (mut calm, mut abused) = (Vec::new(), Vec::new());
+    neighbour.floor().await?;
+    while calm.len() < UNDISTURBED_SAMPLES {
+        calm.push(neighbour.floor().await?);
+    }
+    let tenant = abuse::Tenant::new(client(&abuse::kubeconfig(&cluster)?).await?);
+    let writes = tokio::spawn(async move { tenant.write_during(&Soak::start(SECONDS)).await });
+    while abused.is_empty() || !writes.is_finished() {
+        abused.push(neighbour.floor().await?);
+    }
+    writes.await??;
+    print_times("undisturbed", calm);
+    print_times("beside the abuse", abused);
     Ok(())
-}
-
-/// Runs the hostile tenant on this thread. Building its objects is no work of the cluster.
-#[tokio::main(flavor = "current_thread")]
-async fn abuse_from(kubeconfig: &Path) -> Result<()> {
-    // On Linux, each thread has its own priority.
-    rustix::process::setpriority_process(None, 19)?;
-    let tenant = abuse::Tenant::new(client(kubeconfig).await?);
-    tenant.write_during(&Soak::start(SECONDS)).await
 }
 
 async fn start_operator(cluster: &Cluster) -> Result<Program> {
@@ -178,11 +163,13 @@ fn check(name: &str, program: &Program, limit: f64) -> Result<()> {
 
 /// Prints the times of changes and of the floor, and returns their 99th percentiles.
 fn report([changes, floor]: [Vec<f64>; 2]) -> [f64; 2] {
-    [("changes", changes), ("floor", floor)].map(|(name, samples)| {
-        let (count, at) = (samples.len(), percentile(samples));
-        println!("  {name}: p50 {} ms, p99 {} ms, of {count}", at(50), at(99));
-        at(99)
-    })
+    [print_times("changes", changes), print_times("floor", floor)]
+}
+
+fn print_times(name: &str, samples: Vec<f64>) -> f64 {
+    let (count, at) = (samples.len(), percentile(samples));
+    println!("  {name}: p50 {} ms, p99 {} ms, of {count}", at(50), at(99));
+    at(99)
 }
 
 /// The tenant that behaves.
@@ -218,18 +205,23 @@ impl Neighbour {
                 || fs::read_to_string(&self.file).is_ok_and(|text| text.contains(&payload));
             let arrived = files::moment("the change to arrive", has_arrived).await?;
             changes.push((arrived - start).as_secs_f64() * 1e3);
-
-            let mut suspended = objects::config(FLOOR, self.sample)?;
-            suspended.spec.suspend = true;
-            sleep(PAUSE).await;
-            let start = Instant::now();
-            self.configs.write_and_see(&suspended).await?;
-            self.secrets
-                .write_and_see(&objects::secret(FLOOR, self.sample))
-                .await?;
-            floor.push(start.elapsed().as_secs_f64() * 1e3);
+            floor.push(self.floor().await?);
         }
         Ok([changes, floor])
+    }
+
+    /// Returns the milliseconds of the two writes and the two watch events of a change.
+    async fn floor(&mut self) -> Result<f64> {
+        self.sample += 1;
+        let mut suspended = objects::config(FLOOR, self.sample)?;
+        suspended.spec.suspend = true;
+        sleep(PAUSE).await;
+        let start = Instant::now();
+        self.configs.write_and_see(&suspended).await?;
+        self.secrets
+            .write_and_see(&objects::secret(FLOOR, self.sample))
+            .await?;
+        Ok(start.elapsed().as_secs_f64() * 1e3)
     }
 }
 

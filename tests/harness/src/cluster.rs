@@ -215,15 +215,7 @@ impl Cluster {
     /// # Errors
     /// When the file cannot be written.
     pub fn kubeconfig_of(&self, account: &str) -> Result<PathBuf> {
-        self.kubeconfig_at(0, account)
-    }
-
-    /// Like [`Cluster::kubeconfig_of`], for any of the API servers.
-    ///
-    /// # Errors
-    /// When the file cannot be written.
-    pub fn kubeconfig_at(&self, api_server: usize, account: &str) -> Result<PathBuf> {
-        let text = fs::read_to_string(self.kubeconfig(api_server))?;
+        let text = fs::read_to_string(self.kubeconfig(0))?;
         let user = format!("user: {{as: 'system:serviceaccount:{account}', ");
         let path = self
             .folder()

@@ -41,7 +41,7 @@ pub fn kubeconfig(cluster: &Cluster) -> Result<PathBuf> {
         let command = format!("create -n {NAMESPACE} {object}");
         cluster.kubectl(&command.split(' ').collect::<Vec<_>>())?;
     }
-    cluster.kubeconfig_at(cluster.api_servers.len() - 1, &account)
+    cluster.kubeconfig_of(&account)
 }
 
 /// Keeps more unfinished requests open on each port than it serves. Ends when a probe fails.
