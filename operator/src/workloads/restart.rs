@@ -8,7 +8,8 @@ use kube::{
     core::Request,
 };
 use quorate_crds::{
-    DistributedConfig, RestartState, RolloutControl, WorkloadKind, WorkloadRef, names,
+    DistributedConfig, RestartState, RestartStatus, RolloutControl, WorkloadKind, WorkloadRef,
+    names,
 };
 use serde_json::{Value, json};
 
@@ -75,12 +76,13 @@ impl Restarter<'_> {
         for restart in cached.advance(&before.restarts) {
             let is_final = matches!(restart.state, RestartState::Failed | RestartState::Held);
             // With a newer revision, `Held` has become `Pending` at once.
-            let is_repinned = restart.state != RestartState::Restarting
+            let marks = |of: &RestartStatus| (of.pinned, of.revision, of.remapped);
+            let has_moved = restart.state != RestartState::Restarting
                 && before
                     .restarts
                     .iter()
-                    .any(|old| old.uid == restart.uid && old.pinned != restart.pinned);
-            if is_repinned || is_final && !before.restarts.contains(&restart) {
+                    .any(|old| old.uid == restart.uid && marks(old) != marks(&restart));
+            if has_moved || is_final && !before.restarts.contains(&restart) {
                 self.send(&restart.workload, None).await?;
             }
         }

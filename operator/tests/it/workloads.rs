@@ -249,6 +249,24 @@ async fn an_old_pin_in_the_cache_is_nobodys_choice() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_replica_set_ahead_of_its_workload_is_no_undo() {
+    let shop = Shop::with_deployments(&["one"]);
+    shop.api.inject_faults(|call| match call.name.as_str() {
+        "watch deployments" => Some(Fault::Stalled),
+        "patch one" => Some(Fault::Lost),
+        _ => None,
+    });
+    let _operator = shop.restarter().await;
+    shop.set(2).await;
+    pass(3).await;
+    assert_eq!(shop.restarts("web"), "one Pending 2");
+    shop.fail("watch deployments", Fault::Stalled);
+    shop.replica_set(2);
+    shop.settle(3).await;
+    assert_eq!(shop.restarts("web"), "one Restarting 3");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_undo_stays_until_the_content_changes() {
     // The operator ends before or after its status tells of the restart.
     for is_recorded in [true, false] {
