@@ -24,6 +24,9 @@ use crate::{
 /// The maximum number of pods in the table.
 const MAX_LISTED_PODS: usize = 50;
 
+/// The conditions that share one reason and one message.
+const KSTATUS: [&str; 3] = ["Ready", "Reconciling", "Stalled"];
+
 /// The state of one config, as listed.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -44,6 +47,9 @@ pub struct StatusView {
     /// Message of the condition `Ready`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub message: String,
+    /// Messages of unmet conditions that `Ready` does not wait for, such as `OutputsWritten`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unmet: Vec<String>,
     /// Published, Progressing, Paused, RolledBack, Suspended, Pinned or Failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
@@ -93,6 +99,12 @@ impl StatusView {
             message: ready
                 .map(|condition| condition.message.clone())
                 .unwrap_or_default(),
+            unmet: status
+                .conditions
+                .iter()
+                .filter(|c| c.status == "False" && !KSTATUS.contains(&c.type_.as_str()))
+                .map(|c| format!("{}: {}", c.reason, c.message))
+                .collect(),
             phase: status.phase,
             revision: status.revision,
             hash: status.hash,
@@ -336,7 +348,7 @@ fn list_text(style: Style, statuses: &[StatusView], namespaces: bool) -> String 
                     .unwrap_or_default()
                     .into(),
                 Cell::toned(status.phase(), status.tone()),
-                message.unwrap_or_default().into(),
+                message.unwrap_or_else(|| status.unmet.join("; ")).into(),
                 (&status.reason).into(),
                 status.hash.as_deref().unwrap_or_default().into(),
             ];
@@ -401,12 +413,18 @@ pub fn detail_text(style: Style, detail: &StatusDetail, now: Timestamp) -> Strin
             .iter()
             .map(|c| {
                 let since = age(c.last_transition_time.0, now);
+                // The summary has the message of `Ready`.
+                let message = if c.message == status.message {
+                    ""
+                } else {
+                    &c.message
+                };
                 vec![
                     (&c.type_).into(),
                     (&c.status).into(),
                     (&c.reason).into(),
                     since.into(),
-                    (&c.message).into(),
+                    message.into(),
                 ]
             })
             .collect();
@@ -482,6 +500,7 @@ pub fn summary(style: Style, status: &StatusView, now: Timestamp) -> String {
         let parts = [
             (pods.rejected, "rejected", Tone::Bad),
             (pods.stale, "stale", Tone::Busy),
+            (pods.pinned, "pinned", Tone::Strong),
         ];
         let parts = parts.iter().filter(|(number, ..)| *number > 0);
         let counts =
@@ -667,15 +686,26 @@ mod tests {
              Rolled back: revision 4 (dddddddddddd), 30s ago: 1 of 10 pods rejected it\n\
              \n\
              CONDITION     STATUS   REASON      SINCE   MESSAGE\n\
-             Ready         True     Published   2m      revision 3 is published\n\
-             Reconciling   False    Published   2m      revision 3 is published\n\
-             Stalled       False    Published   2m      revision 3 is published\n\
+             Ready         True     Published   2m\n\
+             Reconciling   False    Published   2m\n\
+             Stalled       False    Published   2m\n\
              \n\
              POD     NODE   RUNNING   STATE      REVISION   SINCE   MESSAGE\n\
              web-c   n1     3         Rejected   4          90s     nginx -t:\u{fffd}port 99999 is no port\n\
              web-a   n1     3         Applied    3          90s\n\
              web-b   n1     3         Applied    3          90s\n"
         );
+    }
+
+    #[test]
+    fn a_ready_config_is_listed_with_a_failed_output() {
+        let mut config = config();
+        let conditions = &mut config.status.as_mut().unwrap().conditions;
+        let mut failed = conditions[1].clone();
+        (failed.type_, failed.reason) = ("OutputsWritten".into(), "OutputFailed".into());
+        conditions.push(failed);
+        let text = list_text(PLAIN, &[StatusView::of(&config)], false);
+        assert!(text.contains("OutputFailed: "), "{text}");
     }
 
     #[test]

@@ -552,7 +552,8 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             ),
             (_, Some(status)) if status.code == 403 => format!(
                 "forbidden: the service account needs {verbs} on it (RBAC): \
-                 name it in the config's spec.access.serviceAccounts: {}",
+                 check that a config of this name exists in the pod's namespace, and that its \
+                 spec.access.serviceAccounts names the account: {}",
                 status.message
             ),
             (Cause::Kube(_), None) => format!("the API server cannot be reached: {cause}"),

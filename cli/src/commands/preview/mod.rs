@@ -12,7 +12,7 @@ use std::{
 
 use kube::{Api, ResourceExt, api::ListParams};
 use quorate_crds::{
-    DistributedConfig,
+    DistributedConfig, RestartState,
     head::{Bundle, Head},
     names,
 };
@@ -47,6 +47,8 @@ struct Preview {
     message: String,
     files: Vec<FileDiff>,
     stages: Vec<Stage>,
+    /// The workloads that the config restarts today.
+    restarts: Vec<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Serialize)]
@@ -165,6 +167,7 @@ async fn live_configs(
 fn as_applied(written: &DistributedConfig, live: Option<&DistributedConfig>) -> DistributedConfig {
     let mut config = written.clone();
     config.metadata.uid = live.and_then(ResourceExt::uid);
+    config.status = live.and_then(|live| live.status.clone());
     let Some(live) = live else { return config };
     let stays = |field: &str| {
         !live.managed_fields().iter().any(|entry| {
@@ -197,6 +200,7 @@ async fn preview(
         message: String::new(),
         files: Vec::new(),
         stages: Vec::new(),
+        restarts: Vec::new(),
     };
     let bundle = match content(cluster, config, sources).await {
         Err(CliError {
@@ -219,6 +223,11 @@ async fn preview(
         Effect::RolledOut => config.spec.rollout.clone(),
         Effect::Unchanged | Effect::Held | Effect::Invalid => return Ok(preview),
     };
+    let restarts = config.status.iter().flat_map(|status| &status.restarts);
+    preview.restarts = restarts
+        .filter(|restart| restart.state != RestartState::Missing)
+        .map(|restart| restart.workload.to_string())
+        .collect();
     match pods::list(cluster, config).await {
         Ok(pods) => preview.stages = pods::stages(&rollout.unwrap_or_default(), &pods),
         Err(error) => note(&format!("pods are not shown: {error}")),
@@ -304,8 +313,13 @@ impl Preview {
             self.namespace, self.name, self.message
         ));
         let stages: String = self.stages.iter().map(|stage| stage.text(style)).collect();
+        let restarts = if self.restarts.is_empty() {
+            String::new()
+        } else {
+            format!("restarts: {}\n", printable(&self.restarts.join(", ")))
+        };
         format!(
-            "{}\n{}{stages}",
+            "{}\n{}{stages}{restarts}",
             style.paint(tone, &title),
             files_text(style, &self.files)
         )
