@@ -16,8 +16,9 @@ MESSAGES := target/suite/messages.json
 DOC_OUTPUT := target/suite/doc.txt
 DOC = $(if $(TEST),:,$(CARGO) test $(1) --doc --no-fail-fast >$(DOC_OUTPUT) 2>&1 || cat $(DOC_OUTPUT))
 DOC_RESULTS = $(if $(TEST),,--text "doc tests=$(DOC_OUTPUT)")
-# With TEST=NAME, only tests whose names contain it.
-RUN = $(SUITE) --jobs $(JOBS) $(THREADS) --report target/suite/report.json \
+# With TEST=NAME, only tests whose names contain it. GOGC lets the Go programs spend memory in place
+# of CPU time.
+RUN = GOGC=300 $(SUITE) --jobs $(JOBS) $(THREADS) --report target/suite/report.json \
   --skipped target/skipped $(if $(TEST),--filter $(TEST))
 # Cargo prints progress and errors, and writes the list of built test programs to a file.
 NOTED := --message-format=json-render-diagnostics >$(MESSAGES)
