@@ -57,10 +57,12 @@ COLUMNS = {
     "System": lambda row: f"{row['name']} {row.get('version', '')}".strip(),
     "Result": lambda row: f"**{number(figure(row))}** {row.get('unit', '')}",
     "Range": lambda row: span(row.get("min"), row.get("max")),
-    "p99, ms": lambda row: number(row.get("p99")),
+    "p99, ms": lambda row: number(row.get("p99") if row.get("n") != 1 else None),
     "n": lambda row: f"{row['n']:,}" if "n" in row else "",
     "n by client": lambda row: span(row.get("client_min"), row.get("client_max")),
-    "MiB": lambda row: number(row.get("mib")),
+    "MiB": lambda row: number(row.get("mib", row.get("peak_mib"))),
+    "Anonymous, MiB": lambda row: number(row.get("anonymous")),
+    "Writes": lambda row: number(row.get("writes")),
     "Guarantees": lambda row: row.get("guarantees", ""),
 }
 

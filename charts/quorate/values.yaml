@@ -36,8 +36,8 @@ image:
 # Secrets of type kubernetes.io/dockerconfigjson in the release's namespace: [{name: registry}].
 imagePullSecrets: []
 
-# With 1,000 configs, the operator needs 32 MiB of resident memory (measured by make bench), of
-# which up to 8 MiB cache contents. There is no CPU limit, since throttling delays changes.
+# With 1,000 configs, the operator needs 35 to 74 MiB (docs/guides/sizing.md), of which up to 8 MiB
+# cache contents. There is no CPU limit, since throttling delays changes.
 resources:
   requests: {cpu: 50m, memory: 64Mi}
   limits: {memory: 256Mi}
@@ -114,7 +114,7 @@ sidecar:
     digest: ""
     pullPolicy: IfNotPresent
   # Only CPU and memory. A pod overrides them by annotations such as quorate.io/memory-limit. A
-  # sidecar needs 12 MiB of resident memory (measured by make bench). The files also count towards
+  # sidecar needs 10 MiB of resident memory (measured by make bench). The files also count towards
   # the memory limit, with up to three sets for each config.
   resources:
     requests: {cpu: 5m, memory: 16Mi}
