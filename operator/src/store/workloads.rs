@@ -59,6 +59,8 @@ pub struct Template {
     pub remaps: Vec<(String, i64)>,
     /// How many pods it has.
     pub pods: Option<i64>,
+    /// The label selector of a workload, which also selects the versions of its template.
+    pub selector: String,
     /// Whether a workload wants no pods.
     pub is_scaled_to_zero: bool,
     /// How far a workload has replaced its pods.
@@ -103,7 +105,7 @@ impl Template {
     }
 
     fn weight(&self) -> usize {
-        768 + self.configs().map(|name| 64 + name.len()).sum::<usize>()
+        768 + self.selector.len() + self.configs().map(|name| 64 + name.len()).sum::<usize>()
     }
 }
 

@@ -59,27 +59,27 @@ async fn watch_kind(operator: &Operator, scope: Option<&str>, kind: TemplateKind
     let mut relist = tokio::time::interval(RELIST_INTERVAL);
     loop {
         tokio::select! {
-                    Some(event) = events.next() => match event {
-                        Ok(Event::Init) => began = store.begin_templates(kind),
-                        Ok(Event::InitDone) => store.templates_listed(scope, kind, began),
-                        Ok(Event::InitApply(raw) | Event::Apply(raw)) => record(operator, kind, &raw),
-                        Ok(Event::Delete(raw)) => {
-                            store.template_changed(kind, &raw.identity().into(), None);
-                        }
-                        // A kind that is not installed has no objects.
-                        Err(Error::InitialListFailed(kube::Error::Api(status))) if status.code == 404 => {
-                            store.templates_listed(scope, kind, began);
-                        }
-                        Err(error) => {
-                            operator.metrics.error(Category::ApiWatch);
-                            let error = error_chain(&error);
-        tracing::warn!(?kind, scope, error, "a watch is interrupted; retrying");
-                        }
-                    },
-                    _ = relist.tick() => if store.has_dropped(scope, kind) {
-                        events = start();
-                    },
+            Some(event) = events.next() => match event {
+                Ok(Event::Init) => began = store.begin_templates(kind),
+                Ok(Event::InitDone) => store.templates_listed(scope, kind, began),
+                Ok(Event::InitApply(raw) | Event::Apply(raw)) => record(operator, kind, &raw),
+                Ok(Event::Delete(raw)) => {
+                    store.template_changed(kind, &raw.identity().into(), None);
                 }
+                // A kind that is not installed has no objects.
+                Err(Error::InitialListFailed(kube::Error::Api(status))) if status.code == 404 => {
+                    store.templates_listed(scope, kind, began);
+                }
+                Err(error) => {
+                    operator.metrics.error(Category::ApiWatch);
+                    let error = error_chain(&error);
+                    tracing::warn!(?kind, scope, error, "a watch is interrupted; retrying");
+                }
+            },
+            _ = relist.tick() => if store.has_dropped(scope, kind) {
+                events = start();
+            },
+        }
     }
 }
 

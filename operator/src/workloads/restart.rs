@@ -143,7 +143,8 @@ impl Restarter<'_> {
         }
         for restart in next {
             if let Some(template) = inputs.template(&restart.workload) {
-                self.restart(&restart.workload, template).await?;
+                let begun = self.restart(&restart.workload, template).await;
+                begun.inspect_err(|error| self.record_error(template, error))?;
             }
         }
         Ok(Some(STATUS_INTERVAL))
@@ -185,14 +186,17 @@ impl Restarter<'_> {
         });
         match self.send(workload, Some(&patch)).await {
             Err(error) if error.code() == Some(409) => self.send(workload, None).await,
-            sent => sent.inspect_err(|error| {
-                store.amend_delivery(self.config, |known| {
-                    for restart in known.restarts.iter_mut().filter(|r| r.uid == template.uid) {
-                        restart.message = Some(format!("{:.512}", error.to_string()));
-                    }
-                });
-            }),
+            sent => sent,
         }
+    }
+
+    /// Shows in the status why a restart has not begun.
+    fn record_error(&self, workload: &Template, error: &ApiError) {
+        self.operator.store.amend_delivery(self.config, |known| {
+            for restart in known.restarts.iter_mut().filter(|r| r.uid == workload.uid) {
+                restart.message = Some(format!("{:.512}", error.to_string()));
+            }
+        });
     }
 
     /// Records the versions of a workload's template, by quorum. After a restart and its undo, the
@@ -206,9 +210,12 @@ impl Restarter<'_> {
             WorkloadKind::Deployment | WorkloadKind::Rollout => TemplateKind::ReplicaSet,
             WorkloadKind::StatefulSet | WorkloadKind::DaemonSet => TemplateKind::ControllerRevision,
         };
-        let (operator, all) = (self.operator, ListParams::default());
+        let (operator, own) = (
+            self.operator,
+            ListParams::default().labels(&template.selector),
+        );
         let versions = api(operator, self.config.metadata.namespace.as_deref(), kind);
-        let listed = quorate_client::list(&versions, &all, |raw| {
+        let listed = quorate_client::list(&versions, &own, |raw| {
             if parse(kind, raw.json()).is_some_and(|version| version.is_version_of(template, None))
             {
                 record(operator, kind, &raw);

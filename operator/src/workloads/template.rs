@@ -2,7 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::apimachinery::pkg::{apis::meta::v1::Time, util::intstr::IntOrString};
+use k8s_openapi::apimachinery::pkg::{
+    apis::meta::v1::{LabelSelector, Time},
+    util::intstr::IntOrString,
+};
+use kube::core::Selector;
 use quorate_crds::{WorkloadKind, names};
 use serde::Deserialize;
 
@@ -39,6 +43,7 @@ struct Owner {
 struct Spec {
     replicas: Option<i64>,
     paused: bool,
+    selector: Option<LabelSelector>,
     template: Option<PodTemplate>,
     update_strategy: UpdateStrategy,
     /// With it, an Argo Rollout takes the template of a Deployment.
@@ -121,6 +126,10 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
             .collect();
     }
     template.availability = availability(kind, &object);
+    let selector = Selector::try_from(spec.selector.clone().unwrap_or_default());
+    template.selector = selector
+        .map(|selector| selector.to_string())
+        .unwrap_or_default();
     template.is_scaled_to_zero = desired_pods(&object) == 0;
     Some(template)
 }

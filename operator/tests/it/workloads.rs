@@ -315,6 +315,20 @@ async fn an_undo_stays_while_replica_sets_lag() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_failed_list_of_own_versions_is_reported() {
+    let shop = Shop::with_deployments(&["one"]);
+    shop.choose(json!({"template": {}, "selector": {"matchLabels": {"app": "one"}}}));
+    let _operator = shop.restarter().await;
+    shop.api.inject_faults(|call| {
+        call.query
+            .contains("app%3Done")
+            .then_some(Fault::Status(403))
+    });
+    shop.settle(2).await;
+    shop.shows("WorkloadsRestarted", "list the versions of Deployment one");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_restart_waits_for_what_it_depends_on() {
     for call in ["put out", "post secrets", "put web", "patch one"] {
         let shop = Shop::with_deployments(&["one"]);
