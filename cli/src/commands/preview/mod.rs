@@ -12,7 +12,7 @@ use std::{
 
 use kube::{Api, ResourceExt, api::ListParams};
 use quorate_crds::{
-    DistributedConfig, RestartState,
+    DistributedConfig,
     head::{Bundle, Head},
     names,
 };
@@ -47,7 +47,6 @@ struct Preview {
     message: String,
     files: Vec<FileDiff>,
     stages: Vec<Stage>,
-    /// The workloads that the config restarts today.
     restarts: Vec<String>,
 }
 
@@ -102,7 +101,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &DiffArgs) -> Res
                 ..cluster.clone()
             };
             let live = live.get(reference).map(AsRef::as_ref);
-            configs.push(preview(&cluster, &as_applied(config, live), &sources).await?);
+            configs.push(preview(&cluster, &as_applied(config, live), live, &sources).await?);
         }
     }
     if configs.is_empty() {
@@ -167,7 +166,6 @@ async fn live_configs(
 fn as_applied(written: &DistributedConfig, live: Option<&DistributedConfig>) -> DistributedConfig {
     let mut config = written.clone();
     config.metadata.uid = live.and_then(ResourceExt::uid);
-    config.status = live.and_then(|live| live.status.clone());
     let Some(live) = live else { return config };
     let stays = |field: &str| {
         !live.managed_fields().iter().any(|entry| {
@@ -191,6 +189,7 @@ fn as_applied(written: &DistributedConfig, live: Option<&DistributedConfig>) -> 
 async fn preview(
     cluster: &Cluster,
     config: &DistributedConfig,
+    live: Option<&DistributedConfig>,
     sources: &Sources,
 ) -> Result<Preview> {
     let mut preview = Preview {
@@ -223,16 +222,28 @@ async fn preview(
         Effect::RolledOut => config.spec.rollout.clone(),
         Effect::Unchanged | Effect::Held | Effect::Invalid => return Ok(preview),
     };
-    let restarts = config.status.iter().flat_map(|status| &status.restarts);
-    preview.restarts = restarts
-        .filter(|restart| restart.state != RestartState::Missing)
-        .map(|restart| restart.workload.to_string())
-        .collect();
+    preview.restarts = restarts(config, live);
     match pods::list(cluster, config).await {
         Ok(pods) => preview.stages = pods::stages(&rollout.unwrap_or_default(), &pods),
         Err(error) => note(&format!("pods are not shown: {error}")),
     }
     Ok(preview)
+}
+
+/// The workloads that the config would name, and those whose annotations ask for restarts today.
+fn restarts(config: &DistributedConfig, live: Option<&DistributedConfig>) -> Vec<String> {
+    let named = |of: &DistributedConfig| of.spec.restart.clone().map(|restart| restart.workloads);
+    let [new, old] = [named(config), live.and_then(named)].map(Option::unwrap_or_default);
+    let status = live.and_then(|live| live.status.as_ref());
+    let annotated = status
+        .into_iter()
+        .flat_map(|status| &status.restarts)
+        .map(|restart| &restart.workload)
+        .filter(|workload| !old.contains(workload) && !new.contains(workload));
+    new.iter()
+        .chain(annotated)
+        .map(ToString::to_string)
+        .collect()
 }
 
 async fn content(
