@@ -77,6 +77,10 @@ pub fn infer_config() -> Result<Config, ConnectError> {
 pub fn client(mut config: Config) -> kube::Result<Client> {
     config.default_retry = false;
     config.read_timeout = Some(MAX_SILENCE);
+    #[cfg(feature = "rustls-tls")]
+    if config.proxy_url.is_none() {
+        return crate::direct::client(config);
+    }
     Ok(ClientBuilder::try_from(config)?
         .with_layer(&MapResponseLayer::new(retry_after::keep))
         .build())

@@ -21,6 +21,8 @@ mod backoff;
 mod bounded;
 mod call;
 mod connect;
+#[cfg(feature = "rustls-tls")]
+mod direct;
 mod error;
 mod get;
 mod kubeconfig;

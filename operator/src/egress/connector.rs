@@ -78,6 +78,7 @@ impl Service<Uri> for Connector {
             let checked = service_fn(move |_| ready(io::Result::Ok(addresses.clone().into_iter())));
             let mut tcp = HttpConnector::new_with_resolver(checked);
             tcp.enforce_http(false);
+            tcp.set_nodelay(true);
             Ok(tcp.oneshot(url).await?)
         })
     }

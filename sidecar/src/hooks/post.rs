@@ -80,6 +80,7 @@ async fn connect(uri: &Uri, credentials: Option<&Path>) -> anyhow::Result<Connec
         .context("the address has no host")?
         .trim_matches(['[', ']']);
     let stream = TcpStream::connect((host, uri.port_u16().unwrap_or(default_port))).await?;
+    stream.set_nodelay(true)?;
     // Both must agree, so that no answer of a name server decides what is verified.
     let is_this_pod = stream.peer_addr()?.ip().is_loopback()
         && (host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()));
