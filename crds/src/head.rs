@@ -184,6 +184,8 @@ pub struct Head {
     pub rollout_state: RolloutState,
     /// How fresh a pod's copy must be.
     pub freshness: Freshness,
+    /// The seconds over which pods spread their routine reports ([`names::REPORT_WINDOW`]).
+    pub report_window: u16,
     /// The labels and annotations of `spec.headTemplate`. Only heads have them.
     pub template: Box<HeadMetadata>,
     /// The versions that the last writer had read; empty if unknown. Only heads have one.
@@ -267,6 +269,7 @@ impl Head {
                     .unwrap_or_default()
             },
             freshness: previous.map(|p| p.freshness.clone()).unwrap_or_default(),
+            report_window: 0,
             cause: Cause::default(),
             template: Box::default(),
             unknown: None,
@@ -415,6 +418,12 @@ impl Head {
         if let Some(good) = self.last_good {
             a.insert(names::LAST_GOOD.to_owned(), good.to_string());
         }
+        if self.report_window > 0 {
+            a.insert(
+                names::REPORT_WINDOW.to_owned(),
+                self.report_window.to_string(),
+            );
+        }
         if let Some(who) = &self.changed_by {
             a.insert(names::CHANGED_BY.to_owned(), who.clone());
         }
@@ -490,6 +499,7 @@ impl Head {
             rollout_state: json(secret, names::ROLLOUT, &mut unknown)?,
             freshness: json(secret, names::FRESHNESS, &mut unknown)?,
             unknown,
+            report_window: number(secret, names::REPORT_WINDOW)?.unwrap_or_default(),
             template: json(secret, names::TEMPLATE, &mut None).unwrap_or_default(),
             // Without a cause, the next writer reads by quorum.
             cause: json(secret, names::CAUSE, &mut None).unwrap_or_default(),

@@ -53,6 +53,9 @@ pub const RESTORED: &str = "quorate.io/restored";
 
 /// Annotation: the newest earlier revision that is good to roll back to.
 pub const LAST_GOOD: &str = "quorate.io/last-good";
+/// Annotation of a head with many pods: the seconds over which they spread the reports that they
+/// have applied it.
+pub const REPORT_WINDOW: &str = "quorate.io/report-window-seconds";
 /// Annotation: who made the change behind this revision, from metadata.managedFields.
 pub const CHANGED_BY: &str = "quorate.io/changed-by";
 /// Annotation: the term of the leader that wrote the object, decimal. The API server rejects a

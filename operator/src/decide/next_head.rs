@@ -13,6 +13,11 @@ use super::{
 };
 use crate::store::{Log, ObservedHead, PublishedHead};
 
+/// This many pods may report at once.
+const REPORT_BURST: usize = 500;
+/// Further pods report at about this rate.
+const REPORTS_PER_SECOND: usize = 200;
+
 /// The inputs of the next head, besides the action.
 #[derive(Clone, Copy, Debug)]
 pub struct NextHead<'a> {
@@ -104,6 +109,9 @@ impl NextHead<'_> {
         if is_change && rollout_of(spec).bake_time.is_some() {
             head.rollout_state.baking_since = Some(inputs.now);
         }
+        if before.is_none_or(|before| before.revision != head.revision) {
+            head.report_window = report_window(spec, inputs.replicas.len());
+        }
         head.freshness = spec.freshness.clone().unwrap_or_default();
         *head.template = HeadMetadata::of(spec);
         head.lamport = inputs.lamport(before.map_or(0, |before| before.lamport));
@@ -128,6 +136,14 @@ impl NextHead<'_> {
             before.last_good
         }
     }
+}
+
+/// The seconds over which this many pods spread their reports (ADR 073). All of them must arrive
+/// well before the deadline.
+fn report_window(spec: &DistributedConfigSpec, pods: usize) -> u16 {
+    let wanted = pods.saturating_sub(REPORT_BURST) / REPORTS_PER_SECOND;
+    let longest = rollout_of(spec).progress_deadline().seconds() / 4;
+    u16::try_from(longest.min(wanted as u64)).unwrap_or(u16::MAX)
 }
 
 /// The log entries beyond `spec.revisionHistoryLimit`, oldest first.

@@ -148,3 +148,22 @@ async fn gates_of_a_namespace_take_turns() {
     pass(6).await;
     assert_eq!(shop.api.calls("get token7"), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn many_pods_get_a_window_for_their_reports() {
+    let shop = Shop::new();
+    let _operator = shop.operator().await;
+    assert_eq!(shop.head().report_window, 0);
+    for pod in (0..900).map(|number| format!("p{number}")) {
+        shop.pod(&pod, "web");
+        shop.put_report(&pod, 1, "Applied");
+    }
+    shop.set(2).await;
+    assert_eq!(shop.head().report_window, 2);
+    shop.change("web", |spec| {
+        spec["rollout"] = json!({"progressDeadline": "4s"})
+    })
+    .await;
+    shop.set(3).await;
+    assert_eq!(shop.head().report_window, 1);
+}

@@ -414,6 +414,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
 
         let in_rollout = |report| ReplicaReport {
             in_rollout: rollout.is_some(),
+            window: Duration::from_secs(head.report_window.into()),
             ..report
         };
         match target {

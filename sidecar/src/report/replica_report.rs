@@ -1,5 +1,7 @@
 //! What a pod reports about a config in its `ConfigReplica`, and when a report is worth a write.
 
+use std::time::Duration;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use quorate_crds::{ConfigReplicaSpec, ContentRef, ReplicaState};
 
@@ -21,6 +23,8 @@ pub struct ReplicaReport {
     pub is_candidate: bool,
     /// Whether a rollout is active.
     pub in_rollout: bool,
+    /// The time over which the pods of the head spread their routine reports.
+    pub window: Duration,
 }
 
 impl ReplicaReport {
@@ -34,6 +38,7 @@ impl ReplicaReport {
             message: None,
             is_candidate: false,
             in_rollout: false,
+            window: Duration::ZERO,
         }
     }
 
@@ -65,6 +70,7 @@ impl ReplicaReport {
             message: spec.message.clone(),
             is_candidate: false,
             in_rollout: false,
+            window: Duration::ZERO,
         }
     }
 
@@ -115,6 +121,15 @@ impl ReplicaReport {
             != (old.running_revision, old.state, &old.message)
             || content(self) != content(&old)
             || (is_vote && uid(self) != uid(&old))
+    }
+
+    /// Whether the report only says that a healthy pod has followed the head. No rollout and no
+    /// rollback waits for that.
+    #[must_use]
+    pub const fn is_routine(&self, written: &ConfigReplicaSpec) -> bool {
+        !self.in_rollout
+            && matches!(self.state, ReplicaState::Applied)
+            && matches!(written.state, ReplicaState::Applied | ReplicaState::Staged)
     }
 
     /// Whether state and content are those of `written`, so that the state's `since` stays.

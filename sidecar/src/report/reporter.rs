@@ -7,6 +7,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures::future::OptionFuture;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, MicroTime};
 use kube::{Api, ResourceExt, api::PostParams};
@@ -70,6 +71,8 @@ pub struct Reporter {
     /// that version rules it out.
     in_doubt: bool,
     last: Option<ReplicaReport>,
+    /// When the routine report that waits is written.
+    routine_at: Option<Instant>,
 }
 
 impl Reporter {
@@ -96,6 +99,7 @@ impl Reporter {
             stored: StoredReplica::Unknown,
             in_doubt: false,
             last: None,
+            routine_at: None,
             shared,
         }
     }
@@ -108,8 +112,9 @@ impl Reporter {
         let mut warned = None;
         let mut reread_at = Instant::now() + jitter.apply(REREAD_INTERVAL);
         loop {
-            let delay = match self.sync().await {
-                Ok(()) => {
+            let delay = match self.sync(&mut jitter).await {
+                Ok(routine_at) => {
+                    self.routine_at = routine_at;
                     backoff.reset();
                     warned = None;
                     let idle = self
@@ -122,6 +127,7 @@ impl Reporter {
                         changed = self.reports.changed() => if changed.is_err() { return },
                         // One more millisecond, so that the config is stale then.
                         () = sleep(idle + Duration::from_millis(1)) => {}
+                        Some(()) = OptionFuture::from(routine_at.map(sleep_until)) => {}
                         () = sleep_until(reread_at) => {
                             reread_at = Instant::now() + jitter.apply(REREAD_INTERVAL);
                             self.stored = StoredReplica::Unknown;
@@ -155,23 +161,35 @@ impl Reporter {
         }
     }
 
-    /// Writes the current report, unless it is stored already.
-    async fn sync(&mut self) -> Result<(), ReportError> {
+    /// Writes the current report, unless it is stored already. Returns its time if it has to wait.
+    async fn sync(&mut self, jitter: &mut Jitter) -> Result<Option<Instant>, ReportError> {
         for _ in 0..MAX_ATTEMPTS {
             if matches!(self.stored, StoredReplica::Unknown) {
                 self.read().await?;
             }
             let Some(report) = self.current_report() else {
-                return Ok(());
+                return Ok(None);
             };
             if let StoredReplica::Present(replica) = &self.stored
                 && !self.in_doubt
-                && !report.differs_from(&replica.spec)
             {
-                return Ok(());
+                if !report.differs_from(&replica.spec) {
+                    return Ok(None);
+                }
+                if report.is_routine(&replica.spec) {
+                    // In the first tenth, the head is still on its way to other pods. Further
+                    // revisions keep the time, or a pod might never report.
+                    let (now, tenth) = (Instant::now(), report.window / 10);
+                    let at = self
+                        .routine_at
+                        .unwrap_or_else(|| now + tenth + jitter.up_to(tenth * 9));
+                    if at > now {
+                        return Ok(Some(at));
+                    }
+                }
             }
             if self.write(&report).await? {
-                return Ok(());
+                return Ok(None);
             }
         }
         Err(ReportError::Transient(format!(

@@ -9,7 +9,7 @@ use kube::ResourceExt;
 use quorate_crds::{
     ConfigReplica, Freshness, OnStale, ReplicaState, RolloutMode, Span, head::Head, names,
 };
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::support::test_env::{Fault, Pod, Server, content, options, with_rollout};
 
@@ -375,4 +375,52 @@ async fn a_restart_does_not_make_a_stale_pod_ready() {
     server.clear_faults();
     pod.wait_until("ready", || pod.shared.health.unready().is_empty())
         .await;
+}
+
+fn with_many_pods(revision: i64) -> Head {
+    Head {
+        report_window: 100,
+        ..content(revision)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn routine_reports_wait_but_files_do_not() {
+    let server = Server::default();
+    server.publish(&with_many_pods(1));
+    let pod = Pod::web(&server, &[]);
+    pod.wait_for_report("Applied 1").await;
+    let start = Instant::now();
+    for revision in 2.. {
+        server.publish(&with_many_pods(revision));
+        pod.wait_for_revision(revision).await;
+        sleep(Duration::from_secs(2)).await;
+        assert!(start.elapsed().as_secs() < 105, "revisions put it off");
+        if server.writes() > 1 {
+            break;
+        }
+    }
+    assert!(start.elapsed().as_secs() >= 10);
+}
+
+#[tokio::test(start_paused = true)]
+async fn votes_and_problems_do_not_wait_for_the_window() {
+    let (server, start) = (Server::default(), Instant::now());
+    server.publish(&with_many_pods(1));
+    let pod = Pod::web(&server, &[]);
+    pod.wait_for_report("Applied 1").await;
+    server.publish(&with_many_pods(2));
+    pod.wait_for_revision(2).await;
+    server.delete_secret(&names::head_name("web"));
+    pod.wait_for_report("Orphaned 2").await;
+    server.publish(&with_many_pods(2));
+    pod.wait_for_report("Applied 2").await;
+    let proposal = server.propose(&content(3));
+    server.publish(&with_rollout(
+        with_many_pods(2),
+        &proposal,
+        RolloutMode::Vote,
+    ));
+    pod.wait_for_report("Staged 3").await;
+    assert!(start.elapsed().as_secs() < 10);
 }

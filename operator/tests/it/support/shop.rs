@@ -100,6 +100,11 @@ impl Shop {
 
     /// A pod reports the revision it runs, and its state for the candidate or else the head.
     pub async fn report(&self, pod: &str, running: i64, state: &str) {
+        self.put_report(pod, running, state);
+        pass(6).await;
+    }
+
+    pub fn put_report(&self, pod: &str, running: i64, state: &str) {
         let head = self.head();
         let (revision, hash, uid) = match head.rollout_state.rollout.map(|active| active.proposal) {
             Some(proposal) => (proposal.revision, proposal.hash, Some(proposal.uid)),
@@ -112,7 +117,6 @@ impl Shop {
                 "revision": revision, "hash": hash, "proposal": uid, "since": "2026-01-01T00:00:00.000000Z"}
         });
         self.api.put(REPLICAS, report);
-        pass(6).await;
     }
 
     pub fn head(&self) -> Head {
