@@ -107,7 +107,7 @@
 # operator can grant only rights that it has itself.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [roles, rolebindings]
-  verbs: [get, create, update, delete]
+  verbs: [get, list, watch, create, update, delete]
 # Pods write ConfigReplicas, not the operator. But it can grant this right only if it has it.
 - apiGroups: [quorate.io]
   resources: [configreplicas]

@@ -24,7 +24,7 @@ use quorate_http_server::Server;
 use tokio::{net::TcpListener, task::JoinSet};
 
 use crate::{
-    Key, Operator,
+    Key, Operator, access,
     agreement::Agreements,
     clusters::{self, Clusters},
     egress::Allowlist,
@@ -192,6 +192,7 @@ async fn run_controllers(operator: &Arc<Operator>) -> anyhow::Result<()> {
     };
     tokio::join!(
         run_due_configs(Arc::clone(operator)),
+        Box::pin(access::watch(operator)),
         coordination,
         Box::pin(clusters::probe_all(operator))
     );

@@ -47,7 +47,7 @@ use self::{
 };
 use crate::{Key, NamespaceLimit};
 
-pub use access::{AccessStatus, CachedAccess};
+pub use access::{AccessStatus, AccessWatch, CachedAccess, Drift};
 pub(crate) use budget::is_same_spec;
 pub use budget::{DEFAULT_BUDGET_MIB, Withheld, WithheldReason};
 pub use delivery::{Delivery, OUTPUT_INTERVAL, OutputPass, SteadyClock};
@@ -96,6 +96,8 @@ struct Inner {
     contents: HashMap<SourceRef, ContentSlot>,
     content_bytes: usize,
     budgets: Budgets,
+    /// Since when each watch has missed no change.
+    access_watches: BTreeMap<AccessWatch, Instant>,
     /// The configs that wait for a turn of [`Store::assessments`], even deleted ones.
     unassessed: BTreeSet<Key>,
     /// Only configs with outputs or restarts have one. Events search those of their namespace.
@@ -122,7 +124,8 @@ struct ConfigEntry {
     step_state: Option<StepState>,
     /// The hashes of the names of the last events, newest first.
     emitted_events: VecDeque<u64>,
-    access: Option<(CachedAccess, Instant)>,
+    access: Option<CachedAccess>,
+    access_changed_at: Option<Instant>,
     triggered_at: Option<Instant>,
     status_pace: StatusPace,
     failures: Option<Failures>,

@@ -167,3 +167,28 @@ async fn many_pods_get_a_window_for_their_reports() {
     shop.set(3).await;
     assert_eq!(shop.head().report_window, 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn access_is_watched_or_else_polled() {
+    let binding = "/apis/rbac.authorization.k8s.io/v1/namespaces/shop/rolebindings/web.quorate";
+    for may_watch in [true, false] {
+        let shop = Shop::new();
+        shop.api.inject_faults(move |call| {
+            (!may_watch && call.name.starts_with("list role")).then_some(Fault::Status(403))
+        });
+        let _operator = shop.operator().await;
+        shop.change("web", |spec| {
+            spec["access"] = json!({"serviceAccounts": ["a"]})
+        })
+        .await;
+        pass(1000).await;
+        let before = shop.api.calls("get web");
+        pass(1000).await;
+        assert_eq!(shop.api.calls("get web") == before, may_watch);
+        shop.api.remove(binding);
+        pass(2).await;
+        assert_eq!(shop.api.get(binding).is_some(), may_watch);
+        pass(300).await;
+        assert!(shop.api.get(binding).is_some());
+    }
+}

@@ -6,6 +6,8 @@
 //!
 //! Calls the API server.
 
+mod watch;
+
 use std::{collections::BTreeSet, fmt::Debug, time::Duration};
 
 use futures::TryFutureExt;
@@ -17,18 +19,24 @@ use kube::{
 };
 use quorate_crds::{ConfigReplica, DistributedConfig, head::owner, names};
 use serde::{Serialize, de::DeserializeOwned};
+use tokio::time::Instant;
 
 use crate::{
     Key, Operator, Reason,
     api::{ApiError, call, found},
     observe::read_config,
     revisions::{is_of_a_config, is_owned},
-    store::{AccessStatus, CachedAccess},
+    store::{AccessStatus, CachedAccess, Drift},
     workloads::pins,
 };
 
+pub use watch::watch;
+
 /// How often Role and RoleBinding are checked for changes by others.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(300);
+
+/// The same, while watches would show such changes.
+const WATCHED_RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The delay after an error that may be temporary.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -49,17 +57,22 @@ pub async fn reconcile(
         .store
         .access(&key)
         .filter(|(cached, _)| cached.of == of);
-    match &cached {
-        // Revoked access needs no further check.
-        Some((cached, _)) if of.1.is_empty() && cached.status.is_none() => return (None, None),
-        Some((cached, age)) if *age < RECHECK_INTERVAL => {
-            return (
-                cached.status.clone(),
-                Some(RECHECK_INTERVAL.saturating_sub(*age)),
-            );
+    if let Some((cached, drift)) = &cached {
+        let is_granted = cached.status.as_ref().is_some_and(|status| status.granted);
+        let interval = match drift {
+            Drift::Seen => Duration::ZERO,
+            // Revoked access needs no further check.
+            _ if of.1.is_empty() && cached.status.is_none() => return (None, None),
+            // The watches do not show a foreign object that is in the way.
+            Drift::RuledOut if is_granted => WATCHED_RECHECK_INTERVAL,
+            Drift::RuledOut | Drift::Unknown => RECHECK_INTERVAL,
+        };
+        let rest = interval.saturating_sub(cached.began.elapsed());
+        if !rest.is_zero() {
+            return (cached.status.clone(), Some(rest));
         }
-        _ => {}
     }
+    let began = Instant::now();
     let done = if of.1.is_empty() {
         revoke(operator, config).await
     } else {
@@ -94,6 +107,7 @@ pub async fn reconcile(
             &key,
             CachedAccess {
                 of,
+                began,
                 status: status.clone(),
             },
         );
@@ -120,16 +134,6 @@ async fn grant(
     accounts: &[String],
     pinned: &BTreeSet<i64>,
 ) -> Result<Option<AccessStatus>, ApiError> {
-    // A revocation writes no head, so only a read keeps an operator that lags from undoing it.
-    let current = Box::pin(read_config(operator, &Key::of(config))).await?;
-    if current.is_none_or(|now| now.uid() != config.uid() || now.spec.access != config.spec.access)
-    {
-        return Ok(Some(AccessStatus {
-            granted: false,
-            reason: Reason::AccessPending,
-            message: "spec.access has just changed, and is not applied yet".to_owned(),
-        }));
-    }
     // The Role comes first, since a binding to a missing Role is rejected.
     if let Err(conflict) = ensure(operator, config, role(config, pinned)).await? {
         return Ok(Some(conflict));
@@ -356,7 +360,7 @@ fn metadata(config: &DistributedConfig) -> ObjectMeta {
     }
 }
 
-/// Creates or updates a managed object. The inner error is the condition if its name is taken.
+/// Creates or updates a managed object. The inner error is the condition if that has to wait.
 async fn ensure<K: ManagedObject>(
     operator: &Operator,
     config: &DistributedConfig,
@@ -365,7 +369,16 @@ async fn ensure<K: ManagedObject>(
     let current = get::<K>(operator, config).await?;
     let (api, name, what) = target::<K>(operator, config);
     let params = PostParams::default();
-    match change(config, current.as_ref(), desired) {
+    let change = change(config, current.as_ref(), desired);
+    // A revocation writes no head, so only a read keeps an operator that lags from undoing it.
+    if !matches!(change, RbacChange::Nothing) && !has_current_access(operator, config).await? {
+        return Ok(Err(AccessStatus {
+            granted: false,
+            reason: Reason::AccessPending,
+            message: "spec.access has just changed, and is not applied yet".to_owned(),
+        }));
+    }
+    match change {
         RbacChange::Nothing => {}
         RbacChange::Create(new) => {
             call(|| format!("create {what}"), api.create(&params, &new)).await?;
@@ -405,6 +418,15 @@ async fn ensure<K: ManagedObject>(
         }
     }
     Ok(Ok(()))
+}
+
+async fn has_current_access(
+    operator: &Operator,
+    config: &DistributedConfig,
+) -> Result<bool, ApiError> {
+    let current = Box::pin(read_config(operator, &Key::of(config))).await?;
+    Ok(current
+        .is_some_and(|now| now.uid() == config.uid() && now.spec.access == config.spec.access))
 }
 
 async fn get<K: ManagedObject>(

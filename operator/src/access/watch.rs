@@ -1,0 +1,51 @@
+//! Watches the Roles and RoleBindings of configs, so that changes by others are undone at once,
+//! and unchanged ones need no reads. Without the right to watch them, they are polled.
+
+use futures::{StreamExt, future::join_all};
+use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
+use kube::{api::ListParams, core::PartialObjectMeta, runtime::watcher::Event};
+use quorate_crds::names;
+
+use super::{ManagedObject, RECHECK_INTERVAL};
+use crate::{
+    Key, Operator,
+    api::{in_scope, scopes},
+    store::AccessWatch,
+};
+
+/// Runs the watches forever.
+pub async fn watch(operator: &Operator) {
+    let both = |scope| async move {
+        futures::join!(
+            watch_kind::<Role>(operator, scope),
+            watch_kind::<RoleBinding>(operator, scope)
+        )
+    };
+    join_all(scopes(&operator.namespaces).into_iter().map(both)).await;
+}
+
+async fn watch_kind<K: ManagedObject + 'static>(operator: &Operator, scope: Option<&str>) {
+    let store = &operator.store;
+    let watch = AccessWatch {
+        kind: K::kind(&()).into_owned(),
+        namespace: scope.map(str::to_owned),
+    };
+    let api = in_scope::<PartialObjectMeta<K>>(operator.client.clone(), scope);
+    let params = ListParams::default().labels(names::LABEL_CONFIG);
+    let mut events = quorate_client::watch(api, params, RECHECK_INTERVAL);
+    while let Some(event) = events.next().await {
+        match event {
+            Ok(Event::Init) => store.access_unwatched(&watch),
+            // The watch continues from the list, so it brings all that happens from now on.
+            Ok(Event::InitApply(_) | Event::InitDone) => store.access_watched(&watch),
+            Ok(Event::Apply(object) | Event::Delete(object)) => {
+                let Key { namespace, name } = Key::from(object.identity());
+                if let Some(config) = name.strip_suffix(&names::access_name("")) {
+                    let name = config.to_owned();
+                    store.access_changed(Key { namespace, name });
+                }
+            }
+            Err(error) => tracing::debug!(?watch, %error, "interrupted; retrying"),
+        }
+    }
+}
