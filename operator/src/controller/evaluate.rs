@@ -115,7 +115,7 @@ pub(super) fn assess_at_rest(
         None => return,
         Some(Assessment::Good) => None,
         // This one soon expires, so it is not worth a wait.
-        Some(Assessment::Unreported(_)) => match store.assessments.try_take(&key.namespace, 1) {
+        Some(Assessment::Unreported(_)) => match store.assessments.free_turn(&key) {
             None => return,
             turn => turn,
         },
@@ -123,7 +123,7 @@ pub(super) fn assess_at_rest(
     let operator = Arc::clone(operator);
     tokio::spawn(async move {
         let turn = match turn {
-            None => operator.store.assessment_turn(&key).await,
+            None => operator.store.assessments.turn(&key).await,
             taken => taken,
         };
         // Boxed, so that a waiting task holds little more than its key.

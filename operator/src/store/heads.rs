@@ -8,7 +8,6 @@ use std::{
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, core::PartialObjectMeta};
 use quorate_crds::{DistributedConfig, names};
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::{HeadSnapshot, Inner, Log, Store};
 use crate::Key;
@@ -166,17 +165,6 @@ impl Store {
         {
             amend(known);
         }
-    }
-
-    /// Waits for a turn to assess the published revision. Returns `None` if the config waits
-    /// already.
-    pub async fn assessment_turn(&self, key: &Key) -> Option<OwnedSemaphorePermit> {
-        if !self.lock().unassessed.insert(key.clone()) {
-            return None;
-        }
-        let turn = self.assessments.take(&key.namespace).await;
-        self.lock().unassessed.remove(key);
-        Some(turn)
     }
 
     /// Caches the assessment, and the log if it was just listed. Otherwise the cached log is newer.

@@ -12,6 +12,7 @@
 //! Does not call the API server.
 
 mod access;
+mod assessments;
 mod budget;
 mod delivery;
 mod failures;
@@ -48,6 +49,7 @@ use self::{
 use crate::{Key, NamespaceLimit};
 
 pub use access::{AccessStatus, AccessWatch, CachedAccess, Drift};
+pub use assessments::Assessments;
 pub(crate) use budget::is_same_spec;
 pub use budget::{DEFAULT_BUDGET_MIB, Withheld, WithheldReason};
 pub use delivery::{Delivery, OUTPUT_INTERVAL, OutputPass, SteadyClock};
@@ -77,7 +79,7 @@ pub struct Store {
     /// The turns to list logs.
     pub log_lists: NamespaceLimit<1>,
     /// The turns to assess published revisions in the background.
-    pub assessments: NamespaceLimit<1>,
+    pub assessments: Assessments,
     /// The turns to check gates, whose responses may take a megabyte each.
     pub gate_checks: NamespaceLimit<4>,
     /// The clock of restarts.
@@ -98,8 +100,6 @@ struct Inner {
     budgets: Budgets,
     /// Since when each watch has missed no change.
     access_watches: BTreeMap<AccessWatch, Instant>,
-    /// The configs that wait for a turn of [`Store::assessments`], even deleted ones.
-    unassessed: BTreeSet<Key>,
     /// Only configs with outputs or restarts have one. Events search those of their namespace.
     deliveries: BTreeMap<Key, Delivery>,
     workloads: workloads::Workloads,

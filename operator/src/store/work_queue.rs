@@ -21,6 +21,9 @@ use crate::Key;
 const SLOTS: usize = 8;
 /// How long a run keeps its slot.
 const SLOT_TIME: Duration = Duration::from_millis(20);
+/// How long a routine run keeps its slot from other routine runs. More of them would only wait in
+/// the API server, in front of the calls of a change.
+const ROUTINE_SLOT_TIME: Duration = Duration::from_millis(250);
 /// The most runs of a namespace at a time, with or without a slot.
 pub const MAX_RUNS_OF_NAMESPACE: usize = 4;
 /// From this many runs on, only namespaces without a run start one.
@@ -63,8 +66,8 @@ struct Inner {
 struct Lane {
     /// One for each [`Priority`].
     timetables: [Timetable; 2],
-    /// When each run began.
-    running: HashMap<String, Instant>,
+    /// When each run began, and why.
+    running: HashMap<String, (Instant, Priority)>,
     /// The number of the namespace's last run among all runs.
     last_run: u64,
 }
@@ -200,23 +203,30 @@ impl Inner {
     /// Returns the config to run now, or the time when there may be one.
     fn choose(&self, now: Instant) -> Result<(Key, Priority), Instant> {
         let never = now + Duration::from_secs(3600);
-        let runs = self.lanes.values().flat_map(|lane| lane.running.values());
-        let mut slot_ends: Vec<Instant> = runs.map(|began| *began + SLOT_TIME).collect();
-        let runs_of_namespace = match slot_ends.len() {
+        let runs: Vec<_> = self
+            .lanes
+            .values()
+            .flat_map(|lane| lane.running.values())
+            .collect();
+        let runs_of_namespace = match runs.len() {
             ..CROWDED => MAX_RUNS_OF_NAMESPACE,
             CROWDED..MAX_RUNS => 1,
             _ => return Err(never),
         };
-        slot_ends.retain(|end| *end > now);
-        if slot_ends.len() >= SLOTS {
-            return Err(slot_ends.into_iter().fold(never, Instant::min));
+        if let Some(end) = full_until(runs.iter().map(|(began, _)| *began + SLOT_TIME), now) {
+            return Err(end);
         }
+        let routine = runs.iter().filter(|(_, why)| *why == Priority::Routine);
+        let routine_end = full_until(routine.map(|(began, _)| *began + ROUTINE_SLOT_TIME), now);
         let mut priorities = [Priority::Change, Priority::Routine];
         if self.changes_in_a_row >= MAX_CHANGES_IN_A_ROW {
             priorities.reverse();
         }
-        let mut retry_at = never;
+        let mut retry_at = routine_end.unwrap_or(never);
         for priority in priorities {
+            if priority == Priority::Routine && routine_end.is_some() {
+                continue;
+            }
             let due = self.lanes.iter().filter_map(|(namespace, lane)| {
                 if lane.running.len() >= runs_of_namespace || !self.is_open(namespace) {
                     return None;
@@ -242,9 +252,15 @@ impl Inner {
         };
         let lane = self.lanes.entry(key.namespace.clone()).or_default();
         lane.unschedule(&key.name);
-        lane.running.insert(key.name.clone(), now);
+        lane.running.insert(key.name.clone(), (now, priority));
         lane.last_run = self.started_runs;
     }
+}
+
+/// If all slots are taken until these times, returns the first of them.
+fn full_until(ends: impl Iterator<Item = Instant> + Clone, now: Instant) -> Option<Instant> {
+    let taken = ends.filter(|end| *end > now);
+    taken.clone().min().filter(|_| taken.count() >= SLOTS)
 }
 
 impl Lane {
@@ -344,7 +360,7 @@ mod tests {
             queue.open(None);
             for number in 0..500 {
                 let (namespace, name) = ((number % namespaces).to_string(), number.to_string());
-                queue.add(Key { namespace, name });
+                queue.schedule(Key { namespace, name }, Duration::ZERO, Priority::Change);
             }
             let (start, mut runs) = (Instant::now(), 0);
             while tokio::time::timeout(SLOT_TIME * 2, queue.next())
@@ -356,6 +372,26 @@ mod tests {
             }
             assert_eq!(runs, expected);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_routine_runs_leave_room_for_a_change() {
+        let queue = WorkQueue::default();
+        queue.open(None);
+        for number in 0..100 {
+            queue.add(Key {
+                namespace: number.to_string(),
+                ..key("a")
+            });
+        }
+        let start = Instant::now();
+        for _ in 0..2 * SLOTS {
+            queue.next().await;
+        }
+        assert_eq!(start.elapsed(), ROUTINE_SLOT_TIME);
+        queue.add(key("changed"));
+        assert_eq!(queue.next().await, key("changed"));
+        assert_eq!(start.elapsed(), ROUTINE_SLOT_TIME + SLOT_TIME);
     }
 
     #[tokio::test(start_paused = true)]

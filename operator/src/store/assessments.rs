@@ -1,0 +1,68 @@
+//! The turns to assess published revisions in the background. Each takes a few connections, and
+//! mostly waits for the API server's watch cache.
+
+use std::collections::BTreeSet;
+
+use parking_lot::Mutex;
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::MAX_RUNS_OF_NAMESPACE;
+use crate::{Key, NamespaceLimit};
+
+/// The most assessments at a time. After a start, every config needs one.
+const MAX_ASSESSMENTS: usize = 16;
+
+/// Lasts until it is dropped.
+type Turn = [OwnedSemaphorePermit; 2];
+
+/// The turns of each namespace, and of all together.
+#[derive(Default)]
+pub struct Assessments {
+    of_namespace: NamespaceLimit<MAX_RUNS_OF_NAMESPACE>,
+    /// Only the namespace "" is used.
+    of_all: NamespaceLimit<MAX_ASSESSMENTS>,
+    /// The configs that wait for a turn, even deleted ones.
+    waiting: Mutex<BTreeSet<Key>>,
+}
+
+impl Assessments {
+    /// Waits for a turn. Returns `None` if the config already waits for one.
+    pub async fn turn(&self, key: &Key) -> Option<Turn> {
+        if !self.waiting.lock().insert(key.clone()) {
+            return None;
+        }
+        let turn = [
+            self.of_namespace.take(&key.namespace).await,
+            self.of_all.take("").await,
+        ];
+        self.waiting.lock().remove(key);
+        Some(turn)
+    }
+
+    /// Takes a turn if one is free.
+    #[must_use]
+    pub fn free_turn(&self, key: &Key) -> Option<Turn> {
+        Some([
+            self.of_namespace.try_take(&key.namespace, 1)?,
+            self.of_all.try_take("", 1)?,
+        ])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn turns_are_limited_by_namespace_and_in_sum() {
+        for (namespaces, expected) in [(1, 4), (3, 12), (100, 16)] {
+            let assessments = Assessments::default();
+            let keys = (0..100).map(|number| Key {
+                namespace: (number % namespaces).to_string(),
+                name: number.to_string(),
+            });
+            let turns: Vec<_> = keys.filter_map(|key| assessments.free_turn(&key)).collect();
+            assert_eq!(turns.len(), expected);
+        }
+    }
+}
