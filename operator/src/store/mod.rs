@@ -90,7 +90,8 @@ pub struct Store {
 
 #[derive(Default)]
 struct Inner {
-    entries: HashMap<Key, ConfigEntry>,
+    /// Boxed, since up to half of a hash map is empty.
+    entries: HashMap<Key, Box<ConfigEntry>>,
     /// The namespaces whose configs are listed; `None` is all.
     listed: HashSet<Option<String>>,
     /// The configs that refer to each source.
@@ -161,7 +162,7 @@ impl Store {
     /// Records a created or changed config. Triggers it and the configs that refer to it, unless
     /// only its status changed.
     pub fn config_applied(&self, config: DistributedConfig) {
-        let (key, config) = (Key::of(&config), Arc::new(config));
+        let (key, config) = (Key::of(&config), compact(config));
         let mut inner = self.lock();
         let entry = inner.entry(&key);
         if entry.withheld.is_some() {
@@ -294,7 +295,7 @@ impl Store {
             && has_same_spec(known, &config)
             && is_newer(&config, known)
         {
-            *known = Arc::new(config);
+            *known = compact(config);
         }
     }
 
@@ -373,6 +374,7 @@ impl Inner {
     fn live_entry(&mut self, key: &Key) -> Option<&mut ConfigEntry> {
         self.entries
             .get_mut(key)
+            .map(Box::as_mut)
             .filter(|entry| entry.config.is_some())
     }
 
@@ -391,10 +393,21 @@ impl Inner {
                 && entry.replicas.is_empty()
                 && entry.listings.is_empty()
         };
-        if self.entries.get(key).is_some_and(is_unused) {
+        if self.entries.get(key).is_some_and(|entry| is_unused(entry)) {
             self.entries.remove(key);
         }
     }
+}
+
+/// Frees the spare room that parsing has left in the lists of a config.
+fn compact(mut config: DistributedConfig) -> Arc<DistributedConfig> {
+    config.spec.layers.shrink_to_fit();
+    config.spec.files.shrink_to_fit();
+    if let Some(status) = &mut config.status {
+        status.conditions.shrink_to_fit();
+        status.history.shrink_to_fit();
+    }
+    Arc::new(config)
 }
 
 fn observed_generation(config: &DistributedConfig) -> Option<i64> {

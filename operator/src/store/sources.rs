@@ -1,6 +1,7 @@
 //! Caches the content of ConfigMaps and Secrets, and knows which configs refer to them.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet, HashSet},
     sync::Arc,
 };
@@ -264,7 +265,7 @@ impl Store {
         let bytes = fetched.bytes();
         content.known = Some(fetched);
         inner.content_bytes += bytes;
-        inner.evict();
+        inner.evict(source);
     }
 
     /// The author of the last change to a config or any of its sources.
@@ -312,20 +313,32 @@ impl Inner {
         self.entry(key).references = references;
     }
 
-    /// Drops the least recently used content until the cache is within its budget.
-    fn evict(&mut self) {
-        while self.content_bytes > CONTENT_BUDGET {
-            let holds_bytes =
-                |c: &&mut ContentSlot| c.known.as_ref().is_some_and(|k| k.bytes() > 0);
-            let Some(oldest) = self
-                .contents
-                .values_mut()
-                .filter(holds_bytes)
-                .min_by_key(|c| c.last_use)
-            else {
-                return;
-            };
-            self.content_bytes -= oldest.known.take().map_or(0, |k| k.bytes());
+    /// Drops content until the cache is within its budget: the least recently used of the namespace
+    /// that has the most. So large sources do not push out those of other tenants. `newest` stays,
+    /// since its run has yet to ask for its author.
+    fn evict(&mut self, newest: &SourceRef) {
+        if self.content_bytes <= CONTENT_BUDGET {
+            return;
+        }
+        let mut slots: Vec<_> = self.contents.iter_mut().collect();
+        slots.sort_by_key(|(_, slot)| Reverse(slot.last_use));
+        // Each slot gets the size that its namespace has when the older slots are dropped.
+        let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut ranked = Vec::new();
+        for (source, slot) in slots {
+            let bytes = slot.known.as_ref().map_or(0, SourceContent::bytes);
+            let size = sizes.entry(&source.namespace).or_default();
+            *size += bytes;
+            if bytes > 0 && source != newest {
+                ranked.push((*size, bytes, slot));
+            }
+        }
+        ranked.sort_by_key(|(size, ..)| *size);
+        while self.content_bytes > CONTENT_BUDGET
+            && let Some((_, bytes, slot)) = ranked.pop()
+        {
+            slot.known = None;
+            self.content_bytes -= bytes;
         }
     }
 }

@@ -264,6 +264,27 @@ async fn the_source_cache_stays_within_its_budget() {
     );
 }
 
+#[tokio::test]
+async fn large_sources_push_out_those_of_their_own_tenant() {
+    let store = with_config().await;
+    let of_other = |name: &str| SourceRef {
+        namespace: "other".into(),
+        ..source(name)
+    };
+    let all = [source("small"), of_other("1"), of_other("2"), of_other("3")];
+    store.set_references(&key("a"), all.clone().into());
+    let unfetched = |source: &SourceRef| {
+        let needed = BTreeSet::from([source.clone()]);
+        store.fill(&needed, &mut SourceSnapshot::default()).contents
+    };
+    for (source, tenths) in all.iter().zip([1, 3, 3, 5]) {
+        let fetched = content("1", vec![0; CONTENT_BUDGET / 10 * tenths]);
+        store.cache_content(source, unfetched(source)[0].1, fetched);
+    }
+    let is_cached = all.map(|source| unfetched(&source).is_empty());
+    assert_eq!(is_cached, [true, false, true, true]);
+}
+
 fn report(pod: &str, lamport: i64) -> ReplicaReport {
     ReplicaReport {
         pod_uid: pod.into(),
