@@ -24,6 +24,8 @@ use crate::{
 
 /// The limit of the first delay after an error.
 const FIRST_DELAY: Duration = Duration::from_millis(200);
+/// A watch that gets this old has worked. The API server ends none earlier.
+const HEALTHY_AGE: Duration = Duration::from_secs(60);
 /// The API server has ended every watch by this time, so a watch that is silent for longer is dead.
 const MAX_SILENCE: Duration = Duration::from_secs(300);
 
@@ -116,7 +118,7 @@ impl<K: Resource + Clone> Watcher<K> {
                     .await
                     .unwrap_or(Ok(None));
                 // Only a watch that lasts shows that the trouble is over.
-                let has_lasted = since.elapsed() > self.longest_delay;
+                let has_lasted = since.elapsed() > self.longest_delay.min(HEALTHY_AGE);
                 if has_lasted {
                     self.backoff.reset();
                 }

@@ -5,6 +5,7 @@ use futures::{StreamExt, future::join_all};
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use kube::{api::ListParams, core::PartialObjectMeta, runtime::watcher::Event};
 use quorate_crds::names;
+use tokio::time::timeout;
 
 use super::{ManagedObject, RECHECK_INTERVAL};
 use crate::{
@@ -33,19 +34,26 @@ async fn watch_kind<K: ManagedObject + 'static>(operator: &Operator, scope: Opti
     let api = in_scope::<PartialObjectMeta<K>>(operator.client.clone(), scope);
     let params = ListParams::default().labels(names::LABEL_CONFIG);
     let mut events = quorate_client::watch(api, params, RECHECK_INTERVAL);
-    while let Some(event) = events.next().await {
-        match event {
-            Ok(Event::Init) => store.access_unwatched(&watch),
-            // The watch continues from the list, so it brings all that happens from now on.
-            Ok(Event::InitApply(_) | Event::InitDone) => store.access_watched(&watch),
-            Ok(Event::Apply(object) | Event::Delete(object)) => {
+    loop {
+        match timeout(2 * RECHECK_INTERVAL, events.next()).await {
+            Ok(None) => return,
+            Ok(Some(Ok(Event::Init))) => store.access_unwatched(&watch),
+            // The watch continues from the list, so it brings all that happens from now on. And one
+            // that still fails would have said so again.
+            Ok(Some(Ok(Event::InitApply(_) | Event::InitDone))) | Err(_) => {
+                store.access_watched(&watch);
+            }
+            Ok(Some(Ok(Event::Apply(object) | Event::Delete(object)))) => {
                 let Key { namespace, name } = Key::from(object.identity());
                 if let Some(config) = name.strip_suffix(&names::access_name("")) {
                     let name = config.to_owned();
                     store.access_changed(Key { namespace, name });
                 }
             }
-            Err(error) => tracing::debug!(?watch, %error, "interrupted; retrying"),
+            Ok(Some(Err(error))) => {
+                store.access_unwatched(&watch);
+                tracing::debug!(?watch, %error, "interrupted; retrying");
+            }
         }
     }
 }

@@ -171,10 +171,10 @@ async fn many_pods_get_a_window_for_their_reports() {
 #[tokio::test(start_paused = true)]
 async fn access_is_watched_or_else_polled() {
     let binding = "/apis/rbac.authorization.k8s.io/v1/namespaces/shop/rolebindings/web.quorate";
-    for may_watch in [true, false] {
-        let shop = Shop::new();
+    for forbidden in ["nothing", "list role", "watch role"] {
+        let (shop, may_watch) = (Shop::new(), forbidden == "nothing");
         shop.api.inject_faults(move |call| {
-            (!may_watch && call.name.starts_with("list role")).then_some(Fault::Status(403))
+            call.name.starts_with(forbidden).then_some(Fault::Status(403))
         });
         let _operator = shop.operator().await;
         shop.change("web", |spec| {
