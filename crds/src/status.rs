@@ -211,7 +211,7 @@ pub struct PodCounts {
     /// How many pods rejected it.
     pub rejected: i32,
     /// How many pods report Stale or Orphaned, or lack the published revision 60s after its
-    /// publication.
+    /// publication. Above 700 pods, the time for spreading their reports is added.
     pub stale: i32,
     /// How many pods mount the config as a plain volume and got the revision's annotation. They
     /// have no sidecar, so they never confirm it.

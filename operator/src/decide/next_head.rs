@@ -109,7 +109,8 @@ impl NextHead<'_> {
         if is_change && rollout_of(spec).bake_time.is_some() {
             head.rollout_state.baking_since = Some(inputs.now);
         }
-        if before.is_none_or(|before| before.revision != head.revision) {
+        // Otherwise a config that keeps changing might never get a good revision.
+        if before.is_some_and(|before| before.revision != head.revision && self.is_good(before)) {
             head.report_window = report_window(spec, inputs.replicas.len());
         }
         head.freshness = spec.freshness.clone().unwrap_or_default();
@@ -130,19 +131,25 @@ impl NextHead<'_> {
     /// The newest archived revision before the next one that is good to roll back to.
     fn last_good(&self) -> Option<i64> {
         let before = self.before?;
-        if rollout::immediate::is_good(&rollout_of(self.spec), before, self.inputs) {
+        if self.is_good(before) {
             archived_as(before, self.log).or(before.last_good)
         } else {
             before.last_good
         }
     }
+
+    fn is_good(&self, head: &Head) -> bool {
+        rollout::immediate::is_good(&rollout_of(self.spec), head, self.inputs)
+    }
 }
 
 /// The seconds over which this many pods spread their reports (ADR 073). All of them must arrive
-/// well before the deadline.
+/// well before the deadline, and before the end of the bake time.
 fn report_window(spec: &DistributedConfigSpec, pods: usize) -> u16 {
     let wanted = pods.saturating_sub(REPORT_BURST) / REPORTS_PER_SECOND;
-    let longest = rollout_of(spec).progress_deadline().seconds() / 4;
+    let rollout = rollout_of(spec);
+    let bake_time = rollout.bake_time.map_or(u64::MAX, Span::seconds);
+    let longest = rollout.progress_deadline().seconds().min(bake_time) / 4;
     u16::try_from(longest.min(wanted as u64)).unwrap_or(u16::MAX)
 }
 

@@ -15,7 +15,7 @@ pub(super) fn pod_counts(
     inputs: &RolloutInputs,
 ) -> Option<PodCounts> {
     let (mut applied, mut rejected, mut stale, mut delivered) = (0, 0, 0, 0);
-    let late = inputs.seconds_since(head.decided_at) >= STALE_AFTER;
+    let late = inputs.seconds_since(head.decided_at) >= STALE_AFTER + u64::from(head.report_window);
     let staying = || inputs.pods.iter().filter(|pod| !pod.terminating);
     for pod in staying() {
         let replica = inputs.replicas.get(&pod.uid);

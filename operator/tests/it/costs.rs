@@ -151,21 +151,25 @@ async fn gates_of_a_namespace_take_turns() {
 
 #[tokio::test(start_paused = true)]
 async fn many_pods_get_a_window_for_their_reports() {
-    let shop = Shop::new();
-    let _operator = shop.operator().await;
-    assert_eq!(shop.head().report_window, 0);
-    for pod in (0..900).map(|number| format!("p{number}")) {
-        shop.pod(&pod, "web");
-        shop.put_report(&pod, 1, "Applied");
+    for (rollout, window) in [
+        (json!({}), 2),
+        (json!({"progressDeadline": "4s"}), 1),
+        (json!({"bakeTime": "4s"}), 1),
+    ] {
+        let shop = Shop::new();
+        shop.change("web", |spec| spec["rollout"] = rollout).await;
+        let _operator = shop.operator().await;
+        assert_eq!(shop.head().report_window, 0);
+        for pod in (0..900).map(|number| format!("p{number}")) {
+            shop.pod(&pod, "web");
+            shop.put_report(&pod, 1, "Applied");
+        }
+        shop.set(2).await;
+        assert_eq!(shop.head().report_window, window);
+        // No pod has reported revision 2.
+        shop.set(3).await;
+        assert_eq!((shop.head().revision, shop.head().report_window), (3, 0));
     }
-    shop.set(2).await;
-    assert_eq!(shop.head().report_window, 2);
-    shop.change("web", |spec| {
-        spec["rollout"] = json!({"progressDeadline": "4s"})
-    })
-    .await;
-    shop.set(3).await;
-    assert_eq!(shop.head().report_window, 1);
 }
 
 #[tokio::test(start_paused = true)]

@@ -123,8 +123,8 @@ impl ReplicaReport {
             || (is_vote && uid(self) != uid(&old))
     }
 
-    /// Whether the report only says that a healthy pod has followed the head. No rollout and no
-    /// rollback waits for that.
+    /// Whether the report only says that a healthy pod has followed the head. No vote and no
+    /// rejection is routine.
     #[must_use]
     pub const fn is_routine(&self, written: &ConfigReplicaSpec) -> bool {
         !self.in_rollout
