@@ -5,7 +5,9 @@ use jiff::Timestamp;
 use quorate_crds::{Rollout, RolloutState, Strategy, head::Head};
 
 use super::{
-    Action, Decision, DecisionInput, NoOpReason, reject, roll_back,
+    Action, Decision, DecisionInput, NoOpReason, reject,
+    restart::RestartOutcome,
+    roll_back,
     rollout::{
         MAX_CLOCK_SKEW, Progress, RolloutInputs,
         gates::{Bake, GateResults},
@@ -50,7 +52,7 @@ pub(super) fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> 
     let pods: Vec<_> = inputs.pods.iter().filter(may_run_it).collect();
     let bake = Bake {
         since,
-        seconds: time.seconds(),
+        seconds: seconds_of_restarts(since, inputs) + time.seconds(),
         pods: &pods,
     };
     let gates = bake.evaluate(&rollout.gates, inputs);
@@ -69,9 +71,18 @@ pub(super) fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> 
     };
     Some(Decision {
         action,
-        progress: Some(progress(gates, has_successor)),
+        progress: Some(progress(gates, inputs, has_successor)),
         problems: context.desired.as_ref().err().cloned(),
     })
+}
+
+/// How long the restarts have taken so far. Gates watch them too, and the bake time follows.
+fn seconds_of_restarts(since: Timestamp, inputs: &RolloutInputs) -> u64 {
+    let age = match inputs.restarts {
+        RestartOutcome::Unfinished => Some(0),
+        _ => inputs.last_restart_age,
+    };
+    age.map_or(0, |age| inputs.seconds_since(since).saturating_sub(age))
 }
 
 fn failure(
@@ -95,8 +106,11 @@ fn failure(
     rejected.or_else(|| gates.failure.clone()).or(late)
 }
 
-fn progress(gates: GateResults, has_successor: bool) -> Progress {
+fn progress(gates: GateResults, inputs: &RolloutInputs, has_successor: bool) -> Progress {
     let mut message = match gates.remaining {
+        _ if inputs.restarts == RestartOutcome::Unfinished => {
+            "the bake time begins when all workloads have restarted".to_owned()
+        }
         0 => format!("bake time over; {}", gates.unmet.join("; ")),
         rest => format!("baking {} more", rough_duration(rest)),
     };

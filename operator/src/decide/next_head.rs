@@ -1,7 +1,7 @@
 //! Computes the head that follows from an action, and the log entries to prune.
 
 use quorate_crds::{
-    DistributedConfigSpec, HeadMetadata, RolledBack,
+    DistributedConfigSpec, HeadMetadata, RolledBack, Span,
     head::{Bundle, Head},
 };
 

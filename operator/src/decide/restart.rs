@@ -58,6 +58,14 @@ impl RestartOutcome {
     }
 }
 
+/// The seconds since the last completed restart.
+#[must_use]
+pub fn last_age(restarts: &[RestartStatus], now: Timestamp) -> Option<u64> {
+    let completed = restarts.iter().filter(|r| r.state == Restarted);
+    let age = now.duration_since(completed.map(|r| r.since.0).max()?);
+    Some(u64::try_from(age.as_secs()).unwrap_or_default())
+}
+
 /// The workloads in `spec.restart`.
 #[must_use]
 pub fn named(spec: &DistributedConfigSpec) -> &[WorkloadRef] {

@@ -82,6 +82,7 @@ fn inputs() -> RolloutInputs {
         replicas: BTreeMap::new(),
         pinned_pods: 0,
         restarts: RestartOutcome::NoWorkloads,
+        last_restart_age: None,
         notified_revisions: BTreeMap::new(),
         eligible_voters: BTreeSet::new(),
         gates: BTreeMap::new(),

@@ -178,7 +178,9 @@ async fn access_is_watched_or_else_polled() {
     for forbidden in ["nothing", "list role", "watch role"] {
         let (shop, may_watch) = (Shop::new(), forbidden == "nothing");
         shop.api.inject_faults(move |call| {
-            call.name.starts_with(forbidden).then_some(Fault::Status(403))
+            call.name
+                .starts_with(forbidden)
+                .then_some(Fault::Status(403))
         });
         let _operator = shop.operator().await;
         shop.change("web", |spec| {

@@ -21,6 +21,7 @@ use quorate_crds::{
 use quorate_operator::{
     decide::{
         Action, DecisionInput, Desired, NextHead, RestoreReason, decide, prunable_revisions,
+        restart::RestartOutcome,
         rollout::{
             RolloutInputs, immediate,
             inputs::{decode_voters, encode_voters},
@@ -149,6 +150,8 @@ pub struct Simulation {
     good_without_pods: BTreeSet<String>,
     /// Whether the gate passes.
     gate_passes: bool,
+    /// When the last workload has restarted, or will have.
+    restarted_at: Option<Timestamp>,
     /// Rules that the invariants expect and the operator does not get, for negative controls.
     promised: Option<Rollout>,
     /// The last content that was rolled back, recorded independently of the operator.
@@ -269,6 +272,7 @@ impl Simulation {
             known_good: None,
             good_without_pods: BTreeSet::new(),
             gate_passes: true,
+            restarted_at: None,
             promised: None,
             rolled_back: None,
         }
@@ -563,7 +567,14 @@ impl Simulation {
                 .map(|(uid, replica)| (uid.clone(), replica.clone()))
                 .collect(),
             pinned_pods: 0,
-            restarts: quorate_operator::decide::restart::RestartOutcome::NoWorkloads,
+            restarts: match self.restarted_at {
+                None => RestartOutcome::NoWorkloads,
+                Some(at) if at > self.now => RestartOutcome::Unfinished,
+                Some(_) => RestartOutcome::Succeeded,
+            },
+            last_restart_age: self
+                .restarted_at
+                .and_then(|at| self.now.duration_since(at).as_secs().try_into().ok()),
             notified_revisions: BTreeMap::new(),
             eligible_voters: self
                 .candidate

@@ -328,6 +328,19 @@ fn a_gate_takes_a_revision_back_only_while_it_bakes() {
 }
 
 #[test]
+fn the_bake_time_follows_the_last_restart() {
+    // A restart of 300 s, and a gate that fails during it, during the bake time, or later.
+    for (healthy_for, published) in [(200, 3), (305, 3), (300 + BAKE + 10, 2)] {
+        let mut simulation = baking(IMMEDIATE);
+        simulation.restarted_at = Some(simulation.now + jiff::SignedDuration::from_secs(300));
+        simulation.run_for(healthy_for);
+        simulation.gate_passes = false;
+        simulation.run_for(60);
+        assert_eq!(revision(&simulation), published, "after {healthy_for} s");
+    }
+}
+
+#[test]
 fn only_unready_pods_make_a_bake_time_out() {
     for (ready, published) in [(true, 2), (false, 3)] {
         let mut simulation = baking(IMMEDIATE);
@@ -403,10 +416,7 @@ fn a_bake_judges_pods_without_a_sidecar() {
 
 #[test]
 fn pinned_pods_do_not_skip_a_pause_step() {
-    use quorate_operator::decide::{
-        restart::RestartOutcome,
-        rollout::{RolloutOutcome, evaluate},
-    };
+    use quorate_operator::decide::rollout::{RolloutOutcome, evaluate};
 
     for (kind, outcome) in [(4, RolloutOutcome::Accept), (PAUSES, RolloutOutcome::Wait)] {
         let mut simulation = running_pods(kind, 0);
