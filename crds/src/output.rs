@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::head::hex;
 
 /// A ConfigMap or Secret with published files or their variables. The config owns it.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +47,17 @@ pub struct Output {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub variables_from: Option<String>,
+}
+
+impl Output {
+    /// A hash of the file that each key comes from. A hash of the values would let readers of the
+    /// status guess a password.
+    #[must_use]
+    pub fn mapping(&self) -> String {
+        let files: BTreeMap<_, _> = self.files.iter().map(|of| (of.key(), &of.path)).collect();
+        let text = serde_json::json!([self.variables_from, files]).to_string();
+        format!("{:.16}", hex(&Sha256::digest(text)))
+    }
 }
 
 /// The object's kind. Only a Secret may have a file with a value from a Secret.

@@ -5,14 +5,10 @@
 
 mod object;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
-use quorate_crds::{
-    DistributedConfig, Output, OutputStatus,
-    head::{Bundle, hex},
-};
+use quorate_crds::{DistributedConfig, Output, OutputStatus, head::Bundle};
 use quorate_telemetry::Category;
-use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use self::object::{OutputError, Target};
@@ -116,14 +112,6 @@ fn describes(status: &OutputStatus, output: &Output) -> bool {
     status.kind == output.kind && status.name == output.name
 }
 
-/// A hash of the file that each key comes from. A hash of the values would let readers of the
-/// status guess a password.
-fn mapping(output: &Output) -> String {
-    let files: BTreeMap<_, _> = output.files.iter().map(|of| (of.key(), &of.path)).collect();
-    let text = serde_json::json!([output.variables_from, files]).to_string();
-    format!("{:.16}", hex(&Sha256::digest(text)))
-}
-
 /// Writes or deletes one object, and records the result.
 async fn sync(
     operator: &Operator,
@@ -145,7 +133,7 @@ async fn sync(
     let mut next = status.clone();
     match &result {
         Ok(()) => {
-            (next.revision, next.mapping) = (Some(revision), output.map(mapping));
+            (next.revision, next.mapping) = (Some(revision), output.map(Output::mapping));
             // No pod has started with a new output.
             if status.mapping.is_some() && status.mapping != next.mapping {
                 next.remapped = config.metadata.generation;

@@ -63,6 +63,27 @@ async fn a_preview_shows_what_the_operator_then_does() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_preview_shows_broken_and_changed_outputs() {
+    let fixture = shared().await;
+    let env = namespace(&fixture.cluster);
+    let preview = |file: &str| {
+        let spec = format!(
+            "{{layers: [{{name: a, inline: {{x: 1}}}}], files: [{{path: a.yaml}}, {{path: b.yaml}}], \
+             outputs: [{{kind: ConfigMap, name: out, files: [{{path: {file}}}]}}], \
+             restart: {{workloads: [{{kind: Deployment, name: app}}]}}}}"
+        );
+        write(&env, "next.yaml", &env.config("web", &spec));
+        plugin(&env, "diff -f next.yaml --exit-code")
+    };
+    preview("a.yaml").says(5, "the first revision");
+    kubectl(&env, "apply -f next.yaml").ok();
+    env.reason("web", "Published").await;
+    preview("a.yaml").says(0, "revision 1 stays");
+    preview("b.yaml").says(5, "other files or keys\nrestarts: Deployment app");
+    preview("c.yaml").says(3, "output out: the revision has no file c.yaml");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_preview_follows_a_source_to_all_its_readers() {
     let fixture = shared().await;
     let (env, other) = (namespace(&fixture.cluster), namespace(&fixture.cluster));

@@ -16,7 +16,7 @@ use quorate_crds::{
     head::{Bundle, Head},
     names,
 };
-use quorate_resolve::{SourceKind, SourceRef, Sources, references, resolve};
+use quorate_resolve::{SourceKind, SourceRef, Sources, output, references, resolve};
 use serde::Serialize;
 
 use self::pods::Stage;
@@ -57,6 +57,8 @@ enum Effect {
     /// Published at once, whatever the strategy.
     Published,
     RolledOut,
+    /// The files stay, but an output gets other ones.
+    Remapped,
     /// The files differ, but stay as they are.
     Held,
     Invalid,
@@ -217,10 +219,19 @@ async fn preview(
     .await?;
     (preview.effect, preview.message) = effect(config, head.as_ref(), &bundle.hash());
     preview.files = compare_files(&head.map(|head| head.bundle).unwrap_or_default(), &bundle);
+    if preview.effect == Effect::Unchanged
+        && let Some(output) = remapped_output(config, live)
+    {
+        preview.effect = Effect::Remapped;
+        preview.message += &format!(", but output {output} would get other files or keys");
+        preview.restarts = restarts(config, live);
+    }
     let rollout = match preview.effect {
         Effect::Published => None,
         Effect::RolledOut => config.spec.rollout.clone(),
-        Effect::Unchanged | Effect::Held | Effect::Invalid => return Ok(preview),
+        Effect::Unchanged | Effect::Remapped | Effect::Held | Effect::Invalid => {
+            return Ok(preview);
+        }
     };
     preview.restarts = restarts(config, live);
     match pods::list(cluster, config).await {
@@ -228,6 +239,21 @@ async fn preview(
         Err(error) => note(&format!("pods are not shown: {error}")),
     }
     Ok(preview)
+}
+
+/// The first existing output that would get other files or keys, which restarts workloads.
+fn remapped_output<'a>(
+    config: &'a DistributedConfig,
+    live: Option<&DistributedConfig>,
+) -> Option<&'a str> {
+    let before = &live?.spec.outputs;
+    let remapped = config.spec.outputs.iter().find(|new| {
+        let mut same = before
+            .iter()
+            .filter(|old| old.kind == new.kind && old.name == new.name);
+        same.any(|old| old.mapping() != new.mapping())
+    });
+    Some(&remapped?.name)
 }
 
 /// The workloads that the config would name, and those whose annotations ask for restarts today.
@@ -263,7 +289,13 @@ async fn content(
         return Err(CliError::failed(problem.to_string()));
     }
     let sources = sources::complete(cluster, config, sources.clone()).await?;
-    resolve(config, &sources).map_err(|problems| CliError::failed(problems.to_string()))
+    let bundle =
+        resolve(config, &sources).map_err(|problems| CliError::failed(problems.to_string()))?;
+    for of in &config.spec.outputs {
+        output::keys(&config.spec, of, &bundle)
+            .map_err(|error| CliError::failed(format!("output {}: {error}", of.name)))?;
+    }
+    Ok(bundle)
 }
 
 fn effect(config: &DistributedConfig, head: Option<&Head>, hash: &str) -> (Effect, String) {
