@@ -147,5 +147,7 @@ async fn each_kind_of_workload_is_adopted() {
             spec.contains("mount.web") && !spec.contains("configMap"),
             "{spec}"
         );
+        // An fsGroup would change the files of its other volumes.
+        assert!(spec.contains(r#"group-as":"supplementalGroups"#), "{spec}");
     }
 }

@@ -75,7 +75,13 @@ impl Adoption<'_> {
             return refuse("the volume is not mounted at exactly one path");
         };
         let readers = readers.into_iter().collect::<Vec<_>>().join(",");
+        let has_group = !template["spec"]["securityContext"]["fsGroup"].is_null()
+            || template["metadata"]["labels"][LABEL] == "true";
         let annotations = &mut template["metadata"]["annotations"];
+        // A new fsGroup would change the modes of the pod's data volumes, which no undo restores.
+        if !has_group && annotations.get("quorate.io/group-as").is_none() {
+            annotations["quorate.io/group-as"] = "supplementalGroups".into();
+        }
         annotations["quorate.io/config"] = match annotations["quorate.io/config"].as_str() {
             None => self.config.into(),
             Some(others) if annotations["quorate.io/containers"] == readers => {
