@@ -204,6 +204,69 @@ async fn a_pin_needs_the_right_to_get_the_head() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn outputs_spare_foreign_objects_and_secret_values() {
+    let cluster = &shared().await.cluster;
+    let env = TestEnv::new(cluster);
+    env.map("taken", "mine", "1");
+    env.kubectl(&["create", "secret", "generic", "db", "--from-literal=pem=a"])
+        .unwrap();
+    let spec = "{layers: [{name: a, inline: {x: one}}], \
+        files: [{path: f.yaml}, {path: pem, secretKeyRef: {name: db, key: pem}}], outputs: [\
+        {kind: ConfigMap, name: taken, files: [{path: f.yaml}]}, \
+        {kind: ConfigMap, name: leak, files: [{path: pem}]}, \
+        {kind: Secret, name: tls, type: kubernetes.io/tls, \
+         files: [{path: f.yaml, key: tls.crt}, {path: pem, key: tls.key}]}]}";
+    env.apply(&env.config("web", spec));
+    env.until("web", "two outputs to fail", |config| {
+        let outputs = &config["status"]["outputs"];
+        let says = |index: usize, text| outputs[index]["message"].to_string().contains(text);
+        says(0, "not overwritten") && says(1, "value from a Secret") && outputs[2]["revision"] == 1
+    })
+    .await;
+    assert_eq!(env.get("configmap", "taken")["data"], json!({"mine": "1"}));
+    assert!(env.get("configmap", "leak").is_null());
+
+    // The controls: a Secret gets the value, and a free name gets the output.
+    assert_eq!(env.get("secret", "tls")["data"]["tls.key"], "YQ==");
+    env.kubectl(&["delete", "configmap", "taken"]).unwrap();
+    env.until("web", "the free name", |config| {
+        config["status"]["outputs"][0]["revision"] == 1
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_spec_with_the_same_files_restarts_nothing() {
+    let cluster = &shared().await.cluster;
+    let env = TestEnv::new(cluster);
+    // Its restart never completes, and so leaves the metrics to another test.
+    let mut paused = workload("Deployment");
+    paused["spec"]["paused"] = json!(true);
+    env.apply(&paused.to_string());
+    let restart = "restart: {settleTime: 0s, workloads: [{kind: Deployment, name: app}]}";
+    let mut config = config(&env, restart);
+    // The last change is the control.
+    for (layer, x, state, generation) in [
+        ("a", "one", "Unchanged", 1),
+        ("renamed", "one", "Unchanged", 1),
+        ("renamed", "two", "Paused", 2),
+    ] {
+        config["spec"]["layers"][0] = json!({"name": layer, "inline": {"x": x}});
+        env.apply(&config.to_string());
+        env.until("web", state, |config| {
+            let status = &config["status"];
+            status["observedGeneration"] == config["metadata"]["generation"]
+                && status["restarts"][0]["state"] == state
+        })
+        .await;
+        assert_eq!(
+            env.get("deployment", "app")["metadata"]["generation"],
+            generation
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_operator_writes_only_outputs_and_pins() {
     let fixture = shared().await;
     let cluster = &fixture.cluster;

@@ -96,6 +96,21 @@ async fn files_restart_and_roll_back_with_the_code() {
     app.kubectl(&cluster, &["delete", "pod", &pod.name, "--wait=false"])
         .unwrap();
     started_with(&app, &cluster, "three", "two").await;
+
+    // New code and new content in one step, as the docs describe it. One undo takes both back.
+    let run = |arguments: &[&str]| app.kubectl(&cluster, arguments).unwrap();
+    run(&["rollout", "pause", "deployment/web"]);
+    app.apply(&cluster, &config.replace("hello", "four"));
+    let code = deployment.replace("echo $GREETING", "echo new code");
+    app.apply(&cluster, &code.replace("busybox:1.37", BUSYBOX));
+    app.status(&cluster, "the pin", |status| {
+        status["restarts"][0]["state"] == "Paused"
+    })
+    .await;
+    run(&["rollout", "resume", "deployment/web"]);
+    started_with(&app, &cluster, "new code", "four").await;
+    run(&["rollout", "undo", "deployment/web"]);
+    started_with(&app, &cluster, "four", "two").await;
     app.close(&cluster);
 }
 
