@@ -220,8 +220,8 @@ injection:
     port: 10250
     # How long an API server waits for the operator before it rejects a pod.
     timeoutSeconds: 10
-  # Address of the sidecars' probes and metrics, and of the webhook. Use "[::]" if pods have no IPv4
-  # address.
+  # Address of the probes and metrics of sidecars and operator, and of the webhook. Use "[::]" if
+  # pods have no IPv4 address.
   listen: 0.0.0.0
   log:
     # text or json.

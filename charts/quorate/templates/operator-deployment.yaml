@@ -50,7 +50,7 @@ spec:
         image: {{ include "quorate.image" (list . .Values.image) }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
         args:
-        - --listen=0.0.0.0:8080
+        - --listen={{ .Values.injection.listen }}:8080
         - --log-format={{ .Values.operator.log.format }}
         - --leader-elect
         - --leader-elect-lease={{ include "quorate.operator" . }}
