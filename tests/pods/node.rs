@@ -703,6 +703,16 @@ async fn upgrades_restart_no_pod_and_uninstalls_keep_files() {
             .is_err()
     );
     by_webhook.close(&cluster);
+    // And back, as in the first upgrade on Kubernetes 1.36.
+    helm(
+        &cluster,
+        &["upgrade", "--wait", "--set", "injection.mode=auto"],
+    )
+    .unwrap();
+    let webhook = ["get", "mutatingwebhookconfiguration", "quorate-webhook"];
+    assert!(cluster.kubectl(&webhook).is_err());
+    let by_policy = TestApp::with_pods(&cluster, "strategy: Immediate").await;
+    by_policy.close(&cluster);
     test_app.apply(&cluster, &config("two", "strategy: Immediate"));
     test_app.until_all_have(&cluster, "two").await;
     test_app.is_still(&cluster, &before).await;

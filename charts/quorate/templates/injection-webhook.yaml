@@ -21,12 +21,12 @@ webhooks:
   - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
   objectSelector:
     matchLabels: {quorate.io/inject: "true"}
-  {{- with .Values.operator.namespaces }}
-  namespaceSelector:
-    matchExpressions:
-    - {key: kubernetes.io/metadata.name, operator: In, values: {{ toJson . }}}
-  {{- end }}
   matchConditions:
+  {{- with .Values.operator.namespaces }}
+  # No namespaceSelector: AKS rewrites that field, and Helm's next apply would conflict with it.
+  - name: is-served
+    expression: {{ printf "request.namespace in %s" (toJson .) | quote }}
+  {{- end }}
   # Pods from `kubectl quorate inject` do not depend on the operator.
   - name: has-no-sidecar
     expression: object.spec.?initContainers.orValue([]).all(container, container.name != 'quorate-sidecar')

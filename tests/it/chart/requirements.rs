@@ -71,7 +71,7 @@ fn pods_without_ipv4_get_no_ipv4_address() {
         let has_ipv4 = |listen: &str| {
             let values = format!("--set=injection.mode={mode},injection.listen={listen}");
             let manifest = Helm::new(None).unwrap().template(&[&values]).unwrap();
-            manifest.contains("=0.0.0.0:") || manifest.contains("\"0.0.0.0\"")
+            manifest.contains("0.0.0.0")
         };
         assert!(has_ipv4("0.0.0.0") && !has_ipv4("[::]"), "{mode}");
     }

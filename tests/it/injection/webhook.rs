@@ -263,6 +263,15 @@ async fn no_pod_fails_while_certificates_rotate() {
     assert!(rotated == (certificates(&cluster), bundle(&cluster)));
     let _called = replica(&cluster, true).await;
     probe(&cluster).await.unwrap();
+
+    // A running replica takes up new keys. The bundle no longer trusts its old ones.
+    kubectl(&cluster, &format!(r#"patch {SECRET} -p {{"data":null}}"#));
+    let is_new = || async {
+        let is_new = bundle(&cluster) != rotated.1;
+        is_new.then_some(()).ok_or_else(|| "the old one".to_owned())
+    };
+    wait_for("a new bundle", is_new).await.unwrap();
+    until_injected(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -281,7 +290,10 @@ async fn the_operator_cannot_widen_its_webhook() {
     for (path, value) in [
         ("/webhooks/0/rules/0/resources/0", json!("secrets")),
         ("/webhooks/0/objectSelector", json!({})),
-        ("/webhooks/0/namespaceSelector", json!({})),
+        (
+            "/webhooks/0/namespaceSelector",
+            json!({"matchLabels": {"a": "b"}}),
+        ),
         ("/webhooks/0/matchConditions", json!([])),
         ("/webhooks/0/clientConfig", elsewhere),
         ("/webhooks/0/clientConfig/service/name", json!("other")),
