@@ -1,4 +1,4 @@
-//! Watches the Roles and RoleBindings of configs, so that changes by others are undone at once,
+//! Watches the Roles and `RoleBindings` of configs, so that changes by others are undone at once,
 //! and unchanged ones need no reads. Without the right to watch them, they are polled.
 
 use futures::{StreamExt, future::join_all};

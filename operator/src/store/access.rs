@@ -44,7 +44,7 @@ pub enum Drift {
     Unknown,
 }
 
-/// The watch on Roles or on RoleBindings.
+/// The watch on Roles or on `RoleBindings`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AccessWatch {
     /// The kind.
