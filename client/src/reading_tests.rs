@@ -234,3 +234,27 @@ async fn forbidden_lists_and_empty_watches_back_off() {
     let _ = timeout(hour, control.count()).await;
     assert!(queries.lock().unwrap().len() > 2000);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_that_ends_on_time_is_renewed_at_once() {
+    let queries = Queries::default();
+    let seen = Arc::clone(&queries);
+    let service = tower::service_fn(move |request: Request<Body>| {
+        seen.lock().unwrap().push(request.uri().to_string());
+        let (seconds, text) = if crate::is_watch(request.uri()) {
+            (100, String::new())
+        } else {
+            (0, page(&[], ""))
+        };
+        let body = stream::once(async move {
+            tokio::time::sleep(Duration::from_secs(seconds)).await;
+            frame(text)
+        });
+        std::future::ready(Response::builder().body(StreamBody::new(body.boxed())))
+    });
+    let api = Api::<ConfigMap>::default_namespaced(Client::new(service, "n"));
+    // Errors may cause longer pauses than a watch lasts.
+    let events = watch(api, ListParams::default(), Duration::from_secs(300));
+    let _ = timeout(Duration::from_secs(2990), events.count()).await;
+    assert_eq!(queries.lock().unwrap().len(), 1 + 30);
+}

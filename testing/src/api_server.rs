@@ -33,6 +33,8 @@ const COLLECTIONS: &[&str] = &[
     "pods",
     "queueitems",
     "replicasets",
+    "rolebindings",
+    "roles",
     "secrets",
 ];
 
