@@ -184,7 +184,7 @@ async fn access_is_watched_or_else_polled() {
         });
         let _operator = shop.operator().await;
         shop.change("web", |spec| {
-            spec["access"] = json!({"serviceAccounts": ["a"]})
+            spec["access"] = json!({"serviceAccounts": ["a"]});
         })
         .await;
         pass(1000).await;
