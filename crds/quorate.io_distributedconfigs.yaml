@@ -1287,7 +1287,7 @@ spec:
                   stale:
                     description: |-
                       How many pods report Stale or Orphaned, or lack the published revision 60s after its
-                      publication.
+                      publication. Above 700 pods, the time for spreading their reports is added.
                     format: int32
                     type: integer
                   summary:
