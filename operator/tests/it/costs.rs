@@ -188,9 +188,11 @@ async fn access_is_watched_or_else_polled() {
         })
         .await;
         pass(1000).await;
-        let before = shop.api.calls("get web");
+        let before = shop.api.log().len();
         pass(1000).await;
-        assert_eq!(shop.api.calls("get web") == before, may_watch);
+        let calls = shop.api.log().split_off(before);
+        let has_read = calls.iter().any(|call| call == "get web.quorate");
+        assert_eq!(has_read, !may_watch, "{calls:?}");
         shop.api.remove(binding);
         pass(2).await;
         assert_eq!(shop.api.get(binding).is_some(), may_watch);

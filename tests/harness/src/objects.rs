@@ -27,13 +27,15 @@ use crate::{cluster::client, wait::DEADLINE};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The supported resources: kubectl's name, group, version and kind.
-const RESOURCES: [(&str, &str, &str, &str); 12] = [
+const RESOURCES: [(&str, &str, &str, &str); 14] = [
     ("acceptor", "quorate.io", "v1alpha1", "Acceptor"),
     ("crep", "quorate.io", "v1alpha1", "ConfigReplica"),
     ("cq", "quorate.io", "v1alpha1", "ClusterQuorum"),
     ("dcfg", "quorate.io", "v1alpha1", "DistributedConfig"),
     ("dctr", "quorate.io", "v1alpha1", "DistributedCounter"),
     ("qi", "quorate.io", "v1alpha1", "QueueItem"),
+    ("configmap", "", "v1", "ConfigMap"),
+    ("deployment", "apps", "v1", "Deployment"),
     ("event", "", "v1", "Event"),
     ("lease", "coordination.k8s.io", "v1", "Lease"),
     ("pod", "", "v1", "Pod"),

@@ -242,6 +242,7 @@ async fn a_spec_with_the_same_files_restarts_nothing() {
     // Its restart never completes, and so leaves the metrics to another test.
     let mut paused = workload("Deployment");
     paused["spec"]["paused"] = json!(true);
+    paused["spec"]["replicas"] = json!(1);
     env.apply(&paused.to_string());
     let restart = "restart: {settleTime: 0s, workloads: [{kind: Deployment, name: app}]}";
     let mut config = config(&env, restart);
