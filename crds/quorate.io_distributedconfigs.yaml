@@ -562,9 +562,9 @@ spec:
                 properties:
                   bakeTime:
                     description: |-
-                      How long a revision is observed after it is published to all pods. A failing gate restores
-                      the last good content. The config is ready only after this time. A duration such as 10m;
-                      none by default.
+                      How long a revision is observed after it is published to all pods, and its workloads have
+                      restarted. A failing gate restores the last good content. The config is ready only after
+                      this time. A duration such as 10m; none by default.
                     maxLength: 32
                     pattern: ^([0-9]{1,6}[hms]){1,3}$
                     type: string

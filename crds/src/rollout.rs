@@ -35,9 +35,9 @@ pub struct Rollout {
     #[schemars(length(min = 1, max = 20), extend("x-kubernetes-list-type" = "atomic"))]
     pub steps: Vec<Step>,
 
-    /// How long a revision is observed after it is published to all pods. A failing gate restores
-    /// the last good content. The config is ready only after this time. A duration such as 10m;
-    /// none by default.
+    /// How long a revision is observed after it is published to all pods, and its workloads have
+    /// restarted. A failing gate restores the last good content. The config is ready only after
+    /// this time. A duration such as 10m; none by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bake_time: Option<Span>,
 

@@ -112,6 +112,7 @@ function Steps({ rollout, status: { candidate, phase } }) {
   const isHeld = ["Paused", "Suspended"].includes(phase);
   const since = rollout.bakingSince ?? (!isHeld && candidate?.bakingSince);
   const progress = ({ bakeTime, pause, needed }) => {
+    if (rollout.bakingSince && rollout.isRestarting) return html`<b>Workloads restart first</b>`;
     if (since && bakeTime) return html`<${Bake} since=${since} seconds=${bakeTime} />`;
     if (pause || !candidate) return null;
     const { accepted, rejected, total } = candidate;

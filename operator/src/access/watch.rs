@@ -44,6 +44,7 @@ async fn watch_kind<K: ManagedObject + 'static>(operator: &Operator, scope: Opti
                 store.access_watched(&watch);
             }
             Ok(Some(Ok(Event::Apply(object) | Event::Delete(object)))) => {
+                store.access_watched(&watch);
                 let Key { namespace, name } = Key::from(object.identity());
                 if let Some(config) = name.strip_suffix(&names::access_name("")) {
                     let name = config.to_owned();

@@ -5,9 +5,7 @@ use jiff::Timestamp;
 use quorate_crds::{Rollout, RolloutState, Strategy, head::Head};
 
 use super::{
-    Action, Decision, DecisionInput, NoOpReason, reject,
-    restart::RestartOutcome,
-    roll_back,
+    Action, Decision, DecisionInput, NoOpReason, reject, roll_back,
     rollout::{
         MAX_CLOCK_SKEW, Progress, RolloutInputs,
         gates::{Bake, GateResults},
@@ -78,10 +76,7 @@ pub(super) fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> 
 
 /// How long the restarts have taken so far. Gates watch them too, and the bake time follows.
 fn seconds_of_restarts(since: Timestamp, inputs: &RolloutInputs) -> u64 {
-    let age = match inputs.restarts {
-        RestartOutcome::Unfinished => Some(0),
-        _ => inputs.last_restart_age,
-    };
+    let age = inputs.last_restart_age;
     age.map_or(0, |age| inputs.seconds_since(since).saturating_sub(age))
 }
 
@@ -108,7 +103,7 @@ fn failure(
 
 fn progress(gates: GateResults, inputs: &RolloutInputs, has_successor: bool) -> Progress {
     let mut message = match gates.remaining {
-        _ if inputs.restarts == RestartOutcome::Unfinished => {
+        _ if inputs.last_restart_age == Some(0) => {
             "the bake time begins when all workloads have restarted".to_owned()
         }
         0 => format!("bake time over; {}", gates.unmet.join("; ")),

@@ -58,12 +58,33 @@ impl RestartOutcome {
     }
 }
 
-/// The seconds since the last completed restart.
+/// The seconds since a workload has last been restarting or settling. A restart that is blocked
+/// ages too, so that nothing waits for it for ever.
 #[must_use]
-pub fn last_age(restarts: &[RestartStatus], now: Timestamp) -> Option<u64> {
-    let completed = restarts.iter().filter(|r| r.state == Restarted);
-    let age = now.duration_since(completed.map(|r| r.since.0).max()?);
-    Some(u64::try_from(age.as_secs()).unwrap_or_default())
+pub fn last_age(
+    restarts: &[RestartStatus],
+    spec: &DistributedConfigSpec,
+    now: Timestamp,
+) -> Option<u64> {
+    let age = |restart: &RestartStatus| {
+        let passed = now.duration_since(restart.since.0).as_secs();
+        let passed = u64::try_from(passed).unwrap_or_default();
+        match restart.state {
+            Restarting => Some(0),
+            Pending => Some(passed.saturating_sub(settle_time(spec).seconds())),
+            Restarted => Some(passed),
+            _ => None,
+        }
+    };
+    restarts.iter().filter_map(age).min()
+}
+
+fn settle_time(spec: &DistributedConfigSpec) -> Span {
+    let own = spec
+        .restart
+        .as_ref()
+        .and_then(|restart| restart.settle_time);
+    own.unwrap_or(DEFAULT_SETTLE_TIME)
 }
 
 /// The workloads in `spec.restart`.
@@ -287,9 +308,8 @@ impl RestartInputs<'_> {
     /// The rest of the settle time or of the deadline.
     #[must_use]
     pub fn time_left(&self, restart: &RestartStatus) -> Option<Duration> {
-        let settle_time = self.spec.restart.as_ref().and_then(|r| r.settle_time);
         let limit = match restart.state {
-            Pending => settle_time.unwrap_or(DEFAULT_SETTLE_TIME),
+            Pending => settle_time(self.spec),
             Restarting => rollout_of(self.spec).progress_deadline(),
             _ => return None,
         };
@@ -314,5 +334,32 @@ impl RestartInputs<'_> {
 
     fn enter(&self, restart: &mut RestartStatus, state: RestartState) {
         (restart.state, restart.since, restart.message) = (state, MicroTime(self.now), None);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn only_a_restart_under_way_stays_young() {
+        let spec = from_value(json!({"layers": [], "restart": {"settleTime": "30s"}})).unwrap();
+        for (state, passed, age) in [
+            ("Restarting", 100, Some(0)),
+            ("Pending", 20, Some(0)),
+            ("Pending", 100, Some(70)),
+            ("Restarted", 100, Some(100)),
+            ("Held", 100, None),
+        ] {
+            let restart = json!({
+                "workload": {"kind": "Deployment", "name": "a"}, "uid": "a", "state": state,
+                "since": "1970-01-01T00:00:00.000000Z", "revision": 1, "hash": "h",
+            });
+            let now = Timestamp::from_second(passed).unwrap();
+            let restarts = [from_value(restart).unwrap()];
+            assert_eq!(last_age(&restarts, &spec, now), age, "{state}");
+        }
     }
 }

@@ -71,7 +71,7 @@ pub fn rollout_inputs(
     let step_state = current_step(store, config, snapshot)
         .or_else(|| store.step_state(&key))
         .unwrap_or_default();
-    let restarts = store.restarts_with_pods(config);
+    let restarts = store.delivery(config).restarts;
     let inputs = RolloutInputs {
         pods,
         replicas,
@@ -79,9 +79,9 @@ pub fn rollout_inputs(
         pinned_pods: store.pinned_pods(&key),
         restarts: snapshot
             .head()
-            .map(|head| RestartOutcome::of(&restarts, &head.hash))
+            .map(|head| RestartOutcome::of(&store.restarts_with_pods(config), &head.hash))
             .unwrap_or_default(),
-        last_restart_age: restart::last_age(&restarts, store.clock.now()),
+        last_restart_age: restart::last_age(&restarts, &config.spec, store.clock.now()),
         eligible_voters,
         gates: step_state.gates,
         baking_since: step_state.baking_since,

@@ -572,9 +572,10 @@ impl Simulation {
                 Some(at) if at > self.now => RestartOutcome::Unfinished,
                 Some(_) => RestartOutcome::Succeeded,
             },
-            last_restart_age: self
-                .restarted_at
-                .and_then(|at| self.now.duration_since(at).as_secs().try_into().ok()),
+            last_restart_age: self.restarted_at.map(|at| {
+                let age = self.now.duration_since(at).as_secs();
+                age.try_into().unwrap_or_default()
+            }),
             notified_revisions: BTreeMap::new(),
             eligible_voters: self
                 .candidate

@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Node;
+use k8s_openapi::{api::core::v1::Node, apimachinery::pkg::apis::meta::v1::Time};
 use kube::{
     Api, ResourceExt,
     api::ListParams,
     core::{PartialObjectMeta, Selector},
 };
-use quorate_crds::{ConfigReplicaSpec, DistributedConfig, Gate, Span, ZONE_LABEL, names};
+use quorate_crds::{
+    ConfigReplicaSpec, DistributedConfig, DistributedConfigStatus, Gate, RestartState, Span,
+    ZONE_LABEL, names,
+};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -180,8 +183,19 @@ fn rollout(config: &DistributedConfig) -> Value {
         "steps": steps.collect::<Value>(),
         "gates": rules.gates.iter().map(gate).collect::<Value>(),
         "bakeTime": rules.bake_time.map(Span::seconds),
-        "bakingSince": status.map(|status| &status.baking_since),
+        "bakingSince": status.and_then(bake_start),
+        "isRestarting": status.is_some_and(|status| {
+            status.restarts.iter().any(|restart| restart.state == RestartState::Restarting)
+        }),
     })
+}
+
+/// The bake time of the published revision counts from the last restart.
+fn bake_start(status: &DistributedConfigStatus) -> Option<Time> {
+    let restarts = status.restarts.iter();
+    let ends = restarts.filter(|restart| restart.state == RestartState::Restarted);
+    let published = status.baking_since.as_ref()?.0;
+    Some(Time(ends.map(|end| end.since.0).fold(published, Ord::max)))
 }
 
 /// Leaves out addresses, which may have credentials in them.

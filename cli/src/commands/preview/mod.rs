@@ -203,7 +203,8 @@ async fn preview(
         stages: Vec::new(),
         restarts: Vec::new(),
     };
-    let bundle = match content(cluster, config, sources).await {
+    let content = content(cluster, config, sources).await;
+    let bundle = match content.and_then(|bundle| check_outputs(config, bundle)) {
         Err(CliError {
             exit: Exit::Failed | Exit::NotFound,
             message,
@@ -219,7 +220,8 @@ async fn preview(
     .await?;
     (preview.effect, preview.message) = effect(config, head.as_ref(), &bundle.hash());
     preview.files = compare_files(&head.map(|head| head.bundle).unwrap_or_default(), &bundle);
-    if preview.effect == Effect::Unchanged
+    if matches!(preview.effect, Effect::Unchanged | Effect::Held)
+        && !config.spec.suspend
         && let Some(output) = remapped_output(config, live)
     {
         preview.effect = Effect::Remapped;
@@ -289,8 +291,11 @@ async fn content(
         return Err(CliError::failed(problem.to_string()));
     }
     let sources = sources::complete(cluster, config, sources.clone()).await?;
-    let bundle =
-        resolve(config, &sources).map_err(|problems| CliError::failed(problems.to_string()))?;
+    resolve(config, &sources).map_err(|problems| CliError::failed(problems.to_string()))
+}
+
+/// Passes the files on, if all outputs can be made of them.
+fn check_outputs(config: &DistributedConfig, bundle: Bundle) -> Result<Bundle> {
     for of in &config.spec.outputs {
         output::keys(&config.spec, of, &bundle)
             .map_err(|error| CliError::failed(format!("output {}: {error}", of.name)))?;

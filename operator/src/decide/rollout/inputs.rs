@@ -24,7 +24,7 @@ pub struct RolloutInputs {
     pub pinned_pods: usize,
     /// What restarted workloads say about the published revision.
     pub restarts: RestartOutcome,
-    /// The seconds since the last completed restart.
+    /// The seconds since a workload has last been restarting, or about to.
     pub last_restart_age: Option<u64>,
     /// The pods that were ready when the candidate was created, as [`encode_voters`] writes them.
     pub eligible_voters: BTreeSet<String>,
