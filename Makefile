@@ -142,25 +142,33 @@ soak-tenant: tools restored
 	@$(TOGETHER) '$(KUBE) && $(HELM_PROGRAM)' '$(BUILD_MEASURED)'
 	@QUORATE_SEED=$${QUORATE_SEED:-$$RANDOM} target/release/bench tenant
 
+# Long runs are optimized. PROFILE=dev uses the build of the tests instead.
+LONG := target/$(if $(filter dev,$(PROFILE)),debug,soak)
+BUILD_LONG := $(CARGO) build $(if $(filter dev,$(PROFILE)), \
+  --workspace $(UNTESTED) --bins --tests --examples, \
+  --profile soak -p quorate-operator -p quorate-sidecar -p quorate-faults -p quorate-simulator)
+
 .PHONY: build-faults faults faults-check hygiene
 build-faults: tools restored
-	@$(TOGETHER) '$(KUBE) && $(HELM_PROGRAM)' '$(CARGO) build -p quorate-operator -p quorate-sidecar -p quorate-faults'
+	@$(TOGETHER) '$(KUBE) && $(HELM_PROGRAM)' '$(BUILD_LONG)'
 
 # A run continues in its folder, so other code or other faults get another one.
 FAULT_RUN = $(or $(FOLDER),target/faults/$(shell git describe --always --dirty)-$(or $(SEED),1)$(FAULTS:%=-%))
 
 faults: build-faults ## runs the real programs under faults, and checks their histories; SEED=1, ROUNDS=13, FAULTS=a,b chooses them; continues an interrupted run
-	@target/debug/faults run $(FAULT_RUN) $(SEED:%=--seed=%) $(ROUNDS:%=--rounds=%) $(FAULTS:%=--faults=%) $(ARGS)
+	@$(LONG)/faults run $(FAULT_RUN) $(SEED:%=--seed=%) $(ROUNDS:%=--rounds=%) $(FAULTS:%=--faults=%) $(ARGS)
 
 faults-check: restored ## checks the histories of a fault run again, without a cluster; FOLDER= names them
-	@$(CARGO) run --quiet -p quorate-faults -- check $(FAULT_RUN)
+	@$(BUILD_LONG)
+	@$(LONG)/faults check $(FAULT_RUN)
 
 hygiene: build-faults ## runs the events of two hours in about ten minutes, and prints which resources grow
-	@target/debug/faults hygiene target/hygiene $(ARGS)
+	@$(LONG)/faults hygiene target/hygiene $(ARGS)
 
 .PHONY: simulate simulate-planted
 simulate: restored ## runs operators, sidecars and clients under faults in virtual time; SEEDS=500 from FROM=0; SEED= replays one
-	@$(CARGO) run --quiet -p quorate-simulator -- $(if $(SEED),--seed $(SEED),--jobs $(JOBS) \
+	@$(BUILD_LONG)
+	@$(LONG)/simulator $(if $(SEED),--seed $(SEED),--jobs $(JOBS) \
 	  --from $(or $(FROM),0) --seeds $(or $(SEEDS),500))
 
 simulate-planted: restored ## plants bugs, and prints how many seeds find each; PATCH=FILE plants yours
