@@ -8,6 +8,9 @@ use std::{
     time::Duration,
 };
 
+/// The longest delay while no API server responds.
+const OUTAGE_LIMIT: Duration = Duration::from_secs(1);
+
 /// Exponential back-off with full jitter: each delay is a random part of a limit that grows.
 #[derive(Clone, Debug)]
 pub struct Backoff {
@@ -36,9 +39,20 @@ impl Backoff {
         self.jitter.up_to(delay)
     }
 
-    /// Skips the limits below this one.
-    pub fn raise_to(&mut self, limit: Duration) {
-        self.next = self.next.max(limit).min(self.longest);
+    /// Returns the next delay after a call that got no response. It stays short, so that the
+    /// return of the API server is noticed soon: one that is down has no load to be spared, and a
+    /// call that timed out has waited already (ADR 074).
+    pub fn during_outage(&mut self) -> Duration {
+        self.jitter.up_to(OUTAGE_LIMIT.min(self.longest))
+    }
+
+    /// Returns the next delay of the one kind or the other.
+    pub fn after_error(&mut self, is_outage: bool) -> Duration {
+        if is_outage {
+            self.during_outage()
+        } else {
+            self.next_delay()
+        }
     }
 
     /// Starts with the first delay again.

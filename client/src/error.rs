@@ -1,6 +1,6 @@
 //! The errors of calls, as types and as text.
 
-use std::{error::Error, fmt, time::Duration};
+use std::{error::Error, fmt, io, iter, time::Duration};
 
 use kube::core::Status;
 
@@ -65,6 +65,15 @@ impl Cause {
             .is_some_and(|code| (400..500).contains(&code) && code != 429 && code != 408)
     }
 
+    /// Whether no API server responded. See [`crate::Backoff::during_outage`].
+    #[must_use]
+    pub fn is_outage(&self) -> bool {
+        match self {
+            Self::TimeOut(_) => true,
+            Self::Kube(error) => is_disconnected(&**error),
+        }
+    }
+
     /// How long an overloaded API server asks to wait before a retry.
     pub(crate) fn retry_after(&self) -> Option<Duration> {
         let seconds = self.status()?.details.as_ref()?.retry_after_seconds;
@@ -88,6 +97,34 @@ impl fmt::Display for Cause {
             Self::Kube(error) => f.write_str(&describe(error)),
         }
     }
+}
+
+/// Returns whether a connection could not be made, or broke. A wrong certificate is neither.
+pub(crate) fn is_disconnected(error: &(dyn Error + 'static)) -> bool {
+    use io::ErrorKind::{
+        BrokenPipe, ConnectionAborted, ConnectionRefused, ConnectionReset, HostUnreachable,
+        NetworkUnreachable, TimedOut, UnexpectedEof,
+    };
+    iter::successors(Some(error), |error| (*error).source()).any(|error| {
+        if let Some(error) = error.downcast_ref::<hyper::Error>() {
+            return error.is_incomplete_message() || error.is_canceled();
+        }
+        error.downcast_ref::<io::Error>().is_some_and(|error| {
+            let is_broken = matches!(
+                error.kind(),
+                BrokenPipe
+                    | ConnectionAborted
+                    | ConnectionRefused
+                    | ConnectionReset
+                    | HostUnreachable
+                    | NetworkUnreachable
+                    | TimedOut
+                    | UnexpectedEof
+            );
+            // `source` skips the error that an I/O error wraps.
+            is_broken || error.get_ref().is_some_and(|inner| is_disconnected(inner))
+        })
+    })
 }
 
 /// Describes an error for people.
@@ -148,6 +185,43 @@ mod tests {
             error_chain(&nested),
             "Error reading events stream: ServiceError: connection refused"
         );
+    }
+
+    /// Returns the error of a call to a server that treats each connection like this.
+    async fn error_of(scheme: &str, serve: Option<&'static [u8]>) -> Cause {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("{scheme}://{}", listener.local_addr().unwrap());
+        if let Some(response) = serve {
+            tokio::spawn(async move {
+                let (mut connection, _) = listener.accept().await.unwrap();
+                assert!(connection.read(&mut [0; 4096]).await.unwrap() > 0);
+                connection.write_all(response).await.unwrap();
+            });
+        } else {
+            drop(listener);
+        }
+        let mut config = kube::Config::new(url.parse().unwrap());
+        config.root_cert = Some(Vec::new());
+        let client = crate::client(config).unwrap();
+        client.apiserver_version().await.unwrap_err().into()
+    }
+
+    #[tokio::test]
+    async fn only_a_missing_response_is_an_outage() {
+        let failure: &[u8] = b"HTTP/1.1 500 Internal Server Error\r\ncontent-length: 0\r\n\r\n";
+        for (scheme, response, is_outage) in [
+            ("https", None, true),
+            // A load balancer without a backend closes each connection.
+            ("https", Some(&b""[..]), true),
+            ("http", Some(b""), true),
+            ("http", Some(failure), false),
+            // TLS fails.
+            ("https", Some(failure), false),
+        ] {
+            let error = error_of(scheme, response).await;
+            assert_eq!(error.is_outage(), is_outage, "{scheme}: {error}");
+        }
     }
 
     #[test]

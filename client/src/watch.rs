@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     Backoff, Jitter, Raw,
+    error::is_disconnected,
     list::{Listed, Listing},
     random_seed,
     splitter::Splitter,
@@ -30,7 +31,7 @@ const HEALTHY_AGE: Duration = Duration::from_secs(60);
 const MAX_SILENCE: Duration = Duration::from_secs(300);
 
 /// Watches the objects that the selectors of `params` select. The stream never ends. After an
-/// error, it waits for a growing time, up to `longest_delay`.
+/// error, it waits for a growing time, up to `longest_delay`, and briefly without a connection.
 #[must_use]
 pub fn watch<K: Resource + Clone + 'static>(
     api: Api<K>,
@@ -52,7 +53,8 @@ pub fn watch<K: Resource + Clone + 'static>(
         }
         loop {
             if let Some(event) = watcher.step().await.transpose() {
-                let delay = event.is_err().then(|| watcher.backoff.next_delay());
+                let error = event.as_ref().err();
+                let delay = error.map(|error| watcher.backoff.after_error(is_disconnected(error)));
                 return Some((event, (watcher, delay)));
             }
         }

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::{sync::watch, task::JoinHandle, time::timeout};
 
 use super::{LockState, Observer};
-use crate::{Clock, Register, Session, Version, Versioned};
+use crate::{Clock, OperationError, Register, Session, Version, Versioned};
 
 /// An unused watch closes after this time.
 const LINGER: Duration = Duration::from_secs(30);
@@ -113,8 +113,11 @@ pub async fn run<R: Register<State = LockState>>(
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(LONGEST_PAUSE);
         // Starts from the current version: the API server may have forgotten the old one.
-        if let Ok(now) = driver.read(&*register).await {
-            cache.record(&now);
+        match driver.read(&*register).await {
+            Ok(now) => cache.record(&now),
+            // The read has waited already, and should be on its way when the API server returns.
+            Err(OperationError::TimedOut { .. }) => pause = PAUSE,
+            Err(_) => {}
         }
     }
 }

@@ -16,16 +16,21 @@ use std::{
 use http::{Method, Request, Response};
 use kube::{Client, client::Body};
 use parking_lot::Mutex;
+use quorate_client::Backoff;
 use quorate_coordination::{KubeNamespace, KubeRegister, Leadership, LockState, Process, Session};
 use tower::{BoxError, Service};
 
 use crate::server::health::Health;
 
-/// The delay after the API server rejected an election.
-const RETRY: Duration = Duration::from_secs(5);
+/// The limits of the first and of the longest delay after the API server rejected an election.
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
 
 /// How long resigning may delay the exit.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a leader that has lost its leadership stays, to release its Lease. It is below the time
+/// after which `/healthz` fails.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The name of the election in `/readyz`.
 const READINESS_CHECK: &str = "leader election";
@@ -81,6 +86,7 @@ impl Leader {
         let elected = quorate_coordination::Election::on_lease(&leases, lease, session, *ttl)?;
         let elected = self.candidate.get_or_init(|| elected);
         tracing::info!(lease = %format!("{namespace}/{lease}"), identity, "waiting to be elected as the leader");
+        let mut backoff = Backoff::new(BACKOFF.0, BACKOFF.1, identity);
         loop {
             let campaign = tokio::select! {
                 campaign = elected.campaign() => campaign,
@@ -97,7 +103,7 @@ impl Leader {
                     if health.set_down(READINESS_CHECK, &error.to_string()) {
                         tracing::warn!(%error, "cannot take part in the leader election; retrying");
                     }
-                    tokio::time::sleep(RETRY).await;
+                    tokio::time::sleep(backoff.next_delay()).await;
                 }
             }
         }
@@ -115,21 +121,29 @@ impl Leader {
     /// Gives up the leadership, or the candidacy, so that standbys need not wait for the Lease to
     /// expire.
     pub async fn resign(&self) {
+        self.release(RESIGN_TIMEOUT).await;
+    }
+
+    /// Releases the Lease of a lost leadership, as soon as an API server responds. A renewal that
+    /// arrives late would otherwise make standbys wait for another lease duration.
+    pub async fn clean_up(&self) {
+        self.release(RELEASE_TIMEOUT).await;
+    }
+
+    async fn release(&self, limit: Duration) {
         let leadership = self.leadership.lock().take().and_then(Arc::into_inner);
-        let resigned = async {
+        let released = async {
+            // After an error, the release goes on in the background.
             if let Some(leadership) = leadership
                 && let Err(error) = leadership.resign().await
             {
-                tracing::warn!(%error, "could not resign as the leader; the lease expires by itself");
+                tracing::warn!(%error, "could not resign as the leader yet");
             }
             if let Some(candidate) = self.candidate.get() {
                 candidate.drained().await;
             }
         };
-        if tokio::time::timeout(RESIGN_TIMEOUT, resigned)
-            .await
-            .is_err()
-        {
+        if tokio::time::timeout(limit, released).await.is_err() {
             tracing::warn!("could not resign as the leader in time; the lease expires by itself");
         }
     }

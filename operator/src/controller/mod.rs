@@ -10,6 +10,7 @@ mod publish;
 pub mod reconcile;
 mod report;
 mod resolve;
+mod retries;
 mod run_error;
 mod withheld;
 
@@ -17,7 +18,7 @@ use std::{collections::HashMap, future::Future, sync::Arc, time::Duration};
 
 use futures::future::OptionFuture;
 use kube::Client;
-use quorate_client::{Backoff, Jitter, bounded};
+use quorate_client::{Jitter, bounded};
 use quorate_coordination::{Session, queue::gc, restore};
 use quorate_crds::WorkloadKind;
 use quorate_http_server::Server;
@@ -37,6 +38,7 @@ use crate::{
     workloads,
 };
 
+use retries::Retries;
 pub use run_error::RunError;
 
 /// The most memory that one response of the API server may take.
@@ -44,9 +46,6 @@ const MAX_RESPONSE_MIB: usize = 32;
 
 /// The longest time between two iterations of the main loop.
 const LOOP_INTERVAL: Duration = Duration::from_secs(5);
-
-/// The first and the longest delay after a failed run.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(30));
 
 /// The settings of an operator.
 #[derive(Clone, Debug, Default)]
@@ -168,13 +167,16 @@ async fn run_as_leader(
     tracing::info!(term, "elected as the leader");
     operator.store.set_term(term);
     operator.metrics.leader.set(1);
-    tokio::select! {
-        finished = run_controllers(operator) => finished,
-        reason = leader.lost() => {
-            operator.metrics.leader.set(0);
-            anyhow::bail!("this operator is no longer the leader: {reason}; exiting, to start again as a standby")
-        }
-    }
+    let reason = tokio::select! {
+        finished = run_controllers(operator) => return finished,
+        reason = leader.lost() => reason,
+    };
+    operator.metrics.leader.set(0);
+    tracing::warn!(reason, "the leadership is lost; releasing the Lease");
+    leader.clean_up().await;
+    anyhow::bail!(
+        "this operator is no longer the leader: {reason}; exiting, to start again as a standby"
+    )
 }
 
 /// Reconciles configs, maintains counters and queues, and probes ClusterQuorums.
@@ -203,7 +205,7 @@ async fn run_controllers(operator: &Arc<Operator>) -> anyhow::Result<()> {
 async fn run_due_configs(operator: Arc<Operator>) {
     let mut runs = JoinSet::new();
     let mut keys = HashMap::new();
-    let mut failures: HashMap<Key, Backoff> = HashMap::new();
+    let mut retries = Retries::default();
     loop {
         operator.health.record_turn();
         tokio::select! {
@@ -223,7 +225,7 @@ async fn run_due_configs(operator: Arc<Operator>) {
                     Err(error) => (error.id(), Err(error.into())),
                 };
                 if let Some(key) = keys.remove(&id) {
-                    finish_run(&operator, key, result, &mut failures);
+                    finish_run(&operator, key, result, &mut retries);
                 }
             }
             () = tokio::time::sleep(LOOP_INTERVAL) => {}
@@ -236,13 +238,19 @@ fn finish_run(
     operator: &Operator,
     key: Key,
     result: Result<Option<Duration>, RunError>,
-    failures: &mut HashMap<Key, Backoff>,
+    retries: &mut Retries,
 ) {
     let queue = &operator.store.queue;
     queue.done(&key);
+    let is_outage = result.as_ref().is_err_and(RunError::is_outage);
+    if !is_outage {
+        for waiting in retries.responded(&key) {
+            queue.schedule(waiting, Duration::ZERO, Priority::Routine);
+        }
+    }
     match result {
         Ok(next) => {
-            failures.remove(&key);
+            retries.succeeded(&key);
             match next {
                 None => {}
                 // The next step of a change.
@@ -263,10 +271,7 @@ fn finish_run(
                 operator.store.end_write(&key, None);
             }
             operator.metrics.error(error.category());
-            let backoff = failures
-                .entry(key.clone())
-                .or_insert_with(|| Backoff::new(BACKOFF.0, BACKOFF.1, &key.to_string()));
-            let wait = backoff.next_delay();
+            let wait = retries.failed(&key, is_outage);
             tracing::warn!(config = %key, %error, retry_after_ms = wait.as_millis(), "a run failed");
             queue.schedule(key, wait, Priority::Routine);
         }

@@ -67,6 +67,11 @@ impl RunError {
         }
     }
 
+    /// Whether the run failed because no API server responded.
+    pub(super) fn is_outage(&self) -> bool {
+        self.api().is_some_and(|error| error.cause.is_outage())
+    }
+
     /// The conditions that report the error.
     pub(super) fn conditions(&self, config: &DistributedConfig) -> ConditionSet {
         let reason = match self {

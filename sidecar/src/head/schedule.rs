@@ -7,15 +7,17 @@ use quorate_client::{Backoff, Jitter};
 
 /// The limits of the first and of the longest delay after a failed session or read.
 pub const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(15));
-/// The time over which sidecars return after their watches broke.
-const RETURN_WINDOW: Duration = Duration::from_secs(5);
+/// The time over which sidecars return after their watches broke, unless they are very many.
+const RETURN_WINDOW: Duration = Duration::from_millis(1500);
 
 /// How a session ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SessionEnd {
     /// The watch broke before its time, as those of all other sidecars may have.
     Interrupted,
-    /// The watch reached its time or did not begin, or this sidecar ended it.
+    /// No API server responded.
+    Outage,
+    /// The watch reached its time or was rejected, or this sidecar ended it.
     Other,
 }
 
@@ -23,6 +25,7 @@ pub enum SessionEnd {
 pub struct Schedule {
     backoff: Backoff,
     jitter: Jitter,
+    window: Duration,
 }
 
 impl Schedule {
@@ -30,7 +33,14 @@ impl Schedule {
         Self {
             backoff: Backoff::new(BACKOFF.0, BACKOFF.1, &format!("{seed}/sessions")),
             jitter: Jitter::new(&format!("{seed}/watches")),
+            window: RETURN_WINDOW,
         }
+    }
+
+    /// Widens the window for a large fleet, whose head spreads reports over this time. A return
+    /// only reads, and so needs less.
+    pub fn spread_like_reports(&mut self, window: Duration) {
+        self.window = (window / 4).clamp(self.window, BACKOFF.1);
     }
 
     /// Returns the length of the next watch.
@@ -38,8 +48,8 @@ impl Schedule {
         self.jitter.watch_seconds()
     }
 
-    /// Returns the delay after a session. The first one is within `read_interval`, so that the
-    /// delay alone does not make the files stale.
+    /// Returns the delay after a session. The window is within `read_interval`, so that it alone
+    /// does not make the files stale.
     pub fn delay(
         &mut self,
         end: SessionEnd,
@@ -50,10 +60,13 @@ impl Schedule {
         if lasted > BACKOFF.1 {
             self.backoff.reset();
         }
-        if end == SessionEnd::Interrupted {
-            self.backoff.raise_to(RETURN_WINDOW.min(read_interval));
+        let window = self.window.min(read_interval);
+        match end {
+            SessionEnd::Interrupted => self.jitter.up_to(window).max(self.backoff.next_delay()),
+            // A steady interval keeps the sidecars as evenly spread as the first delay left them.
+            SessionEnd::Outage => window.saturating_sub(self.jitter.up_to(window / 10)),
+            SessionEnd::Other => self.backoff.next_delay(),
         }
-        self.backoff.next_delay()
     }
 }
 
@@ -79,18 +92,24 @@ mod tests {
     fn return_time(schedule: &mut Schedule, end: SessionEnd, outage: Duration) -> Duration {
         let mut time = schedule.delay(end, MINUTE, MINUTE);
         while time < outage {
-            time += schedule.delay(SessionEnd::Other, Duration::ZERO, MINUTE);
+            time += schedule.delay(SessionEnd::Outage, Duration::ZERO, MINUTE);
         }
-        assert!(time <= outage + BACKOFF.1);
+        assert!(time <= outage + schedule.window);
         time
     }
 
     #[test]
     fn sidecars_return_spread_after_a_restart() {
-        for outage in [0, 1, 4, 10, 60].map(Duration::from_secs) {
-            let peak = peak(|mut pod| return_time(&mut pod, SessionEnd::Interrupted, outage));
-            println!("outage of {outage:?}: at most {peak} of 5,000 in 100 ms");
-            assert!(peak <= 200, "{peak} after {outage:?}");
+        // The report window of 5,000 pods on one config, and of as many on small configs.
+        for (report_window, most) in [(22, 140), (0, 420)] {
+            for outage in [0, 1, 4, 10, 60].map(Duration::from_secs) {
+                let peak = peak(|mut pod| {
+                    pod.spread_like_reports(Duration::from_secs(report_window));
+                    return_time(&mut pod, SessionEnd::Interrupted, outage)
+                });
+                println!("outage of {outage:?}: at most {peak} of 5,000 in 100 ms");
+                assert!(peak <= most, "{peak} after {outage:?}");
+            }
         }
         // The control: back-off alone, while another API server is up.
         assert_eq!(
@@ -109,5 +128,12 @@ mod tests {
     fn a_short_max_age_shortens_the_window() {
         let (mut pod, second) = (Schedule::new("a"), Duration::from_secs(1));
         assert!((0..100).all(|_| pod.delay(SessionEnd::Interrupted, MINUTE, second) <= second));
+    }
+
+    #[test]
+    fn a_server_that_responds_with_errors_is_spared() {
+        let mut pod = Schedule::new("a");
+        let delays = (0..20).map(|_| pod.delay(SessionEnd::Other, Duration::ZERO, MINUTE));
+        assert!(delays.sum::<Duration>() > MINUTE);
     }
 }

@@ -53,6 +53,7 @@ enum WatchError {
         name: String,
         reason: String,
         category: Category,
+        is_outage: bool,
     },
     #[error("the candidate, Secret {name}, is ignored: {reason}")]
     Candidate {
@@ -71,6 +72,10 @@ impl WatchError {
             Self::Content(ContentError::Unwritten { .. }) => Category::Disk,
             Self::Content(ContentError::Unchecked { .. }) => Category::CheckFailed,
         }
+    }
+
+    fn is_outage(&self) -> bool {
+        matches!(self, Self::Api { is_outage, .. } if *is_outage)
     }
 
     /// The report about content that cannot be applied or checked for now. It is no vote against
@@ -156,7 +161,11 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             let began = Instant::now();
             let end = self.session().await.unwrap_or_else(|error| {
                 self.handle_error(&error);
-                SessionEnd::Other
+                if error.is_outage() {
+                    SessionEnd::Outage
+                } else {
+                    SessionEnd::Other
+                }
             });
             if self.is_done() {
                 return;
@@ -412,9 +421,11 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             own.clone()
         }));
 
+        let window = Duration::from_secs(head.report_window.into());
+        self.schedule.spread_like_reports(window);
         let in_rollout = |report| ReplicaReport {
             in_rollout: rollout.is_some(),
-            window: Duration::from_secs(head.report_window.into()),
+            window,
             ..report
         };
         match target {
@@ -564,6 +575,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             name: self.with_namespace(name),
             reason,
             category: cause.into(),
+            is_outage: cause.is_outage(),
         }
     }
 
@@ -578,7 +590,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         if let Some(report) = error.report() {
             self.report(report);
         }
-        self.next_read_at = self.shared.health.now() + self.backoff.next_delay();
+        self.next_read_at = self.shared.health.now() + self.backoff.after_error(error.is_outage());
     }
 
     /// Reports that a quorum read found no head.

@@ -26,10 +26,9 @@ use crate::{
 
 /// The time limit of a call.
 const CALL_LIMIT: Duration = Duration::from_secs(10);
-/// The first and the longest delay after a transient error.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
-/// The delay after an error that somebody must fix.
-const PERMANENT_RETRY: Duration = Duration::from_secs(30);
+/// The limits of the first and of the longest delay after an error. Even a rejection may be brief:
+/// an API server that has just started does not know all roles yet.
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
 /// The longest time between two looks at whether the config became stale.
 const MAX_IDLE: Duration = Duration::from_secs(60);
 /// How long the stored report is trusted without a read. It is not watched, and a deletion, a
@@ -50,6 +49,9 @@ enum StoredReplica {
 /// Why a report was not written.
 #[derive(Debug, thiserror::Error)]
 enum ReportError {
+    /// No API server responded.
+    #[error("{0}")]
+    Outage(String),
     /// The error may end by itself.
     #[error("{0}")]
     Transient(String),
@@ -135,13 +137,19 @@ impl Reporter {
                     }
                     continue;
                 }
+                Err(ReportError::Outage(reason)) => {
+                    tracing::debug!(config = self.config, "not reported yet: {reason}");
+                    // All pods may have something to report when the API server returns.
+                    let window = self.last.as_ref().map(|report| report.window);
+                    backoff.during_outage() + jitter.up_to(window.unwrap_or_default())
+                }
                 Err(ReportError::Transient(reason)) => {
                     tracing::debug!(config = self.config, "not reported yet: {reason}");
                     backoff.next_delay()
                 }
                 Err(ReportError::Permanent(reason)) => {
                     self.warn_once(&mut warned, &reason);
-                    jitter.apply(PERMANENT_RETRY)
+                    backoff.next_delay()
                 }
             };
             self.shared.metrics.error(Category::Report);
@@ -152,10 +160,9 @@ impl Reporter {
 
     fn warn_once(&self, warned: &mut Option<String>, reason: &str) {
         if warned.as_deref() != Some(reason) {
-            let (config, seconds) = (&self.config, PERMANENT_RETRY.as_secs());
             tracing::warn!(
-                config,
-                "the pod's state cannot be reported; retrying every {seconds} s: {reason}"
+                config = self.config,
+                "the pod's state cannot be reported; retrying: {reason}"
             );
             *warned = Some(reason.to_owned());
         }
@@ -345,7 +352,9 @@ async fn call<T>(
     };
     // Without a response, the write may have landed. Writing it again then gives a 409.
     // kubelet replaces an expired token (401) by itself.
-    let error = if cause.is_rejection() && cause.code() != Some(401) {
+    let error = if cause.is_outage() {
+        ReportError::Outage(reason)
+    } else if cause.is_rejection() && cause.code() != Some(401) {
         ReportError::Permanent(reason)
     } else {
         ReportError::Transient(reason)
