@@ -27,6 +27,9 @@ pub struct Cluster {
 #[derive(Clone, Copy, Default)]
 pub struct ApiServer {
     pub down_until: Duration,
+    /// Until then, it refuses connections. Otherwise, a request to a server that is down fails in
+    /// any way.
+    pub refuses_until: Duration,
     /// Until then, the watch cache stays at the revision `cached`.
     pub lags_until: Duration,
     pub cached: u64,

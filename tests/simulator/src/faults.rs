@@ -24,6 +24,8 @@ pub struct FaultProfile {
     /// A kind whose watches are always far behind those of the others.
     pub lagging_kind: &'static str,
     pub disk: f64,
+    /// The share of pods whose pre-publish check takes seconds.
+    pub slow_checks: f64,
     pub has_wrong_clocks: bool,
     /// The longest usual way of a packet, in seconds.
     pub latency: f64,
@@ -43,6 +45,7 @@ impl FaultProfile {
             unobserved: rate(0.06),
             lagging_kind: "",
             disk: rate(0.03),
+            slow_checks: 0.33,
             has_wrong_clocks: dice::chance(0.4),
             latency: dice::pick(&[0.002, 0.01, 0.05]),
             page: dice::pick(&[2, 500, 500, 500]),
@@ -98,6 +101,10 @@ impl World {
                 (server.cached, server.lags_until) = (revision, end);
                 "fault: cache lags"
             }
+            _ if dice::chance(0.25) => {
+                self.restart_servers(cluster, end);
+                "fault: API servers restart"
+            }
             _ => {
                 self.take_down(cluster, server..2, end);
                 "fault: API servers down"
@@ -119,6 +126,15 @@ impl World {
             server.down_until = until;
         }
         self.cut_watches(|open| open.cluster == cluster && servers.contains(&open.server));
+    }
+
+    /// Restarts both API servers. Their new caches cannot resume an old watch.
+    pub fn restart_servers(&mut self, cluster: usize, until: Duration) {
+        self.take_down(cluster, 0..2, until);
+        for server in &mut self.clusters[cluster].servers {
+            server.refuses_until = until;
+        }
+        self.clusters[cluster].store.compact();
     }
 
     /// Ends all faults but wrong clocks, and waits for the requests that are on their way.

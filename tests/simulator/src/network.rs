@@ -82,6 +82,10 @@ impl World {
         let (cluster, from) = (call.cluster, call.from.clone());
         let is_up = |server: &usize| self.clusters[cluster].servers[*server].down_until <= now();
         let Some(server) = dice::any((0..2).filter(is_up)) else {
+            if self.clusters[cluster].servers[0].refuses_until > now() {
+                drop(call);
+                return from.process.wake();
+            }
             return self.fail(&mut call);
         };
         let reply = self.execute(cluster, server, &call.request);

@@ -148,6 +148,7 @@ impl World {
         let trouble = Trouble {
             probability: self.faults.disk,
             until: now() + TROUBLED,
+            is_slow: dice::chance(self.faults.slow_checks),
         };
         let user = User {
             name: name.to_owned(),
@@ -172,6 +173,7 @@ impl World {
 struct Trouble {
     probability: f64,
     until: Duration,
+    is_slow: bool,
 }
 
 impl Trouble {
@@ -182,7 +184,7 @@ impl Trouble {
 
 /// Returns the application's check. It is slow in some pods, so that they vote late.
 fn check(pod: String, trouble: Trouble) -> Check {
-    let slowness = dice::pick(&[0.01, 0.01, 5.0]);
+    let slowness = if trouble.is_slow { 5.0 } else { 0.01 };
     Box::new(move |payload| {
         let text = fs::read_to_string(payload.staged.unwrap().join("app.json")).unwrap();
         let result = if trouble.strikes() {

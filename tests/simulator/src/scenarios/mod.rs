@@ -5,6 +5,7 @@ mod agreement;
 mod config;
 mod counters;
 mod locks;
+mod outages;
 mod queues;
 mod registers;
 mod rollouts;
@@ -14,7 +15,7 @@ use crate::world::World;
 
 type Scenario = (&'static str, fn(&mut World));
 
-pub const ALL: [Scenario; 7] = [
+pub const ALL: [Scenario; 8] = [
     ("rollouts", rollouts::run),
     ("workloads", workloads::run),
     ("locks", locks::run),
@@ -22,10 +23,11 @@ pub const ALL: [Scenario; 7] = [
     ("queues", queues::run),
     ("registers", registers::run),
     ("agreement", agreement::run),
+    ("outages", outages::run),
 ];
 
 /// Returns the scenario of a seed. Rollouts have the most states, and so get the most seeds.
 pub fn of(seed: u64) -> Scenario {
-    const TURNS: [usize; 20] = [0, 1, 2, 0, 3, 0, 4, 5, 0, 6, 0, 1, 2, 0, 3, 0, 1, 5, 0, 2];
+    const TURNS: [usize; 20] = [0, 1, 2, 0, 3, 0, 4, 5, 0, 6, 7, 1, 2, 0, 3, 0, 1, 5, 0, 2];
     ALL[TURNS[(seed % 20) as usize]]
 }
