@@ -9,7 +9,7 @@ use std::{
 };
 
 /// The longest delay while no API server responds.
-const OUTAGE_LIMIT: Duration = Duration::from_secs(1);
+const OUTAGE_LIMIT: Duration = Duration::from_millis(500);
 
 /// Exponential back-off with full jitter: each delay is a random part of a limit that grows.
 #[derive(Clone, Debug)]
@@ -39,17 +39,12 @@ impl Backoff {
         self.jitter.up_to(delay)
     }
 
-    /// Returns the next delay after a call that got no response. It stays short, so that the
-    /// return of the API server is noticed soon: one that is down has no load to be spared, and a
-    /// call that timed out has waited already (ADR 074).
-    pub fn during_outage(&mut self) -> Duration {
-        self.jitter.up_to(OUTAGE_LIMIT.min(self.longest))
-    }
-
-    /// Returns the next delay of the one kind or the other.
+    /// Returns the next delay after a call. During an outage it stays short, so that the return of
+    /// the API server is noticed soon: one that is down has no load to be spared, and a call that
+    /// timed out has waited already (ADR 074).
     pub fn after_error(&mut self, is_outage: bool) -> Duration {
         if is_outage {
-            self.during_outage()
+            self.jitter.up_to(OUTAGE_LIMIT.min(self.longest))
         } else {
             self.next_delay()
         }

@@ -65,7 +65,7 @@ impl Cause {
             .is_some_and(|code| (400..500).contains(&code) && code != 429 && code != 408)
     }
 
-    /// Whether no API server responded. See [`crate::Backoff::during_outage`].
+    /// Whether no API server responded. See [`crate::Backoff::after_error`].
     #[must_use]
     pub fn is_outage(&self) -> bool {
         match self {
@@ -100,7 +100,8 @@ impl fmt::Display for Cause {
 }
 
 /// Returns whether a connection could not be made, or broke. A wrong certificate is neither.
-pub(crate) fn is_disconnected(error: &(dyn Error + 'static)) -> bool {
+#[must_use]
+pub fn is_disconnected(error: &(dyn Error + 'static)) -> bool {
     use io::ErrorKind::{
         BrokenPipe, ConnectionAborted, ConnectionRefused, ConnectionReset, HostUnreachable,
         NetworkUnreachable, TimedOut, UnexpectedEof,

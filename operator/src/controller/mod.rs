@@ -271,8 +271,11 @@ fn finish_run(
                 operator.store.end_write(&key, None);
             }
             operator.metrics.error(error.category());
+            let is_logged = retries.is_in_outage(&key);
             let wait = retries.failed(&key, is_outage);
-            tracing::warn!(config = %key, %error, retry_after_ms = wait.as_millis(), "a run failed");
+            if !is_logged {
+                tracing::warn!(config = %key, %error, retry_after_ms = wait.as_millis(), "a run failed");
+            }
             queue.schedule(key, wait, Priority::Routine);
         }
     }

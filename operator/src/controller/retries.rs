@@ -36,6 +36,11 @@ impl Retries {
             .after_error(is_outage && self.in_outage.first() == Some(key))
     }
 
+    /// Returns whether the last run of a config got no response.
+    pub fn is_in_outage(&self, key: &Key) -> bool {
+        self.in_outage.contains(key)
+    }
+
     /// Records a run that met no outage. Returns the configs that are due because one has ended.
     pub fn responded(&mut self, key: &Key) -> BTreeSet<Key> {
         // The run of any other config may have needed no call.

@@ -156,17 +156,26 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
     /// Watches forever; with `--once`, until the first set is active.
     pub async fn run(mut self) {
         self.content.recover().await;
+        let mut end = SessionEnd::Other;
         loop {
             self.record_progress();
             let began = Instant::now();
-            let end = self.session().await.unwrap_or_else(|error| {
-                self.handle_error(&error);
-                if error.is_outage() {
+            end = match self.session().await {
+                Ok(end) => end,
+                // The attempts of one outage fail with various words. The first one is logged.
+                Err(error) if error.is_outage() && end == SessionEnd::Outage => {
+                    self.shared.metrics.error(error.category());
                     SessionEnd::Outage
-                } else {
-                    SessionEnd::Other
                 }
-            });
+                Err(error) => {
+                    self.handle_error(&error);
+                    if error.is_outage() {
+                        SessionEnd::Outage
+                    } else {
+                        SessionEnd::Other
+                    }
+                }
+            };
             if self.is_done() {
                 return;
             }

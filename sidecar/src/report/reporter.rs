@@ -16,7 +16,7 @@ use quorate_crds::{ConfigReplica, ReplicaState};
 use quorate_telemetry::Category;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 use crate::{
@@ -29,6 +29,8 @@ const CALL_LIMIT: Duration = Duration::from_secs(10);
 /// The limits of the first and of the longest delay after an error. Even a rejection may be brief:
 /// an API server that has just started does not know all roles yet.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
+/// The delay while no API server responds.
+const OUTAGE_DELAY: Duration = Duration::from_millis(1500);
 /// The longest time between two looks at whether the config became stale.
 const MAX_IDLE: Duration = Duration::from_secs(60);
 /// How long the stored report is trusted without a read. It is not watched, and a deletion, a
@@ -139,9 +141,15 @@ impl Reporter {
                 }
                 Err(ReportError::Outage(reason)) => {
                     tracing::debug!(config = self.config, "not reported yet: {reason}");
-                    // All pods may have something to report when the API server returns.
+                    self.shared.metrics.error(Category::Report);
+                    // All pods may have something to report when the API server returns. A new
+                    // report shows that it has.
                     let window = self.last.as_ref().map(|report| report.window);
-                    backoff.during_outage() + jitter.up_to(window.unwrap_or_default())
+                    let delay = OUTAGE_DELAY + jitter.up_to(window.unwrap_or_default());
+                    if let Ok(Err(_)) = timeout(delay, self.reports.changed()).await {
+                        return;
+                    }
+                    continue;
                 }
                 Err(ReportError::Transient(reason)) => {
                     tracing::debug!(config = self.config, "not reported yet: {reason}");
