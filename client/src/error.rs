@@ -100,8 +100,7 @@ impl fmt::Display for Cause {
 }
 
 /// Returns whether a connection could not be made, or broke. A wrong certificate is neither.
-#[must_use]
-pub fn is_disconnected(error: &(dyn Error + 'static)) -> bool {
+pub(crate) fn is_disconnected(error: &(dyn Error + 'static)) -> bool {
     use io::ErrorKind::{
         BrokenPipe, ConnectionAborted, ConnectionRefused, ConnectionReset, HostUnreachable,
         NetworkUnreachable, TimedOut, UnexpectedEof,

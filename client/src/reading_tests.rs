@@ -258,3 +258,22 @@ async fn a_watch_that_ends_on_time_is_renewed_at_once() {
     let _ = timeout(Duration::from_secs(2990), events.count()).await;
     assert_eq!(queries.lock().unwrap().len(), 1 + 30);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_has_many_attempts_and_few_errors() {
+    let attempts = Arc::new(Mutex::new(0));
+    let counted = Arc::clone(&attempts);
+    let refuse = tower::service_fn(move |_: Request<Body>| {
+        *counted.lock().unwrap() += 1;
+        let refused = std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
+        std::future::ready(Err::<Response<Body>, _>(refused))
+    });
+    let api = Api::<ConfigMap>::all(Client::new(refuse, "shop"));
+    let events = watch(api, ListParams::default(), LONGEST);
+    let events: Vec<_> = events
+        .take_until(tokio::time::sleep(LONGEST * 3 / 2))
+        .collect()
+        .await;
+    assert_eq!(events.iter().filter(|event| event.is_err()).count(), 2);
+    assert!(*attempts.lock().unwrap() > 90);
+}

@@ -31,7 +31,8 @@ const HEALTHY_AGE: Duration = Duration::from_secs(60);
 const MAX_SILENCE: Duration = Duration::from_secs(300);
 
 /// Watches the objects that the selectors of `params` select. The stream never ends. After an
-/// error, it waits for a growing time, up to `longest_delay`, and briefly without a connection.
+/// error, it waits for a growing time, up to `longest_delay`. Without a connection it waits
+/// briefly, and passes on one error in that time.
 #[must_use]
 pub fn watch<K: Resource + Clone + 'static>(
     api: Api<K>,
@@ -46,15 +47,22 @@ pub fn watch<K: Resource + Clone + 'static>(
         jitter: Jitter::new(&random_seed()),
         backoff: Backoff::new(FIRST_DELAY, longest_delay, &random_seed()),
         longest_delay,
+        outage_reported: None,
     };
-    let events = stream::unfold((watcher, None), |(mut watcher, delay)| async move {
-        if let Some(delay) = delay {
-            sleep(delay).await;
-        }
+    let events = stream::unfold((watcher, None), |(mut watcher, mut delay)| async move {
         loop {
-            if let Some(event) = watcher.step().await.transpose() {
-                let error = event.as_ref().err();
-                let delay = error.map(|error| watcher.backoff.after_error(is_disconnected(error)));
+            if let Some(delay) = delay.take() {
+                sleep(delay).await;
+            }
+            let event = watcher.step().await.transpose();
+            if let Some(Err(error)) = &event {
+                let is_outage = is_disconnected(error);
+                delay = Some(watcher.backoff.after_error(is_outage));
+                if !watcher.is_worth_reporting(is_outage) {
+                    continue;
+                }
+            }
+            if let Some(event) = event {
                 return Some((event, (watcher, delay)));
             }
         }
@@ -85,9 +93,21 @@ struct Watcher<K> {
     jitter: Jitter,
     backoff: Backoff,
     longest_delay: Duration,
+    /// When an error of the present outage was last passed on.
+    outage_reported: Option<Instant>,
 }
 
 impl<K: Resource + Clone> Watcher<K> {
+    /// An outage has several attempts a second. Their errors would flood the logs.
+    fn is_worth_reporting(&mut self, is_outage: bool) -> bool {
+        let is_recent = |at: Instant| at.elapsed() < self.longest_delay;
+        if is_outage && self.outage_reported.is_some_and(is_recent) {
+            return false;
+        }
+        self.outage_reported = is_outage.then(Instant::now);
+        true
+    }
+
     async fn step(&mut self) -> Result<Option<Event<Raw<K>>>, Error> {
         match &mut self.state {
             State::Unlisted => {
@@ -98,6 +118,7 @@ impl<K: Resource + Clone> Watcher<K> {
                 Ok(Listed::Object(object)) => Ok(Some(Event::InitApply(object))),
                 Ok(Listed::End { version }) => {
                     (self.state, self.version) = (State::Listed, version);
+                    self.outage_reported = None;
                     Ok(Some(Event::InitDone))
                 }
                 Err(error) => {
@@ -108,6 +129,7 @@ impl<K: Resource + Clone> Watcher<K> {
             State::Listed => {
                 let events = self.start().await;
                 let events = events.map_err(|error| Error::WatchStartFailed(self.failed(error)))?;
+                self.outage_reported = None;
                 self.state = State::Watching {
                     events,
                     since: Instant::now(),

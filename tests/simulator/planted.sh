@@ -34,7 +34,7 @@ build() {
   (cd "$copy" && cargo build --quiet --target-dir "$root/target" -p quorate-simulator)
 }
 
-search() { # PATCH
+search() { # PATCH CONTROL: the program without the bug
   local name variable scenario found seed
   name=$(basename "$1" .patch) && variable=PLANT_${name//-/_}
   mapfile -t scenario < <(sed -n 's/^Scenario: /--scenario=/p' "$1")
@@ -44,7 +44,7 @@ search() { # PATCH
   if [ -z "$found" ]; then
     echo "| $name | NOT FOUND | |"
     missed=$((missed + 1))
-  elif [ $# = 2 ] && ! "$root/target/debug/planted" --from "$seed" --seeds 1 >/dev/null; then
+  elif ! "$root/target/debug/$2" --from "$seed" --seeds 1 >/dev/null; then
     echo "| $name | seed $seed fails without it too | |"
     missed=$((missed + 1))
   else
@@ -57,11 +57,13 @@ printf '| Bug | Seeds to find it | Checks |\n|---|---|---|\n'
 if [ $# = 0 ]; then
   plant "${own[@]}"
   build
-  for one in "${own[@]}"; do search "$one" guarded; done
+  for one in "${own[@]}"; do search "$one" planted; done
+else
+  (cd "$root" && cargo build --quiet -p quorate-simulator)
 fi
 for one; do
   plant "$one"
   build
-  search "$one"
+  search "$one" simulator
 done
 [ $missed = 0 ]

@@ -97,7 +97,7 @@ pub async fn reconcile(
             let next_check = if error.is_rejection() && error.code() != Some(409) {
                 RECHECK_INTERVAL
             } else {
-                RETRY_INTERVAL
+                crate::api::retry_delay(&error, RETRY_INTERVAL)
             };
             (failure_status(config, &of.1, &error, before), next_check)
         }

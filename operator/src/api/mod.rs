@@ -12,6 +12,16 @@ pub use quorate_client::{ApiError, describe, found};
 /// The time limit of a call.
 pub const CALL_LIMIT: Duration = Duration::from_secs(10);
 
+/// Returns when to repeat a step that has failed: soon during an outage, and else after `usual`.
+#[must_use]
+pub fn retry_delay(error: &ApiError, usual: Duration) -> Duration {
+    if error.cause.is_outage() {
+        Duration::from_secs(1)
+    } else {
+        usual
+    }
+}
+
 /// Runs a call with the time limit.
 ///
 /// # Errors

@@ -91,7 +91,10 @@ impl<'a> Attempt<'a> {
             sleep(wait).await;
             written = write().await;
         }
-        if let Err(error) = written {
+        // An outage is in the log already.
+        if let Err(error) = written
+            && !error.cause.is_outage()
+        {
             tracing::warn!(config = %key, %error, "a failed run could not be reported in the status");
         }
     }

@@ -29,7 +29,7 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Duration::fro
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long a leader that has lost its leadership stays, to release its Lease. It is below the time
-/// after which `/healthz` fails.
+/// after which `/livez` fails.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The name of the election in `/readyz`.

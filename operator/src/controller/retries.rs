@@ -20,20 +20,22 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::fro
 #[derive(Default)]
 pub struct Retries {
     backoffs: HashMap<Key, Backoff>,
-    /// Those that got no response. The first one retries often.
+    /// Those that got no response.
     in_outage: BTreeSet<Key>,
+    /// The latest of them, which retries often. An earlier one may hang for a reason of its own.
+    probe: Option<Key>,
 }
 
 impl Retries {
     /// Returns the delay after a failed run.
     pub fn failed(&mut self, key: &Key, is_outage: bool) -> Duration {
-        if is_outage {
-            self.in_outage.insert(key.clone());
+        if is_outage && self.in_outage.insert(key.clone()) {
+            self.probe = Some(key.clone());
         }
         let backoff = self.backoffs.entry(key.clone());
         backoff
             .or_insert_with(|| Backoff::new(BACKOFF.0, BACKOFF.1, &key.to_string()))
-            .after_error(is_outage && self.in_outage.first() == Some(key))
+            .after_error(is_outage && self.probe.as_ref() == Some(key))
     }
 
     /// Returns whether the last run of a config got no response.
@@ -77,9 +79,9 @@ mod tests {
                 *waited += retries.failed(key, true);
             }
         }
-        assert_eq!(waited.map(|time| time.as_secs() > 30), [false, true, true]);
+        assert_eq!(waited.map(|time| time.as_secs() > 30), [true, true, false]);
         assert!(retries.responded(&key("other")).is_empty());
-        assert_eq!(retries.responded(&keys[0]), [key("b"), key("c")].into());
+        assert_eq!(retries.responded(&keys[2]), [key("a"), key("b")].into());
         assert!(retries.responded(&keys[1]).is_empty());
     }
 

@@ -2,7 +2,6 @@
 
 use std::{
     collections::HashSet,
-    mem,
     sync::{
         Arc, Once,
         atomic::{AtomicUsize, Ordering},
@@ -20,7 +19,7 @@ use kube::{
     core::{NamespaceResourceScope, PartialObjectMeta, PartialObjectMetaExt},
     runtime::watcher::{self, Event},
 };
-use quorate_client::{Raw, is_disconnected};
+use quorate_client::Raw;
 use quorate_crds::{Acceptor, ConfigReplica, DistributedConfig, names};
 use quorate_resolve::{SourceKind, SourceRef};
 use quorate_telemetry::Category;
@@ -176,8 +175,6 @@ async fn consume<K>(
 ) {
     let (operator, watch) = (watch.operator, watch.name.as_str());
     let first = Once::new();
-    // The attempts of one outage fail with various words.
-    let mut in_outage = false;
     while let Some(event) = events.next().await {
         match event {
             Ok(event) => {
@@ -188,7 +185,6 @@ async fn consume<K>(
                     first.call_once(&on_first_list);
                 }
                 if !listing {
-                    in_outage = false;
                     mark_up(operator, watch);
                 }
             }
@@ -198,8 +194,7 @@ async fn consume<K>(
                 }
                 operator.metrics.error(Category::ApiWatch);
                 let reason = describe_error(&error);
-                let was_in_outage = mem::replace(&mut in_outage, is_disconnected(&error));
-                if operator.health.set_down(watch, &reason) && !(in_outage && was_in_outage) {
+                if operator.health.set_down(watch, &reason) {
                     tracing::warn!(watch, reason, "interrupted; retrying");
                 }
             }
@@ -276,7 +271,7 @@ async fn replicas(operator: &Arc<Operator>, namespace: Option<&str>, on_first_li
                 store.replica_reported(&key, replica);
             }
         }
-        Event::InitDone => store.replicas_listed(namespace, &mem::take(&mut listed)),
+        Event::InitDone => store.replicas_listed(namespace, &std::mem::take(&mut listed)),
         Event::Apply(object) => {
             if let Some((key, replica)) = read(object) {
                 store.replica_reported(&key, replica);
@@ -362,7 +357,7 @@ async fn secrets(operator: &Arc<Operator>, namespace: Option<&str>, on_first_lis
                 }
                 store.head_changed(&head, false);
             }
-            Event::InitDone => store.heads_listed(namespace, &mem::take(&mut heads)),
+            Event::InitDone => store.heads_listed(namespace, &std::mem::take(&mut heads)),
             Event::Apply(head) => store.head_changed(&head, false),
             Event::Delete(head) => store.head_changed(&head, true),
         }
@@ -424,7 +419,7 @@ impl<'a> SourceListing<'a> {
                 }
             }
             Event::InitDone => {
-                let listed = mem::take(&mut self.listed);
+                let listed = std::mem::take(&mut self.listed);
                 for gone in store.unlisted(self.kind, self.namespace, &listed) {
                     store.source_changed(&gone, None);
                 }

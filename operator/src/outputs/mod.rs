@@ -54,13 +54,14 @@ pub async fn reconcile(
     // The files are not cached.
     match revisions::head::observe(&operator.client, config).await {
         Ok((ObservedHead::Owned(read), Some(bundle))) if read.head.revision == revision => {
+            let mut met_outage = false;
             for status in &outputs {
-                sync(operator, config, status, (revision, &bundle)).await;
+                met_outage |= sync(operator, config, status, (revision, &bundle)).await;
             }
             store.amend_delivery(config, |known| {
                 known.passed = Some((config.metadata.generation, revision));
                 known.pass = known.pass.map(|pass| OutputPass {
-                    is_open: false,
+                    is_open: met_outage,
                     ..pass
                 });
             });
@@ -112,13 +113,13 @@ fn describes(status: &OutputStatus, output: &Output) -> bool {
     status.kind == output.kind && status.name == output.name
 }
 
-/// Writes or deletes one object, and records the result.
+/// Writes or deletes one object, and records the result. Returns whether it met an outage.
 async fn sync(
     operator: &Operator,
     config: &DistributedConfig,
     status: &OutputStatus,
     (revision, bundle): (i64, &Bundle),
-) {
+) -> bool {
     let target = Target {
         client: &operator.client,
         config,
@@ -144,6 +145,7 @@ async fn sync(
         }
         Err(_) => operator.metrics.error(Category::Config),
     }
+    let met_outage = matches!(&result, Err(OutputError::Api(error)) if error.cause.is_outage());
     next.message = result
         .err()
         .map(|error| format!("{:.1024}", error.to_string()));
@@ -153,4 +155,5 @@ async fn sync(
             known.outputs.splice(index..=index, next);
         }
     });
+    met_outage
 }

@@ -42,7 +42,7 @@ impl Restarter<'_> {
         self.advance().await.unwrap_or_else(|error| {
             self.operator.metrics.error(&error);
             tracing::warn!(config = %Key::of(self.config), %error, "a restart is delayed");
-            Some(RETRY_INTERVAL)
+            Some(crate::api::retry_delay(&error, RETRY_INTERVAL))
         })
     }
 

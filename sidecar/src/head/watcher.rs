@@ -599,7 +599,14 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         if let Some(report) = error.report() {
             self.report(report);
         }
-        self.next_read_at = self.shared.health.now() + self.backoff.after_error(error.is_outage());
+        let delay = if error.is_outage() {
+            let read_interval = self.shared.health.read_interval(&self.config);
+            self.schedule
+                .delay(SessionEnd::Outage, Duration::ZERO, read_interval)
+        } else {
+            self.backoff.next_delay()
+        };
+        self.next_read_at = self.shared.health.now() + delay;
     }
 
     /// Reports that a quorum read found no head.

@@ -185,13 +185,14 @@ impl Reporter {
             let Some(report) = self.current_report() else {
                 return Ok(None);
             };
-            if let StoredReplica::Present(replica) = &self.stored
-                && !self.in_doubt
-            {
-                if !report.differs_from(&replica.spec) {
+            if let StoredReplica::Present(replica) = &self.stored {
+                let is_stored = !report.differs_from(&replica.spec);
+                if is_stored && !self.in_doubt {
                     return Ok(None);
                 }
-                if report.is_routine(&replica.spec) {
+                // After an outage, all pods are in doubt whether they have reported themselves
+                // stale.
+                if is_stored || !self.in_doubt && report.is_routine(&replica.spec) {
                     // In the first tenth, the head is still on its way to other pods. Further
                     // revisions keep the time, or a pod might never report.
                     let (now, tenth) = (Instant::now(), report.window / 10);

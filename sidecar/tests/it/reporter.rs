@@ -234,21 +234,23 @@ async fn publishing_continues_without_reports() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn permanent_errors_are_retried_twice_a_minute() {
+async fn rejected_reports_back_off_despite_new_ones() {
     let server = Server::default();
     server.publish(&content(1));
     server.inject_faults(|call| call.starts_with("post").then_some(Fault::Status(403)));
     let pod = Pod::web(&server, &[]);
     pod.wait_for_revision(1).await;
-    for revision in 2..=20 {
+    // An API server that has just started may reject a report, too.
+    sleep(Duration::from_secs(2)).await;
+    assert!(server.calls("post") >= 3);
+    sleep(Duration::from_secs(60)).await;
+    let before = server.calls("post");
+    for revision in 2..=101 {
         server.publish(&content(revision));
         sleep(Duration::from_secs(6)).await;
     }
-    assert!(
-        (3..=6).contains(&server.calls("post")),
-        "{}",
-        server.calls("post")
-    );
+    let per_minute = (server.calls("post") - before) / 10;
+    assert!((2..=5).contains(&per_minute), "{per_minute}");
 }
 
 #[tokio::test(start_paused = true)]

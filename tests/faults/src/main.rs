@@ -22,7 +22,7 @@ mod workload;
 
 use std::{fs, path::PathBuf, time::Duration};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Parser;
 
 use crate::{control_plane::ControlPlane, fault::Fault};
@@ -100,6 +100,7 @@ async fn main() -> Result<()> {
 async fn run(options: &Options, rounds: usize, chosen: &[Fault]) -> Result<()> {
     fault::check_combination(chosen)?;
     fs::create_dir_all(&options.folder)?;
+    require_same_options(options, chosen)?;
     let path = |name: &str| history::path(&options.folder, name);
     let missing: Vec<_> = (0..rounds)
         .map(|number| (number, format!("round-{number:03}")))
@@ -124,5 +125,29 @@ async fn run(options: &Options, rounds: usize, chosen: &[Fault]) -> Result<()> {
             eprintln!("{}", report::line(name, &history, &checks::all(&history)));
         }
     }
+    Ok(())
+}
+
+/// A run continues in its folder, which must not mix the rounds of different runs.
+fn require_same_options(options: &Options, chosen: &[Fault]) -> Result<()> {
+    let Options {
+        folder,
+        seed,
+        pods,
+        one_cluster,
+        ttl,
+        patience: _,
+    } = options;
+    let own = format!("seed {seed}, {pods} pods, one cluster: {one_cluster}, {ttl:?}, {chosen:?}");
+    let file = folder.join("options.txt");
+    if !file.exists() {
+        fs::write(&file, &own)?;
+    }
+    let earlier = fs::read_to_string(&file)?;
+    ensure!(
+        earlier == own,
+        "{} has a run with other options ({earlier}): delete it, or name another FOLDER",
+        folder.display()
+    );
     Ok(())
 }

@@ -3,10 +3,12 @@
 use std::{collections::BTreeMap, fs, path::Path};
 
 use anyhow::{Context, Result, ensure};
+use clap::ValueEnum;
 use quorate_testing::history::{Entry, Violation};
 
 use crate::{
     checks, controls,
+    fault::Fault,
     history::{self, Mark},
 };
 
@@ -28,15 +30,19 @@ fn recovery(history: &[Entry]) -> BTreeMap<&str, f64> {
     first
 }
 
+fn seconds_of(history: &[Entry]) -> f64 {
+    let time = |entry: Option<&Entry>| entry.map_or(0.0, |entry| entry.at.as_secs_f64());
+    time(history.iter().max_by_key(|entry| entry.at)) - time(history.first())
+}
+
 /// Sums up a round.
 pub fn line(name: &str, history: &[Entry], violations: &[Violation]) -> String {
     let faults: Vec<_> = Mark::Fault.find(history).map(|(_, fault)| fault).collect();
-    let time = |entry: Option<&Entry>| entry.map_or(0.0, |entry| entry.at.as_secs_f64());
     format!(
         "{name}: {} violations in {} events of {:.0} s: {}",
         violations.len(),
         history.len(),
-        time(history.iter().max_by_key(|entry| entry.at)) - time(history.first()),
+        seconds_of(history),
         faults.join(", ")
     )
 }
@@ -60,6 +66,7 @@ pub fn check_folder(folder: &Path) -> Result<()> {
         folder.display()
     );
     let (mut failed, mut operations, mut times) = (0, 0, BTreeMap::<String, Vec<f64>>::new());
+    let mut faults = BTreeMap::<String, usize>::new();
     for name in &names {
         let history = history::read(&history::path(folder, name))?;
         let violations = checks::all(&history);
@@ -71,6 +78,13 @@ pub fn check_folder(folder: &Path) -> Result<()> {
             println!("  {violation}");
         }
         operations += Mark::Done.find(&history).count();
+        for (_, fault) in Mark::Fault.find(&history) {
+            *faults.entry(fault.to_owned()).or_default() += 1;
+        }
+        times
+            .entry("(length of a round)".to_owned())
+            .or_default()
+            .push(seconds_of(&history));
         for (what, seconds) in recovery(&history) {
             times.entry(what.to_owned()).or_default().push(seconds);
         }
@@ -81,6 +95,11 @@ pub fn check_folder(folder: &Path) -> Result<()> {
         let [least, median, most] = [0, all.len() / 2, all.len() - 1].map(|index| all[index]);
         println!("| {what} | {least:.1} | {median:.1} | {most:.1} |");
     }
+    let counts = Fault::value_variants().iter().map(|fault| {
+        let rounds = faults.get(&fault.to_string()).unwrap_or(&0);
+        format!("{fault} {rounds}")
+    });
+    println!("\nFaults: {}", counts.collect::<Vec<_>>().join(", "));
     println!(
         "\n{} rounds with {operations} operations, {failed} with violations",
         names.len()

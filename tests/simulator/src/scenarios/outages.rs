@@ -22,7 +22,11 @@ pub fn run(world: &mut World) {
     let strategy = dice::pick(&["Immediate", "Quorum"]);
     config::create(
         world,
-        json!({"rollout": {"strategy": strategy}, "selector": {"matchLabels": {"app": "web"}}}),
+        json!({
+            "rollout": {"strategy": strategy},
+            "selector": {"matchLabels": {"app": "web"}},
+            "outputs": [{"kind": "Secret", "name": "output", "files": [{"path": "app.json"}]}],
+        }),
     );
     for _ in 0..2 {
         world.create_pod(json!({"metadata": {"labels": {"app": "web"}}}));
@@ -61,10 +65,27 @@ fn outage(world: &mut World) {
     }
     world.run_for(end.saturating_sub(now()));
     world.trace.log(format_args!("the outage ends"));
-    config::edit(world, "good");
+    // Without this, no event wakes up a run that has failed.
+    if dice::chance(0.5) {
+        config::edit(world, "good");
+    }
     world.run_for(RECOVERY);
-    let recovered = clients_work(world, end).and(config::is_reconciled(world));
-    world.trace.expect("recovers", recovered);
+    for recovered in [
+        clients_work(world, end),
+        config::is_reconciled(world),
+        output_follows(world),
+    ] {
+        world.trace.expect("recovers", recovered);
+    }
+}
+
+fn output_follows(world: &World) -> Result<(), String> {
+    let [output, head] = ["output", "web.quorate"].map(|name| world.get("Secret", name));
+    require!(
+        output["data"]["app.json"] == head["data"]["app.json"],
+        "the output is old: {output}"
+    );
+    Ok(())
 }
 
 fn clients_work(world: &World, since: Duration) -> Result<(), String> {
