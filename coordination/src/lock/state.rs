@@ -60,7 +60,7 @@ pub struct LockState {
     pub hlc: Stamp,
     /// The time of the last grant by the writer's clock. It is only displayed.
     pub acquired: Option<Timestamp>,
-    /// The time of the last renewal by the writer's clock. It changes with every renewal.
+    /// The time of the last renewal by the writer's clock. Each renewal has a later second.
     pub renewed: Option<Timestamp>,
 }
 
@@ -341,15 +341,16 @@ impl LockState {
             MANY.to_owned()
         });
         self.transitions = self.transitions.saturating_add(1);
-        self.acquired = Some(now);
-        self.stamp_renewal(now);
+        // The number of transitions shows a grant to all, so a time that ran ahead may fall back.
+        (self.acquired, self.renewed) = (Some(now), Some(now));
     }
 
     /// Clients that do not read the annotation recognise a renewal by this time, so it must change.
+    /// client-go compares whole seconds.
     fn stamp_renewal(&mut self, now: Timestamp) {
         let next = self
             .renewed
-            .and_then(|last| last.checked_add(jiff::SignedDuration::from_micros(1)).ok());
+            .and_then(|last| Timestamp::from_second(last.as_second() + 1).ok());
         self.renewed = Some(next.map_or(now, |next| next.max(now)));
     }
 

@@ -230,7 +230,8 @@ proptest! {
         for (renewals, second) in seconds.into_iter().enumerate() {
             let now = Timestamp::UNIX_EPOCH + SignedDuration::from_secs(second);
             let Step::Write(next, true) = state.renew("id-0", u64::try_from(renewals).unwrap() + 1, now) else { panic!("held") };
-            prop_assert!(next.renewed > state.renewed);
+            // client-go compares whole seconds.
+            prop_assert!(next.renewed.map(Timestamp::as_second) > state.renewed.map(Timestamp::as_second));
             state = next;
         }
     }
