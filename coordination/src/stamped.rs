@@ -21,6 +21,13 @@ pub trait Stamped {
 }
 
 impl Session {
+    /// Records the stamps of a state that was read, so that later stamps are above them.
+    pub(crate) fn adopt(&self, Stamps { lamport, hlc }: Stamps) {
+        self.lamport.observe(lamport);
+        // A stamp too far ahead is ignored.
+        let _ = self.hlc.observe(hlc, self.clock.wall());
+    }
+
     /// Adds stamps to a step from `state`. Records the stamps of `state` first, so that the step's
     /// are above them.
     #[must_use]

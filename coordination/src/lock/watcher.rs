@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::{sync::watch, task::JoinHandle, time::timeout};
 
 use super::{LockState, Observer};
-use crate::{Clock, Register, Session, Version, Versioned};
+use crate::{Register, Session, Stamped, Version, Versioned};
 
 /// An unused watch closes after this time.
 const LINGER: Duration = Duration::from_secs(30);
@@ -32,7 +32,7 @@ pub type WatchTask = Arc<Mutex<Option<JoinHandle<()>>>>;
 pub struct LockCache<R: Register<State = LockState>> {
     pub latest: watch::Sender<Latest<R>>,
     pub observer: Mutex<Observer>,
-    clock: Arc<dyn Clock>,
+    session: Session,
 }
 
 impl<R: Register<State = LockState>> LockCache<R> {
@@ -40,7 +40,7 @@ impl<R: Register<State = LockState>> LockCache<R> {
         Self {
             latest: watch::Sender::new(None),
             observer: Mutex::default(),
-            clock: Arc::clone(&session.clock),
+            session: session.clone(),
         }
     }
 
@@ -60,7 +60,10 @@ impl<R: Register<State = LockState>> LockCache<R> {
             let known = latest.as_ref().map(|known| known.version.token());
             let replaces = known.is_none_or(is_old);
             if replaces {
-                self.observer.lock().observe(&at.state, self.clock.now());
+                let now = self.session.clock.now();
+                self.observer.lock().observe(&at.state, now);
+                // A waiter gets its grant without a write of its own.
+                self.session.adopt(at.state.stamps());
                 *latest = Some(at.clone());
             }
             replaces

@@ -150,6 +150,27 @@ async fn lock_stamps_rise_across_clients() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_waiter_adopts_the_stamps_of_its_grant() {
+    let register = Register::new(LockState::default());
+    let [first, second] = ["first", "second"].map(|name| {
+        let random = Arc::new(Random::from_seed(name));
+        Session::with(name, Arc::new(Virtual::default()), random)
+    });
+    let lock = |of: &Session| Lock::new(register.clone(), of.clone(), "n/l", TTL).unwrap();
+    let (holder, waiter) = (lock(&first), lock(&second));
+    let held = holder.acquire(Mode::Exclusive, None).await.unwrap();
+    let (_granted, ()) = tokio::join!(
+        async { waiter.acquire(Mode::Exclusive, None).await.unwrap() },
+        async {
+            sleep(Duration::from_secs(1)).await;
+            first.lamport.observe(1000);
+            held.release().await.unwrap();
+        }
+    );
+    assert!(second.lamport.current() > 1000);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_timed_out_wait_names_the_holder() {
     let register = Register::new(LockState::default());
     let _held = participant(&register, "a")
