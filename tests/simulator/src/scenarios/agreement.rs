@@ -1,15 +1,22 @@
 //! Three clusters, each with an operator, that agree on a config which is edited in all of them.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use quorate_crds::names;
 use quorate_operator::Settings;
 use quorate_testing::{history::annotation, require};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::registers::MEMBERS;
-use crate::{dice, programs, trace::Trace, world::World};
+use crate::{
+    dice, programs,
+    trace::{Trace, Write},
+    world::World,
+};
 
 pub fn run(world: &mut World) {
     for (cluster, own) in MEMBERS.into_iter().enumerate() {
@@ -50,6 +57,49 @@ pub fn run(world: &mut World) {
         world.run_for(dice::skewed(0.5));
         world.disturb(3);
     }
+    converge(world);
+    if dice::chance(0.2) {
+        edit_without_majority(world);
+    }
+    world.trace.check(&[&[
+        ("one-log", one_log),
+        ("log-chain", log_chain),
+        ("only-changes", only_changes),
+        ("content-first", content_first),
+        ("decided-only", decided_only),
+    ]]);
+}
+
+/// Expects that a change waits for a majority with a condition that says so, and then wins.
+fn edit_without_majority(world: &mut World) {
+    let hash = |world: &World| {
+        annotation(&world.get("Secret", "web.quorate"), names::HASH).map(str::to_owned)
+    };
+    let before = hash(world);
+    world.trace.note("fault: majority lost", "");
+    for cluster in [1, 2] {
+        world.take_down(cluster, 0..2, Duration::MAX);
+    }
+    edit(world, 0, 4);
+    world.settle("quorum-lost", Duration::ZERO, |world| {
+        let config = world.get("DistributedConfig", "web");
+        let mut conditions = config["status"]["conditions"].as_array().unwrap().iter();
+        let ready = conditions.find(|one| one["type"] == "Ready").unwrap();
+        require!(
+            ready["status"] == "Unknown" && ready["reason"] == "QuorumLost",
+            "{ready}"
+        );
+        require!(hash(world) == before, "the head has changed");
+        Ok(())
+    });
+    converge(world);
+    if hash(world) == before {
+        let lost = "the last change was not published".to_owned();
+        world.trace.expect("quorum-lost", Err(lost));
+    }
+}
+
+fn converge(world: &mut World) {
     world.heal();
     world.settle("clusters-converge", Duration::ZERO, |world| {
         let heads = world
@@ -71,7 +121,6 @@ pub fn run(world: &mut World) {
         }
         Ok(())
     });
-    world.trace.check(&[&[("one-log", one_log)]]);
 }
 
 fn edit(world: &mut World, cluster: usize, number: usize) {
@@ -100,5 +149,81 @@ fn one_log(trace: &Trace) -> Result<(), String> {
         }
     }
     require!(!entries.is_empty(), "there is no log");
+    Ok(())
+}
+
+/// Returns the entries of the log by their revision.
+fn log(trace: &Trace) -> BTreeMap<i64, Value> {
+    let secrets = trace.of("Secret");
+    let entries = secrets.filter_map(|write| write.after["data"][names::AGREED_KEY].as_str());
+    let parse = |text| {
+        let entry: Value = serde_json::from_slice(&BASE64_STANDARD.decode(text).unwrap()).unwrap();
+        (entry["revision"].as_i64().unwrap(), entry)
+    };
+    entries.map(parse).collect()
+}
+
+/// Each entry names the hash of the one before it, and has a higher round and stamp.
+fn log_chain(trace: &Trace) -> Result<(), String> {
+    let log = log(trace);
+    for (before, after) in log.values().zip(log.values().skip(1)) {
+        let rises = |field: &str| before[field].as_u64() < after[field].as_u64();
+        require!(
+            after["previous"] == before["hash"] && rises("after") && rises("lamport"),
+            "{after} follows {before}"
+        );
+    }
+    Ok(())
+}
+
+/// Each edit has new content, so no cluster may propose the same twice.
+fn only_changes(trace: &Trace) -> Result<(), String> {
+    let mut proposals = BTreeSet::new();
+    for entry in log(trace).values() {
+        let is_new = proposals.insert(format!("{} {}", entry["origin"], entry["hash"]));
+        require!(is_new, "proposed again: {entry}");
+    }
+    Ok(())
+}
+
+/// Returns each hash that an acceptor of the config has accepted, and the write.
+fn accepted(trace: &Trace) -> impl Iterator<Item = (String, &Write)> {
+    let writes = trace.of("Acceptor");
+    let writes = writes.filter(|write| write.name() == "config.web");
+    writes.filter_map(|write| {
+        let value = write.after["spec"]["accepted"]["value"].as_str()?;
+        let value: Value = value.parse().unwrap();
+        Some((value["value"]["entry"]["hash"].as_str()?.to_owned(), write))
+    })
+}
+
+fn is_majority_by<'a>(time: Duration, writes: impl Iterator<Item = &'a Write>) -> bool {
+    let clusters = writes.filter(|one| one.at <= time).map(|one| one.cluster);
+    clusters.collect::<BTreeSet<_>>().len() >= 2
+}
+
+/// A majority stores the content before any acceptor has its hash.
+fn content_first(trace: &Trace) -> Result<(), String> {
+    for (hash, write) in accepted(trace).filter(|(hash, _)| !hash.is_empty()) {
+        let name = names::agreed_content_name("web", &hash);
+        let copies = trace.of("Secret").filter(|copy| copy.name() == name);
+        require!(is_majority_by(write.at, copies), "{hash} at {:?}", write.at);
+    }
+    Ok(())
+}
+
+/// A cluster publishes only what a majority has accepted.
+fn decided_only(trace: &Trace) -> Result<(), String> {
+    let accepted: Vec<_> = accepted(trace).collect();
+    for head in trace.of("Secret").filter(|one| one.name() == "web.quorate") {
+        let hash = annotation(&head.after, names::HASH).unwrap();
+        let votes = accepted.iter().filter(|(accepted, _)| accepted == hash);
+        require!(
+            is_majority_by(head.at, votes.map(|(_, write)| *write)),
+            "{} publishes {hash} at {:?}",
+            head.by,
+            head.at
+        );
+    }
     Ok(())
 }

@@ -1,5 +1,8 @@
 //! Clients that increment and read a counter, with and without idempotency keys.
 
+mod bounded;
+mod ids;
+
 use std::{cell::RefCell, rc::Rc, time::Duration};
 
 use futures::future::join_all;
@@ -15,6 +18,7 @@ use quorate_testing::{
 use serde_json::json;
 use tokio::time::sleep;
 
+use super::stamps;
 use crate::{dice, link::Link, world::World};
 
 pub const LIMIT: Duration = Duration::from_secs(10);
@@ -23,14 +27,32 @@ pub fn run(world: &mut World) {
     world
         .api("DistributedCounter")
         .apply("counter", json!({"spec": {"min": 0}}));
-    let callers = start(world, 0.4, async |link| {
-        Counter::on_object(&link.namespace(0), "counter", link.session(), LIMIT).ok()
-    });
+    match dice::below(7) {
+        0 => ids::run(world),
+        1..=3 => bounded::run(world),
+        _ => {
+            let callers = start(world, 0.4, async |link| Some(open(link)));
+            disturb(world);
+            finish(world, &callers);
+        }
+    }
+}
+
+fn open(link: &Link) -> Counter {
+    Counter::on_object(&link.namespace(0), "counter", link.session(), LIMIT).unwrap()
+}
+
+fn disturb(world: &mut World) {
     for _ in 0..5 {
         world.run_for(dice::skewed(12.0));
         world.disturb(1);
     }
-    finish(world, &callers);
+}
+
+/// Waits for a moment at which calls begin together, so that they conflict.
+async fn next_round() {
+    let round = Duration::from_secs((now().as_secs() / 3 + dice::pick(&[1, 2, 3])) * 3);
+    sleep(round.saturating_sub(now()) + dice::skewed(0.1)).await;
 }
 
 /// A caller, and the call that it is making. That outlives its process, like a job in a database.
@@ -59,9 +81,7 @@ pub fn start(
 impl Caller {
     async fn run(&self, counter: &Counter, link: &Link, keyed: f64) {
         loop {
-            // Calls begin together, so that they conflict.
-            let round = Duration::from_secs((now().as_secs() / 3 + dice::pick(&[1, 2, 3])) * 3);
-            sleep(round.saturating_sub(now()) + dice::skewed(0.1)).await;
+            next_round().await;
             if let Some((unknown, _)) = self.0.borrow_mut().take_if(|(_, key)| key.is_none()) {
                 link.record(Event::Counted(unknown));
             }
@@ -117,5 +137,5 @@ pub fn finish(world: &mut World, callers: &[Caller]) {
     for (unknown, _) in callers.iter().filter_map(|caller| caller.0.take()) {
         world.trace.record(Event::Counted(unknown));
     }
-    world.trace.check(&[]);
+    world.trace.check(&[&[stamps::RISE]]);
 }

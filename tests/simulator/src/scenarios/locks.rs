@@ -1,5 +1,9 @@
 //! Pods and scripts that contend for a lock, and an operator that releases those of ended pods.
 
+pub mod client_go;
+mod crowds;
+mod reclaim;
+
 use std::{
     future::{pending, ready},
     time::Duration,
@@ -21,9 +25,11 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::time::timeout;
 
+use super::stamps;
 use crate::{
     dice,
     link::Link,
+    trace::Trace,
     world::{World, user},
 };
 
@@ -43,8 +49,21 @@ pub fn run(world: &mut World) {
             Mode::Permits { take: 1, of: 2 },
             Mode::Permits { take: 2, of: 2 },
         ],
+        // A rollout changes the number of permits.
+        &[
+            Mode::Permits { take: 1, of: 2 },
+            Mode::Permits { take: 2, of: 3 },
+        ],
     ]);
-    let program = async move |link: Link| contend(&on_lease(&link, "lock"), &link, modes).await;
+    let mut holds = [TTL / 6, TTL];
+    if dice::chance(0.35) {
+        world.supervise(client_go::NAME, client_go::lead);
+        // Only renewals keep client-go from a holder that stays longer than its TTL.
+        holds[1] = TTL * 3;
+    }
+    let program = async move |link: Link| {
+        contend(&on_lease(&link, "lock"), &link, modes, dice::pick(&holds)).await;
+    };
     world.supervise("script", program);
     for _ in 0..2 {
         let mut running = None::<Link>;
@@ -70,19 +89,38 @@ pub fn run(world: &mut World) {
         if let Some(client) = dice::any(world.running("pod")) {
             world.step_clock(&client);
         }
-        let is_unused = world.is_drained() && state(world, "lock").waiters.is_empty();
+        let LockState {
+            waiters, foreign, ..
+        } = state(world, "lock");
+        let is_unused = world.is_drained() && waiters.is_empty() && foreign.is_none();
         if is_unused && world.api("Lease").delete("lock") {
             world.trace.note("hostile objects", "the Lease is deleted");
         }
     }
     world.heal();
     is_granted_again(world);
-    world.trace.check(&[]);
+    if dice::chance(0.2) {
+        reclaim::run(world);
+    }
+    world.trace.check(&[&[
+        ("client-go", client_go::is_respected),
+        ("lease-fields-stay", client_go::fields_stay),
+        stamps::RISE,
+    ]]);
+    stop_all(world);
+    stamps::hand_over(world);
+    match dice::below(20) {
+        0..8 => waiters(world),
+        8 | 9 => crowds::many_waiters(world),
+        10 | 11 => crowds::many_holders(world),
+        _ => {}
+    }
+}
+
+/// Stops all processes for good, before a part that needs only its own.
+pub fn stop_all(world: &World) {
     for link in world.running("") {
         link.process.stop_until(Duration::MAX);
-    }
-    if dice::chance(0.4) {
-        waiters(world);
     }
 }
 
@@ -116,14 +154,19 @@ impl TestEnv for Link {
     }
 }
 
-/// Takes a lock again and again.
-pub async fn contend(lock: &Lock<impl Register<State = LockState>>, link: &Link, modes: &[Mode]) {
+/// Takes a lock again and again, each time for up to `hold`.
+pub async fn contend(
+    lock: &Lock<impl Register<State = LockState>>,
+    link: &Link,
+    modes: &[Mode],
+    hold: Duration,
+) {
     let script = Script {
         who: link.name().to_owned(),
         ttl: TTL,
         modes: modes.to_vec(),
         cycles: usize::MAX,
-        hold: dice::pick(&[TTL / 6, TTL]),
+        hold,
         pause: TTL,
         rate: link.process.clock().rate,
         variant: Variant::Right,
@@ -138,22 +181,22 @@ pub async fn contend(lock: &Lock<impl Register<State = LockState>>, link: &Link,
     .unwrap();
 }
 
-fn grants(world: &World) -> impl DoubleEndedIterator<Item = &Grant> {
-    world
-        .trace
-        .history
-        .iter()
-        .filter_map(|entry| match &entry.event {
-            Event::Lock(_, history::Event::Granted(grant)) => Some(grant),
-            _ => None,
-        })
+/// Returns the grants so far, each with the time for which its holder relied on it.
+pub fn grants(trace: &Trace) -> Vec<Grant> {
+    let events = trace.history.iter().filter_map(|entry| match &entry.event {
+        Event::Lock(_, event) => Some(event.clone()),
+        _ => None,
+    });
+    history::grants(&events.collect::<Vec<_>>())
 }
 
 pub fn is_granted_again(world: &mut World) {
     let healed = now();
     world.settle("lock-progress", Duration::ZERO, |world| {
         require!(
-            grants(world).any(|grant| grant.asked > healed),
+            grants(&world.trace)
+                .iter()
+                .any(|grant| grant.asked > healed),
             "no grant since {healed:?}"
         );
         Ok(())
@@ -162,9 +205,10 @@ pub fn is_granted_again(world: &mut World) {
 
 /// A dead process holds nothing, and its kubelet says so.
 fn report_end(world: &mut World, pod: &str) {
-    let claim = grants(world)
+    let claim = grants(&world.trace)
+        .into_iter()
         .rfind(|grant| grant.who == pod)
-        .map(|grant| grant.claim.clone());
+        .map(|grant| grant.claim);
     if let Some(claim) = claim {
         world.trace.record(Event::Lock(
             "lock".to_owned(),

@@ -8,6 +8,7 @@ mod locks;
 mod queues;
 mod registers;
 mod rollouts;
+mod stamps;
 mod workloads;
 
 use crate::world::World;

@@ -1,6 +1,15 @@
 //! Producers, consumers that fail and die, and the operator that looks after their queue.
 
-use std::{cell::Cell, future::pending, sync::Arc, time::Duration};
+mod model;
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    future::pending,
+    rc::Rc,
+    sync::Arc,
+    time::Duration,
+};
 
 use quorate_coordination::{Queue, Random, queue::Store};
 use quorate_operator::Settings;
@@ -16,8 +25,13 @@ use quorate_testing::{
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::counters::LIMIT;
-use crate::{dice, link::Link, world::World};
+use super::{counters::LIMIT, locks::stop_all, stamps};
+use crate::{
+    dice,
+    link::Link,
+    trace::{Trace, Write},
+    world::World,
+};
 
 const HABITS: Habits = Habits {
     visibility: Duration::from_secs(4),
@@ -27,18 +41,22 @@ const HABITS: Habits = Habits {
     extends: 25,
 };
 
+/// When the first send of each payload began.
+type Sends = RefCell<BTreeMap<String, Duration>>;
+
 pub fn run(world: &mut World) {
     world
         .api("DistributedQueue")
         .apply("queue", json!({"spec": {"maxAttempts": 3}}));
     world.start_operators(&Settings::default());
+    let (sends, consumers) = (Rc::<Sends>::default(), dice::pick(&[1, 3, 3]));
     for number in 0..2 {
-        let next = Cell::new(0);
+        let (next, sends) = (Cell::new(0), Rc::clone(&sends));
         world.supervise(&format!("producer-{number}"), async move |link| {
-            produce(&link, &next).await;
+            produce(&link, &next, &sends).await;
         });
     }
-    for number in 0..3 {
+    for number in 0..consumers {
         world.supervise(&format!("consumer-{number}"), async |link| {
             let consumer = Consumer {
                 queue: &open(&link),
@@ -64,7 +82,46 @@ pub fn run(world: &mut World) {
         require!(world.trace.of("QueueItem").count() > 0, "nothing was sent");
         Ok(())
     });
-    world.trace.check(&[]);
+    let result = is_in_order(&world.trace, &sends.borrow(), consumers);
+    world.trace.expect("queue-order", result);
+    world.trace.check(&[&[stamps::RISE]]);
+    if dice::chance(0.6) {
+        stop_all(world);
+        model::run(world);
+    }
+}
+
+/// Of two sends that do not overlap, the later one has the higher sequence number. A single
+/// consumer claims no message before the first delivery of an earlier one.
+fn is_in_order(
+    trace: &Trace,
+    sends: &BTreeMap<String, Duration>,
+    consumers: usize,
+) -> Result<(), String> {
+    let created = || trace.of("QueueItem").filter(|write| write.before.is_null());
+    let sequence = |write: &Write| write.after["spec"]["sequence"].as_i64();
+    let first_claim = |of: &Write| {
+        let mut writes = trace
+            .of("QueueItem")
+            .filter(|write| write.name() == of.name());
+        let claim = writes.find(|write| write.after["status"]["state"] == "Claimed");
+        claim.map_or(Duration::MAX, |claim| claim.at)
+    };
+    for later in created() {
+        let began = sends[later.after["spec"]["payload"].as_str().unwrap()];
+        for earlier in created().filter(|earlier| earlier.at < began) {
+            let names = (later.name(), earlier.name());
+            require!(
+                sequence(earlier) < sequence(later),
+                "numbered in the order {names:?}"
+            );
+            require!(
+                consumers > 1 || first_claim(earlier) <= first_claim(later),
+                "delivered in the order {names:?}"
+            );
+        }
+    }
+    Ok(())
 }
 
 fn open(link: &Link) -> Queue<impl Store + use<>> {
@@ -82,11 +139,15 @@ fn notes(link: Link) -> Notes {
 
 /// Sends messages from `next` on. One with a name is repeated until it is confirmed, also by the
 /// next process. One without is tried once.
-async fn produce(link: &Link, next: &Cell<u32>) {
+async fn produce(link: &Link, next: &Cell<u32>, sends: &Sends) {
     let (queue, note) = (open(link), notes(link.clone()));
     while let number @ ..5 = next.get() {
         sleep(dice::skewed(8.0)).await;
         let payload = format!("{}-{number}", link.name());
+        sends
+            .borrow_mut()
+            .entry(payload.clone())
+            .or_insert_with(now);
         let name = (number % 2 == 0).then_some(payload.as_str());
         next.set(number + u32::from(name.is_none()));
         if let Ok(sent) = Box::pin(queue.send(payload.as_str(), name)).await {

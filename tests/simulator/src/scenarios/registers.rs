@@ -1,4 +1,6 @@
-//! A counter, a lock or a RedLock over three clusters, of which one loses its data.
+//! A counter, a lock or a RedLock over three clusters, which fail and lose their data.
+
+mod losses;
 
 use std::{sync::Arc, time::Duration};
 
@@ -40,14 +42,13 @@ pub fn run(world: &mut World) {
             });
             world.run_for(Duration::from_secs(1));
             world.faults = faults;
-            contend(world, hold_red_lock);
+            world.after(
+                Duration::from_secs(4) + dice::up_to(8.0),
+                losses::lose_leases,
+            );
+            contend(world, hold_red_lock, losses::regain_leases);
         }
-        1 => contend(world, async |link| {
-            if let Some(register) = open(&link, LockState::default()).await {
-                let lock = Lock::new(register, link.session(), "lock", TTL).unwrap();
-                locks::contend(&lock, &link, &[Mode::Exclusive]).await;
-            }
-        }),
+        1 => contend(world, hold_lock, |_| {}),
         _ => {
             let callers = counters::start(world, 0.0, async |link| {
                 let register = open(link, new_counter()).await?;
@@ -55,6 +56,8 @@ pub fn run(world: &mut World) {
             });
             disturb(world, true);
             counters::finish(world, &callers);
+            locks::stop_all(world);
+            losses::lose_majority(world);
         }
     }
 }
@@ -63,14 +66,27 @@ fn new_counter() -> CounterState {
     CounterState::new(quorate_crds::DistributedCounterSpec::default())
 }
 
-fn contend(world: &mut World, program: impl AsyncFn(Link) + Copy + 'static) {
+fn contend(
+    world: &mut World,
+    program: impl AsyncFn(Link) + Copy + 'static,
+    repair: fn(&mut World),
+) {
     for name in ["client-0", "client-1"] {
         world.supervise(name, program);
     }
     disturb(world, false);
     world.heal();
+    repair(world);
     locks::is_granted_again(world);
     world.trace.check(&[]);
+}
+
+async fn hold_lock(link: Link) {
+    if let Some(register) = open(&link, LockState::default()).await {
+        let lock = Lock::new(register, link.session(), "lock", TTL).unwrap();
+        let hold = dice::pick(&[TTL / 6, TTL]);
+        locks::contend(&lock, &link, &[Mode::Exclusive], hold).await;
+    }
 }
 
 async fn open<S: quorum::Value + Serialize + DeserializeOwned>(
