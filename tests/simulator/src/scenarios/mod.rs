@@ -9,6 +9,7 @@ mod outages;
 mod queues;
 mod registers;
 mod rollouts;
+mod stamps;
 mod workloads;
 
 use crate::world::World;
