@@ -149,6 +149,8 @@ async fn reads_without_an_api_server_by_consistency() {
         );
     }
     server.clear_faults();
+    // The request that was ignored last has to reach its time limit.
+    sleep(Duration::from_secs(12)).await;
     // A strong read does not wait for the next regular read.
     assert_eq!(read(&local, "consistency=strong").await.is(200).text, "4");
     assert_eq!(

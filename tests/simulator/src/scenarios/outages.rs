@@ -53,7 +53,8 @@ fn outage(world: &mut World) {
     config::edit(world, "good");
     world.run_for(dice::skewed(0.1));
     let end = now() + dice::up_to(dice::pick(&[2.0, 20.0, 55.0]));
-    if dice::chance(0.7) {
+    let is_restart = dice::chance(0.7);
+    if is_restart {
         world.trace.note("fault: API servers restart", "");
         world.restart_servers(0, end);
     } else {
@@ -70,12 +71,17 @@ fn outage(world: &mut World) {
         config::edit(world, "good");
     }
     world.run_for(RECOVERY);
-    for recovered in [
-        clients_work(world, end),
-        config::is_reconciled(world),
-        output_follows(world),
-    ] {
-        world.trace.expect("recovers", recovered);
+    world.trace.expect("recovers", config::is_reconciled(world));
+    if is_restart {
+        world.trace.expect("recovers", clients_work(world, end));
+    }
+    // Outputs are written at most once a second.
+    world.run_for(Duration::from_secs(1));
+    world.trace.expect("recovers", output_follows(world));
+    if !is_restart {
+        // A client takes a slow conflict for a crowd, and waits up to a fifth of its time limit.
+        world.run_for(DEFAULT_TTL / 5);
+        world.trace.expect("recovers", clients_work(world, end));
     }
 }
 
