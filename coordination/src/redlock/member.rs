@@ -7,7 +7,10 @@ use std::{
 
 use tokio::{sync::Mutex, time::timeout};
 
-use super::state::{Heartbeat, Holder, MemberState};
+use super::{
+    call_limit,
+    state::{Heartbeat, Holder, MemberState},
+};
 use crate::{
     Register, RegisterError, Session, Step, Versioned,
     lock::{micros, observer_ttl},
@@ -59,6 +62,11 @@ struct CachedMember<R: Register<State = MemberState>> {
     heartbeat: Option<(Heartbeat, Duration)>,
     /// Since when the member takes no part.
     absent: Option<Duration>,
+    /// The time of the last reply.
+    replied_at: Duration,
+    /// An absence counts anew after so long without a reply: the member may have joined, granted
+    /// the lock, and lost its Lease again.
+    longest_gap: Duration,
     /// The highest token seen here.
     highest: u64,
 }
@@ -78,11 +86,9 @@ impl<R: Register<State = MemberState>> CachedMember<R> {
             .map(|heartbeat| (heartbeat.clone(), since(&heartbeat)));
         // A lower token means that the member was restored from a backup, which lacks later grants.
         let takes_part = state.joined && state.token >= self.highest;
-        self.absent = if takes_part {
-            None
-        } else {
-            Some(self.absent.unwrap_or(now))
-        };
+        let is_unbroken = now <= self.replied_at + self.longest_gap;
+        let since = self.absent.filter(|_| is_unbroken).unwrap_or(now);
+        (self.absent, self.replied_at) = ((!takes_part).then_some(since), now);
         self.highest = self.highest.max(state.token);
         self.at = Some(at);
     }
@@ -119,18 +125,20 @@ impl<R: Register<State = MemberState>> CachedMember<R> {
 }
 
 impl<R: Register<State = MemberState>> Member<R> {
-    pub fn new(name: &str, register: R, session: Session, limit: Duration) -> Self {
+    pub fn new(name: &str, register: R, session: Session, ttl: Duration) -> Self {
         let known = CachedMember {
             at: None,
             heartbeat: None,
             absent: None,
+            replied_at: Duration::ZERO,
+            longest_gap: ttl,
             highest: 0,
         };
         Self {
             name: name.to_owned(),
             register,
             session,
-            limit,
+            limit: call_limit(ttl),
             known: Mutex::new(known),
         }
     }

@@ -47,6 +47,11 @@ const FIRST_WAIT: Duration = Duration::from_millis(20);
 /// The longest wait between two attempts.
 const LONGEST_WAIT: Duration = Duration::from_millis(500);
 
+/// Returns the time limit of a call to one member.
+fn call_limit(ttl: Duration) -> Duration {
+    LONGEST_CALL.min(ttl / 5)
+}
+
 /// Reasons why a lock is not held.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RedLockError {
@@ -195,10 +200,9 @@ impl<R: Register<State = MemberState>> RedLock<R> {
                 lock: name.to_owned(),
             });
         }
-        let limit = LONGEST_CALL.min(ttl / 5);
         let members = members
             .into_iter()
-            .map(|(name, register)| Arc::new(Member::new(&name, register, session.clone(), limit)))
+            .map(|(name, register)| Arc::new(Member::new(&name, register, session.clone(), ttl)))
             .collect();
         Ok(Self(Arc::new(Inner {
             members,

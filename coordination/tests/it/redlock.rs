@@ -190,6 +190,28 @@ async fn a_wiped_member_rejoins_after_the_longest_ttl() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_idle_client_counts_a_second_loss_anew() {
+    let clusters = clusters(3);
+    let (idle, (busy, cut)) = (lock(&clusters, "idle"), participant(&clusters, "busy", 1.0));
+    busy.create().await.unwrap();
+    let held = busy.acquire(None).await.unwrap();
+    clusters[0].restore(&MemberState::default()).await;
+    assert!(idle.try_acquire().await.is_err());
+    // The holder lets the member rejoin, and then takes the lock on it and one more.
+    sleep(TTL * 3).await;
+    held.release().await.unwrap();
+    sleep(Duration::from_secs(1)).await;
+    clusters[2].set_down(true);
+    let held = busy.acquire(Some(TTL)).await.unwrap();
+    cut.store(true, Ordering::SeqCst);
+    sleep(Duration::from_secs(1)).await;
+    clusters[2].set_down(false);
+    clusters[0].restore(&MemberState::default()).await;
+    let _next = idle.acquire(None).await.unwrap();
+    assert!(held.valid_for().is_zero(), "there are two holders");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_restored_member_rejoins_with_the_latest_token() {
     let clusters = clusters(3);
     let lock = lock(&clusters, "a");
