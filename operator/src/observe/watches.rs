@@ -264,7 +264,10 @@ async fn replicas(operator: &Arc<Operator>, namespace: Option<&str>, on_first_li
         }
     };
     let handle = |event| match event {
-        Event::Init => listed.clear(),
+        Event::Init => {
+            listed.clear();
+            store.replicas_relisting(namespace);
+        }
         Event::InitApply(object) => {
             if let Some((key, replica)) = read(object) {
                 listed.insert((key.clone(), replica.pod_uid.clone()));

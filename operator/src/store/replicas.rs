@@ -43,6 +43,8 @@ pub(super) struct ActiveListings {
     /// The pods that a watch event arrived for meanwhile. True: the pod reported; false: its report
     /// was deleted.
     meanwhile: BTreeMap<String, bool>,
+    /// By pod uid, the stamps that were known when the watch began its list, until it has the pod.
+    before_relist: BTreeMap<String, i64>,
 }
 
 impl PodListing {
@@ -137,7 +139,11 @@ impl Store {
         }
         entry.listings.record(&replica.pod_uid, true);
         let known = entry.replicas.get(&replica.pod_uid);
-        if known.is_some_and(|known| *known == replica || is_outdated(&replica, known)) {
+        let before_relist = entry.listings.before_relist.remove(&replica.pod_uid);
+        let is_newer = |known: &ReplicaReport| {
+            is_outdated(&replica, known) && before_relist != Some(known.lamport)
+        };
+        if known.is_some_and(|known| *known == replica || is_newer(known)) {
             return;
         }
         entry.replicas.insert(replica.pod_uid.clone(), replica);
@@ -157,6 +163,7 @@ impl Store {
             return;
         };
         entry.listings.record(pod_uid, false);
+        entry.listings.before_relist.remove(pod_uid);
         entry.pods.unlisted.remove(pod_uid);
         let was_known = entry.replicas.remove(pod_uid).is_some();
         if was_known && entry.config.is_some() {
@@ -180,6 +187,18 @@ impl Store {
         ReplicaListing {
             store: self,
             key: key.clone(),
+        }
+    }
+
+    /// Records that the watch of a namespace (`None` is all) begins a list by quorum. The list
+    /// replaces every report that is known now, even by a lower stamp: etcd may have been restored.
+    pub fn replicas_relisting(&self, namespace: Option<&str>) {
+        for (key, entry) in &mut self.lock().entries {
+            if namespace.is_none_or(|n| n == key.namespace) {
+                let reports = entry.replicas.iter();
+                let stamps = reports.map(|(uid, report)| (uid.clone(), report.lamport));
+                entry.listings.before_relist = stamps.collect();
+            }
         }
     }
 

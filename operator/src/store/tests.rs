@@ -393,6 +393,20 @@ async fn an_outdated_report_replaces_no_newer_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_report_that_a_restore_took_back_is_replaced() {
+    let store = with_config().await;
+    let stamp = || store.replicas(&key("a"))["p"].lamport;
+    store.replica_reported(&key("a"), report("p", 5));
+    store.replicas_relisting(None);
+    store.replica_reported(&key("a"), report("p", 3));
+    assert_eq!(stamp(), 3, "the watch's list began after the report");
+    store.replicas_relisting(None);
+    store.begin_listing(&key("a")).finish(vec![report("p", 6)]);
+    store.replica_reported(&key("a"), report("p", 3));
+    assert_eq!(stamp(), 6, "another list has overtaken that of the watch");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_report_during_a_list_survives_a_remade_config() {
     let store = with_config().await;
     let first = store.begin_listing(&key("a"));
