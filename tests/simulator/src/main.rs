@@ -11,6 +11,7 @@ mod faults;
 mod link;
 mod network;
 mod node;
+mod probes;
 mod programs;
 mod scenarios;
 mod trace;

@@ -27,7 +27,7 @@ use quorate_testing::history::{Event, Files, annotation, meta};
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::sleep};
 
-use crate::{cluster::NAMESPACE, dice, link::Link, trace::Trace, world::World};
+use crate::{cluster::NAMESPACE, dice, link::Link, probes, trace::Trace, world::World};
 
 static OPTIONS: LazyLock<Options> = LazyLock::new(|| {
     Options::parse_from([
@@ -44,8 +44,17 @@ const TROUBLED: Duration = Duration::from_secs(40);
 
 /// Returns whether the pre-publish check of a pod accepts these values.
 pub fn accepts(pod: &str, values: &Value) -> bool {
-    let is_picky = pod.ends_with(['0', '3', '6', '9']);
-    values["quality"] == "good" || values["quality"] == "mixed" && !is_picky
+    values["quality"] == "good" || values["quality"] == "mixed" && !is_picky(pod)
+}
+
+/// Returns whether a pod rejects `mixed` content.
+pub fn is_picky(pod: &str) -> bool {
+    pod.ends_with(['0', '3', '6', '9'])
+}
+
+/// Returns whether a pod accepts `mixed` content, and is not ready with it.
+fn is_fragile(pod: &str) -> bool {
+    pod.ends_with(['2', '5'])
 }
 
 pub fn is_live(pod: &Value) -> bool {
@@ -53,7 +62,7 @@ pub fn is_live(pod: &Value) -> bool {
 }
 
 pub fn is_ready(pod: &Value) -> bool {
-    pod["status"]["phase"] == "Running"
+    pod["status"]["conditions"][0]["status"] == "True"
 }
 
 /// Returns the revision that a pod or a pod template is pinned to.
@@ -86,7 +95,8 @@ impl World {
             "pod-{}",
             self.trace.of("Pod").filter(|w| w.before.is_null()).count()
         );
-        template["spec"] = json!({"nodeName": "node", "containers": [{"name": "app"}]});
+        let node = template["spec"]["nodeName"].as_str().unwrap_or("node");
+        template["spec"] = json!({"nodeName": node, "containers": [{"name": "app"}]});
         self.api("Pod").apply(&name, template);
         name
     }
@@ -104,6 +114,7 @@ impl World {
     /// Starts the kubelet, and the garbage collector of ConfigReplicas.
     pub fn start_node(&mut self) {
         let mut sidecars = BTreeMap::<String, Link>::new();
+        let mut is_mixed = BTreeMap::new();
         self.control(move |world| {
             sidecars.retain(|name, link| {
                 if !is_live(&world.get("Pod", name)) {
@@ -116,11 +127,8 @@ impl World {
                 if !sidecars.contains_key(name) && dice::chance(0.6) {
                     sidecars.insert(name.to_owned(), world.start_sidecar(pod));
                 }
-                if !is_ready(pod) && world.trace.files_of(name).is_some() {
-                    let conditions = json!([{"type": "Ready", "status": "True"}]);
-                    world
-                        .api("Pod")
-                        .set_status(name, json!({"phase": "Running", "conditions": conditions}));
+                if !is_ready(pod) || is_fragile(name) {
+                    world.update_readiness(pod, &mut is_mixed);
                 }
             }
             if dice::chance(0.15) {
@@ -134,6 +142,24 @@ impl World {
                 }
             }
         });
+    }
+
+    /// Makes a pod ready if it has files that it can run. `is_mixed` is a cache, by hash.
+    fn update_readiness(&mut self, pod: &Value, is_mixed: &mut BTreeMap<String, bool>) {
+        let name = meta(pod, "name");
+        let Some((_, hash)) = self.trace.files_of(name) else {
+            return;
+        };
+        let is_mixed = is_mixed
+            .entry(hash.clone())
+            .or_insert_with(|| self.trace.values(hash)["quality"] == "mixed");
+        let works = !(*is_mixed && is_fragile(name));
+        if works != is_ready(pod) {
+            let status = if works { "True" } else { "False" };
+            let conditions = json!([{"type": "Ready", "status": status}]);
+            self.api("Pod")
+                .set_status(name, json!({"phase": "Running", "conditions": conditions}));
+        }
     }
 
     fn start_sidecar(&mut self, pod: &Value) -> Link {
@@ -156,12 +182,14 @@ impl World {
         self.spawn(user, async move |link| {
             let mut shared = Shared::new(options, Arc::new(Boottime));
             shared.check = Some(check(link.name().to_owned(), trouble));
+            let (shared, last_read) = (Arc::new(shared), probes::LastRead::default());
             let context = ConfigContext {
-                shared: Arc::new(shared),
-                client: link.client(0),
+                shared: Arc::clone(&shared),
+                client: last_read.client(&link),
                 config: "web".to_owned(),
             };
             let mut tasks = JoinSet::new();
+            tasks.spawn(probes::run(link.clone(), shared, last_read));
             quorate_sidecar::start(context, SimDisk { link, pin, trouble }, &mut tasks);
             tasks.join_all().await;
         })

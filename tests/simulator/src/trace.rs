@@ -51,6 +51,7 @@ pub struct Trace {
     /// The part that a run on real programs has too. Its objects are those of the first cluster.
     pub history: Vec<Entry>,
     pub writes: Vec<Write>,
+    pub probes: Vec<crate::checks::freshness::Probe>,
     pub is_verbose: bool,
     pub has_wrong_clocks: bool,
     hasher: DefaultHasher,

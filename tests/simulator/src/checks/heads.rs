@@ -87,9 +87,18 @@ fn true_status(trace: &Trace) -> Result<(), String> {
 }
 
 fn events_once(trace: &Trace) -> Result<(), String> {
+    /// `Paused` is missing, since a rollout may be paused several times.
+    const ONCE: &[&str] = &[
+        "Proposed",
+        "StepStarted",
+        "Superseded",
+        "RolledBack",
+        "Published",
+        "Restored",
+    ];
     let mut seen = BTreeSet::new();
     for event in trace.of("Event").map(|write| &write.after) {
-        if event["reason"] == "Published" || event["reason"] == "Restored" {
+        if ONCE.iter().any(|reason| event["reason"] == *reason) {
             require!(seen.insert(event["note"].as_str()), "twice: {event}");
         }
     }

@@ -1,8 +1,12 @@
 //! The checks that need what only a simulation knows: who wrote, exactly when, and what content
 //! means. Those for any history are in `quorate_testing::history`.
 
+pub mod freshness;
 pub mod heads;
+pub mod limits;
 pub mod rollouts;
+pub mod rules;
+pub mod steps;
 pub mod workloads;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -41,6 +45,8 @@ pub fn values(head: &Head) -> Value {
 
 /// A write of the operator that replaced a valid head.
 struct Transition<'a> {
+    /// The time of the write before, after which this one was decided.
+    since: Duration,
     at: Duration,
     before: &'a Head,
     after: &'a Head,
@@ -66,6 +72,7 @@ impl Trace {
             .zip(writes().skip(1))
             .filter_map(|(before, write)| {
                 Some(Transition {
+                    since: before.at,
                     at: write.at,
                     before: before.content.as_ref()?,
                     after: write.content.as_ref().filter(|_| write.is_by_operator())?,

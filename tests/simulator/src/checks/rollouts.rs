@@ -18,25 +18,21 @@ use crate::{
 pub const CHECKS: &[Check<Trace>] = &[
     ("candidate-first", candidate_first),
     ("quorum-votes", quorum_votes),
-    ("canary-steps", canary_steps),
     ("canaries-only", canaries_only),
     ("pause-holds", pause_holds),
     ("no-second-try", no_second_try),
+    ("numbers-once", numbers_once),
     ("last-good", last_good),
 ];
 
-fn rule<'a>(trace: &'a Trace, name: &str) -> &'a serde_json::Value {
-    &trace.configs().next().unwrap().after["spec"]["rollout"][name]
-}
-
-fn was_commanded(trace: &Trace, command: &str, revision: i64) -> bool {
+pub(super) fn was_commanded(trace: &Trace, command: &str, revision: i64) -> bool {
     let revision = revision.to_string();
     trace
         .configs()
         .any(|write| annotation(&write.after, command) == Some(&revision))
 }
 
-fn publications(trace: &Trace) -> impl Iterator<Item = Transition<'_>> {
+pub(super) fn publications(trace: &Trace) -> impl Iterator<Item = Transition<'_>> {
     let all = trace.transitions();
     all.filter(|step| step.after.revision != step.before.revision && step.after.restored.is_none())
 }
@@ -49,7 +45,7 @@ fn accepted(trace: &Trace) -> impl Iterator<Item = (Duration, &ActiveRollout)> {
 }
 
 /// Returns the reports of real pods in favour of a candidate, up to a time.
-fn votes<'a>(
+pub(super) fn votes<'a>(
     trace: &'a Trace,
     active: &'a ActiveRollout,
     until: Duration,
@@ -65,16 +61,16 @@ fn votes<'a>(
 
 /// With Quorum and Canary, new content is exactly that of the active rollout.
 fn candidate_first(trace: &Trace) -> Result<(), String> {
-    for Transition { at, before, after } in publications(trace) {
+    for Transition {
+        at, before, after, ..
+    } in publications(trace)
+    {
         let was_tried = before
             .rollout_state
             .rollout
             .iter()
             .any(|one| one.proposal.hash == after.hash);
-        require!(
-            was_tried || rule(trace, "strategy") == "Immediate",
-            "at {at:?}"
-        );
+        require!(was_tried || trace.rules().is("Immediate"), "at {at:?}");
     }
     Ok(())
 }
@@ -90,30 +86,11 @@ fn quorum_votes(trace: &Trace) -> Result<(), String> {
             .iter()
             .filter(|(name, pod)| node::is_ready(pod) && node::is_live(now[*name]))
             .count();
-        let needed = if rule(trace, "quorum") == "All" {
-            voters.max(1)
-        } else {
-            voters / 2 + 1
-        };
+        let needed = trace.rules().quorum(voters);
         let votes: BTreeSet<_> = votes(trace, active, at).map(|write| &write.by).collect();
         require!(
             votes.len() >= needed,
             "at {at:?}, only {votes:?} of {voters} accepted {active:?}"
-        );
-    }
-    Ok(())
-}
-
-/// A candidate is published after its last step, and after a pod has run it for the bake time.
-fn canary_steps(trace: &Trace) -> Result<(), String> {
-    // The operator counts the 3 s in whole seconds of its wall clock.
-    let bake_time = Duration::from_secs(if trace.has_wrong_clocks { 0 } else { 2 });
-    for (at, active) in accepted(trace).filter(|(_, active)| active.mode != RolloutMode::Vote) {
-        let has_baked = votes(trace, active, at.saturating_sub(bake_time)).count() > 0;
-        let is_promoted = was_commanded(trace, names::PROMOTE, active.proposal.revision);
-        require!(
-            is_promoted || has_baked && active.mode.step() == Some(1),
-            "at {at:?}: {active:?}"
         );
     }
     Ok(())
@@ -163,7 +140,10 @@ fn specs_of<'a>(trace: &'a Trace, step: &Transition<'_>) -> impl Iterator<Item =
 
 /// Content that was rolled back returns only by `retry`, and under a new number.
 fn no_second_try(trace: &Trace) -> Result<(), String> {
-    for Transition { at, before, after } in trace.transitions() {
+    for Transition {
+        at, before, after, ..
+    } in trace.transitions()
+    {
         let Some(last) = &before.rollout_state.rolled_back else {
             continue;
         };
@@ -179,6 +159,24 @@ fn no_second_try(trace: &Trace) -> Result<(), String> {
             may_try && revision > last.revision,
             "at {at:?}, revision {revision} after {last:?}"
         );
+    }
+    Ok(())
+}
+
+/// Each candidate has a number above all earlier ones, as long as the head is there to remember.
+fn numbers_once(trace: &Trace) -> Result<(), String> {
+    let (mut highest, mut last_uid) = (0, "");
+    for write in trace.named("Secret", "web.quorate") {
+        let Some(head) = &write.content else {
+            highest = 0;
+            continue;
+        };
+        let proposal = head.rollout_state.rollout.as_ref().map(|one| &one.proposal);
+        if let Some(new) = proposal.filter(|proposal| proposal.uid != last_uid) {
+            require!(new.revision > highest, "at {:?}: {new:?}", write.at);
+            (highest, last_uid) = (new.revision, &new.uid);
+        }
+        highest = highest.max(head.revision);
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 //! everything settles.
 
 mod agreement;
+mod calm;
 mod config;
 mod counters;
 mod locks;

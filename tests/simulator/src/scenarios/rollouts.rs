@@ -1,41 +1,50 @@
 //! A config with any strategy, pods that come and go, and people who edit, command and damage.
 
+use std::sync::Arc;
+
 use quorate_crds::names;
 use quorate_operator::Settings;
-use quorate_testing::{
-    history::{Event, annotation, meta},
-    require,
-};
+use quorate_testing::history::{annotation, meta};
 use serde_json::{Value, json};
 
-use super::config::{self, QUIET};
+use super::{
+    calm,
+    config::{self, QUIET},
+};
 use crate::{
-    checks::{self, values},
+    checks::{self, rules},
     cluster::wall,
     dice, node,
     world::World,
 };
 
+/// The track, the zone and the node of a pod.
+const PLACES: [[&str; 3]; 4] = [
+    ["canary", "a", "node-1"],
+    ["stable", "b", "node-2"],
+    ["canary", "b", "node-3"],
+    ["stable", "a", "node-1"],
+];
+
 pub fn run(world: &mut World) {
-    let mut rollout = dice::pick(&[
-        json!({"strategy": "Immediate"}),
-        json!({"strategy": "Immediate", "bakeTime": dice::pick(&[None, Some("4s")])}),
-        json!({"strategy": "Quorum", "quorum": dice::pick(&["Majority", "All"])}),
-        json!({"strategy": "Canary", "gates": [{"name": "ready", "podsReady": {}}],
-            "steps": [{"pods": 1, "bakeTime": "3s"}, {"pods": "60%"}]}),
-    ]);
-    rollout["progressDeadline"] = "20s".into();
+    let rollout = any_rollout();
     let has_selector = rollout["strategy"] != "Immediate" || dice::chance(0.5);
     config::create(
         world,
         json!({
             "rollout": rollout,
             "selector": has_selector.then(|| json!({"matchLabels": {"app": "web"}})),
-            "freshness": {"maxAge": dice::pick(&["30s", "5m", "5m"])},
+            "freshness": {
+                "maxAge": dice::pick(&["20s", "5m", "5m"]),
+                "onStale": dice::pick(&["Keep", "Unready"]),
+            },
         }),
     );
-    for _ in 0..dice::pick(&[2, 3, 3]) {
-        add_pod(world);
+    for place in &PLACES[..dice::pick(&[2, 3, 3])] {
+        world.create_pod(pod_at(*place));
+    }
+    if world.trace.rules().steps().iter().any(rules::is_pause) {
+        world.control(approve);
     }
     world.start_operators(&Settings {
         disable_coordination: true,
@@ -57,7 +66,13 @@ pub fn run(world: &mut World) {
         person.process.kill();
     }
     world.heal();
-    let checks = [checks::heads::CHECKS, checks::rollouts::CHECKS];
+    let checks = [
+        checks::heads::CHECKS,
+        checks::rollouts::CHECKS,
+        checks::steps::CHECKS,
+        checks::limits::CHECKS,
+        checks::freshness::CHECKS,
+    ];
     let is_restored = dice::chance(0.12);
     if is_restored {
         // A restore takes back what was promised before it. Everything must still settle.
@@ -67,6 +82,7 @@ pub fn run(world: &mut World) {
         world.cut_watches(|_| true);
     }
     set_unknown_field(world, false);
+    fill_steps(world);
     let released = json!({
         "metadata": {"annotations": {names::PAUSED: null}},
         "spec": {"pin": null, "suspend": null},
@@ -79,8 +95,8 @@ pub fn run(world: &mut World) {
     world.settle("reconciles", QUIET, config::is_reconciled);
     config::await_reports(world);
     if !is_restored {
-        if dice::chance(0.15) {
-            rolls_back(world);
+        if dice::chance(0.18) {
+            calm::run(world);
         } else if dice::chance(0.05) {
             world
                 .trace
@@ -94,11 +110,83 @@ pub fn run(world: &mut World) {
     }
 }
 
-fn add_pod(world: &mut World) {
-    world.create_pod(json!({"metadata": {"labels": {"app": "web"}}}));
+fn any_rollout() -> Value {
+    let canary = json!({"matchLabels": {"track": "canary"}});
+    let steps = dice::pick(&[
+        json!([{"pods": 1, "bakeTime": "3s"}, {"pods": "60%"}]),
+        json!([{"pods": "40%", "bakeTime": "3s"}, {"pause": {}}]),
+        json!([{"selector": canary, "bakeTime": "3s"}, {"zones": ["b"], "pods": "50%"}]),
+        json!([{"nodes": ["node-2", "node-3"], "pods": 1}, {"pause": {}}, {"pods": "60%"}]),
+        json!([{"pause": {}}, {"selector": canary, "zones": ["b"], "bakeTime": "3s"}]),
+    ]);
+    let mut rollout = match dice::below(10) {
+        0..=3 => json!({"strategy": "Immediate",
+            "maxRejected": dice::pick(&[Value::Null, Value::Null, json!(1), json!("40%")])}),
+        4 | 5 => json!({"strategy": "Quorum",
+            "quorum": dice::pick(&[json!("Majority"), json!("All"), json!("40%"), json!(2)])}),
+        _ => json!({"strategy": "Canary", "steps": steps,
+            "gates": [{"name": "ready", "podsReady": {}}],
+            "maxRejected": dice::pick(&[Value::Null, Value::Null, json!(1), json!("50%")])}),
+    };
+    rollout["bakeTime"] = dice::chance(0.25).then_some("4s").into();
+    rollout["progressDeadline"] = dice::pick(&["10s", "20s"]).into();
+    rollout
 }
 
-fn live_pods(world: &World) -> Vec<String> {
+fn pod_at([track, zone, node]: [&str; 3]) -> Value {
+    json!({
+        "metadata": {"labels": {"app": "web", "track": track, rules::ZONE: zone}},
+        "spec": {"nodeName": node},
+    })
+}
+
+/// Adds a pod for each step that matches none, since such a step may wait forever.
+fn fill_steps(world: &mut World) {
+    for step in world.trace.rules().steps().to_vec() {
+        let pods = world.list("Pod");
+        if !pods
+            .iter()
+            .any(|pod| node::is_live(pod) && rules::matches(&step, pod))
+        {
+            world.trace.note("steps without pods", "");
+            let mut fitting = PLACES.into_iter().map(pod_at);
+            world.create_pod(fitting.find(|pod| rules::matches(&step, pod)).unwrap());
+        }
+    }
+}
+
+/// Resumes a pause step some time after the status shows it. Aborts if a pod is still not ready
+/// then, since the step has no deadline.
+fn approve(world: &mut World) {
+    let config = world.get("DistributedConfig", "web");
+    let (phase, candidate) = (&config["status"]["phase"], &config["status"]["candidate"]);
+    let number = candidate["step"]
+        .as_u64()
+        .and_then(|number| usize::try_from(number).ok());
+    let is_pause = |number: usize| rules::is_pause(&world.trace.rules().steps()[number - 1]);
+    if !number.is_some_and(is_pause) || !dice::chance(0.15) {
+        return;
+    }
+    let revision = candidate["revision"].to_string();
+    let step = format!("{revision}/{}", candidate["step"]);
+    let is_unready = |pod: &Arc<Value>| pod["status"]["conditions"][0]["status"] == "False";
+    let (name, value) = if annotation(&config, names::RESUME) != Some(&step) {
+        // Invalid layers come first in the phase.
+        if phase != "Paused" && phase != "Failed" {
+            return;
+        }
+        world.trace.note("pause steps resumed", &step);
+        (names::RESUME, step)
+    } else if world.list("Pod").iter().any(is_unready) && dice::chance(0.5) {
+        (names::ABORT, revision)
+    } else {
+        return;
+    };
+    let patch = json!({"metadata": {"annotations": {name: value}}});
+    world.api("DistributedConfig").apply("web", patch);
+}
+
+pub fn live_pods(world: &World) -> Vec<String> {
     let pods = world
         .list("Pod")
         .into_iter()
@@ -111,7 +199,7 @@ fn act(world: &mut World) {
         0..=6 => config::edit(
             world,
             dice::pick(&[
-                "good", "good", "good", "good", "mixed", "bad", "bad", "invalid",
+                "good", "good", "good", "good", "mixed", "mixed", "bad", "bad", "invalid",
             ]),
         ),
         7 | 8 => config::edit_source(world),
@@ -125,7 +213,7 @@ fn act(world: &mut World) {
             } else {
                 world.api("Pod").delete(&pod);
             }
-            add_pod(world);
+            world.create_pod(pod_at(dice::pick(&PLACES)));
         }
         13..=17 => command(world),
         18 | 19 => outdate_a_vote(world),
@@ -234,26 +322,4 @@ fn set_unknown_field(world: &mut World, is_set: bool) {
         let patch: Value = json!({"metadata": {"annotations": {names::ROLLOUT: text}}});
         world.api("Secret").apply("web.quorate", patch);
     }
-}
-
-/// Without faults, good content reaches all pods, and stays when bad content follows.
-fn rolls_back(world: &mut World) {
-    // Some watches may still be behind.
-    world.run_for(QUIET * 3);
-    let good = world.trace.writes.len();
-    for quality in ["good", "bad"] {
-        config::edit(world, quality);
-        world.settle("rolls-back", QUIET / 2, |world| {
-            config::is_reconciled(world)?;
-            let published = values(config::head(world)?);
-            require!(
-                published["spec"] == good,
-                "after {quality} content: {published}"
-            );
-            Ok(())
-        });
-    }
-    world.trace.record(Event::Settled {
-        pods: live_pods(world),
-    });
 }
