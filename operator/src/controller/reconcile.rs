@@ -18,7 +18,7 @@ use crate::{
     decide::{ApplyOutcome, BlockReason, NoOpReason, RestoreReason, rollout_of},
     observe::{ReadError, pods},
     status,
-    store::{AccessStatus, STATUS_INTERVAL, has_same_spec, shows_failure},
+    store::{AccessStatus, ObservedCandidate, STATUS_INTERVAL, has_same_spec, shows_failure},
     workloads::pins,
 };
 
@@ -199,6 +199,12 @@ fn next_run(config: &DistributedConfig, run: &Run) -> Duration {
         ApplyOutcome::Published { .. } if rollout_of(&config.spec).bake_time.is_some() => {
             Some(Duration::ZERO)
         }
+        // The candidate is deleted next. If all pods were canary pods, no report triggers that run.
+        ApplyOutcome::Published { .. }
+            if matches!(run.snapshot.candidate, ObservedCandidate::Owned { .. }) =>
+        {
+            Some(Duration::ZERO)
+        }
         ApplyOutcome::NoOp(NoOpReason::Current) => {
             run.snapshot.baking_since().map(|_| Duration::ZERO)
         }
@@ -226,4 +232,61 @@ fn next_run(config: &DistributedConfig, run: &Run) -> Duration {
     .into_iter()
     .flatten()
     .fold(RESYNC, Duration::min)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use jiff::Timestamp;
+    use quorate_crds::{
+        Cause,
+        head::{Bundle, Head},
+    };
+
+    use super::*;
+    use crate::store::{HeadSnapshot, Log, ObservedHead, Version};
+
+    #[test]
+    fn a_published_candidate_is_deleted_at_once() {
+        let config = serde_json::json!({
+            "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig",
+            "metadata": {"name": "a"}, "spec": {"layers": [], "files": []}
+        });
+        let config = serde_json::from_value(config).unwrap();
+        let owned = ObservedCandidate::Owned {
+            version: Version {
+                uid: "c".into(),
+                resource_version: "1".into(),
+            },
+            head: Box::new(Head::next(
+                None,
+                2,
+                Bundle::default(),
+                Timestamp::UNIX_EPOCH,
+            )),
+            eligible_voters: BTreeSet::new(),
+        };
+        for (candidate, next) in [(owned, Duration::ZERO), (ObservedCandidate::Absent, RESYNC)] {
+            let run = Run {
+                snapshot: HeadSnapshot {
+                    config_uid: "u".into(),
+                    observed: ObservedHead::Absent,
+                    view: Cause::default(),
+                    candidate,
+                    log: Log::new(),
+                    archive_failure: None,
+                    highest: 2,
+                    assessment: None,
+                },
+                outcome: ApplyOutcome::Published {
+                    restored: None,
+                    repaired: None,
+                },
+                progress: None,
+                problems: None,
+            };
+            assert_eq!(next_run(&config, &run), next);
+        }
+    }
 }
