@@ -182,14 +182,14 @@ impl World {
         self.spawn(user, async move |link| {
             let mut shared = Shared::new(options, Arc::new(Boottime));
             shared.check = Some(check(link.name().to_owned(), trouble));
-            let (shared, last_read) = (Arc::new(shared), probes::LastRead::default());
+            let (shared, reads) = (Arc::new(shared), probes::Reads::default());
             let context = ConfigContext {
                 shared: Arc::clone(&shared),
-                client: last_read.client(&link),
+                client: reads.client(&link),
                 config: "web".to_owned(),
             };
             let mut tasks = JoinSet::new();
-            tasks.spawn(probes::run(link.clone(), shared, last_read));
+            tasks.spawn(probes::run(link.clone(), shared, reads));
             quorate_sidecar::start(context, SimDisk { link, pin, trouble }, &mut tasks);
             tasks.join_all().await;
         })

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use http::header::ACCEPT;
 use kube::{Client, client::Body};
 use quorate_sidecar::Shared;
 use quorate_sim_kernel::{now, since_boot};
@@ -12,44 +13,62 @@ use tokio::time::sleep;
 
 use crate::{checks::freshness::Probe, cluster::NAMESPACE, link::Link};
 
-/// The last successful read of the head: when it was sent, and when it was answered. The times are
-/// those of the sidecar's clock.
-#[derive(Clone, Default)]
-pub struct LastRead(Arc<Mutex<Option<(Duration, Duration)>>>);
+/// A successful read of the head. The times are those of the sidecar's clock.
+#[derive(Clone, Copy)]
+struct Read {
+    sent: Duration,
+    answered: Duration,
+    has_files: bool,
+}
 
-impl LastRead {
+/// The reads that have confirmed the head.
+#[derive(Clone, Default)]
+pub struct Reads(Arc<Mutex<Vec<Read>>>);
+
+impl Reads {
     /// Returns a client that records its reads here.
     pub fn client(&self, link: &Link) -> Client {
-        let (client, last) = (link.client(0), self.clone());
+        let (client, reads) = (link.client(0), self.clone());
         let service = tower::service_fn(move |request: http::Request<Body>| {
-            let (client, last, sent) = (client.clone(), last.clone(), since_boot());
-            let uri = request.uri();
+            let (client, reads, sent) = (client.clone(), reads.clone(), since_boot());
+            let (uri, accept) = (request.uri(), request.headers().get(ACCEPT));
             let is_read = uri.path().ends_with("/secrets") && !quorate_client::is_watch(uri);
+            let has_files = accept.is_none_or(|text| !text.to_str().unwrap().contains("Metadata"));
+            if is_read && has_files {
+                // Metadata that make the sidecar ask for the files have shown another head.
+                let mut reads = reads.0.lock().unwrap();
+                reads.pop_if(|last| !last.has_files && last.answered == sent);
+            }
             async move {
                 let response = client.send(request).await?;
                 if is_read && response.status().is_success() {
-                    *last.0.lock().unwrap() = Some((sent, since_boot()));
+                    let answered = since_boot();
+                    reads.0.lock().unwrap().push(Read {
+                        sent,
+                        answered,
+                        has_files,
+                    });
                 }
                 Ok::<_, kube::Error>(response)
             }
         });
         Client::new(service, NAMESPACE)
     }
+
+    /// Returns when the last one was sent, unless the sidecar may not have seen its answer yet.
+    fn last(&self) -> Option<Duration> {
+        let last = *self.0.lock().unwrap().last()?;
+        (last.answered < since_boot()).then_some(last.sent)
+    }
 }
 
-pub async fn run(link: Link, shared: Arc<Shared>, last_read: LastRead) {
+pub async fn run(link: Link, shared: Arc<Shared>, reads: Reads) {
     let (started, mut was_ready) = (now(), false);
     loop {
         sleep(Duration::from_secs(1)).await;
         let is_ready = shared.health.unready().is_empty();
         was_ready |= is_ready;
-        // The sidecar may not have looked yet at an answer of this very moment.
-        let read = last_read
-            .0
-            .lock()
-            .unwrap()
-            .filter(|read| read.1 < since_boot());
-        let Some((sent, _)) = read.filter(|_| was_ready) else {
+        let Some(sent) = reads.last().filter(|_| was_ready) else {
             continue;
         };
         let probe = Probe {

@@ -11,7 +11,7 @@ use quorate_testing::{
 use super::{
     Transition,
     rollouts::{publications, was_commanded},
-    rules::{count, is_pause, span, virtual_time},
+    rules::{PodView, count, is_pause, span, virtual_time},
     steps::{SILENCE, ends},
 };
 use crate::trace::Trace;
@@ -63,7 +63,7 @@ fn is_rejected(trace: &Trace, write: &Transition<'_>, active: &ActiveRollout) ->
         return rejected > rules.tolerated(canaries);
     }
     // A quorum of more pods than exist waits until the deadline.
-    let mut totals = count(&pods, |pod| pod.surely_reports())..=pods.len();
+    let mut totals = count(&pods, PodView::surely_reports)..=pods.len();
     totals.any(|total| (total.saturating_sub(rejected) + 1..=total).contains(&rules.quorum(total)))
 }
 
@@ -97,7 +97,7 @@ fn head_has_failed(trace: &Trace, write: &Transition<'_>) -> bool {
     };
     let pods = trace.pods_before(&in_time);
     let rejected = count(&pods, |pod| pod.may_say("Rejected", revision));
-    let reporting = count(&trace.pods_before(write), |pod| pod.surely_reports());
+    let reporting = count(&trace.pods_before(write), PodView::surely_reports);
     let do_rejections_count = rules.is("Immediate") || rules.is("Canary") && baking_since.is_some();
     let is_gate_late = baking_since.is_some_and(|since| {
         let end = virtual_time(since) + span(&rules.0["bakeTime"]) + rules.deadline();

@@ -154,7 +154,7 @@ fn says(report: &Value, state: &str, revision: i64) -> bool {
     report["spec"]["state"] == state && report["spec"]["revision"] == revision
 }
 
-pub fn count(pods: &[PodView<'_>], is_counted: impl Fn(&PodView<'_>) -> bool) -> usize {
+pub fn count<'a>(pods: &[PodView<'a>], is_counted: impl Fn(&PodView<'a>) -> bool) -> usize {
     pods.iter().filter(|pod| is_counted(pod)).count()
 }
 

@@ -103,7 +103,7 @@ fn step_size(trace: &Trace) -> Result<(), String> {
         let (step, at) = (trace.rules().step(choice.after), choice.write.at);
         let mut pods = trace.pods_before(&choice.write);
         pods.retain(|pod| matches(step, pod.pod) && pod.may_report());
-        let fewest = asked(step, count(&pods, |pod| pod.surely_follows()));
+        let fewest = asked(step, count(&pods, PodView::surely_follows));
         let chosen = count(&pods, |pod| pod.is_chosen(choice.after));
         require!(chosen >= fewest, "at {at:?}, {step} has {chosen} pods");
         // The hash also takes in the new pods that it ranks before an earlier canary pod.
