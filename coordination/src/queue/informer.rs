@@ -211,7 +211,8 @@ impl<S: Store> QueueInformer<S> {
 
     /// See [`Line::claimed`].
     pub fn claimed(&self, took: Duration, lost: bool) {
-        self.shared.cache.lock().line.claimed(took, lost);
+        let now = self.session.clock.now();
+        self.shared.cache.lock().line.claimed(took, lost, now);
     }
 
     /// See [`ItemCache::finish_pick`].

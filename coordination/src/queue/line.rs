@@ -27,6 +27,9 @@ const ALONE_AFTER: u32 = 8;
 const CLAIMS_PER_TURN: u32 = 4;
 const SHORTEST_TURN: Duration = Duration::from_millis(50);
 const LONGEST_TURN: Duration = Duration::from_secs(1);
+/// The duration of claims is forgotten after this time. Only a claim corrects it, and a consumer
+/// that has measured an outage would leave all messages to others.
+const CLAIM_TIME_LASTS: Duration = Duration::from_secs(10);
 
 /// The line as one handle sees it.
 #[derive(Default)]
@@ -43,8 +46,9 @@ pub(super) struct Line {
     spread: usize,
     /// Its claims since the last one by another consumer.
     in_a_row: u32,
-    /// The average duration of its claims.
+    /// The average duration of its claims, and when the last one ended.
     claim_time: Duration,
+    claimed_at: Duration,
 }
 
 /// What follows from list and watch alone. Replies to own calls would make it differ between
@@ -147,8 +151,9 @@ impl Line {
     }
 
     /// Records a claim of this handle, and whether another consumer was first.
-    pub fn claimed(&mut self, took: Duration, lost: bool) {
-        self.claim_time = took.max((self.claim_time * 7 + took) / 8);
+    pub fn claimed(&mut self, took: Duration, lost: bool, now: Duration) {
+        self.claim_time = took.max((self.claim_time(now) * 7 + took) / 8);
+        self.claimed_at = now;
         self.in_a_row = if lost {
             0
         } else {
@@ -217,7 +222,7 @@ impl Line {
             }
         };
         let own = own.map_or(idle, |(own, ..)| own);
-        let until = since + self.time_for(before);
+        let until = since + self.time_for(before, now);
         match item {
             Some(item) if item == first || now < until => self.claim(own, item.clone(), false),
             _ if now < until => Choice::Yield(until),
@@ -237,10 +242,18 @@ impl Line {
         )
     }
 
+    fn claim_time(&self, now: Duration) -> Duration {
+        if now < self.claimed_at + CLAIM_TIME_LASTS {
+            self.claim_time
+        } else {
+            Duration::ZERO
+        }
+    }
+
     /// Returns how long the first item is left to this many consumers. It grows slowly, since all
     /// of them may have ended.
-    fn time_for(&self, consumers: usize) -> Duration {
-        let turn = (self.claim_time * CLAIMS_PER_TURN).clamp(SHORTEST_TURN, LONGEST_TURN);
+    fn time_for(&self, consumers: usize, now: Duration) -> Duration {
+        let turn = (self.claim_time(now) * CLAIMS_PER_TURN).clamp(SHORTEST_TURN, LONGEST_TURN);
         let consumers = f64::from(u16::try_from(consumers.max(1)).unwrap_or(u16::MAX));
         turn.mul_f64((consumers + 1.0).log2())
     }
@@ -283,5 +296,18 @@ impl Watched {
             None if out_of_turn => self.places.clear(),
             None => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_claim_that_met_an_outage_is_forgotten() {
+        let (mut line, stall) = (Line::new("a"), Duration::from_secs(30));
+        line.claimed(stall, true, stall);
+        assert_eq!(line.time_for(1, stall), LONGEST_TURN);
+        assert_eq!(line.time_for(1, stall + CLAIM_TIME_LASTS), SHORTEST_TURN);
     }
 }
