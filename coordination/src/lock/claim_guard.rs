@@ -6,10 +6,12 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 
 use super::{Claim, Inner, LockState};
-use crate::Register;
+use crate::{OperationError, Register};
 
 /// The wait after a failed withdrawal. It doubles.
 const RETRY: Duration = Duration::from_millis(500);
+/// How much longer a withdrawal goes on without replies: an API server's limit for a request.
+const LONGEST_OUTAGE: Duration = Duration::from_secs(60);
 
 /// A claim that may be in the register. Dropping the guard withdraws the claim in the background,
 /// unless the guard was disarmed.
@@ -71,13 +73,21 @@ impl<R: Register<State = LockState>> Inner<R> {
     /// Withdraws a claim. If its first write is not `settled`, it may still arrive, so this is
     /// repeated until it cannot.
     async fn withdraw(&self, claim: &str, settled: bool) {
-        let (until, mut wait) = (Instant::now() + self.ttl * 2, RETRY);
+        let (mut until, mut wait) = (Instant::now() + self.ttl * 2, RETRY);
+        let latest = until + LONGEST_OUTAGE;
         loop {
             match self.release(claim, self.ttl).await {
                 Ok(was_there) if was_there || settled => return,
-                _ if Instant::now() >= until => return,
-                _ => sleep(wait).await,
+                // A write that was held up arrives when the outage ends.
+                Err(OperationError::TimedOut { .. } | OperationError::Unknown { .. }) => {
+                    (until, wait) = (latest.min(Instant::now() + self.ttl * 2), RETRY);
+                }
+                _ => {}
             }
+            if Instant::now() >= until {
+                return;
+            }
+            sleep(wait).await;
             wait *= 2;
         }
     }
