@@ -1,13 +1,21 @@
 //! Tests a lock over a register in memory, in virtual time.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
+use futures::stream::BoxStream;
 use jiff::Timestamp;
 use quorate_coordination::{
-    Fault, Lock, LockError, LockState, Mode, Random, Session, SimRegister, Step, Virtual,
+    Fault, Lock, LockError, LockState, Mode, Random, RegisterError, Session, SimRegister, Step,
+    Versioned, Virtual,
     lock::{Claim, holder_ttl, observer_ttl},
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 type Register = SimRegister<LockState>;
 const TTL: Duration = Duration::from_secs(15);
@@ -403,4 +411,68 @@ async fn invalid_requests_are_rejected_with_a_reason() {
         held.release().await,
         Err(LockError::NoSuchClaim { .. })
     ));
+}
+
+/// A register that responds to nothing from the first write until a time, and then gets the writes.
+struct Stalled {
+    register: Register,
+    end: Instant,
+    has_begun: AtomicBool,
+}
+
+impl quorate_coordination::Register for Stalled {
+    type State = LockState;
+    type Version = u64;
+
+    async fn read(&self) -> Result<Versioned<LockState, u64>, RegisterError> {
+        if self.has_begun.load(Ordering::Relaxed) {
+            sleep_until(self.end).await;
+        }
+        self.register.read().await
+    }
+
+    async fn compare_and_swap(&self, base: &u64, next: &LockState) -> Result<u64, RegisterError> {
+        self.has_begun.store(true, Ordering::Relaxed);
+        let (register, end, base, next) = (self.register.clone(), self.end, *base, next.clone());
+        let arrival = tokio::spawn(async move {
+            sleep_until(end).await;
+            quorate_coordination::Register::compare_and_swap(&register, &base, &next).await
+        });
+        arrival.await.unwrap()
+    }
+
+    fn watch(&self, from: &u64) -> BoxStream<'static, Option<Versioned<LockState, u64>>> {
+        self.register.watch(from)
+    }
+
+    fn name(&self) -> String {
+        self.register.name()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_claim_that_lands_after_a_stall_is_withdrawn() {
+    let register = Register::new(LockState::default());
+    let end = Instant::now() + TTL * 4;
+    let stalled = Stalled {
+        register: register.clone(),
+        end,
+        has_begun: AtomicBool::new(false),
+    };
+    let lock = Lock::new(
+        stalled,
+        Session::with(
+            "a",
+            Arc::new(Virtual::default()),
+            Arc::new(Random::from_seed("a")),
+        ),
+        "n/l",
+        TTL,
+    )
+    .unwrap();
+    let claim = timeout(Duration::from_secs(1), lock.acquire(Mode::Exclusive, None));
+    assert!(claim.await.is_err());
+    sleep_until(end + Duration::from_secs(2)).await;
+    let now = register.now();
+    assert!(now.version >= 2 && now.state.is_free(), "{now:?}");
 }

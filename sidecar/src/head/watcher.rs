@@ -233,12 +233,12 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
 
     /// Lists rather than gets the head: a list has a version to watch from even without a head.
     async fn list(&mut self) -> Result<String, WatchError> {
-        let sent = self.shared.health.now();
         let name = self.secret_name();
         let selector = format!("metadata.name={name}");
         let params = ListParams::default().fields(&selector);
         // During a canary, the same head may select this pod later.
         if self.settled.is_some() && !self.has_canary {
+            let sent = self.shared.health.now();
             let listed = self
                 .call(&name, "list and watch", self.secrets.list_metadata(&params))
                 .await?;
@@ -252,6 +252,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             }
         }
         self.settled = None;
+        let sent = self.shared.health.now();
         let listed = self
             .call(&name, "list and watch", self.secrets.list(&params))
             .await?;

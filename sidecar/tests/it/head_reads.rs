@@ -36,3 +36,23 @@ async fn freshness_is_confirmed_by_metadata_alone() {
         assert_eq!(whole.load(Ordering::Relaxed), usize::from(revision));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn files_are_as_fresh_as_their_own_read() {
+    let (server, held) = (Server::default(), AtomicUsize::new(0));
+    // The metadata that show the second revision take eight seconds.
+    ApiServer::inject_faults(&server, move |call| {
+        if call.is_metadata_only && held.fetch_add(1, Ordering::Relaxed) < 8 {
+            return Some(Fault::Held);
+        }
+        call.is_watch().then_some(Fault::Stalled)
+    });
+    server.publish(&content(1));
+    let pod = Pod::start(&server, &[]);
+    pod.wait_for_revision(1).await;
+    server.publish(&content(2));
+    while pod.text() != "2" {
+        sleep(Duration::from_secs(1)).await;
+    }
+    assert!(pod.shared.health.age("web").unwrap() < Duration::from_secs(4));
+}
