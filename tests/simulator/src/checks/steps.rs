@@ -66,13 +66,12 @@ pub(super) fn ends(trace: &Trace) -> impl Iterator<Item = (Transition<'_>, &Acti
     trace.transitions().filter_map(|write| {
         let active = write.before.rollout_state.rollout.as_ref()?;
         let (revision, step) = (active.proposal.revision, active.mode.step()?);
-        let is_end = match &write.after.rollout_state.rollout {
-            Some(next) => next.mode.step() != Some(step),
-            None => {
-                let mut commands = [names::PROMOTE, names::FORCE_PROMOTE].into_iter();
-                write.after.revision == revision
-                    && !commands.any(|command| was_commanded(trace, command, revision))
-            }
+        let is_end = if let Some(next) = &write.after.rollout_state.rollout {
+            next.mode.step() != Some(step)
+        } else {
+            let mut commands = [names::PROMOTE, names::FORCE_PROMOTE].into_iter();
+            write.after.revision == revision
+                && !commands.any(|command| was_commanded(trace, command, revision))
         };
         is_end.then_some((write, active))
     })
