@@ -200,6 +200,17 @@ mod tests {
     }
 
     #[test]
+    fn each_pod_goes_first_about_equally_often() {
+        let mut firsts = [0; 10];
+        for candidate in 0..1000 {
+            let uid = format!("c{candidate}");
+            let first = (0..firsts.len()).min_by_key(|pod| rank(&uid, &format!("p{pod}")));
+            firsts[first.unwrap()] += 1;
+        }
+        assert!(firsts.iter().all(|n| (70..130).contains(n)), "{firsts:?}");
+    }
+
+    #[test]
     fn a_rollout_state_survives_serialization() {
         let state = RolloutState {
             baking_since: None,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use quorate_coordination::{Clock, Lock, LockError, Mode, Random, Session};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::support::lease::{SimLease, TTL};
 
@@ -34,6 +34,18 @@ async fn a_scope_is_cancelled_before_the_next_holder() {
     let _held = lease.client("b").hold(Mode::Exclusive).await;
     assert!(scope.is_finished());
     assert!(matches!(scope.await, Ok(Err(LockError::Lost { .. }))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_loss_is_reported_a_tenth_of_the_ttl_early() {
+    let lease = SimLease::new();
+    let client = lease.client("a");
+    let held = client.hold(Mode::Exclusive).await;
+    client.set_online(false);
+    let end = Instant::now() + held.valid_for();
+    let reason = timeout(TTL, held.lost()).await.unwrap();
+    let early = end.saturating_duration_since(Instant::now());
+    assert!(early.abs_diff(TTL / 10) < TTL / 100, "{early:?}: {reason}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -480,6 +480,62 @@ mod tests {
     }
 
     #[test]
+    fn each_pause_has_one_event() {
+        let names = |config: &DistributedConfig, since: i64, now: i64| {
+            let mut head = Head::next(None, 1, Bundle::default(), at(0));
+            head.rollout_state.rollout = Some(ActiveRollout {
+                proposal: quorate_crds::ContentRef {
+                    uid: "c".into(),
+                    revision: 2,
+                    hash: "h".into(),
+                },
+                mode: quorate_crds::RolloutMode::Vote,
+                plan: String::new(),
+                since: at(since),
+                inputs: None,
+                paused: true,
+            });
+            let snapshot = HeadSnapshot {
+                config_uid: "u1".into(),
+                observed: ObservedHead::Owned(PublishedHead {
+                    version: Version {
+                        uid: "head".into(),
+                        resource_version: "1".into(),
+                    },
+                    head,
+                    provenance: [0; 32],
+                }),
+                view: quorate_crds::Cause::default(),
+                candidate: ObservedCandidate::Absent,
+                log: crate::store::Log::new(),
+                archive_failure: None,
+                highest: 2,
+                assessment: None,
+            };
+            rollout_events(config, &snapshot, at(now))
+                .into_iter()
+                .filter(|event| event.reason.as_deref() == Some("Paused"))
+                .filter_map(|event| event.metadata.name)
+                .collect::<Vec<_>>()
+        };
+        let mut config = config();
+        let first = names(&config, 1, 2);
+        assert_eq!(first.len(), 1);
+        // The name is the same if the operator exited between event and status.
+        assert_eq!(names(&config, 1, 9), first);
+        // A resume restarts the step's time, so the next pause has another event.
+        let second = names(&config, 5, 9);
+        assert!(second.len() == 1 && second != first);
+        for shown in [quorate_crds::Phase::Paused, quorate_crds::Phase::Suspended] {
+            config.status = Some(DistributedConfigStatus {
+                phase: Some(shown),
+                ..DistributedConfigStatus::default()
+            });
+            assert_eq!(names(&config, 1, 9), Vec::<String>::new());
+        }
+    }
+
+    #[test]
     fn a_failure_names_the_layer_and_the_revision() {
         let mut config = config();
         config.spec.layers[0].secret_ref =

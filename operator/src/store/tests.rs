@@ -221,6 +221,22 @@ async fn gate_results_count_for_their_own_step_only() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_consecutive_failures_of_a_gate_count() {
+    let store = with_config().await;
+    let step = StepState {
+        of: ("c".into(), 0, Timestamp::UNIX_EPOCH),
+        ..StepState::default()
+    };
+    store.keep_step_state(&key("a"), step.clone());
+    let failed = || Err(GateError::Result("503".into()));
+    for (result, failures) in [(failed(), 1), (failed(), 2), (Ok(None), 0), (failed(), 1)] {
+        store.gate_checked(&key("a"), &step, ("smoke", result));
+        let gates = store.step_state(&key("a")).unwrap().gates;
+        assert_eq!(gates["smoke"].failures, failures);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_recreated_config_inherits_no_cached_head() {
     let store = with_config().await;
     let (epoch, _) = store.head(&key("a"));

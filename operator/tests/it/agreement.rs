@@ -139,6 +139,61 @@ async fn registers_of_former_configs_are_closed() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn pin_and_suspend_affect_one_cluster_only() {
+    for (field, value) in [("pin", json!({"revision": 1})), ("suspend", json!(true))] {
+        let [eu, us, asia] = members();
+        for member in [&eu, &us, &asia] {
+            member.follow_events().await;
+        }
+        let first = asia.published();
+        eu.change("/spec/layers/0/inline/x", json!(2));
+        eu.follow_events().await;
+        asia.follow_events().await;
+        let second = asia.published();
+        assert_ne!(second, first);
+
+        let mut spec = json!(asia.config().spec);
+        spec[field] = value;
+        asia.change("/spec", spec);
+        for member in [&asia, &eu, &us] {
+            member.follow_events().await;
+        }
+        assert_eq!(eu.published(), second, "{field}");
+
+        us.change("/spec/layers/0/inline/x", json!(3));
+        for member in [&us, &eu, &asia] {
+            member.follow_events().await;
+        }
+        assert_eq!(eu.published(), us.published(), "{field}");
+        assert!(eu.published() != first && eu.published() != second);
+        let kept = if field == "pin" { first } else { second };
+        assert_eq!(asia.published(), kept, "{field}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn acceptors_have_the_hash_and_no_content() {
+    let members = members();
+    let (eu, content) = (&members[0], "v".repeat(10_000));
+    eu.change("/spec/layers/0/inline/x", json!(content));
+    eu.run().await.unwrap();
+    sleep(SECOND).await;
+    let hash = eu.published();
+    let acceptors = members
+        .each_ref()
+        .map(|member| json!(member.server.under("acceptors/config.web")).to_string());
+    let has_hash = |text: &&String| text.contains(hash.as_str().unwrap());
+    assert!(acceptors.iter().filter(has_hash).count() >= 2);
+    for text in acceptors {
+        // The size excludes an encoded form too.
+        assert!(
+            !text.contains("vvvv") && text.len() < content.len(),
+            "{text}"
+        );
+    }
+}
+
 /// Stores one file in a member's archive, as `edit` leaves its Secret. Returns the content's hash.
 fn archive_file(member: &Member, path: &str, mode: u32, edit: fn(&mut Value)) -> String {
     let file = BundleFile {
@@ -260,4 +315,21 @@ async fn an_unread_kubeconfig_is_read_again() {
     shop.api.inject_faults(|_| None);
     sleep(10 * SECOND).await;
     assert!(status().contains("is missing"), "{}", status());
+}
+
+#[tokio::test(start_paused = true)]
+async fn members_are_probed_every_five_seconds() {
+    for (seconds, probes) in [(4, 1), (6, 2), (59, 12), (61, 13)] {
+        let server = Server::default();
+        server.inject_faults(|_| None);
+        let members = json!([{"name": "eu", "self": true}]);
+        let quorum = json!({"apiVersion": "quorate.io/v1alpha1", "kind": "ClusterQuorum",
+            "metadata": {"name": "world", "namespace": "shop"}, "spec": {"members": members}});
+        server.put(&format!("{API}/clusterquorums"), quorum);
+        let operator = server.operator(&["shop"]);
+        let probing = Box::pin(quorate_operator::clusters::probe_all(&operator));
+        timeout(SECOND * seconds, probing).await.unwrap_err();
+        // Each probe begins with a request for the version.
+        assert_eq!(server.calls("list version"), probes, "in {seconds} s");
+    }
 }

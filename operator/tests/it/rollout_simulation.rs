@@ -23,7 +23,7 @@ use quorate_operator::{
         Action, DecisionInput, Desired, NextHead, RestoreReason, decide, prunable_revisions,
         restart::RestartOutcome,
         rollout::{
-            RolloutInputs, immediate,
+            RolloutInputs, RolloutOutcome, immediate,
             inputs::{decode_voters, encode_voters},
         },
         rollout_of,
@@ -1747,6 +1747,30 @@ fn a_failing_gate_rolls_the_canary_back() {
     assert_eq!(revision(&simulation), 2);
 }
 
+#[test]
+fn a_gate_may_fail_exactly_failure_limit_times() {
+    for limit in [None, Some(1), Some(2)] {
+        let mut simulation = running_pods(5, 4);
+        simulation.spec.rollout.as_mut().unwrap().gates[1].failure_limit = limit;
+        simulation.gate_passes = false;
+        simulation.desired = Some(1);
+        run_until_idle(&mut simulation);
+        report_all(&mut simulation, |_| true);
+        let allowed = limit.unwrap_or(0);
+        for failures in 1..=allowed + 1 {
+            // One run checks the gate, and the next one sees the result.
+            run_until_idle(&mut simulation);
+            run_until_idle(&mut simulation);
+            assert_eq!(
+                state(&simulation).rolled_back.is_some(),
+                failures > allowed,
+                "{failures} failures, limit {limit:?}"
+            );
+            advance(&mut simulation, 10);
+        }
+    }
+}
+
 /// The pod's check of the candidate hangs. Its report says so, which is no vote.
 fn hang_check(simulation: &mut Simulation, n: usize) {
     let active = state(simulation).rollout.clone().unwrap();
@@ -1813,6 +1837,69 @@ fn a_hanging_check_does_not_advance_a_canary() {
         advance(&mut simulation, 10);
     }
     assert_eq!(revision(&simulation), 1);
+}
+
+#[test]
+fn a_canary_waits_60_s_for_a_silent_minority() {
+    // One of four canary pods is a minority, and two are none.
+    for (silent, published) in [(1, 2), (2, 1)] {
+        let mut simulation = running_pods(4, 8);
+        simulation.spec.rollout.as_mut().unwrap().steps = vec![Step {
+            pods: Some(IntOrPercent::Percent(50)),
+            ..Step::default()
+        }];
+        simulation.desired = Some(1);
+        run_until_idle(&mut simulation);
+        let asked = selected(&simulation);
+        assert_eq!(asked.len(), 4);
+        report_all(&mut simulation, |n| asked[silent..].contains(&n));
+        for (seconds, expected) in [(0, 1), (59, 1), (1, published)] {
+            advance(&mut simulation, seconds);
+            run_until_idle(&mut simulation);
+            assert_eq!(revision(&simulation), expected, "{silent} silent pods");
+        }
+    }
+}
+
+#[test]
+fn a_canary_lists_at_most_10_000_pods() {
+    let mut simulation = running_pods(6, 10_001);
+    simulation.watch();
+    let rollout = Rollout {
+        steps: vec![Step {
+            zones: vec!["z0".into(), "z1".into(), "z2".into()],
+            ..Step::default()
+        }],
+        ..rules(6).unwrap()
+    };
+    let active = quorate_crds::ActiveRollout {
+        proposal: quorate_crds::ContentRef {
+            uid: "c".into(),
+            revision: 2,
+            hash: "h".into(),
+        },
+        mode: RolloutMode::CanaryPods {
+            step: 0,
+            pods: BTreeSet::new(),
+        },
+        plan: String::new(),
+        since: simulation.now,
+        inputs: None,
+        paused: false,
+    };
+    let inputs = RolloutInputs {
+        relisted: true,
+        ..simulation.inputs()
+    };
+    assert_eq!(inputs.following().count(), 10_001);
+    let (outcome, _) = quorate_operator::decide::rollout::evaluate(&rollout, &active, &inputs);
+    let RolloutOutcome::Update(next) = outcome else {
+        panic!("no pods are chosen: {outcome:?}")
+    };
+    let chosen = inputs
+        .following()
+        .filter(|(pod, replica)| next.selects(&pod.uid, replica.created_at));
+    assert_eq!(chosen.count(), 10_000);
 }
 
 #[test]

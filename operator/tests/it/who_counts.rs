@@ -65,3 +65,23 @@ async fn a_changed_selector_counts_at_once() {
     .await;
     assert_eq!(shop.status("web")["pods"]["desired"], 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_selected_pods_can_reject_a_canary() {
+    for (app, is_selected) in [("web", true), ("other", false)] {
+        let shop = Shop::new();
+        shop.pod("b", app);
+        shop.change("web", |spec| {
+            spec["rollout"] = json!({"strategy": "Canary", "steps": [{"pods": 1}]});
+        })
+        .await;
+        let _operator = shop.operator().await;
+        shop.report("a", 1, "Applied").await;
+        shop.report("b", 1, "Applied").await;
+        shop.set(2).await;
+        shop.report("b", 1, "Rejected").await;
+        let state = shop.head().rollout_state;
+        assert_eq!(state.rolled_back.is_some(), is_selected, "{app}");
+        assert_eq!(state.rollout.is_none(), is_selected, "{app}");
+    }
+}
