@@ -169,6 +169,47 @@ fn only_the_operator_may_access_secrets() {
 }
 
 #[test]
+fn coordination_roles_have_exactly_their_rights() {
+    let expected = [
+        "quorate-locks leases: get list watch create update",
+        "quorate-counters distributedcounters: get list watch",
+        "quorate-counters distributedcounters/status: get update",
+        "quorate-counters counterkeybuckets: get create update",
+        "quorate-queues distributedqueues: get list watch",
+        "quorate-queues distributedqueues/status: get update",
+        "quorate-queues queueitems: get list watch create",
+        "quorate-queues queueitems/status: get update",
+        "quorate-registers acceptors: get list watch create update",
+        "quorate-coordination-admin distributedcounters distributedqueues: \
+         get list watch create update patch delete deletecollection",
+    ];
+    let words = |list: &Value| {
+        let list: Vec<String> = serde_json::from_value(list.clone()).unwrap();
+        list.join(" ")
+    };
+    let template = ["--show-only", "templates/users-coordination.yaml"];
+    let without = rendered(&["--set", "coordination.enabled=false"]);
+    for is_aggregated in [false, true] {
+        let value = format!("coordination.aggregateToEdit={is_aggregated}");
+        let mut rights = Vec::new();
+        for role in rendered(&[template, ["--set", value.as_str()]].concat()) {
+            let name = role["metadata"]["name"].as_str().unwrap();
+            let labels = role["metadata"]["labels"].to_string();
+            assert_eq!(labels.contains("aggregate-to"), is_aggregated, "{name}");
+            assert!(without.iter().all(|one| one["metadata"]["name"] != name));
+            for rule in role["rules"].as_array().unwrap() {
+                let (resources, verbs) = (words(&rule["resources"]), words(&rule["verbs"]));
+                rights.push(format!("{name} {resources}: {verbs}"));
+            }
+        }
+        assert_eq!(
+            rights.iter().map(String::as_str).collect::<BTreeSet<_>>(),
+            BTreeSet::from(expected)
+        );
+    }
+}
+
+#[test]
 fn namespaced_installs_need_no_cluster_permissions() {
     let guide = fs::read_to_string(root().join("docs/install.md")).unwrap();
     let (_, command) = guide.split_once("helm install … ").unwrap();
