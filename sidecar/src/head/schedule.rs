@@ -101,7 +101,8 @@ mod tests {
     #[test]
     fn sidecars_return_spread_after_a_restart() {
         // The report window of 5,000 pods on one config, and of as many on small configs.
-        for (report_window, most) in [(22, 200), (0, 500)] {
+        // Where first and second attempts overlap, up to twice the even share arrives.
+        for (report_window, most) in [(22, 200), (0, 600)] {
             for outage in [0, 1, 4, 10, 60].map(Duration::from_secs) {
                 let peak = peak(|mut pod| {
                     pod.spread_like_reports(Duration::from_secs(report_window));
