@@ -196,7 +196,9 @@ fn coordination_roles_have_exactly_their_rights() {
             let name = role["metadata"]["name"].as_str().unwrap();
             let labels = role["metadata"]["labels"].to_string();
             assert_eq!(labels.contains("aggregate-to"), is_aggregated, "{name}");
-            assert!(without.iter().all(|one| one["metadata"]["name"] != name));
+            // A policy has the name of a role.
+            let mut roles = without.iter().filter(|one| one["kind"] == "ClusterRole");
+            assert!(roles.all(|one| one["metadata"]["name"] != name), "{name}");
             for rule in role["rules"].as_array().unwrap() {
                 let (resources, verbs) = (words(&rule["resources"]), words(&rule["verbs"]));
                 rights.push(format!("{name} {resources}: {verbs}"));
