@@ -33,10 +33,10 @@ impl Session {
     #[must_use]
     pub fn stamped<S: Stamped, O>(&self, state: &S, step: Step<S, O>) -> Step<S, O> {
         let before = state.stamps();
-        self.lamport.observe(before.lamport);
-        let wall = self.clock.wall();
         match step {
             Step::Write(mut next, outcome) => {
+                self.lamport.observe(before.lamport);
+                let wall = self.clock.wall();
                 next.stamp(Stamps {
                     lamport: self.lamport.tick_above(before.lamport),
                     hlc: self.hlc.above(before.hlc, wall),
@@ -44,8 +44,7 @@ impl Session {
                 Step::Write(next, outcome)
             }
             Step::Answer(answer) => {
-                // A stamp too far ahead is ignored.
-                let _ = self.hlc.observe(before.hlc, wall);
+                self.adopt(before);
                 Step::Answer(answer)
             }
         }

@@ -163,17 +163,17 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             end = match self.session().await {
                 Ok(end) => end,
                 // The attempts of one outage fail with various words. The first one is logged.
-                Err(error) if error.is_outage() && end == SessionEnd::Outage => {
-                    self.shared.metrics.error(error.category());
+                Err(error) if error.is_outage() => {
+                    if end == SessionEnd::Outage {
+                        self.shared.metrics.error(error.category());
+                    } else {
+                        self.handle_error(&error);
+                    }
                     SessionEnd::Outage
                 }
                 Err(error) => {
                     self.handle_error(&error);
-                    if error.is_outage() {
-                        SessionEnd::Outage
-                    } else {
-                        SessionEnd::Other
-                    }
+                    SessionEnd::Other
                 }
             };
             if self.is_done() {

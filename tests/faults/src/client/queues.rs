@@ -53,7 +53,7 @@ impl Worker<'_> {
         let now: Shared = Arc::new(|| Boottime.now());
         let habits = Habits {
             visibility: self.options.ttl / 2,
-            // Two consumers cannot keep up, so the third gets messages too.
+            // Two consumers are often both busy, so the third gets messages too.
             work: self.options.ttl / 3,
             abandons: 5,
             releases: 8,

@@ -70,7 +70,7 @@ pub fn run(world: &mut World) {
     ]]);
 }
 
-/// Expects that a change waits for a majority with a condition that says so, and then wins.
+/// Expects that a change waits for a majority with the reason `QuorumLost`, and then wins.
 fn edit_without_majority(world: &mut World) {
     let hash = |world: &World| {
         annotation(&world.get("Secret", "web.quorate"), names::HASH).map(str::to_owned)
