@@ -43,6 +43,8 @@ pub(super) enum MemberStatus {
 pub(super) struct MemberSnapshot {
     pub status: MemberStatus,
     pub token: u64,
+    /// The highest token that this client has seen here.
+    pub seen: u64,
     pub longest: Duration,
 }
 
@@ -113,6 +115,7 @@ impl<R: Register<State = MemberState>> CachedMember<R> {
         MemberSnapshot {
             status,
             token: state.token,
+            seen: self.highest,
             longest: state.longest,
         }
     }

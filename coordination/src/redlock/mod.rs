@@ -90,13 +90,15 @@ pub enum RedLockError {
     },
     /// The lock was not created, or has lost its data on so many members that no majority is left.
     #[error(
-        "lock {lock}: its Lease is missing or older than before on {absent}, so its last token is unknown: create a new lock by RedLock::create, and continue a used one by RedLock::recover"
+        "lock {lock}: its Lease is missing or older than before on {absent}, so its last token is unknown: create a new lock by RedLock::create, and continue a used one by RedLock::recover, with a token of at least {seen}"
     )]
     Missing {
         /// Namespace and name.
         lock: String,
         /// The members without a valid Lease.
         absent: String,
+        /// The highest token that this client has seen. It ignores members with a lower one.
+        seen: u64,
     },
     /// No token is above this one.
     #[error("lock {lock} cannot continue above token {token}: a token has at most 18 digits")]

@@ -84,8 +84,9 @@ impl<R: Register<State = MemberState>> RedLock<R> {
     }
 
     /// Continues a lock after [`RedLockError::Missing`]. Later tokens are above `token`, which must
-    /// be the highest one that the protected resources have seen. Waits for this client's TTL
-    /// first, which must be the longest of all clients, since a holder may still be at work.
+    /// be the highest one that the protected resources have seen or that such an error names. Waits
+    /// for this client's TTL first, which must be the longest of all clients, since a holder may
+    /// still be at work.
     ///
     /// # Errors
     /// [`RedLockError::NoMajority`] unless all members are reachable, and [`RedLockError::Token`].
@@ -100,7 +101,7 @@ impl<R: Register<State = MemberState>> RedLock<R> {
             let mut survey = inner.survey().await;
             inner.require_all(&survey.silent)?;
             // Running clients ignore a member below the last token that they saw. No resource may
-            // have seen that one, but it is below the floor by now.
+            // have seen that one, but it is below the floor by now, unless a clock was ahead.
             let floor = token_floor(inner.session.clock.wall());
             survey.token = survey.token.max(token).max(floor);
             let wait = observer_ttl(survey.longest);
@@ -131,9 +132,11 @@ impl<R: Register<State = MemberState>> Inner<R> {
             .map(|(member, _)| member.name.clone())
             .collect();
         if self.members.len() - absent.len() < self.majority() {
+            let seen = survey.snapshots.iter().map(|(_, snapshot)| snapshot.seen);
             return Err(RedLockError::Missing {
                 lock: self.name.clone(),
                 absent: absent.join(", "),
+                seen: seen.max().unwrap_or_default(),
             });
         }
         if survey.snapshots.len() - absent.len() >= self.majority() {

@@ -124,3 +124,23 @@ async fn running_clients_continue_after_a_recovery() {
         assert!(next_token(&running).await > last.max(seen_by_resources));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_error_names_the_token_of_a_fast_clock() {
+    let clusters = clusters(3);
+    let running = client(&clusters, "running", Arc::default());
+    running.create().await.unwrap();
+    sleep(Duration::from_secs(3600)).await;
+    next_token(&running).await;
+    for cluster in &clusters {
+        cluster.restore(&MemberState::default()).await;
+    }
+    // No resource has seen the token, and this clock is an hour behind it.
+    let person = client(&clusters, "person", Arc::default());
+    person.recover(0).await.unwrap();
+    let Err(RedLockError::Missing { seen, .. }) = running.acquire(Some(TTL)).await else {
+        panic!("a lower token must look like a restored member");
+    };
+    person.recover(seen).await.unwrap();
+    assert!(next_token(&running).await > seen);
+}
