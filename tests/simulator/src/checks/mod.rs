@@ -23,7 +23,7 @@ pub const PASSWORD: &str = "hunter2";
 pub const ALWAYS: &[Check<Trace>] = &[("no-resurrection", no_resurrection)];
 
 /// An update never brings a deleted object back.
-fn no_resurrection(trace: &Trace) -> Result<(), String> {
+pub fn no_resurrection(trace: &Trace) -> Result<(), String> {
     for write in trace.writes.iter().filter(|write| write.before.is_null()) {
         require!(
             write.method == "POST",

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use quorate_crds::{head::Head, names};
-use quorate_testing::{history::meta, require};
+use quorate_testing::{
+    history::{annotation, meta},
+    require,
+};
 use serde_json::{Value, json};
 
 use crate::{
@@ -101,8 +104,9 @@ pub fn is_reconciled(world: &World) -> Result<(), String> {
     }
     let head = head(world)?;
     let (state, published) = (&head.rollout_state, values(head));
-    // Rejected content without a way back keeps baking, so that it never counts as good.
-    let may_bake = published["quality"] != "good" && head.last_good.is_none();
+    // Failed content without a way back keeps baking, so that it never counts as good.
+    let is_aborted = annotation(&config, names::ABORT) == Some(&head.revision.to_string());
+    let may_bake = (is_aborted || published["quality"] != "good") && head.last_good.is_none();
     require!(
         state.rollout.is_none() && (state.baking_since.is_none() || may_bake),
         "a rollout goes on: {status}"

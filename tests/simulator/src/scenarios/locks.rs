@@ -3,6 +3,7 @@
 pub mod client_go;
 mod crowds;
 mod reclaim;
+mod worst_moments;
 
 use std::{
     future::{pending, ready},
@@ -113,6 +114,14 @@ pub fn run(world: &mut World) {
         0..8 => waiters(world),
         8 | 9 => crowds::many_waiters(world),
         10 | 11 => crowds::many_holders(world),
+        12..16 => {
+            let result = worst_moments::step_clocks(world);
+            world.trace.expect("clock-steps", result);
+        }
+        16 | 17 => {
+            let result = worst_moments::delete_known_lease(world);
+            world.trace.expect("no-resurrection", result);
+        }
         _ => {}
     }
 }

@@ -5,7 +5,7 @@ mod losses;
 use std::{sync::Arc, time::Duration};
 
 use quorate_coordination::{
-    Counter, CounterState, Lock, LockState, Mode, RedLock, Register,
+    Counter, CounterState, Lock, LockState, Mode, RedLock, RedLockError, Register,
     clusters::CALL_TIMEOUT,
     quorum::{self, KubeQuorum, QuorumClient},
     redlock::MemberState,
@@ -164,9 +164,11 @@ async fn hold_red_lock(link: Link) {
     loop {
         sleep(dice::up_to(4.0)).await;
         let asked = now();
-        let Ok(held) = Box::pin(lock.acquire(Some(TTL * 2))).await else {
-            continue;
-        };
+        let result = Box::pin(lock.acquire(Some(TTL * 2))).await;
+        if let Err(RedLockError::Missing { seen, .. }) = result {
+            link.tell(move |world| world.trace.named_token = world.trace.named_token.max(seen));
+        }
+        let Ok(held) = result else { continue };
         let claim = || held.claim().to_owned();
         let until = || now() + held.valid_for().div_f64(link.process.clock().rate);
         link.note(Event::Granted(Grant {

@@ -46,7 +46,10 @@ pub fn regain_leases(world: &mut World) {
     world.run_for(TTL * 2);
     let result = has_failed_closed(&world.trace, lost);
     world.trace.expect("redlock-fails-closed", result);
-    let highest = highest_token(&world.trace, now());
+    let mut highest = highest_token(&world.trace, now());
+    if world.trace.has_wrong_clocks {
+        highest = highest.max(world.trace.named_token);
+    }
     world.spawn(user("person"), async move |link| {
         Box::pin(red_lock(&link).recover(highest)).await.unwrap();
     });
