@@ -65,6 +65,8 @@ pub struct Lagged;
 struct Ring {
     next: u64,
     kept: VecDeque<Event>,
+    /// Until somebody has a position, nobody can ask for events. Most pods never do.
+    is_read: bool,
     configs: BTreeMap<String, ConfigChanged>,
 }
 
@@ -82,6 +84,7 @@ impl Default for Events {
         let ring = Ring {
             next: 0,
             kept: VecDeque::new(),
+            is_read: false,
             configs: BTreeMap::new(),
         };
         Self {
@@ -109,7 +112,9 @@ impl Events {
         if ring.kept.len() == CAPACITY {
             ring.kept.pop_front();
         }
-        ring.kept.push_back(event);
+        if ring.is_read {
+            ring.kept.push_back(event);
+        }
         ring.next += 1;
         let next = ring.next;
         drop(ring);
@@ -119,7 +124,8 @@ impl Events {
     /// Returns the current state of every config, and the position of the events that follow.
     #[must_use]
     pub fn snapshot(&self) -> (Vec<Event>, u64) {
-        let ring = self.ring.lock();
+        let mut ring = self.ring.lock();
+        ring.is_read = true;
         (
             ring.configs.values().cloned().map(Event::Config).collect(),
             ring.next,
@@ -188,6 +194,17 @@ mod tests {
     }
 
     #[test]
+    fn no_event_is_kept_before_the_first_subscriber() {
+        let events = Events::default();
+        events.publish(config(1));
+        assert_eq!(events.since(0), Err(Lagged));
+        let (state, position) = events.snapshot();
+        assert_eq!(state, [config(1)]);
+        events.publish(config(2));
+        assert_eq!(events.since(position), Ok(vec![config(2)]));
+    }
+
+    #[test]
     fn subscribers_resume_or_learn_that_they_lagged() {
         let events = Events::default();
         let (first, position) = events.snapshot();
@@ -215,10 +232,14 @@ mod tests {
     #[test]
     fn republished_files_cause_no_event() {
         let events = Events::default();
+        let (_, position) = events.snapshot();
         for revision in [1, 1, 2, 2, 1] {
             events.publish(config(revision));
         }
-        assert_eq!(events.since(0), Ok(vec![config(1), config(2), config(1)]));
+        assert_eq!(
+            events.since(position),
+            Ok(vec![config(1), config(2), config(1)])
+        );
         assert_eq!(events.snapshot(), (vec![config(1)], 3));
     }
 
