@@ -196,8 +196,9 @@ impl<S: Store> Queue<S> {
         why: Option<&str>,
     ) -> Result<(), QueueError> {
         let max_attempts = self.spec().await?.max_attempts;
-        let (known, mut sent) = (self.cached_claim(id, receipt), false);
-        let released = self.update_claimed((id, receipt), known, |item| {
+        let mut sent = false;
+        // No cached state: a write on an old one would count as sent, and hide a stale receipt.
+        let released = self.update_claimed((id, receipt), None, |item| {
             let step = item.release(receipt, max_attempts, why);
             match step {
                 // This write was sent before, so either it has released the message or the message
