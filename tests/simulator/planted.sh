@@ -22,6 +22,11 @@ plant() { # PATCH…
   done
 }
 
+compile() { # PROGRAM: with the packages of `make simulate`, so that libraries have the same features
+  cargo build --quiet --target-dir "$root/target" --profile soak --bin "$1" \
+    -p quorate-operator -p quorate-sidecar -p quorate-faults -p quorate-simulator
+}
+
 build() {
   # The copy shares the built libraries. Under another version and name, nothing of it can be
   # mistaken for a build of the real sources.
@@ -31,20 +36,20 @@ build() {
   (cd "$stage" && find . -type f) | while read -r file; do
     cmp -s "$stage/$file" "$copy/$file" || install -D "$stage/$file" "$copy/$file"
   done
-  (cd "$copy" && cargo build --quiet --target-dir "$root/target" -p quorate-simulator)
+  (cd "$copy" && compile planted)
 }
 
 search() { # PATCH CONTROL: the program without the bug
   local name variable scenario found seed
   name=$(basename "$1" .patch) && variable=PLANT_${name//-/_}
   mapfile -t scenario < <(sed -n 's/^Scenario: /--scenario=/p' "$1")
-  found=$(env "${variable^^}=1" "$root/target/debug/planted" --fail-fast --seeds "${SEEDS:-500}" \
+  found=$(env "${variable^^}=1" "$root/target/soak/planted" --fail-fast --seeds "${SEEDS:-500}" \
     "${scenario[@]}" | sed -n 's/^seed \([0-9]*\) ([a-z]*) violates \([^:]*\):.*/\1 \2/p' || true)
   seed=${found%% *}
   if [ -z "$found" ]; then
     echo "| $name | NOT FOUND | |"
     missed=$((missed + 1))
-  elif ! "$root/target/debug/$2" --from "$seed" --seeds 1 >/dev/null; then
+  elif ! "$root/target/soak/$2" --from "$seed" --seeds 1 >/dev/null; then
     echo "| $name | seed $seed fails without it too | |"
     missed=$((missed + 1))
   else
@@ -59,7 +64,7 @@ if [ $# = 0 ]; then
   build
   for one in "${own[@]}"; do search "$one" planted; done
 else
-  (cd "$root" && cargo build --quiet -p quorate-simulator)
+  (cd "$root" && compile simulator)
 fi
 for one; do
   plant "$one"

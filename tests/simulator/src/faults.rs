@@ -7,6 +7,8 @@ use quorate_sim_kernel::{Clock, now};
 
 use crate::{dice, link::Link, world::World};
 
+/// The slowest, the right and the fastest rate of a clock. The documentation allows 5 %.
+pub const CLOCK_RATES: [f64; 3] = [0.952, 1.0, 1.048];
 const WALL_OFFSETS: &[i64] = &[-7200, -20, -2, 0, 2, 20, 7200];
 
 /// Probabilities for each request, write, watch event or system call.
@@ -52,13 +54,13 @@ impl FaultProfile {
         }
     }
 
-    /// Returns the clock of a new process. Its rate is within the documented 5 %.
+    /// Returns the clock of a new process.
     pub fn clock(&self) -> Clock {
         if !self.has_wrong_clocks {
             return Clock::EXACT;
         }
         Clock {
-            rate: dice::pick(&[0.952, 1.0, 1.048]),
+            rate: dice::pick(&CLOCK_RATES),
             wall_offset: dice::pick(WALL_OFFSETS),
         }
     }
@@ -139,6 +141,15 @@ impl World {
 
     /// Ends all faults but wrong clocks, and waits for the requests that are on their way.
     pub fn heal(&mut self) {
+        self.end_faults();
+        for link in self.running("") {
+            link.process.stop_until(Duration::ZERO);
+        }
+        self.run_for(self.network.drained_at.saturating_sub(now()) + Duration::from_secs(1));
+    }
+
+    /// Ends the faults of the network and of the API servers.
+    pub fn end_faults(&mut self) {
         self.trace.log(format_args!("the faults end"));
         self.faults = FaultProfile {
             latency: 0.002,
@@ -146,13 +157,10 @@ impl World {
             ..FaultProfile::default()
         };
         self.network.partitions.clear();
+        self.traps.clear();
         for cluster in &mut self.clusters {
             cluster.servers = Default::default();
         }
-        for link in self.running("") {
-            link.process.stop_until(Duration::ZERO);
-        }
-        self.run_for(self.network.drained_at.saturating_sub(now()) + Duration::from_secs(1));
     }
 
     /// Returns whether no old request can arrive any more. Kubernetes has no precondition that

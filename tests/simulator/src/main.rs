@@ -15,6 +15,7 @@ mod probes;
 mod programs;
 mod scenarios;
 mod trace;
+mod traps;
 mod world;
 
 use std::{

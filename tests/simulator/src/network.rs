@@ -62,8 +62,11 @@ impl World {
         strikes
     }
 
-    pub fn send(&mut self, mut call: Call) {
+    pub fn send(&mut self, call: Call) {
         self.trace.count("requests");
+        let Some(mut call) = self.pass_traps(call) else {
+            return;
+        };
         let mut delay = self.latency(&call.from, call.cluster);
         if self.strikes("fault: request lost", self.faults.lost_request, &call.from) {
             return self.fail(&mut call);
@@ -74,11 +77,15 @@ impl World {
                 self.fail(&mut call);
             }
         }
+        self.serve_after(delay, call);
+    }
+
+    pub fn serve_after(&mut self, delay: Duration, call: Call) {
         self.network.drained_at = self.network.drained_at.max(now() + delay);
         self.after(delay, |world| world.serve(call));
     }
 
-    fn serve(&mut self, mut call: Call) {
+    pub fn serve(&mut self, mut call: Call) {
         let (cluster, from) = (call.cluster, call.from.clone());
         let is_up = |server: &usize| self.clusters[cluster].servers[*server].down_until <= now();
         let Some(server) = dice::any((0..2).filter(is_up)) else {
@@ -132,18 +139,22 @@ impl World {
     /// Answers in a way that says nothing about the effect of the request.
     fn fail(&mut self, call: &mut Call) {
         if dice::chance(0.5) {
-            let (code, wait) = dice::pick(&[(429, 1), (500, 0), (503, 0), (504, 0)]);
-            let status = serde_json::json!({
-                "status": "Failure", "code": code, "message": "a simulated fault",
-                "details": {"retryAfterSeconds": wait},
-            });
-            return self.answer(call, code, status.to_string());
+            let failure = dice::pick(&[(429, 1), (500, 0), (503, 0), (504, 0)]);
+            return self.answer_failure(call, failure);
         }
         let (reply, process) = (call.reply.take(), call.from.process.clone());
         self.after(dice::skewed(20.0), move |_| {
             drop(reply);
             process.wake();
         });
+    }
+
+    pub fn answer_failure(&mut self, call: &mut Call, (code, retry_after): (u16, u16)) {
+        let status = serde_json::json!({
+            "status": "Failure", "code": code, "message": "a simulated fault",
+            "details": {"retryAfterSeconds": retry_after},
+        });
+        self.answer(call, code, status.to_string());
     }
 
     fn answer(&mut self, call: &mut Call, code: u16, text: String) {

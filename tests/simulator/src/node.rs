@@ -39,6 +39,9 @@ static OPTIONS: LazyLock<Options> = LazyLock::new(|| {
     ])
 });
 
+/// The annotation of a pod whose application is not ready, whatever its files are.
+pub const BROKEN: &str = "broken";
+
 /// How long after its start a sidecar's disk and check may fail.
 const TROUBLED: Duration = Duration::from_secs(40);
 
@@ -127,7 +130,7 @@ impl World {
                 if !sidecars.contains_key(name) && dice::chance(0.6) {
                     sidecars.insert(name.to_owned(), world.start_sidecar(pod));
                 }
-                if !is_ready(pod) || is_fragile(name) {
+                if !is_ready(pod) || is_fragile(name) || annotation(pod, BROKEN).is_some() {
                     world.update_readiness(pod, &mut is_mixed);
                 }
             }
@@ -153,7 +156,7 @@ impl World {
         let is_mixed = is_mixed
             .entry(hash.clone())
             .or_insert_with(|| self.trace.values(hash)["quality"] == "mixed");
-        let works = !(*is_mixed && is_fragile(name));
+        let works = !(*is_mixed && is_fragile(name)) && annotation(pod, BROKEN).is_none();
         if works != is_ready(pod) {
             let status = if works { "True" } else { "False" };
             let conditions = json!([{"type": "Ready", "status": status}]);

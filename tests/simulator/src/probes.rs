@@ -1,6 +1,7 @@
 //! Asks a sidecar each second whether it is ready and fresh, and watches its reads of the head.
 
 use std::{
+    path::Path,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -68,6 +69,14 @@ pub async fn run(link: Link, shared: Arc<Shared>, reads: Reads) {
         sleep(Duration::from_secs(1)).await;
         let is_ready = shared.health.unready().is_empty();
         was_ready |= is_ready;
+        // An application opens its files by their links, and not in `..data`.
+        let mut files = ["app.json", "app.env"]
+            .map(|file| format!("{link:?}/web/{file}"))
+            .into_iter();
+        if let Some(missing) = files.find(|file| is_ready && !Path::new(file).exists()) {
+            let wrong = Err(format!("ready without {missing} at {:?}", now()));
+            link.tell(|world| world.trace.expect("ready-with-files", wrong));
+        }
         let Some(sent) = reads.last().filter(|_| was_ready) else {
             continue;
         };

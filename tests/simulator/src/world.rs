@@ -8,7 +8,7 @@ use std::{
 };
 
 use quorate_sim_api_server::User;
-use quorate_sim_kernel::{Kernel, Process, now};
+use quorate_sim_kernel::{Clock, Kernel, Process, now};
 
 use crate::{
     cluster::Cluster,
@@ -17,6 +17,7 @@ use crate::{
     link::{Link, Message},
     network::Network,
     trace::Trace,
+    traps::Trap,
 };
 
 /// The interval of kubelets and controllers.
@@ -32,6 +33,7 @@ pub struct World {
     pub clusters: [Cluster; 3],
     pub network: Network,
     pub faults: FaultProfile,
+    pub traps: Vec<Trap>,
     pub trace: Trace,
     processes: Vec<Link>,
     kernel: Kernel,
@@ -51,6 +53,7 @@ impl World {
             clusters: std::array::from_fn(|_| Cluster::new()),
             network: Network::default(),
             faults,
+            traps: Vec::new(),
             trace,
             processes: Vec::new(),
             kernel,
@@ -73,9 +76,18 @@ impl World {
     }
 
     pub fn spawn(&mut self, user: User, program: impl AsyncFnOnce(Link) + 'static) -> Link {
+        self.spawn_with(user, self.faults.clock(), program)
+    }
+
+    pub fn spawn_with(
+        &mut self,
+        user: User,
+        clock: Clock,
+        program: impl AsyncFnOnce(Link) + 'static,
+    ) -> Link {
         let link = Link {
             user: Arc::new(user),
-            process: Process::new(self.faults.clock()),
+            process: Process::new(clock),
             outbox: self.messages.0.clone(),
         };
         self.trace
@@ -84,6 +96,22 @@ impl World {
             .spawn(&link.process, Box::pin(program(link.clone())));
         self.processes.push(link.clone());
         link
+    }
+
+    /// Runs a program as a person, and expects that it ends without an error.
+    pub fn perform(
+        &mut self,
+        check: &'static str,
+        program: impl AsyncFnOnce(Link) -> Result<(), String> + 'static,
+    ) {
+        let person = self.spawn(user("person"), async move |link| {
+            let result = Box::pin(program(link.clone())).await;
+            link.tell(move |world| world.trace.expect(check, result));
+        });
+        self.settle(check, Duration::ZERO, |_| {
+            let has_ended = !person.process.is_alive();
+            has_ended.then_some(()).ok_or("a call hangs".to_owned())
+        });
     }
 
     /// Runs a program, and starts it again some time after each end.

@@ -1,5 +1,8 @@
 //! What restarts and outputs must never do.
 
+use std::time::Duration;
+
+use quorate_crds::head::Head;
 use quorate_testing::{history::Check, require};
 use serde_json::Value;
 
@@ -8,12 +11,14 @@ use crate::{node, trace::Trace};
 pub const CHECKS: &[Check<Trace>] = &[
     ("restart-needs-change", restart_needs_change),
     ("undo-stays", undo_stays),
+    ("outputs-first", outputs_first),
     ("foreign-objects-stay", foreign_objects_stay),
 ];
 
 /// A change of the pin by the operator.
 #[derive(Debug)]
 struct Restart {
+    at: Duration,
     to: i64,
     /// The pin of the restart before.
     last: Option<i64>,
@@ -31,6 +36,7 @@ fn restarts(trace: &Trace) -> Vec<Restart> {
         if write.is_by_operator() {
             let (to, last) = (pin(&write.after).unwrap(), all.last().map(|last| last.to));
             all.push(Restart {
+                at: write.at,
                 to,
                 last,
                 was_undone,
@@ -64,6 +70,25 @@ fn restart_needs_change(trace: &Trace) -> Result<(), String> {
 fn undo_stays(trace: &Trace) -> Result<(), String> {
     for restart in restarts(trace).iter().filter(|restart| restart.was_undone) {
         require!(follows_change(trace, restart), "{restart:?}");
+    }
+    Ok(())
+}
+
+/// New content restarts a workload only after the output has had it.
+fn outputs_first(trace: &Trace) -> Result<(), String> {
+    if trace.configs().next().unwrap().after["spec"]["outputs"].is_null() {
+        return Ok(());
+    }
+    for restart in restarts(trace) {
+        let is_new = |head: &Head| head.revision == restart.to && head.restored.is_none();
+        let mut heads = trace.named("Secret", "web.quorate");
+        if let Some(head) = heads.find(|write| write.content.as_ref().is_some_and(is_new)) {
+            let was_written = trace.named("Secret", "output").any(|write| {
+                write.at <= restart.at
+                    && write.after["data"]["app.json"] == head.after["data"]["app.json"]
+            });
+            require!(was_written, "{restart:?}");
+        }
     }
     Ok(())
 }

@@ -15,6 +15,7 @@ use super::registers::MEMBERS;
 use crate::{
     dice, programs,
     trace::{Trace, Write},
+    traps::{Strike, Trap},
     world::World,
 };
 
@@ -60,6 +61,10 @@ pub fn run(world: &mut World) {
     converge(world);
     if dice::chance(0.2) {
         edit_without_majority(world);
+    } else if dice::chance(0.5) {
+        edit_while_acceptors_fail(world);
+    } else {
+        edit_in_all_at_once(world);
     }
     world.trace.check(&[&[
         ("one-log", one_log),
@@ -97,6 +102,24 @@ fn edit_without_majority(world: &mut World) {
         let lost = "the last change was not published".to_owned();
         world.trace.expect("quorum-lost", Err(lost));
     }
+}
+
+/// A proposal reaches no acceptor or only one, in its first phase or in its second.
+fn edit_while_acceptors_fail(world: &mut World) {
+    for (number, spared) in (4..).zip([dice::below(2), 3 + dice::below(2)]) {
+        let trap = Trap::write("operator", "/acceptors/config.web", Strike::Lost);
+        world.traps.push(trap.all_after(spared));
+        edit(world, dice::below(3), number);
+        world.run_for(Duration::from_secs(8));
+        converge(world);
+    }
+}
+
+fn edit_in_all_at_once(world: &mut World) {
+    for cluster in 0..3 {
+        edit(world, cluster, 4 + cluster);
+    }
+    converge(world);
 }
 
 fn converge(world: &mut World) {

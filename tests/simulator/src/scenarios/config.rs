@@ -158,24 +158,24 @@ pub fn is_reconciled(world: &World) -> Result<(), String> {
     Ok(())
 }
 
-/// Expects that each pod reports the revision that it runs, if only after it has read its report
-/// again.
+/// Checks that each pod reports the revision that it runs.
+pub fn are_reports_true(world: &World) -> Result<(), String> {
+    for pod in world.list("Pod").iter().filter(|pod| node::is_live(pod)) {
+        let running = world.trace.files_of(meta(pod, "name")).map(|set| set.0);
+        let replica = world.get("ConfigReplica", &format!("web.{}", meta(pod, "uid")));
+        let report = &replica["spec"];
+        let is_true = report["runningRevision"].as_i64() == running && report["state"] != "Stale";
+        require!(is_true, "a pod has {running:?}, and reports {report}");
+    }
+    Ok(())
+}
+
+/// Expects true reports, if only after each pod has read its report again.
 pub fn await_reports(world: &mut World) {
-    let are_true = |world: &World| {
-        for pod in world.list("Pod").iter().filter(|pod| node::is_live(pod)) {
-            let running = world.trace.files_of(meta(pod, "name")).map(|set| set.0);
-            let replica = world.get("ConfigReplica", &format!("web.{}", meta(pod, "uid")));
-            let report = &replica["spec"];
-            let is_true =
-                report["runningRevision"].as_i64() == running && report["state"] != "Stale";
-            require!(is_true, "a pod has {running:?}, and reports {report}");
-        }
-        Ok(())
-    };
     for _ in 0..40 {
-        if are_true(world).is_err() {
+        if are_reports_true(world).is_err() {
             world.run_for(Duration::from_secs(10));
         }
     }
-    world.trace.expect("true-reports", are_true(world));
+    world.trace.expect("true-reports", are_reports_true(world));
 }

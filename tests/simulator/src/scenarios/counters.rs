@@ -2,6 +2,7 @@
 
 mod bounded;
 mod ids;
+mod keys;
 
 use std::{cell::RefCell, rc::Rc, time::Duration};
 
@@ -18,8 +19,13 @@ use quorate_testing::{
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::stamps;
-use crate::{dice, link::Link, world::World};
+use super::{locks::stop_all, stamps};
+use crate::{
+    dice,
+    link::Link,
+    traps::{Strike, Trap},
+    world::World,
+};
 
 pub const LIMIT: Duration = Duration::from_secs(10);
 
@@ -33,7 +39,12 @@ pub fn run(world: &mut World) {
         _ => {
             let callers = start(world, 0.4, async |link| Some(open(link)));
             disturb(world);
+            cut_off_after_writes(world);
             finish(world, &callers);
+            if dice::chance(0.5) {
+                stop_all(world);
+                keys::repeat_after_a_failed_move(world);
+            }
         }
     }
 }
@@ -46,6 +57,17 @@ fn disturb(world: &mut World) {
     for _ in 0..5 {
         world.run_for(dice::skewed(12.0));
         world.disturb(1);
+    }
+}
+
+/// Lets writes land, and then nothing pass for longer than the time limit of their calls.
+fn cut_off_after_writes(world: &mut World) {
+    for _ in 0..2 {
+        let strike = Strike::CutOff(LIMIT * 2 + dice::up_to(5.0));
+        world
+            .traps
+            .push(Trap::write("client", "/distributedcounters", strike));
+        world.run_for(LIMIT * 3);
     }
 }
 

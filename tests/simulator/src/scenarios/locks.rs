@@ -2,6 +2,7 @@
 
 pub mod client_go;
 mod crowds;
+pub mod cut_off;
 mod reclaim;
 mod worst_moments;
 
@@ -102,6 +103,9 @@ pub fn run(world: &mut World) {
     is_granted_again(world);
     if dice::chance(0.2) {
         reclaim::run(world);
+    } else if dice::chance(0.1) {
+        let result = worst_moments::hide_renewals(world);
+        world.trace.expect("live-holders-stay", result);
     }
     world.trace.check(&[&[
         ("client-go", client_go::is_respected),
@@ -114,16 +118,10 @@ pub fn run(world: &mut World) {
         0..8 => waiters(world),
         8 | 9 => crowds::many_waiters(world),
         10 | 11 => crowds::many_holders(world),
-        12..16 => {
-            let result = worst_moments::step_clocks(world);
-            world.trace.expect("clock-steps", result);
-        }
-        16 | 17 => {
-            let result = worst_moments::delete_known_lease(world);
-            world.trace.expect("no-resurrection", result);
-        }
         _ => {}
     }
+    stop_all(world);
+    worst_moments::run(world);
 }
 
 /// Stops all processes for good, before a part that needs only its own.

@@ -1,6 +1,7 @@
 //! Producers, consumers that fail and die, and the operator that looks after their queue.
 
 mod model;
+mod receipts;
 
 use std::{
     cell::{Cell, RefCell},
@@ -89,6 +90,8 @@ pub fn run(world: &mut World) {
         stop_all(world);
         model::run(world);
     }
+    stop_all(world);
+    receipts::run(world);
 }
 
 /// Of two sends that do not overlap, the later one has the higher sequence number. A single

@@ -1,6 +1,7 @@
 //! A counter, a lock or a RedLock over three clusters, which fail and lose their data.
 
 mod losses;
+mod minorities;
 
 use std::{sync::Arc, time::Duration};
 
@@ -47,8 +48,15 @@ pub fn run(world: &mut World) {
                 losses::lose_leases,
             );
             contend(world, hold_red_lock, losses::regain_leases);
+            locks::stop_all(world);
+            cut_off_a_red_holder(world);
         }
-        1 => contend(world, hold_lock, |_| {}),
+        1 => {
+            contend(world, hold_lock, |_| {});
+            locks::stop_all(world);
+            minorities::run(world);
+            world.trace.check(&[]);
+        }
         _ => {
             let callers = counters::start(world, 0.0, async |link| {
                 let register = open(link, new_counter()).await?;
@@ -93,6 +101,14 @@ async fn open<S: quorum::Value + Serialize + DeserializeOwned>(
     link: &Link,
     initial: S,
 ) -> Option<KubeQuorum<S>> {
+    open_named(link, "register", initial).await
+}
+
+async fn open_named<S: quorum::Value + Serialize + DeserializeOwned>(
+    link: &Link,
+    name: &str,
+    initial: S,
+) -> Option<KubeQuorum<S>> {
     let client = QuorumClient {
         clusters: &[0, 1, 2].map(|index| (MEMBERS[index].to_owned(), link.client(index))),
         namespace: NAMESPACE,
@@ -100,7 +116,7 @@ async fn open<S: quorum::Value + Serialize + DeserializeOwned>(
         session: &link.session(),
         limit: CALL_TIMEOUT,
     };
-    Box::pin(client.open("register", initial)).await.ok()
+    Box::pin(client.open(name, initial)).await.ok()
 }
 
 /// Lets an outage move from cluster to cluster, so that successive majorities share one member.
@@ -157,6 +173,14 @@ fn change_members(world: &mut World) {
 fn red_lock(link: &Link) -> RedLock<impl Register<State = MemberState> + use<>> {
     let members = [0, 1, 2].map(|index| (MEMBERS[index].to_owned(), link.namespace(index)));
     RedLock::on_leases(members.into(), "red", link.session(), TTL).unwrap()
+}
+
+fn cut_off_a_red_holder(world: &mut World) {
+    let result = locks::cut_off::exclude_each_other(world, async |link: &Link| {
+        let held = red_lock(link).acquire(None).await.unwrap();
+        move || held.valid_for()
+    });
+    world.trace.expect("cut-off-holders", result);
 }
 
 async fn hold_red_lock(link: Link) {

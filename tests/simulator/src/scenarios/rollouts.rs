@@ -1,10 +1,11 @@
 //! A config with any strategy, pods that come and go, and people who edit, command and damage.
 
-use std::{sync::Arc, time::Duration};
+mod worst_moments;
+
+use std::sync::Arc;
 
 use quorate_crds::names;
 use quorate_operator::Settings;
-use quorate_sim_kernel::now;
 use quorate_testing::history::{annotation, meta};
 use serde_json::{Value, json};
 
@@ -98,43 +99,10 @@ pub fn run(world: &mut World) {
     if !is_restored {
         if dice::chance(0.18) {
             calm::run(world);
-        } else if dice::chance(0.05) {
-            world
-                .trace
-                .note("hostile objects", "the reports are deleted");
-            for report in world.list("ConfigReplica") {
-                world.api("ConfigReplica").delete(meta(&report, "name"));
-            }
-            config::await_reports(world);
-        } else if dice::chance(0.2) {
-            read_slowly_and_cut_off(world);
-        } else if world.trace.rules().is("Immediate") && dice::chance(0.3) {
-            edit_while_reports_lag(world);
+        } else if dice::chance(0.6) {
+            worst_moments::run(world);
         }
         world.trace.check(&checks);
-    }
-}
-
-/// A read of the head takes seconds, and is the last one for longer than the shorter `maxAge`.
-fn read_slowly_and_cut_off(world: &mut World) {
-    world.trace.note("slow reads before a partition", "");
-    for seconds in [8, 25] {
-        let time = Duration::from_secs(seconds);
-        for pod in world.running("pod") {
-            let link = (pod.name().to_owned(), 0);
-            world.network.partitions.insert(link, now() + time);
-        }
-        world.run_for(time + Duration::from_millis(100));
-    }
-}
-
-/// All pods run a revision, but the operator's watch has not shown that when the next one comes.
-fn edit_while_reports_lag(world: &mut World) {
-    world.trace.note("edits while reports lag", "");
-    world.faults.lagging_kind = "ConfigReplica";
-    for _ in 0..2 {
-        config::edit(world, "good");
-        world.run_for(QUIET);
     }
 }
 

@@ -1,12 +1,18 @@
 //! A Deployment that restarts for its config, an output, and a person who undoes rollouts.
 
+use std::time::Duration;
+
 use quorate_crds::{WorkloadKind, names};
 use quorate_operator::Settings;
 use quorate_testing::{history::meta, require};
 use serde_json::{Value, json};
 
 use super::config::{self, QUIET};
-use crate::{checks, dice, node, world::World};
+use crate::{
+    checks, dice, node,
+    traps::{Strike, Trap},
+    world::World,
+};
 
 pub fn run(world: &mut World) {
     world.faults.lagging_kind = dice::pick(&["ReplicaSet", ""]);
@@ -83,9 +89,41 @@ pub fn run(world: &mut World) {
         world.api("Secret").delete("output");
     }
     world.settle("delivers", QUIET, |world| is_delivered(world, has_output));
+    if dice::chance(0.3) {
+        restart_at_the_worst_moment(world);
+        world.settle("delivers", Duration::ZERO, |world| {
+            is_delivered(world, has_output)
+        });
+    }
     world
         .trace
         .check(&[checks::heads::CHECKS, checks::workloads::CHECKS]);
+}
+
+/// Good content stays, although the watch does not show that its restart has ended in time, or the
+/// patch of the restart before lands late.
+fn restart_at_the_worst_moment(world: &mut World) {
+    if dice::chance(0.5) {
+        let strike = Strike::Overtaken(QUIET * 3 / 2);
+        world
+            .traps
+            .push(Trap::write("operator", "/deployments", strike));
+        config::edit(world, "good");
+        world.run_for(QUIET);
+    } else {
+        // Some watches may still be behind.
+        world.run_for(QUIET * 3);
+        world.faults.lagging_kind = "Deployment";
+    }
+    let edit = world.trace.writes.len();
+    config::edit(world, "good");
+    world.run_for(QUIET * 3);
+    world.heal();
+    let result = config::head(world).map(checks::values).and_then(|values| {
+        require!(values["spec"] == edit, "{values} is restored");
+        Ok(())
+    });
+    world.trace.expect("rollback-has-cause", result);
 }
 
 /// Acts as the controllers of Deployments and of their pods: an old pod stays until the new one is

@@ -4,17 +4,28 @@ use std::{future::pending, time::Duration};
 
 use quorate_coordination::Mode;
 use quorate_testing::require;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use super::{TTL, on_lease, state};
+use super::{TTL, cut_off, on_lease, state};
 use crate::{
     checks::no_resurrection,
     dice,
     link::Link,
+    traps::{Strike, Trap},
     world::{World, user},
 };
 
 const LOCK: &str = "exposed";
+
+pub fn run(world: &mut World) {
+    let (check, result) = match dice::below(6) {
+        0 => ("clock-steps", step_clocks(world)),
+        1 => ("no-resurrection", delete_known_lease(world)),
+        2 => ("waiters-leave", give_up_a_late_claim(world)),
+        _ => ("cut-off-holders", cut_off_a_holder(world)),
+    };
+    world.trace.expect(check, result);
+}
 
 fn claim(world: &mut World, name: &str) -> Link {
     let link = world.spawn(user(name), async |link| {
@@ -27,7 +38,7 @@ fn claim(world: &mut World, name: &str) -> Link {
 }
 
 /// A step forward takes the lock from nobody, and a step back keeps no dead holder.
-pub fn step_clocks(world: &mut World) -> Result<(), String> {
+fn step_clocks(world: &mut World) -> Result<(), String> {
     let (holder, waiter) = (claim(world, "holder"), claim(world, "waiter"));
     let before = state(world, LOCK);
     let next = &before.waiters.first().ok_or("nobody waits")?.id;
@@ -52,7 +63,7 @@ pub fn step_clocks(world: &mut World) -> Result<(), String> {
 }
 
 /// Deletes a free Lease under a client that remembers it, and that takes the lock again.
-pub fn delete_known_lease(world: &mut World) -> Result<(), String> {
+fn delete_known_lease(world: &mut World) -> Result<(), String> {
     world.spawn(user("holder"), async |link| {
         let lock = on_lease(&link, LOCK);
         for _ in 0..2 {
@@ -67,4 +78,44 @@ pub fn delete_known_lease(world: &mut World) -> Result<(), String> {
     world.run_for(TTL);
     require!(!world.get("Lease", LOCK).is_null(), "no new Lease");
     no_resurrection(&world.trace)
+}
+
+/// A claim arrives after its client has stopped waiting for it.
+fn give_up_a_late_claim(world: &mut World) -> Result<(), String> {
+    let late = Strike::Late(TTL / 12 + dice::up_to(1.0));
+    world.traps.push(Trap::write("impatient", "/leases", late));
+    world.spawn(user("impatient"), async |link| {
+        let lock = on_lease(&link, LOCK);
+        drop(timeout(TTL / 30, Box::pin(lock.acquire(Mode::Exclusive, None))).await);
+        pending::<()>().await;
+    });
+    world.run_for(TTL * 3 / 4);
+    let after = state(world, LOCK);
+    require!(after.is_free(), "{after:?}");
+    Ok(())
+}
+
+fn cut_off_a_holder(world: &mut World) -> Result<(), String> {
+    cut_off::exclude_each_other(world, async |link: &Link| {
+        let held = on_lease(link, LOCK)
+            .acquire(Mode::Exclusive, None)
+            .await
+            .unwrap();
+        move || held.valid_for()
+    })
+}
+
+/// The operator's watch shows no renewals for several TTLs.
+pub fn hide_renewals(world: &mut World) -> Result<(), String> {
+    const HIDDEN: &str = "hidden";
+    world.spawn(user("hidden"), async |link| {
+        let _held = Box::pin(on_lease(&link, HIDDEN).acquire(Mode::Exclusive, None)).await;
+        pending::<()>().await;
+    });
+    world.run_for(TTL);
+    world.faults.lagging_kind = "Lease";
+    world.run_for(TTL * 4);
+    world.faults.lagging_kind = "";
+    require!(!state(world, HIDDEN).is_free(), "a live holder was removed");
+    Ok(())
 }

@@ -10,11 +10,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::LIMIT;
-use crate::{
-    dice,
-    link::Link,
-    world::{World, user},
-};
+use crate::{dice, link::Link, world::World};
 
 const MAX_LENGTH: usize = 3;
 const MAX_ATTEMPTS: usize = 2;
@@ -45,13 +41,7 @@ pub fn run(world: &mut World) {
     let spec = json!({"maxLength": MAX_LENGTH, "maxAttempts": MAX_ATTEMPTS, "maxBytes": MAX_BYTES});
     let spec = json!({"spec": spec});
     world.api("DistributedQueue").apply("calm", spec);
-    let person = world.spawn(user("person"), async |link| {
-        let result = Box::pin(operate(&link)).await;
-        link.tell(|world| world.trace.expect("queue-model", result));
-    });
-    while person.process.is_alive() {
-        world.run_for(PAUSE * STEPS);
-    }
+    world.perform("queue-model", async |link| operate(&link).await);
 }
 
 async fn operate(link: &Link) -> Result<(), String> {
