@@ -14,7 +14,7 @@ use crate::{
     control_plane::ControlPlane,
     etcd::decode,
     fault::Fault,
-    history, report, round,
+    heap, history, report, round,
     trend::{BATCHES, Trend, Verdict},
     workload::{Setup, Workload},
 };
@@ -33,12 +33,17 @@ type Sample = BTreeMap<String, f64>;
 
 pub async fn run(options: &Options, minutes: u16) -> Result<()> {
     let plane = ControlPlane::start(options).await?;
-    let mut workload = Workload::start(&plane, options, NAME, Setup::default()).await?;
+    let setup = Setup {
+        heap_counter: Some(heap::build_library(plane.home.cluster.folder())?),
+        ..Setup::default()
+    };
+    let mut workload = Workload::start(&plane, options, NAME, setup).await?;
     let mut author = Author::start(workload.configs.clone(), options.ttl);
     let steps = (minutes / STEP_MINUTES).next_multiple_of(BATCHES);
     let began = Instant::now();
     while began.elapsed() < WARM_UP {
         step(&plane, &mut workload, &mut author).await?;
+        sample(&plane, &workload).await?;
     }
     let (mut series, pids) = (BTreeMap::<_, Vec<_>>::new(), pids_of_operators(&workload));
     for number in 1..=steps {
@@ -121,8 +126,12 @@ async fn sample(plane: &ControlPlane, workload: &Workload) -> Result<Sample> {
         let process = Path::new("/proc").join(program.process.pid().to_string());
         let status = fs::read_to_string(process.join("status"))?;
         add(
-            &format!("{group}: heap and stacks, KiB"),
+            &format!("{group}: resident heap and stacks, KiB"),
             field(&status, "RssAnon:")?,
+        );
+        add(
+            &format!("{group}: allocated memory, KiB"),
+            heap::take_least(program.process.pid())? / 1024,
         );
         if let Some(directory) = program.files.as_ref().and_then(|files| files.data.parent()) {
             add(

@@ -9,6 +9,7 @@ mod disk;
 mod etcd;
 mod fault;
 mod files;
+mod heap;
 mod history;
 mod hygiene;
 mod inject;

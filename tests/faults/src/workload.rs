@@ -38,6 +38,8 @@ pub struct Setup {
     pub is_defective: bool,
     /// libfaketime, if clocks will step.
     pub faketime: Option<PathBuf>,
+    /// The library that counts allocated memory, in a run whose clocks do not step.
+    pub heap_counter: Option<PathBuf>,
 }
 
 /// A pod object, and the name of its sidecar.
@@ -218,6 +220,9 @@ impl Workload {
                 ("FAKETIME_CACHE_DURATION", "1".into()),
                 ("FAKETIME_DONT_FAKE_MONOTONIC", "1".into()),
             ]);
+        }
+        if let Some(library) = &self.setup.heap_counter {
+            environment.push(("LD_PRELOAD", library.display().to_string()));
         }
         let log = self.logs.join(format!("{name}.log"));
         Ok(Launch {
