@@ -48,6 +48,8 @@ pub struct Completed<R: Register, O> {
     pub sent: Duration,
     /// How often another writer came first.
     pub conflicts: u32,
+    /// Whether a write got no definite reply, so that a later state may be its effect.
+    pub had_unknown_write: bool,
 }
 
 /// Reasons why an operation did not complete.
@@ -140,6 +142,7 @@ impl Driver<'_> {
     ) -> Result<Completed<R, O>, OperationError> {
         let mut run = Run::new(self, register);
         let (mut tried, mut just_read, mut conflicts) = (None, None, 0);
+        let mut had_unknown_write = false;
         loop {
             let newer = |known: &Versioned<_, R::Version>| {
                 tried.is_none_or(|tried| known.version.token() > tried)
@@ -159,6 +162,7 @@ impl Driver<'_> {
                         at,
                         sent: run.began,
                         conflicts,
+                        had_unknown_write,
                     });
                 }
                 // An earlier write has not landed, or this state would show it.
@@ -178,10 +182,11 @@ impl Driver<'_> {
                         },
                         sent,
                         conflicts,
+                        had_unknown_write,
                     });
                 }
                 WriteOutcome::Conflict => run.wait_after_conflict().await?,
-                WriteOutcome::Superseded(now) => just_read = Some(now),
+                WriteOutcome::Superseded(now) => (just_read, had_unknown_write) = (Some(now), true),
             }
             conflicts += 1;
         }

@@ -65,8 +65,8 @@ pub struct Lagged;
 struct Ring {
     next: u64,
     kept: VecDeque<Event>,
-    /// Until somebody has a position, nobody can ask for events. Most pods never do.
-    is_read: bool,
+    /// Whether there ever was one. Most pods have none, and so keep no events.
+    has_subscriber: bool,
     configs: BTreeMap<String, ConfigChanged>,
 }
 
@@ -84,7 +84,7 @@ impl Default for Events {
         let ring = Ring {
             next: 0,
             kept: VecDeque::new(),
-            is_read: false,
+            has_subscriber: false,
             configs: BTreeMap::new(),
         };
         Self {
@@ -112,7 +112,7 @@ impl Events {
         if ring.kept.len() == CAPACITY {
             ring.kept.pop_front();
         }
-        if ring.is_read {
+        if ring.has_subscriber {
             ring.kept.push_back(event);
         }
         ring.next += 1;
@@ -122,10 +122,11 @@ impl Events {
     }
 
     /// Returns the current state of every config, and the position of the events that follow.
+    /// Events are kept from the first call on.
     #[must_use]
     pub fn snapshot(&self) -> (Vec<Event>, u64) {
         let mut ring = self.ring.lock();
-        ring.is_read = true;
+        ring.has_subscriber = true;
         (
             ring.configs.values().cloned().map(Event::Config).collect(),
             ring.next,

@@ -372,6 +372,7 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
             at,
             conflicts,
             sent,
+            ..
         } = registered;
         if !room {
             return Err(CounterError::Full {

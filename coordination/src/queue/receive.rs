@@ -196,24 +196,15 @@ impl<S: Store> Queue<S> {
         why: Option<&str>,
     ) -> Result<(), QueueError> {
         let max_attempts = self.spec().await?.max_attempts;
-        let mut sent = false;
-        // No cached state: a write on an old one would count as sent, and hide a stale receipt.
-        let released = self.update_claimed((id, receipt), None, |item| {
-            let step = item.release(receipt, max_attempts, why);
-            match step {
-                // This write was sent before, so either it has released the message or the message
-                // has expired. Both are a success, unless the message was acknowledged with this
-                // receipt.
-                Step::Answer(Err(_)) if sent && item.status.receipt.as_deref() != Some(receipt) => {
-                    Step::Answer(Ok(()))
-                }
-                step => {
-                    sent |= matches!(step, Step::Write(..));
-                    step
-                }
-            }
-        });
-        released.await.map(drop)
+        let known = self.cached_claim(id, receipt);
+        let release = |item: &Item| item.release(receipt, max_attempts, why);
+        let done = self.run_on_item(id, known, release).await?;
+        // Either that write has released the message, or the message has expired. Both are a
+        // success, unless the message was acknowledged with this receipt.
+        if done.had_unknown_write && done.at.state.status.receipt.as_deref() != Some(receipt) {
+            return Ok(());
+        }
+        done.outcome.map_err(|now| self.stale((id, receipt), now))
     }
 
     /// Returns the cached state of this claim, which saves a read.
@@ -229,25 +220,35 @@ impl<S: Store> Queue<S> {
         &self,
         (id, receipt): (&str, &str),
         known: Option<Versioned<Item, VersionOf<S>>>,
-        mut operation: impl FnMut(&Item) -> Step<Item, Result<(), StaleReason>>,
+        operation: impl FnMut(&Item) -> Step<Item, Result<(), StaleReason>>,
     ) -> Result<Duration, QueueError> {
+        let done = self.run_on_item(id, known, operation).await?;
+        done.outcome.map_err(|now| self.stale((id, receipt), now))?;
+        Ok(done.sent)
+    }
+
+    async fn run_on_item<O>(
+        &self,
+        id: &str,
+        known: Option<Versioned<Item, VersionOf<S>>>,
+        mut operation: impl FnMut(&Item) -> Step<Item, O>,
+    ) -> Result<Completed<S::Item, O>, QueueError> {
         check_id(&self.0.name, id)?;
         let informer = &self.0.informer;
         let register = informer.store.item(id);
         let operation = |at: &Versioned<Item, VersionOf<S>>| {
             self.session().stamped(&at.state, operation(&at.state))
         };
-        let Completed {
-            outcome, at, sent, ..
-        } = self.driver().run(&register, known, operation).await?;
-        informer.record(id, &at);
-        match outcome {
-            Ok(()) => Ok(sent),
-            Err(now) => Err(QueueError::Stale {
-                message: register.name(),
-                receipt: receipt.to_owned(),
-                now,
-            }),
+        let done = self.driver().run(&register, known, operation).await?;
+        informer.record(id, &done.at);
+        Ok(done)
+    }
+
+    fn stale(&self, (id, receipt): (&str, &str), now: StaleReason) -> QueueError {
+        QueueError::Stale {
+            message: self.0.informer.store.item(id).name(),
+            receipt: receipt.to_owned(),
+            now,
         }
     }
 

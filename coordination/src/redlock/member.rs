@@ -44,7 +44,7 @@ pub(super) struct MemberSnapshot {
     pub status: MemberStatus,
     pub token: u64,
     /// The highest token that this client has seen here.
-    pub seen: u64,
+    pub highest_token: u64,
     pub longest: Duration,
 }
 
@@ -115,7 +115,7 @@ impl<R: Register<State = MemberState>> CachedMember<R> {
         MemberSnapshot {
             status,
             token: state.token,
-            seen: self.highest,
+            highest_token: self.highest,
             longest: state.longest,
         }
     }

@@ -90,7 +90,7 @@ pub enum RedLockError {
     },
     /// The lock was not created, or has lost its data on so many members that no majority is left.
     #[error(
-        "lock {lock}: its Lease is missing or older than before on {absent}, so its last token is unknown: create a new lock by RedLock::create, and continue a used one by RedLock::recover, with a token of at least {seen}"
+        "lock {lock}: its Lease is missing or older than before on {absent}, so its last token is unknown: create a new lock by RedLock::create, and continue a used one by RedLock::recover, with the highest token that your resources or clients have seen (this client: {highest_token})"
     )]
     Missing {
         /// Namespace and name.
@@ -98,7 +98,7 @@ pub enum RedLockError {
         /// The members without a valid Lease.
         absent: String,
         /// The highest token that this client has seen. It ignores members with a lower one.
-        seen: u64,
+        highest_token: u64,
     },
     /// No token is above this one.
     #[error("lock {lock} cannot continue above token {token}: a token has at most 18 digits")]

@@ -84,9 +84,9 @@ impl<R: Register<State = MemberState>> RedLock<R> {
     }
 
     /// Continues a lock after [`RedLockError::Missing`]. Later tokens are above `token`, which must
-    /// be the highest one that the protected resources have seen or that such an error names. Waits
-    /// for this client's TTL first, which must be the longest of all clients, since a holder may
-    /// still be at work.
+    /// be the highest of all that the protected resources have seen and that the clients' errors
+    /// name. Waits for this client's TTL first, which must be the longest of all clients, since a
+    /// holder may still be at work.
     ///
     /// # Errors
     /// [`RedLockError::NoMajority`] unless all members are reachable, and [`RedLockError::Token`].
@@ -132,11 +132,14 @@ impl<R: Register<State = MemberState>> Inner<R> {
             .map(|(member, _)| member.name.clone())
             .collect();
         if self.members.len() - absent.len() < self.majority() {
-            let seen = survey.snapshots.iter().map(|(_, snapshot)| snapshot.seen);
+            let seen = survey
+                .snapshots
+                .iter()
+                .map(|(_, snapshot)| snapshot.highest_token);
             return Err(RedLockError::Missing {
                 lock: self.name.clone(),
                 absent: absent.join(", "),
-                seen: seen.max().unwrap_or_default(),
+                highest_token: seen.max().unwrap_or_default(),
             });
         }
         if survey.snapshots.len() - absent.len() >= self.majority() {

@@ -18,7 +18,7 @@ use futures::future::join_all;
 use proptest::prelude::*;
 use quorate_coordination::{
     Fault, Payload, Queue, QueueError, Random, Session, Virtual,
-    queue::{Item, MessageFilter, QueueState, SimStore, Store, Written},
+    queue::{Item, MessageFilter, QueueState, SimStore, StaleReason, Store, Written},
 };
 use quorate_crds::{DistributedQueueSpec, MAX_QUEUE_PAYLOAD, QueueItemState, Span};
 use quorate_testing::queue::{
@@ -244,6 +244,22 @@ async fn a_shared_receipt_does_not_confuse_two_processes() {
     second.acknowledge(got.id(), got.receipt()).await.unwrap();
     let error = got.release(None).await.unwrap_err().to_string();
     assert!(error.contains("a has acknowledged it"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_release_names_the_next_consumer() {
+    let store = store();
+    let (first, second) = (handle(store.clone(), "a"), handle(store.clone(), "b"));
+    first.send("x", None).await.unwrap();
+    let got = first.receive(Some(seconds(1)), NOW).await.unwrap().unwrap();
+    // The first client keeps the state with its own claim.
+    store.stall_watches(seconds(1000));
+    let next = second.receive(None, seconds(10)).await.unwrap().unwrap();
+    let Err(QueueError::Stale { now, .. }) = got.release(None).await else {
+        panic!("an old receipt has released the message");
+    };
+    assert!(matches!(now, StaleReason::Claimed { by, .. } if by == "b"));
+    next.acknowledge().await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

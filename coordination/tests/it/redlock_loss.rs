@@ -138,9 +138,9 @@ async fn an_error_names_the_token_of_a_fast_clock() {
     // No resource has seen the token, and this clock is an hour behind it.
     let person = client(&clusters, "person", Arc::default());
     person.recover(0).await.unwrap();
-    let Err(RedLockError::Missing { seen, .. }) = running.acquire(Some(TTL)).await else {
+    let Err(RedLockError::Missing { highest_token, .. }) = running.acquire(Some(TTL)).await else {
         panic!("a lower token must look like a restored member");
     };
-    person.recover(seen).await.unwrap();
-    assert!(next_token(&running).await > seen);
+    person.recover(highest_token).await.unwrap();
+    assert!(next_token(&running).await > highest_token);
 }
