@@ -157,7 +157,7 @@ impl World {
             ..FaultProfile::default()
         };
         self.network.partitions.clear();
-        self.traps.clear();
+        self.targeted_faults.clear();
         for cluster in &mut self.clusters {
             cluster.servers = Default::default();
         }

@@ -14,8 +14,8 @@ mod node;
 mod probes;
 mod programs;
 mod scenarios;
+mod targeted_faults;
 mod trace;
-mod traps;
 mod world;
 
 use std::{

@@ -64,7 +64,7 @@ impl World {
 
     pub fn send(&mut self, call: Call) {
         self.trace.count("requests");
-        let Some(mut call) = self.pass_traps(call) else {
+        let Some(mut call) = self.inject_targeted(call) else {
             return;
         };
         let mut delay = self.latency(&call.from, call.cluster);

@@ -8,21 +8,21 @@ use quorate_sim_kernel::now;
 
 use crate::{link::Call, world::World};
 
-pub struct Trap {
+pub struct TargetedFault {
     /// The start of the names of the processes.
     victim: String,
     /// A part of the path.
     resource: &'static str,
     is_for_reads: bool,
     /// How many requests pass first.
-    spared: usize,
-    /// How many requests it strikes then.
+    skipped: usize,
+    /// How many requests it hits then.
     times: usize,
-    strike: Strike,
+    effect: Effect,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub enum Strike {
+pub enum Effect {
     /// The request fails, and has no effect.
     Lost,
     /// The request fails, and has its effect after this time.
@@ -35,37 +35,37 @@ pub enum Strike {
     CutOff(Duration),
 }
 
-impl Trap {
-    /// Strikes the next write.
-    pub fn write(victim: &str, resource: &'static str, strike: Strike) -> Self {
+impl TargetedFault {
+    /// Hits the next write.
+    pub fn write(victim: &str, resource: &'static str, effect: Effect) -> Self {
         Self {
             victim: victim.to_owned(),
             resource,
             is_for_reads: false,
-            spared: 0,
+            skipped: 0,
             times: 1,
-            strike,
+            effect,
         }
     }
 
-    /// Strikes the next get or list.
-    pub fn read(victim: &str, resource: &'static str, strike: Strike) -> Self {
+    /// Hits the next get or list.
+    pub fn read(victim: &str, resource: &'static str, effect: Effect) -> Self {
         Self {
             is_for_reads: true,
-            ..Self::write(victim, resource, strike)
+            ..Self::write(victim, resource, effect)
         }
     }
 
-    /// Lets so many requests pass, and strikes all later ones.
-    pub fn all_after(self, spared: usize) -> Self {
+    /// Lets so many requests pass, and hits all later ones.
+    pub fn all_after(self, skipped: usize) -> Self {
         Self {
-            spared,
+            skipped,
             times: usize::MAX,
             ..self
         }
     }
 
-    fn springs(&mut self, call: &Call) -> bool {
+    fn hits(&mut self, call: &Call) -> bool {
         let uri = &call.request.uri;
         let is_meant = call.from.name().starts_with(&self.victim)
             && self.is_for_reads == (call.request.method == Method::GET)
@@ -74,8 +74,8 @@ impl Trap {
         if !is_meant || self.times == 0 {
             return false;
         }
-        if self.spared > 0 {
-            self.spared -= 1;
+        if self.skipped > 0 {
+            self.skipped -= 1;
             return false;
         }
         self.times -= 1;
@@ -84,28 +84,30 @@ impl Trap {
 }
 
 impl World {
-    /// Returns the call, unless a trap has taken it.
-    pub fn pass_traps(&mut self, mut call: Call) -> Option<Call> {
-        let mut traps = self.traps.iter_mut();
-        let Some(strike) = traps.find_map(|trap| trap.springs(&call).then_some(trap.strike)) else {
+    /// Returns the call, unless a targeted fault has hit it.
+    pub fn inject_targeted(&mut self, mut call: Call) -> Option<Call> {
+        let mut targeted_faults = self.targeted_faults.iter_mut();
+        let Some(effect) =
+            targeted_faults.find_map(|fault| fault.hits(&call).then_some(fault.effect))
+        else {
             return Some(call);
         };
         self.trace
-            .note("fault: trap", &format!("{:?}: {strike:?}", call.from));
+            .note("fault: targeted", &format!("{:?}: {effect:?}", call.from));
         let link = (call.from.name().to_owned(), call.cluster);
-        match strike {
-            Strike::Lost => self.time_out(&mut call),
-            Strike::Overtaken(time) => {
+        match effect {
+            Effect::Lost => self.time_out(&mut call),
+            Effect::Overtaken(time) => {
                 self.time_out(&mut call);
                 self.serve_after(time, call);
             }
-            Strike::Late(time) => self.serve_after(time, call),
-            Strike::SlowReply(time) => {
+            Effect::Late(time) => self.serve_after(time, call),
+            Effect::SlowReply(time) => {
                 self.network.partitions.insert(link.clone(), now() + time);
                 self.serve(call);
                 self.network.partitions.remove(&link);
             }
-            Strike::CutOff(time) => {
+            Effect::CutOff(time) => {
                 self.network.partitions.insert(link, now() + time);
                 self.serve(call);
             }

@@ -53,7 +53,7 @@ pub struct Trace {
     pub writes: Vec<Write>,
     pub probes: Vec<crate::checks::freshness::Probe>,
     /// The highest token that an error of a RedLock has named.
-    pub named_token: u64,
+    pub highest_reported_token: u64,
     pub is_verbose: bool,
     pub has_wrong_clocks: bool,
     hasher: DefaultHasher,

@@ -16,8 +16,8 @@ use crate::{
     faults::FaultProfile,
     link::{Link, Message},
     network::Network,
+    targeted_faults::TargetedFault,
     trace::Trace,
-    traps::Trap,
 };
 
 /// The interval of kubelets and controllers.
@@ -33,7 +33,7 @@ pub struct World {
     pub clusters: [Cluster; 3],
     pub network: Network,
     pub faults: FaultProfile,
-    pub traps: Vec<Trap>,
+    pub targeted_faults: Vec<TargetedFault>,
     pub trace: Trace,
     processes: Vec<Link>,
     kernel: Kernel,
@@ -53,7 +53,7 @@ impl World {
             clusters: std::array::from_fn(|_| Cluster::new()),
             network: Network::default(),
             faults,
-            traps: Vec::new(),
+            targeted_faults: Vec::new(),
             trace,
             processes: Vec::new(),
             kernel,
@@ -99,7 +99,7 @@ impl World {
     }
 
     /// Runs a program as a person, and expects that it ends without an error.
-    pub fn perform(
+    pub fn run_script(
         &mut self,
         check: &'static str,
         program: impl AsyncFnOnce(Link) -> Result<(), String> + 'static,

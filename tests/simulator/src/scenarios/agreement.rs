@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 use super::registers::MEMBERS;
 use crate::{
     dice, programs,
+    targeted_faults::{Effect, TargetedFault},
     trace::{Trace, Write},
-    traps::{Strike, Trap},
     world::World,
 };
 
@@ -106,9 +106,9 @@ fn edit_without_majority(world: &mut World) {
 
 /// A proposal reaches no acceptor or only one, in its first phase or in its second.
 fn edit_while_acceptors_fail(world: &mut World) {
-    for (number, spared) in (4..).zip([dice::below(2), 3 + dice::below(2)]) {
-        let trap = Trap::write("operator", "/acceptors/config.web", Strike::Lost);
-        world.traps.push(trap.all_after(spared));
+    for (number, skipped) in (4..).zip([dice::below(2), 3 + dice::below(2)]) {
+        let fault = TargetedFault::write("operator", "/acceptors/config.web", Effect::Lost);
+        world.targeted_faults.push(fault.all_after(skipped));
         edit(world, dice::below(3), number);
         world.run_for(Duration::from_secs(8));
         converge(world);

@@ -23,7 +23,7 @@ use super::{locks::stop_all, stamps};
 use crate::{
     dice,
     link::Link,
-    traps::{Strike, Trap},
+    targeted_faults::{Effect, TargetedFault},
     world::World,
 };
 
@@ -63,10 +63,12 @@ fn disturb(world: &mut World) {
 /// Lets writes land, and then nothing pass for longer than the time limit of their calls.
 fn cut_off_after_writes(world: &mut World) {
     for _ in 0..2 {
-        let strike = Strike::CutOff(LIMIT * 2 + dice::up_to(5.0));
-        world
-            .traps
-            .push(Trap::write("client", "/distributedcounters", strike));
+        let effect = Effect::CutOff(LIMIT * 2 + dice::up_to(5.0));
+        world.targeted_faults.push(TargetedFault::write(
+            "client",
+            "/distributedcounters",
+            effect,
+        ));
         world.run_for(LIMIT * 3);
     }
 }

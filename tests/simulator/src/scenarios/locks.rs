@@ -4,7 +4,7 @@ pub mod client_go;
 mod crowds;
 pub mod cut_off;
 mod reclaim;
-mod worst_moments;
+mod targeted;
 
 use std::{
     future::{pending, ready},
@@ -104,7 +104,7 @@ pub fn run(world: &mut World) {
     if dice::chance(0.2) {
         reclaim::run(world);
     } else if dice::chance(0.1) {
-        let result = worst_moments::hide_renewals(world);
+        let result = targeted::hide_renewals(world);
         world.trace.expect("live-holders-stay", result);
     }
     world.trace.check(&[&[
@@ -121,7 +121,7 @@ pub fn run(world: &mut World) {
         _ => {}
     }
     stop_all(world);
-    worst_moments::run(world);
+    targeted::run(world);
 }
 
 /// Stops all processes for good, before a part that needs only its own.

@@ -189,8 +189,11 @@ async fn hold_red_lock(link: Link) {
         sleep(dice::up_to(4.0)).await;
         let asked = now();
         let result = Box::pin(lock.acquire(Some(TTL * 2))).await;
-        if let Err(RedLockError::Missing { seen, .. }) = result {
-            link.tell(move |world| world.trace.named_token = world.trace.named_token.max(seen));
+        if let Err(RedLockError::Missing { highest_token, .. }) = result {
+            link.tell(move |world| {
+                world.trace.highest_reported_token =
+                    world.trace.highest_reported_token.max(highest_token)
+            });
         }
         let Ok(held) = result else { continue };
         let claim = || held.claim().to_owned();

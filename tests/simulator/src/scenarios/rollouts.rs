@@ -1,6 +1,6 @@
 //! A config with any strategy, pods that come and go, and people who edit, command and damage.
 
-mod worst_moments;
+mod targeted;
 
 use std::sync::Arc;
 
@@ -100,7 +100,7 @@ pub fn run(world: &mut World) {
         if dice::chance(0.18) {
             calm::run(world);
         } else if dice::chance(0.6) {
-            worst_moments::run(world);
+            targeted::run(world);
         }
         world.trace.check(&checks);
     }

@@ -1,7 +1,5 @@
 //! A Deployment that restarts for its config, an output, and a person who undoes rollouts.
 
-use std::time::Duration;
-
 use quorate_crds::{WorkloadKind, names};
 use quorate_operator::Settings;
 use quorate_testing::{history::meta, require};
@@ -10,7 +8,7 @@ use serde_json::{Value, json};
 use super::config::{self, QUIET};
 use crate::{
     checks, dice, node,
-    traps::{Strike, Trap},
+    targeted_faults::{Effect, TargetedFault},
     world::World,
 };
 
@@ -90,10 +88,8 @@ pub fn run(world: &mut World) {
     }
     world.settle("delivers", QUIET, |world| is_delivered(world, has_output));
     if dice::chance(0.3) {
-        restart_at_the_worst_moment(world);
-        world.settle("delivers", Duration::ZERO, |world| {
-            is_delivered(world, has_output)
-        });
+        disturb_a_restart(world);
+        world.settle("delivers", QUIET, |world| is_delivered(world, has_output));
     }
     world
         .trace
@@ -102,12 +98,12 @@ pub fn run(world: &mut World) {
 
 /// Good content stays, although the watch does not show that its restart has ended in time, or the
 /// patch of the restart before lands late.
-fn restart_at_the_worst_moment(world: &mut World) {
+fn disturb_a_restart(world: &mut World) {
     if dice::chance(0.5) {
-        let strike = Strike::Overtaken(QUIET * 3 / 2);
+        let effect = Effect::Overtaken(QUIET * 3 / 2);
         world
-            .traps
-            .push(Trap::write("operator", "/deployments", strike));
+            .targeted_faults
+            .push(TargetedFault::write("operator", "/deployments", effect));
         config::edit(world, "good");
         world.run_for(QUIET);
     } else {

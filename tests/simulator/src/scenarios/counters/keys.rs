@@ -10,7 +10,7 @@ use serde_json::json;
 use super::LIMIT;
 use crate::{
     dice,
-    traps::{Strike, Trap},
+    targeted_faults::{Effect, TargetedFault},
     world::World,
 };
 
@@ -21,9 +21,9 @@ pub fn repeat_after_a_failed_move(world: &mut World) {
     world
         .api("DistributedCounter")
         .apply("keyed", json!({"spec": {}}));
-    let trap = Trap::write("person", "/counterkeybuckets", Strike::Lost);
-    world.traps.push(trap.all_after(dice::below(4)));
-    world.perform("counter-keys", async |link| {
+    let fault = TargetedFault::write("person", "/counterkeybuckets", Effect::Lost);
+    world.targeted_faults.push(fault.all_after(dice::below(4)));
+    world.run_script("counter-keys", async |link| {
         let counter = Counter::on_object(&link.namespace(0), "keyed", link.session(), LIMIT);
         let counter = counter.unwrap();
         for number in (1..=KEYS).chain(1..=KEYS) {

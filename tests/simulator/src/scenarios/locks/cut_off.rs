@@ -54,7 +54,7 @@ pub fn exclude_each_other<V: Fn() -> Duration>(
     let holder = start(world, "holder", CLOCK_RATES[0], TTL * 100);
     let waiter = start(world, "waiter", CLOCK_RATES[2], TTL * 100);
     if is_handed_over {
-        // The news of the grant are late, and the last that the holder gets.
+        // The holder learns of its grant late, and hears nothing after that.
         cut_off(world, now() + TTL / 8 + dice::up_to(0.8));
         world.run_for(TTL / 12);
     } else {
@@ -63,10 +63,13 @@ pub fn exclude_each_other<V: Fn() -> Duration>(
     cut_off(world, now() + TTL * 100);
     world.run_for(TTL * 3);
     let (granted, _) = waiter.get().ok_or("the waiter gets no lock")?;
-    require!(
-        holder.get().is_none_or(|(_, until)| until <= granted),
-        "granted at {granted:?}, while another holds it: {:?}",
-        holder.get()
-    );
+    // It may have been cut off before it could confirm its grant.
+    if let Some((_, until)) = holder.get() {
+        world.trace.count("holders that were cut off");
+        require!(
+            until <= granted,
+            "granted at {granted:?}, but held until {until:?}"
+        );
+    }
     Ok(())
 }

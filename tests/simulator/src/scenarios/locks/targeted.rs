@@ -11,7 +11,7 @@ use crate::{
     checks::no_resurrection,
     dice,
     link::Link,
-    traps::{Strike, Trap},
+    targeted_faults::{Effect, TargetedFault},
     world::{World, user},
 };
 
@@ -82,14 +82,20 @@ fn delete_known_lease(world: &mut World) -> Result<(), String> {
 
 /// A claim arrives after its client has stopped waiting for it.
 fn give_up_a_late_claim(world: &mut World) -> Result<(), String> {
-    let late = Strike::Late(TTL / 12 + dice::up_to(1.0));
-    world.traps.push(Trap::write("impatient", "/leases", late));
+    let late = Effect::Late(TTL / 12 + dice::up_to(1.0));
+    world
+        .targeted_faults
+        .push(TargetedFault::write("impatient", "/leases", late));
     world.spawn(user("impatient"), async |link| {
         let lock = on_lease(&link, LOCK);
         drop(timeout(TTL / 30, Box::pin(lock.acquire(Mode::Exclusive, None))).await);
         pending::<()>().await;
     });
     world.run_for(TTL * 3 / 4);
+    require!(
+        !world.get("Lease", LOCK).is_null(),
+        "the claim has not arrived"
+    );
     let after = state(world, LOCK);
     require!(after.is_free(), "{after:?}");
     Ok(())

@@ -41,7 +41,7 @@ pub fn run(world: &mut World) {
     let spec = json!({"maxLength": MAX_LENGTH, "maxAttempts": MAX_ATTEMPTS, "maxBytes": MAX_BYTES});
     let spec = json!({"spec": spec});
     world.api("DistributedQueue").apply("calm", spec);
-    world.perform("queue-model", async |link| operate(&link).await);
+    world.run_script("queue-model", async |link| operate(&link).await);
 }
 
 async fn operate(link: &Link) -> Result<(), String> {

@@ -1,4 +1,4 @@
-//! Two consumers of one message, of which one is behind the times.
+//! Two consumers of one message, each of which misses a write of the other.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ pub fn run(world: &mut World) {
     world
         .api("DistributedQueue")
         .apply("shared", json!({"spec": {}}));
-    world.perform("queue-receipts", async |link| {
+    world.run_script("queue-receipts", async |link| {
         let open = || Queue::on_object(&link.namespace(0), "shared", link.session(), LIMIT);
         let (one, other) = (open().unwrap(), open().unwrap());
         one.send("job", None).await.unwrap();

@@ -48,7 +48,7 @@ pub fn regain_leases(world: &mut World) {
     world.trace.expect("redlock-fails-closed", result);
     let mut highest = highest_token(&world.trace, now());
     if world.trace.has_wrong_clocks {
-        highest = highest.max(world.trace.named_token);
+        highest = highest.max(world.trace.highest_reported_token);
     }
     world.spawn(user("person"), async move |link| {
         Box::pin(red_lock(&link).recover(highest)).await.unwrap();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_coordination::{Counter, counter::Operation};
+use quorate_coordination::{Counter, CounterError, counter::Operation};
 use quorate_sim_kernel::now;
 use quorate_testing::history::{Counted, Event};
 use tokio::time::sleep;
@@ -11,7 +11,7 @@ use super::{new_counter, open_named};
 use crate::{
     dice,
     link::Link,
-    traps::{Strike, Trap},
+    targeted_faults::{Effect, TargetedFault},
     world::World,
 };
 
@@ -20,7 +20,7 @@ const LIMIT: Duration = Duration::from_secs(2);
 
 /// Adds the calls to the history, which the caller checks.
 pub fn run(world: &mut World) {
-    world.perform("counter-progress", async |link| {
+    world.run_script("counter-progress", async |link| {
         let mut counters = Vec::new();
         for _ in 0..3 {
             let register = open_named(&link, NAME, new_counter()).await;
@@ -37,8 +37,8 @@ pub fn run(world: &mut World) {
             }
             link.tell(move |world| {
                 if is_writers_turn && is_partial {
-                    let trap = Trap::write("person", "/acceptors", Strike::Lost);
-                    world.traps.push(trap.all_after(1));
+                    let fault = TargetedFault::write("person", "/acceptors", Effect::Lost);
+                    world.targeted_faults.push(fault.all_after(1));
                 } else {
                     world.take_down(dice::below(3), 0..2, Duration::MAX);
                 }
@@ -56,7 +56,7 @@ async fn record(link: &Link, counter: &Counter, increments: bool) {
     let result = counter
         .perform(operation[usize::from(increments)], None)
         .await;
-    if result.is_ok() || result.as_ref().is_err_and(|error| error.is_unknown()) {
+    if result.is_ok() || result.as_ref().is_err_and(CounterError::is_unknown) {
         link.record(Event::Counted(Counted {
             counter: NAME.to_owned(),
             invoked,

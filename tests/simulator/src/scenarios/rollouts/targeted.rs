@@ -11,7 +11,7 @@ use super::live_pods;
 use crate::{
     dice, node,
     scenarios::config::{self, QUIET},
-    traps::{Strike, Trap},
+    targeted_faults::{Effect, TargetedFault},
     world::World,
 };
 
@@ -34,10 +34,10 @@ pub fn run(world: &mut World) {
     } else if world.trace.rules().is("Quorum") {
         parts.extend([break_a_silent_voter as fn(&mut World)].repeat(4));
     }
-    world.trace.count("worst moments of rollouts");
+    world.trace.count("targeted faults of rollouts");
     dice::pick(&parts)(world);
     world.heal();
-    world.settle("reconciles", Duration::ZERO, config::is_reconciled);
+    world.settle("reconciles", QUIET, config::is_reconciled);
 }
 
 fn delete_reports(world: &mut World) {
@@ -67,10 +67,10 @@ fn change_between_watches(world: &mut World) {
 
 /// The event of a source arrives before the reply to an earlier read of it.
 fn change_during_a_read(world: &mut World) {
-    let slow = Strike::SlowReply(Duration::from_secs(1));
+    let slow = Effect::SlowReply(Duration::from_secs(1));
     world
-        .traps
-        .push(Trap::read("operator", "/configmaps", slow));
+        .targeted_faults
+        .push(TargetedFault::read("operator", "/configmaps", slow));
     for _ in 0..2 {
         config::edit_source(world);
         world.run_for(Duration::from_millis(500));
@@ -84,8 +84,10 @@ fn overtake_a_write(world: &mut World) {
         ("operator", "/distributedconfigs"),
         ("pod", "/configreplicas"),
     ]);
-    let strike = Strike::Overtaken(QUIET * 3 / 2);
-    world.traps.push(Trap::write(victim, resource, strike));
+    let effect = Effect::Overtaken(QUIET * 3 / 2);
+    world
+        .targeted_faults
+        .push(TargetedFault::write(victim, resource, effect));
     edit_twice(world);
 }
 
@@ -108,15 +110,16 @@ fn read_slowly(world: &mut World) {
 
 /// A pod reports that it is stale, and is fresh again before it knows that the report has landed.
 fn lose_the_reply_to_a_report(world: &mut World) {
-    let unanswered = Strike::Overtaken(Duration::ZERO);
-    world.traps = vec![
-        Trap::write("pod", "/configreplicas", unanswered).all_after(0),
-        Trap::read("pod", "", Strike::Lost).all_after(0),
+    let unanswered = Effect::Overtaken(Duration::ZERO);
+    world.targeted_faults = vec![
+        TargetedFault::write("pod", "/configreplicas", unanswered).all_after(0),
+        TargetedFault::read("pod", "", Effect::Lost).all_after(0),
     ];
     world.run_for(Duration::from_secs(25));
-    world.traps[1] = Trap::read("pod", "/configreplicas", Strike::Lost).all_after(0);
+    world.targeted_faults[1] =
+        TargetedFault::read("pod", "/configreplicas", Effect::Lost).all_after(0);
     world.run_for(QUIET);
-    world.traps.clear();
+    world.targeted_faults.clear();
     world.run_for(Duration::from_secs(45));
     world
         .trace
