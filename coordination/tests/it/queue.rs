@@ -18,7 +18,7 @@ use futures::future::join_all;
 use proptest::prelude::*;
 use quorate_coordination::{
     Fault, Payload, Queue, QueueError, Random, Session, Virtual,
-    queue::{Item, MessageFilter, QueueState, SimStore, StaleReason, Store, Written},
+    queue::{Item, MessageFilter, QueueState, SimStore, Store, Written, item::StaleReason},
 };
 use quorate_crds::{DistributedQueueSpec, MAX_QUEUE_PAYLOAD, QueueItemState, Span};
 use quorate_testing::queue::{

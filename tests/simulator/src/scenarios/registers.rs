@@ -192,7 +192,7 @@ async fn hold_red_lock(link: Link) {
         if let Err(RedLockError::Missing { highest_token, .. }) = result {
             link.tell(move |world| {
                 world.trace.highest_reported_token =
-                    world.trace.highest_reported_token.max(highest_token)
+                    world.trace.highest_reported_token.max(highest_token);
             });
         }
         let Ok(held) = result else { continue };
