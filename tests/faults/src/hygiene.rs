@@ -28,6 +28,13 @@ const STEP_CHANGES: usize = 18;
 const WARM_UP: Duration = Duration::from_secs(150);
 /// Idempotency keys stay for a real hour, so the run must find that they grow.
 const CONTROL: &str = "etcd: buckets of keys (negative control)";
+/// The growth in a whole run that counts as none, as a part of the mean.
+const TOLERANCE: f64 = 0.05;
+/// Resident memory keeps the highest demand so far, so each burst of a busy machine raises it.
+/// Leaks show in the allocated memory, and this only catches what is mapped or fragmented without
+/// end.
+const RESIDENT_TOLERANCE: f64 = 0.25;
+const RESIDENT: &str = "resident heap and stacks, KiB";
 
 type Sample = BTreeMap<String, f64>;
 
@@ -125,10 +132,7 @@ async fn sample(plane: &ControlPlane, workload: &Workload) -> Result<Sample> {
         };
         let process = Path::new("/proc").join(program.process.pid().to_string());
         let status = fs::read_to_string(process.join("status"))?;
-        add(
-            &format!("{group}: resident heap and stacks, KiB"),
-            field(&status, "RssAnon:")?,
-        );
+        add(&format!("{group}: {RESIDENT}"), field(&status, "RssAnon:")?);
         add(
             &format!("{group}: allocated memory, KiB"),
             heap::take_least(program.process.pid())? / 1024,
@@ -175,8 +179,13 @@ fn judge(series: &BTreeMap<String, Vec<f64>>, hours: f64) -> Result<()> {
     let mut growing = Vec::new();
     for (name, samples) in series {
         let trend = Trend::of(samples);
-        let (slope, margin, verdict) =
-            (trend.growth / hours, trend.margin / hours, trend.verdict());
+        let (slope, margin) = (trend.growth / hours, trend.margin / hours);
+        let is_resident = name.ends_with(RESIDENT);
+        let verdict = trend.verdict(if is_resident {
+            RESIDENT_TOLERANCE
+        } else {
+            TOLERANCE
+        });
         println!(
             "| {name} | {:.0} | {slope:+.1} ± {margin:.1} | {verdict:?} |",
             trend.mean

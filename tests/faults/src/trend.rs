@@ -5,8 +5,6 @@
 pub const BATCHES: u16 = 10;
 /// Student's t for 95 %, two-sided, with `BATCHES - 2` degrees of freedom.
 const STUDENT: f64 = 2.306;
-/// The growth in a whole run that counts as none, as a part of the mean.
-const TOLERANCE: f64 = 0.05;
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -53,9 +51,10 @@ impl Trend {
         }
     }
 
-    pub fn verdict(&self) -> Verdict {
+    /// `tolerance` is the growth in a whole run that counts as none, as a part of the mean.
+    pub fn verdict(&self, tolerance: f64) -> Verdict {
         // Small counts move in steps that are larger than the tolerance.
-        let tolerance = (self.mean * TOLERANCE).max(2.0);
+        let tolerance = (self.mean * tolerance).max(2.0);
         if self.growth - self.margin > tolerance {
             Verdict::Grows
         } else if self.growth + self.margin > tolerance {
@@ -79,8 +78,8 @@ mod tests {
         let exact = trend(3.0, 0.0);
         assert!((exact.growth - 120.0).abs() < 1e-6 && exact.margin < 1e-6);
         assert!((trend(0.0, 10.0).margin - 13.976).abs() < 0.01);
-        assert_eq!(trend(3.0, 10.0).verdict(), Verdict::Grows);
-        assert_eq!(trend(0.0, 10.0).verdict(), Verdict::Flat);
-        assert_eq!(trend(0.0, 200.0).verdict(), Verdict::Unclear);
+        assert_eq!(trend(3.0, 10.0).verdict(0.05), Verdict::Grows);
+        assert_eq!(trend(0.0, 10.0).verdict(0.05), Verdict::Flat);
+        assert_eq!(trend(0.0, 200.0).verdict(0.05), Verdict::Unclear);
     }
 }
