@@ -199,7 +199,7 @@ impl<S: Store> Queue<S> {
         let known = self.cached_claim(id, receipt);
         let release = |item: &Item| item.release(receipt, max_attempts, why);
         let done = self.run_on_item(id, known, release).await?;
-        // Either that write has released the message, or the message has expired. Both are a
+        // After a write without a reply, the message was released or has expired. Both are a
         // success, unless the message was acknowledged with this receipt.
         if done.had_unknown_write && done.at.state.status.receipt.as_deref() != Some(receipt) {
             return Ok(());

@@ -15,7 +15,7 @@ use crate::{
     etcd::decode,
     fault::Fault,
     heap, history, report, round,
-    trend::{BATCHES, Trend, Verdict},
+    trend::{BATCHES, Trend, TrendClass},
     workload::{Setup, Workload},
 };
 
@@ -181,16 +181,16 @@ fn judge(series: &BTreeMap<String, Vec<f64>>, hours: f64) -> Result<()> {
         let trend = Trend::of(samples);
         let (slope, margin) = (trend.growth / hours, trend.margin / hours);
         let is_resident = name.ends_with(RESIDENT);
-        let verdict = trend.verdict(if is_resident {
+        let class = trend.classify(if is_resident {
             RESIDENT_TOLERANCE
         } else {
             TOLERANCE
         });
         println!(
-            "| {name} | {:.0} | {slope:+.1} ± {margin:.1} | {verdict:?} |",
+            "| {name} | {:.0} | {slope:+.1} ± {margin:.1} | {class:?} |",
             trend.mean
         );
-        growing.extend((verdict == Verdict::Grows).then_some(name));
+        growing.extend((class == TrendClass::Grows).then_some(name));
     }
     ensure!(
         growing == [CONTROL],

@@ -7,7 +7,7 @@ pub const BATCHES: u16 = 10;
 const STUDENT: f64 = 2.306;
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum TrendClass {
     Flat,
     /// The confidence interval includes the tolerance.
     Unclear,
@@ -52,15 +52,15 @@ impl Trend {
     }
 
     /// `tolerance` is the growth in a whole run that counts as none, as a part of the mean.
-    pub fn verdict(&self, tolerance: f64) -> Verdict {
+    pub fn classify(&self, tolerance: f64) -> TrendClass {
         // Small counts move in steps that are larger than the tolerance.
         let tolerance = (self.mean * tolerance).max(2.0);
         if self.growth - self.margin > tolerance {
-            Verdict::Grows
+            TrendClass::Grows
         } else if self.growth + self.margin > tolerance {
-            Verdict::Unclear
+            TrendClass::Unclear
         } else {
-            Verdict::Flat
+            TrendClass::Flat
         }
     }
 }
@@ -78,8 +78,8 @@ mod tests {
         let exact = trend(3.0, 0.0);
         assert!((exact.growth - 120.0).abs() < 1e-6 && exact.margin < 1e-6);
         assert!((trend(0.0, 10.0).margin - 13.976).abs() < 0.01);
-        assert_eq!(trend(3.0, 10.0).verdict(0.05), Verdict::Grows);
-        assert_eq!(trend(0.0, 10.0).verdict(0.05), Verdict::Flat);
-        assert_eq!(trend(0.0, 200.0).verdict(0.05), Verdict::Unclear);
+        assert_eq!(trend(3.0, 10.0).classify(0.05), TrendClass::Grows);
+        assert_eq!(trend(0.0, 10.0).classify(0.05), TrendClass::Flat);
+        assert_eq!(trend(0.0, 200.0).classify(0.05), TrendClass::Unclear);
     }
 }

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Expects that the waiter gets the lock, and only after the holder's validity. `acquire` waits for
-/// the lock, and returns a function that tells for how long it is valid.
+/// the lock, and returns a function for its remaining validity.
 pub fn exclude_each_other<V: Fn() -> Duration>(
     world: &mut World,
     acquire: impl AsyncFn(&Link) -> V + Copy + 'static,
