@@ -35,7 +35,7 @@ pub enum Reason {
     CandidateNameTaken,
     /// Another object has the name of a log entry.
     LogNameTaken,
-    /// New content waits until the last good content is in the log.
+    /// New content waits until the published or the last good revision is in the log.
     AwaitingArchive,
     /// Requests to the API server fail, or get no response.
     RequestFailed,

@@ -46,6 +46,7 @@ pub(super) async fn decide_run(
             observed: &snapshot.observed,
             candidate: &snapshot.candidate,
             log: &snapshot.log,
+            is_archiving: snapshot.is_archiving(),
             desired,
             inputs: &inputs,
         };

@@ -220,6 +220,9 @@ fn next_run(config: &DistributedConfig, run: &Run) -> Duration {
     let next_archiving = run.snapshot.unarchived().map(|_| match run.outcome {
         // A first failure is most often the only one.
         ApplyOutcome::Published { .. } => Duration::from_secs(1),
+        ApplyOutcome::Blocked(BlockReason::AwaitingArchive(_)) if run.snapshot.is_archiving() => {
+            Duration::from_secs(1)
+        }
         _ => ARCHIVE_RETRY,
     });
     [

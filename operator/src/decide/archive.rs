@@ -25,13 +25,16 @@ pub fn good_revisions(newest: i64, log: &Log) -> impl Iterator<Item = i64> {
         .filter(move |revision| *revision <= newest && log.contains_key(revision))
 }
 
-/// Blocks new content over an unarchived head if no rollback could undo it. Rollbacks, pins and
-/// aborts are never blocked.
+/// Blocks new content over an unarchived head if its entry may still be written, or if no rollback
+/// could undo it. Rollbacks, pins and aborts are never blocked.
 pub(super) fn guard(context: &DecisionInput<'_>, head: &Head, action: Action) -> Action {
     let is_new_content = matches!(
         action,
         Action::Publish(_) | Action::CreateCandidate(_) | Action::PublishCandidate
     );
+    if is_new_content && context.is_archiving {
+        return Action::Block(BlockReason::AwaitingArchive(head.revision));
+    }
     if !is_new_content || archived_as(head, context.log).is_some() {
         return action;
     }

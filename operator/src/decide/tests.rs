@@ -108,6 +108,7 @@ fn decision(
 ) -> Action {
     let candidate = &ObservedCandidate::Absent;
     decide(&DecisionInput {
+        is_archiving: false,
         spec,
         observed,
         candidate,
@@ -346,6 +347,7 @@ fn stale_watches_never_choose_the_restored_revision() {
                    inputs: &RolloutInputs| {
         let (spec, candidate) = (&spec(pin, false), &ObservedCandidate::Absent);
         match decide(&DecisionInput {
+            is_archiving: false,
             spec,
             observed,
             candidate,
@@ -436,6 +438,7 @@ fn restored(strategy: Strategy, running: &[i64]) -> i64 {
         inputs.replicas.insert(uid, replica);
     }
     let action = decide(&DecisionInput {
+        is_archiving: false,
         spec: &spec,
         observed: &ObservedHead::Absent,
         candidate: &ObservedCandidate::Absent,

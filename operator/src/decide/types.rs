@@ -60,6 +60,8 @@ pub struct DecisionInput<'a> {
     pub candidate: &'a ObservedCandidate,
     /// The revision log.
     pub log: &'a Log,
+    /// Whether the write of the head's log entry has failed without being rejected.
+    pub is_archiving: bool,
     /// The content that the layers produce, or why they produce none.
     pub desired: &'a Result<Desired, Problems>,
     /// The state of pods and gates, rollout commands, and the time.
@@ -185,7 +187,7 @@ pub enum BlockReason {
     },
     /// The head of a deleted config of this name still exists. Garbage collection will remove it.
     AwaitingPredecessor,
-    /// The content of this revision, the last good one, is not in the log.
+    /// This revision, the published or the last good one, is not in the log.
     AwaitingArchive(i64),
     /// The content of the layers was rolled back, and no retry was requested.
     RolledBack(RolledBack),

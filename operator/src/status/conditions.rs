@@ -157,10 +157,10 @@ fn blocked(reason: &BlockReason, revision: i64, current_state: &str) -> Conditio
                 "{description} has the name of this config's {object} and is not overwritten: rename or delete it"
             ),
         ),
-        BlockReason::AwaitingArchive(good) => reconciling(
+        BlockReason::AwaitingArchive(revision) => reconciling(
             Reason::AwaitingArchive,
             format!(
-                "{current_state}: new content waits, since the last good revision {good} is not in the log and could not be restored; the condition Archived has the cause"
+                "{current_state}: new content waits until revision {revision} is in the log, so that it can be restored; the condition Archived has the cause"
             ),
         ),
         BlockReason::AwaitingPredecessor => reconciling(

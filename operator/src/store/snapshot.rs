@@ -56,6 +56,14 @@ impl HeadSnapshot {
             .map(|(_, assessment)| assessment)
     }
 
+    /// Whether the write of the head's log entry has failed without being rejected, so that another
+    /// attempt is likely to succeed.
+    #[must_use]
+    pub fn is_archiving(&self) -> bool {
+        let failure = self.archive_failure.as_ref();
+        failure.is_some_and(|failure| failure.reason == Reason::RequestFailed)
+    }
+
     /// The published revision.
     #[must_use]
     pub fn published(&self) -> Option<i64> {

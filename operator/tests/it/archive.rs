@@ -26,18 +26,44 @@ async fn rollbacks_work_without_new_log_entries() {
         shop.shows("Archived", &format!("False {reason}: revision 2 is not"));
         shop.report("a", 1, "Rejected").await;
         assert_eq!(shop.published(), "r3 x: 1");
-
-        // Revision 3 is good and has no entry, but its content has one.
-        shop.report("a", 3, "Applied").await;
-        shop.set(4).await;
-        // No pod ran revision 4, so nothing is lost with it.
-        shop.set(5).await;
-        shop.report("a", 3, "Rejected").await;
-        assert_eq!(shop.published(), "r6 x: 1");
-        let events = shop.api.under("/events/");
-        let count = |reason: &str| events.iter().filter(|e| e["reason"] == reason).count();
-        assert_eq!(["Published", "Restored", reason].map(count), [4, 2, 5]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_content_passes_a_denied_log_entry() {
+    let shop = Shop::new();
+    limit_log(&shop, 1, 403);
+    let _operator = shop.operator().await;
+    shop.report("a", 1, "Applied").await;
+    shop.set(2).await;
+    shop.report("a", 1, "Rejected").await;
+    // Revision 3 is good and has no entry, but its content has one.
+    shop.report("a", 3, "Applied").await;
+    shop.set(4).await;
+    // No pod ran revision 4, so nothing is lost with it.
+    shop.set(5).await;
+    shop.report("a", 3, "Rejected").await;
+    assert_eq!(shop.published(), "r6 x: 1");
+    let events = shop.api.under("/events/");
+    let count = |reason: &str| events.iter().filter(|e| e["reason"] == reason).count();
+    let counts = ["Published", "Restored", "WriteDenied"].map(count);
+    assert_eq!(counts, [4, 2, 5]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_leaves_no_gap_in_the_log() {
+    let shop = Shop::new();
+    limit_log(&shop, 1, 500);
+    let _operator = shop.operator().await;
+    shop.set(2).await;
+    shop.set(3).await;
+    assert_eq!(shop.published(), "r2 x: 2");
+    shop.shows("Ready", "waits until revision 2 is in the log");
+
+    shop.api.inject_faults(|_| None);
+    pass(2).await;
+    assert_eq!(shop.published(), "r3 x: 3");
+    assert_eq!(shop.api.under("web.quorate-r").len(), 3);
 }
 
 #[tokio::test(start_paused = true)]

@@ -653,6 +653,7 @@ impl Simulation {
         let desired = desired.ok_or_else(|| quorate_resolve::Problems(Vec::new()));
         let decision = loop {
             let context = DecisionInput {
+                is_archiving: false,
                 spec: &self.spec,
                 observed: &observed,
                 candidate: &candidate,
