@@ -15,7 +15,7 @@ part=${1:-control-plane}
 case $part in
   control-plane)
     names="etcd kube-apiserver kubectl" link=kube
-    what="etcd and Kubernetes 1.37.2" time="five minutes" source=controlplane ;;
+    what="etcd and Kubernetes 1.37.2" time="five minutes, or ten beside Rust" source=controlplane ;;
   node)
     names="kube-controller-manager kubelet kube-proxy kube-scheduler" link=kube-node
     what="controllers and node of Kubernetes 1.37.2" time="three minutes" source=node ;;

@@ -67,7 +67,9 @@ async fn cluster_with_injection(values: &[&str]) -> Cluster {
     for namespace in [SERVED, UNSERVED, STRICT] {
         wait_for("the default service account", || async {
             cluster
-                .kubectl(&["-n", namespace, "get", "serviceaccount", "default"])
+                .read(&format!(
+                    "/api/v1/namespaces/{namespace}/serviceaccounts/default"
+                ))
                 .map_err(|error| error.to_string())
         })
         .await
@@ -118,18 +120,10 @@ fn text(bytes: &[u8]) -> String {
 
 /// Returns a pod as the API server would create it, or the error. Omits generated values.
 fn create(cluster: &Cluster, namespace: &str, manifest: &str) -> Result<Value, String> {
-    let mut kubectl = Command::new(cluster.kubectl_path());
-    kubectl
-        .arg("--kubeconfig")
-        .arg(cluster.kubeconfig(0))
-        .args(["-n", namespace]);
-    kubectl.args(["create", "--dry-run=server", "-o", "json", "-f", "-"]);
-    let output = output_for(&mut kubectl, manifest).unwrap();
-    if !output.status.success() {
-        return Err(text(&output.stderr).trim().to_owned());
-    }
-    let mut pod: Value = serde_json::from_slice(&output.stdout).unwrap();
-    for field in ["uid", "creationTimestamp", "namespace"] {
+    let pods = format!("/api/v1/namespaces/{namespace}/pods?dryRun=All&fieldValidation=Strict");
+    let created = cluster.create(&pods, manifest);
+    let mut pod = created.map_err(|error| error.to_string())?;
+    for field in ["uid", "creationTimestamp", "namespace", "managedFields"] {
         pod["metadata"].as_object_mut().unwrap().remove(field);
     }
     // The name of the token's volume is random.

@@ -131,9 +131,17 @@ impl TestApp {
             .unwrap();
     }
 
+    /// Returns the list of the Deployment's pods.
+    fn pod_list(&self, cluster: &Cluster) -> Result<Value, String> {
+        let namespace = &self.namespace;
+        let pods = format!("/api/v1/namespaces/{namespace}/pods?labelSelector=app%3Dweb");
+        let text = cluster.read(&pods).map_err(|error| error.to_string())?;
+        serde_json::from_str(&text).map_err(|error| error.to_string())
+    }
+
     /// Returns the pods of the Deployment that are not terminating.
     fn pods(&self, cluster: &Cluster) -> Result<Vec<Pod>, String> {
-        let list = self.get(cluster, &["pods", "-l", "app=web"])?;
+        let list = self.pod_list(cluster)?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let items = list["items"].as_array().into_iter().flatten();
         let pods = items
@@ -247,7 +255,7 @@ async fn pods_wait_for_files_and_receive_every_change() {
     test_app.deploy(&cluster, &json!({"quorate.io/config": "web"}));
     // Applications do not start without their files.
     wait_for("the sidecars to wait", || async {
-        let pods = test_app.get(&cluster, &["pods", "-l", "app=web"])?;
+        let pods = test_app.pod_list(&cluster)?;
         let waits = |pod: &&Value| {
             let (sidecar, app) = (
                 &pod["status"]["initContainerStatuses"][0],

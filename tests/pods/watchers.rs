@@ -167,21 +167,15 @@ impl<'a> TestApp<'a> {
 
     /// Waits until a pod is ready, and returns it.
     async fn ready(&self, name: &str) -> Value {
-        wait_for(&format!("pod {name} to be ready"), || async {
-            let pod = self.get(&["pod", name])?;
-            if condition(&pod, "Ready")["status"] == "True" {
-                Ok(pod)
-            } else {
-                Err(pod["status"].to_string())
-            }
-        })
-        .await
-        .unwrap()
+        let is_ready = |pod: &Value| condition(pod, "Ready")["status"] == "True";
+        let pod = ("pod", self.namespace, name);
+        let ready = self.cluster.until(pod, "it to be ready", is_ready);
+        ready.await.unwrap()
     }
 
     /// Returns the log lines of a container.
     fn log(&self, pod: &str, container: &str) -> anyhow::Result<Vec<String>> {
-        let log = self.kubectl(&["logs", pod, "-c", container])?;
+        let log = self.cluster.log(self.namespace, pod, container)?;
         Ok(log.lines().map(str::to_owned).collect())
     }
 

@@ -33,6 +33,7 @@ use crate::{
     ports,
     process::{Process, is_detached, print_logs},
     programs::http_get,
+    tools,
     wait::{DEADLINE, wait_for},
 };
 
@@ -270,6 +271,48 @@ impl Cluster {
     /// When the API server returns an error.
     pub fn list(&self, resource: &str, namespace: &str) -> Result<Vec<Value>> {
         self.objects.list(&self.kubeconfig(0), resource, namespace)
+    }
+
+    /// Returns what the API server has at a path, such as a container's log.
+    ///
+    /// # Errors
+    /// With the message of the API server.
+    pub fn read(&self, path: &str) -> Result<String> {
+        let request = http::Request::get(path).body(Vec::new())?;
+        self.objects.request(&self.kubeconfig(0), request)
+    }
+
+    /// Returns the log of a container.
+    ///
+    /// # Errors
+    /// With the message of the API server.
+    pub fn log(&self, namespace: &str, pod: &str, container: &str) -> Result<String> {
+        self.read(&format!(
+            "/api/v1/namespaces/{namespace}/pods/{pod}/log?container={container}"
+        ))
+    }
+
+    /// Creates an object from JSON or YAML in the collection at `path`, and returns it.
+    ///
+    /// # Errors
+    /// With the message of the API server.
+    pub fn create(&self, path: &str, manifest: &str) -> Result<Value> {
+        self.write(http::Request::post(path), "application/yaml", manifest)
+    }
+
+    /// Changes the object at `path` by a JSON merge patch, and returns it.
+    ///
+    /// # Errors
+    /// With the message of the API server.
+    pub fn merge(&self, path: &str, patch: &Value) -> Result<Value> {
+        let request = http::Request::patch(path);
+        self.write(request, "application/merge-patch+json", &patch.to_string())
+    }
+
+    fn write(&self, request: http::request::Builder, format: &str, body: &str) -> Result<Value> {
+        let request = request.header("content-type", format).body(body.into())?;
+        let written = self.objects.request(&self.kubeconfig(0), request)?;
+        Ok(serde_json::from_str(&written)?)
     }
 
     /// Waits until an object satisfies a condition, and returns it.
@@ -541,7 +584,7 @@ impl Cluster {
         let log = self.folder().join("kcm.log");
         let manager = Process::start(&program, &arguments, &[], &log)?;
         let account = wait_for("the default service account", || async {
-            self.kubectl(&["get", "serviceaccount", "default"])
+            self.read("/api/v1/namespaces/default/serviceaccounts/default")
                 .map_err(|e| e.to_string())
         });
         account.await.with_context(|| tail(&manager.output()))?;
@@ -668,18 +711,7 @@ pub async fn config(kubeconfig: &Path) -> Result<Config> {
 /// # Errors
 /// When they cannot be built.
 pub fn binaries(part: &str) -> Result<PathBuf> {
-    let output = Command::new(root().join("tests/cluster/build.sh"))
-        .arg(part)
-        .stderr(std::process::Stdio::inherit())
-        .output()
-        .context("tests/cluster/build.sh")?;
-    ensure!(
-        output.status.success(),
-        "Kubernetes ({part}) was not built; the reason is above"
-    );
-    Ok(PathBuf::from(
-        String::from_utf8_lossy(&output.stdout).trim(),
-    ))
+    tools::built("tests/cluster/build.sh", &[part])
 }
 
 async fn machine(cluster: &Path) -> Result<Machine> {

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Result, ensure};
 
-use crate::{Cluster, cluster::root};
+use crate::{Cluster, cluster::root, tools};
 
 /// Helm, with the permissions of a kubeconfig.
 pub struct Helm {
@@ -28,15 +28,8 @@ impl Helm {
     /// # Errors
     /// When it cannot be built.
     pub fn new(kubeconfig: Option<&Path>) -> Result<Self> {
-        let output = Command::new(root().join("tests/helm.sh")).output()?;
-        ensure!(
-            output.status.success(),
-            "{}",
-            String::from_utf8_lossy(&output.stderr).trim()
-        );
-        let program = PathBuf::from(String::from_utf8(output.stdout)?.trim());
         Ok(Self {
-            program,
+            program: tools::built("tests/helm.sh", &[])?,
             kubeconfig: kubeconfig.map(Path::to_owned),
         })
     }

@@ -1,5 +1,5 @@
-//! Reads and watches objects through the API. A kubectl process for each read would take longer
-//! than most tests.
+//! Requests and watches through the API. A kubectl process takes as much CPU time as a hundred of
+//! them.
 
 use std::{
     path::Path,
@@ -7,11 +7,11 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail};
 use futures::StreamExt;
 use kube::{
     Api, Client,
-    api::{ApiResource, DynamicObject},
+    api::{ApiResource, DynamicObject, ListParams},
     core::GroupVersionKind,
     runtime::{
         WatchStreamExt,
@@ -63,9 +63,9 @@ impl Objects {
         kubeconfig: &Path,
         (resource, namespace, name): (&str, &str, &str),
     ) -> Result<Option<Value>> {
-        let api = self.api(kubeconfig, resource, namespace)?;
+        let api = api(self.client(kubeconfig)?, resource, namespace)?;
         let name = name.to_owned();
-        let found = run(async move { Some(api.get_opt(&name).await) })?.context("no answer")??;
+        let found = run(REQUEST_TIMEOUT, async move { api.get_opt(&name).await })??;
         Ok(found.and_then(value))
     }
 
@@ -74,14 +74,23 @@ impl Objects {
     /// # Errors
     /// As for [`Objects::get`], and those of the API server.
     pub fn list(&self, kubeconfig: &Path, resource: &str, namespace: &str) -> Result<Vec<Value>> {
-        let api = self.api(kubeconfig, resource, namespace)?;
-        let listed = run(async move { Some(api.list(&kube::api::ListParams::default()).await) })?;
-        Ok(listed
-            .context("no answer")??
-            .items
-            .into_iter()
-            .filter_map(value)
-            .collect())
+        let api = api(self.client(kubeconfig)?, resource, namespace)?;
+        let all = ListParams::default();
+        let listed = run(REQUEST_TIMEOUT, async move { api.list(&all).await })??;
+        Ok(listed.items.into_iter().filter_map(value).collect())
+    }
+
+    /// Sends a request, and returns the body of the response.
+    ///
+    /// # Errors
+    /// When the API server does not respond within [`DEADLINE`], or with the message of its error.
+    pub fn request(&self, kubeconfig: &Path, request: http::Request<Vec<u8>>) -> Result<String> {
+        let client = self.client(kubeconfig)?;
+        let answer = run(DEADLINE, async move { client.request_text(request).await })?;
+        answer.map_err(|error| match error {
+            kube::Error::Api(status) => anyhow!(status.message),
+            other => other.into(),
+        })
     }
 
     /// Watches an object until it satisfies a condition, and returns it.
@@ -125,21 +134,13 @@ impl Objects {
         }
     }
 
-    fn api(
-        &self,
-        kubeconfig: &Path,
-        resource: &str,
-        namespace: &str,
-    ) -> Result<Api<DynamicObject>> {
-        let client = if let Some(client) = self.0.get() {
-            client.clone()
-        } else {
-            let kubeconfig = kubeconfig.to_owned();
-            let made =
-                run(async move { Some(client(&kubeconfig).await) })?.context("no client")??;
-            self.0.get_or_init(|| made).clone()
-        };
-        api(client, resource, namespace)
+    fn client(&self, kubeconfig: &Path) -> Result<Client> {
+        if let Some(client) = self.0.get() {
+            return Ok(client.clone());
+        }
+        let kubeconfig = kubeconfig.to_owned();
+        let made = run(REQUEST_TIMEOUT, async move { client(&kubeconfig).await })??;
+        Ok(self.0.get_or_init(|| made).clone())
     }
 }
 
@@ -155,17 +156,17 @@ fn value(object: DynamicObject) -> Option<Value> {
     serde_json::to_value(object).ok()
 }
 
-/// Runs a request on the shared runtime. Returns `None` if there is no response in time.
+/// Runs a request on the shared runtime. Fails if there is no response within `limit`.
 fn run<T: Send + 'static>(
-    ask: impl Future<Output = Option<T>> + Send + 'static,
-) -> Result<Option<T>> {
+    limit: Duration,
+    ask: impl Future<Output = T> + Send + 'static,
+) -> Result<T> {
     let (sender, receiver) = mpsc::sync_channel(1);
     runtime()?.spawn(async move {
-        let answer = timeout(REQUEST_TIMEOUT, ask).await.ok().flatten();
         // The caller waits for the response.
-        let _ = sender.send(answer);
+        let _ = sender.send(timeout(limit, ask).await);
     });
-    Ok(receiver.recv()?)
+    receiver.recv()?.context("no answer")
 }
 
 /// The runtime for requests, so that tests can call from any thread and any runtime.

@@ -29,9 +29,8 @@ impl<'a> TestEnv<'a> {
     /// Creates a namespace and a directory.
     pub fn new(cluster: &'a Cluster) -> Self {
         let namespace = format!("test-{}", cluster.next_test_env());
-        cluster
-            .kubectl(&["create", "namespace", &namespace])
-            .unwrap();
+        let object = json!({"metadata": {"name": namespace}}).to_string();
+        cluster.create("/api/v1/namespaces", &object).unwrap();
         Self {
             cluster,
             namespace,
@@ -65,7 +64,8 @@ impl<'a> TestEnv<'a> {
         kubectl
             .arg("--kubeconfig")
             .arg(self.cluster.kubeconfig(0))
-            .args(["apply", "-f", "-"])
+            // Parsing the schemas for a patch would double its CPU time.
+            .args(["apply", "--openapi-patch=false", "-f", "-"])
             .args(options);
         let output = output_for(&mut kubectl, yaml).unwrap();
         if output.status.success() {
@@ -158,29 +158,25 @@ impl<'a> TestEnv<'a> {
             "spec": {"containers": [{"name": "app", "image": "none"}]}
         });
         // Admission requires the account, and there may be no controller manager to create it.
-        let _ = self.kubectl(&["create", "serviceaccount", "default"]);
-        self.apply(&pod.to_string());
+        let account = json!({"metadata": {"name": "default"}}).to_string();
+        let _ = self.cluster.create(&self.core("serviceaccounts"), &account);
+        let created = self.cluster.create(&self.core("pods"), &pod.to_string());
+        let uid = created.unwrap()["metadata"]["uid"].take();
         self.ready(name, true);
-        self.get("pod", name)["metadata"]["uid"]
-            .as_str()
-            .unwrap()
-            .to_owned()
+        uid.as_str().unwrap().to_owned()
+    }
+
+    /// Returns the API path of a core resource in the namespace.
+    fn core(&self, resource: &str) -> String {
+        format!("/api/v1/namespaces/{}/{resource}", self.namespace)
     }
 
     /// Sets the pod's condition Ready.
     pub fn ready(&self, pod: &str, ready: bool) {
         let value = if ready { "True" } else { "False" };
         let patch = json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": value}]}});
-        self.kubectl(&[
-            "patch",
-            "pod",
-            pod,
-            "--subresource=status",
-            "--type=merge",
-            "-p",
-            &patch.to_string(),
-        ])
-        .unwrap();
+        let status = self.core(&format!("pods/{pod}/status"));
+        self.cluster.merge(&status, &patch).unwrap();
     }
 
     /// Creates a pod and starts its sidecar, with files below `name`.

@@ -7,8 +7,11 @@ use tokio::time::{Instant, sleep};
 
 /// The time limit for any step on a busy machine.
 pub const DEADLINE: Duration = Duration::from_secs(60);
+const SHORTEST_PAUSE: Duration = Duration::from_millis(5);
+const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 
-/// Polls until `ask` succeeds, and returns its result.
+/// Polls until `ask` succeeds, and returns its result. A slow `ask` is repeated less often, so that
+/// it leaves the processors to what it waits for.
 ///
 /// # Errors
 /// When it does not succeed within [`DEADLINE`], with the last error.
@@ -18,12 +21,13 @@ pub async fn wait_for<T, F: Future<Output = Result<T, String>>>(
 ) -> anyhow::Result<T> {
     let start = Instant::now();
     loop {
+        let asked = Instant::now();
         match ask().await {
             Ok(answer) => return Ok(answer),
             Err(why) if start.elapsed() > DEADLINE => {
                 bail!("waited {} s for {what}: {why}", DEADLINE.as_secs())
             }
-            Err(_) => sleep(Duration::from_millis(5)).await,
+            Err(_) => sleep((asked.elapsed() * 4).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)).await,
         }
     }
 }

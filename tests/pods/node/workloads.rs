@@ -14,7 +14,7 @@ async fn started_with(app: &TestApp, cluster: &Cluster, variable: &str, file: &s
         let [pod] = &pods[..] else {
             return Err(format!("{pods:?}"));
         };
-        match app.kubectl(cluster, &["logs", &pod.name, "-c", "app"]) {
+        match cluster.log(&app.namespace, &pod.name, "app") {
             Ok(log) if log == expected => Ok(()),
             other => Err(format!("{other:?}")),
         }
