@@ -16,9 +16,10 @@ MESSAGES := target/suite/messages.json
 DOC_OUTPUT := target/suite/doc.txt
 DOC = $(if $(TEST),:,$(CARGO) test $(1) --doc --no-fail-fast >$(DOC_OUTPUT) 2>&1 || cat $(DOC_OUTPUT))
 DOC_RESULTS = $(if $(TEST),,--text "doc tests=$(DOC_OUTPUT)")
-# With TEST=NAME, only tests whose names contain it. GOGC lets the Go programs spend memory in place
-# of CPU time.
-RUN = GOGC=300 $(SUITE) --jobs $(JOBS) $(THREADS) --report target/suite/report.json \
+# Lets the Go programs spend memory in place of CPU time.
+GO_TUNING := GOGC=300
+# With TEST=NAME, only tests whose names contain it.
+RUN = $(GO_TUNING) $(SUITE) --jobs $(JOBS) $(THREADS) --report target/suite/report.json \
   --skipped target/skipped $(if $(TEST),--filter $(TEST))
 # Cargo prints progress and errors, and writes the list of built test programs to a file.
 NOTED := --message-format=json-render-diagnostics >$(MESSAGES)
@@ -77,14 +78,16 @@ test: build-test ## runs all tests; TEST=NAME selects those whose names contain 
 	@$(RUN) $(DOC_RESULTS) $(MESSAGES)
 
 # Tests of the plugin that need an API server are in modules named cluster, and those that need
-# programs of other languages in modules named readers.
-test-pure: restored ## runs the tests that need no API server
+# programs of other languages in modules named readers. The simulator's 500 seeds would take longer
+# than all the rest.
+test-pure: restored ## runs the quick tests that need no API server
 	@$(CARGO) build --workspace $(UNTESTED) --exclude quorate-tests --bins --tests $(NOTED)
 	@$(call DOC,--workspace --exclude quorate-tests)
-	@$(RUN) --skip cluster:: --skip readers:: $(DOC_RESULTS) $(MESSAGES)
+	@$(RUN) --skip cluster:: --skip readers:: --skip the_first_seeds $(DOC_RESULTS) $(MESSAGES)
 
 test-cluster: build-test ## runs the tests on real control planes
-	@$(RUN) --package quorate-tests --package quorate-cli --package quorate-faults $(MESSAGES)
+	@$(RUN) --package quorate-tests --package quorate-cli --package quorate-faults \
+	  --package quorate-sim-api-server $(MESSAGES)
 
 test-node: build-test ## runs the tests with real pods on a real node; as root, and installs containerd and other packages by apt-get
 	@$(RUN) --package quorate-tests --filter node:: --filter readme:: --filter watchers:: $(MESSAGES)
@@ -114,7 +117,7 @@ readers: restored ## writes hostile values in all formats, and prints how many e
 	@$(CARGO) test --quiet -p quorate-resolve --test it readers:: -- --nocapture --test-threads 1
 
 repeat: build-test ## repeats the end-to-end tests on a busy machine; TIMES=10, TEST=NAME selects some
-	@tests/repeat.sh $(or $(TIMES),10) $(TEST)
+	@$(GO_TUNING) tests/repeat.sh $(or $(TIMES),10) $(TEST)
 
 images: tools restored ## builds the images of operator and sidecar as OCI archives in target/images; PROFILE=dev is faster
 	@PROFILE=$(or $(PROFILE),release) $(CARGO) run --quiet -p quorate-harness --bin images

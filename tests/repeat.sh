@@ -16,7 +16,8 @@ suite=target/debug/suite
 messages=target/suite/messages.json
 [ -x $suite ] && [ -e $messages ] || { echo "Nothing is built: make repeat builds it" >&2; exit 1; }
 
-options=(--package quorate-tests --package quorate-cli)
+options=()
+for package in tests cli faults sim-api-server; do options+=(--package quorate-$package); done
 for name; do options+=(--filter "$name"); done
 programs=$($suite --list "${options[@]}" $messages)
 [ -n "$programs" ] || { echo "The last build has no end-to-end tests: make repeat" >&2; exit 1; }
@@ -38,7 +39,7 @@ for run in $(seq "$times"); do
   [ ! -e "$runs/$run.json" ] || { echo "run $run of $times: finished before"; continue; }
   start=$SECONDS
   status=0
-  $suite "${options[@]}" --threads "${AT_A_TIME:-6}" --report "$runs/$run.json" \
+  $suite "${options[@]}" --jobs 3 --threads "${AT_A_TIME:-6}" --report "$runs/$run.json" \
     --skipped target/skipped $messages >"$runs/$run.log" 2>&1 || status=$?
   echo "run $run of $times: $(tail -1 "$runs/$run.log"), $((SECONDS - start)) s"
   # Without a report, the test runner failed or was interrupted.

@@ -3,7 +3,9 @@
 
 use std::fs;
 
-use quorate_harness::{certificates::Authority, cluster::root, installation::pod, node::BUSYBOX};
+use quorate_harness::{
+    certificates::Authority, cluster::root, installation::pod, node::BUSYBOX, wait::wait_for,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -169,9 +171,14 @@ async fn a_deployment_gets_variables_from_a_config() {
     let mut deployment = test_app.example("env-file.yaml");
     deployment["spec"]["template"]["spec"]["containers"][0]["image"] = json!(BUSYBOX);
     test_app.apply(&deployment);
-    test_app
-        .until_logged("deployment/shop", "app", "db.shop")
-        .await;
+    let pod = wait_for("its pod", || async {
+        let pods = cluster.list("pod", test_app.namespace);
+        let first = pods.map_err(|error| error.to_string())?.pop();
+        first.ok_or_else(|| "there is none".to_owned())
+    });
+    let pod = pod.await.unwrap();
+    let name = pod["metadata"]["name"].as_str().unwrap();
+    test_app.until_logged(name, "app", "db.shop").await;
 
     // The placeholder is necessary.
     let patch = r#"[{"op": "remove", "path": "/spec/template/spec/volumes"}]"#;
