@@ -93,6 +93,16 @@ async fn an_unreadable_object_hides_no_other() {
 }
 
 #[tokio::test]
+async fn a_deeply_nested_object_hides_no_other() {
+    let deep = "[".repeat(5000) + &"]".repeat(5000);
+    let items = [json!({"metadata": {}, "spec": "DEEP"}), map("a", "x")];
+    let text = page(&items, "").replace("\"DEEP\"", &deep);
+    assert!(serde_json::from_str::<Value>(&text).is_err(), "the control");
+    let (api, _) = server(move |_| (200, [text.clone()]));
+    assert_eq!(texts(&api).await.unwrap(), [None, Some("x".into())]);
+}
+
+#[tokio::test]
 async fn pages_are_split_wherever_their_parts_end() {
     const TEXTS: [&str; 4] = [r#"}]"{["#, r"\", r#"\\"\"}"#, ""];
     for size in 1..40 {
