@@ -6,7 +6,7 @@ mod stored;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        Arc, Mutex,
+        Mutex,
         atomic::{AtomicBool, AtomicI64, Ordering},
     },
     time::Duration,
@@ -30,7 +30,7 @@ use quorate_harness::{
     assertions::assert_invalid,
     client_processes::{ClientProcesses, Fault, Job, faketime},
     faults::{self, FaultProfile},
-    shared::Shared,
+    shared,
     soak::Soak,
     wait::wait_for,
 };
@@ -43,18 +43,6 @@ use serde_json::{Value, json};
 
 /// Longer than any operation takes on a busy machine.
 const LIMIT: Duration = Duration::from_secs(300);
-
-/// Returns a cluster with the CRDs, which the tests of the next modules use too.
-pub async fn shared() -> Arc<Cluster> {
-    static SHARED: Shared<Cluster> = Shared::new();
-    SHARED
-        .get(|| async {
-            let cluster = Cluster::start().await.unwrap();
-            cluster.install_crds().await.unwrap();
-            cluster
-        })
-        .await
-}
 
 async fn api(cluster: &Cluster) -> Api<DistributedCounter> {
     Api::default_namespaced(cluster.client().await.unwrap())
@@ -123,7 +111,7 @@ async fn spec(
 
 #[tokio::test]
 async fn a_counter_stays_within_its_changeable_bounds() {
-    let api = api(&*shared().await).await;
+    let api = api(&*shared::cluster().await).await;
     assert_invalid(
         create(&api, "bounds", bounded(0, Some(1), None)).await,
         "must not be below spec.min",
@@ -191,7 +179,7 @@ async fn a_counter_stays_within_its_changeable_bounds() {
 
 #[tokio::test]
 async fn invalid_counter_status_changes_are_rejected() {
-    let api = api(&*shared().await).await;
+    let api = api(&*shared::cluster().await).await;
     create(&api, "rules", bounded(0, None, None)).await.unwrap();
     let counter = handle(api.clone().into_client(), "rules", "pod-a");
     counter.add(1).await.unwrap();
@@ -297,7 +285,7 @@ async fn invalid_counter_status_changes_are_rejected() {
 
 #[tokio::test]
 async fn a_full_counter_stays_within_the_cel_cost_limit() {
-    let api = api(&*shared().await).await;
+    let api = api(&*shared::cluster().await).await;
     create(&api, "full", bounded(0, None, None)).await.unwrap();
     // Without buckets, the keys stay in the counter.
     let namespace = KubeNamespace::new(api.clone().into_client(), "default");
@@ -343,7 +331,7 @@ async fn a_full_counter_stays_within_the_cel_cost_limit() {
 
 #[tokio::test]
 async fn kubectl_shows_counters_and_missing_ones_fail() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let api = api(cluster).await;
     let missing = handle(api.clone().into_client(), "missing", "pod-a")
         .add(1)
@@ -439,7 +427,7 @@ async fn increments<R: Register<State = CounterState>>(
     each: usize,
     broken: impl Fn(KubeRegister<CounterState>) -> R,
 ) -> Result<(), Violation> {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let api = api(cluster).await;
     create(&api, name, bounded(0, None, None)).await.unwrap();
     let (history, handles) = (History::default(), handles(cluster, name, broken).await);
@@ -499,7 +487,7 @@ async fn writes_without_compare_and_swap_are_detected() {
 
 #[tokio::test]
 async fn naive_retries_miscount_under_the_same_faults() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     create(&api(cluster).await, "naive", bounded(0, None, None))
         .await
         .unwrap();
@@ -543,7 +531,7 @@ async fn linearizable(
     below: u64,
     operation: impl Fn(u64, i64) -> Operation,
 ) {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let api = api(cluster).await;
     for round in 0..rounds {
         let name = format!("{name}-{round}");
@@ -599,7 +587,7 @@ async fn gets_and_compare_and_sets_are_linearizable() {
 
 #[tokio::test]
 async fn the_same_key_counts_once_from_any_process() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let api = api(cluster).await;
     create(&api, "keyed", bounded(0, None, None)).await.unwrap();
     let handles = handles(cluster, "keyed", |register| register).await;
@@ -620,7 +608,7 @@ async fn the_same_key_counts_once_from_any_process() {
 #[tokio::test]
 async fn recreated_counters_are_distinguished_under_load() {
     const APART: i64 = 1_000_000;
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let api = api(cluster).await;
     let name = "remade";
     create(&api, name, bounded(0, None, None)).await.unwrap();
@@ -671,7 +659,7 @@ async fn recreated_counters_are_distinguished_under_load() {
 
 #[tokio::test]
 async fn a_recreated_counter_is_a_new_counter() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let api = api(cluster).await;
     create(&api, "again", bounded(0, None, None)).await.unwrap();
     let counter = handle(api.clone().into_client(), "again", "pod-a");

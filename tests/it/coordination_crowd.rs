@@ -13,11 +13,10 @@ use quorate_coordination::{
 };
 use quorate_crds::names;
 use quorate_harness::{
+    shared,
     version_recorder::VersionRecorder,
     wait::{DEADLINE, wait_for},
 };
-
-use crate::coordination_counter::shared;
 
 fn lock(namespace: &KubeNamespace, name: &str) -> Lock<KubeRegister<LockState>> {
     Lock::on_lease(namespace, name, Session::new("live").unwrap(), DEFAULT_TTL).unwrap()
@@ -25,7 +24,7 @@ fn lock(namespace: &KubeNamespace, name: &str) -> Lock<KubeRegister<LockState>> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lease_full_of_the_dead_needs_one_grant() {
-    let cluster = shared().await;
+    let cluster = shared::cluster().await;
     let namespace = KubeNamespace::default_of(cluster.client().await.unwrap());
     let register = KubeRegister::<LockState>::new(&namespace, "dead", Duration::from_secs(60));
     let mut at = register.read().await.unwrap();
@@ -56,7 +55,7 @@ async fn a_lease_full_of_the_dead_needs_one_grant() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_holders_renew_by_small_leases() {
-    let cluster = shared().await;
+    let cluster = shared::cluster().await;
     let client = cluster.client().await.unwrap();
     let namespace = KubeNamespace::default_of(client.clone());
     let locks: Vec<_> = (0..FEW_HOLDERS * 2)

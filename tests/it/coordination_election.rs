@@ -9,7 +9,7 @@ use std::{
 };
 
 use quorate_harness::{
-    Cluster, cluster::root, process::Process, programs::path_of, soak::Soak, wait::wait_for,
+    cluster::root, process::Process, programs::path_of, shared, soak::Soak, wait::wait_for,
 };
 use rustix::process::Signal;
 use serde::Deserialize;
@@ -227,7 +227,7 @@ pub fn built() -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn quorate_and_client_go_never_lead_simultaneously() {
-    let cluster = Cluster::start().await.unwrap();
+    let cluster = shared::cluster().await;
     let (folder, kubeconfig) = (cluster.folder().to_owned(), cluster.kubeconfig(0));
     let mut race = Race {
         folder,

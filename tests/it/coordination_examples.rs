@@ -8,11 +8,9 @@ use std::{
 };
 
 use quorate_harness::{
-    Cluster, cluster::root, process::Process, programs::path_of, wait::wait_for,
+    Cluster, cluster::root, process::Process, programs::path_of, shared, wait::wait_for,
 };
 use rustix::process::Signal;
-
-use crate::coordination_counter::shared;
 
 /// Returns the commands in the header of an example. An indented line continues the one before it.
 fn commands(example: &str) -> Vec<String> {
@@ -82,7 +80,7 @@ async fn interrupted(terminal: Process) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn examples_do_what_their_headers_say() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let number = |text: &str| text.parse::<u64>().unwrap();
 
     let [elect] = &commands("leader")[..] else {

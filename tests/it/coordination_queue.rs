@@ -45,17 +45,6 @@ use tower::BoxError;
 const LIMIT: Duration = Duration::from_secs(300);
 const NOW: Duration = Duration::ZERO;
 
-async fn shared() -> Arc<Cluster> {
-    static SHARED: shared::Shared<Cluster> = shared::Shared::new();
-    SHARED
-        .get(|| async {
-            let cluster = Cluster::start().await.unwrap();
-            cluster.install_crds().await.unwrap();
-            cluster
-        })
-        .await
-}
-
 fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
@@ -98,7 +87,7 @@ async fn status(api: &Api<QueueItem>, name: &str, patch: Value) -> kube::Result<
 
 #[tokio::test]
 async fn a_message_completes_its_whole_life_cycle() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let created = create(cluster, "life", json!({})).await.unwrap();
     assert_eq!(created.spec, DistributedQueueSpec::default());
     let api = items(cluster).await;
@@ -176,7 +165,7 @@ async fn a_message_completes_its_whole_life_cycle() {
 
 #[tokio::test]
 async fn invalid_queue_item_changes_are_rejected() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let (queue, api) = (
         create_queue(cluster, "rules", json!({})).await,
         items(cluster).await,
@@ -365,7 +354,7 @@ async fn invalid_queue_item_changes_are_rejected() {
 
 #[tokio::test]
 async fn invalid_queues_are_rejected() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     for (spec, why) in [
         (
             json!({"visibilityTimeout": "0s"}),
@@ -473,7 +462,7 @@ async fn invalid_queues_are_rejected() {
 
 #[tokio::test]
 async fn kubectl_shows_queues_and_bad_input_fails() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let client = cluster.client().await.unwrap();
     let missing = handle(client.clone(), "missing", "pod-a");
     for error in [
@@ -599,7 +588,7 @@ async fn kubectl_shows_queues_and_bad_input_fails() {
 
 #[tokio::test]
 async fn messages_are_redelivered_after_their_timeout_only() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let queue = create_queue(cluster, "midway", json!({"visibilityTimeout": "3s"})).await;
     queue.send("x", None).await.unwrap();
     let other = handle(cluster.client().await.unwrap(), "midway", "pod-b");
@@ -735,7 +724,7 @@ fn redelivered(history: &History) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ten_clients_lose_no_message_despite_lost_replies() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let spec = json!({"visibilityTimeout": "3s", "maxAttempts": MAX_ATTEMPTS});
     create_queue(cluster, "faults", spec).await;
     let (history, began, changes) = (
@@ -960,7 +949,7 @@ async fn processes_lose_no_message_despite_all_faults() {
 
 #[tokio::test]
 async fn one_consumer_receives_messages_in_sending_order() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let queue = create_queue(cluster, "order", json!({})).await;
     let consumer = handle(cluster.client().await.unwrap(), "order", "pod-b");
     let (sent, received) = tokio::join!(

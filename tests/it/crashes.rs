@@ -22,8 +22,7 @@ use quorate_crds::{ConfigReplica, DistributedConfig, names};
 use quorate_harness::{
     Cluster,
     crash::{self, CrashPoint, Plan, Write},
-    files,
-    shared::Shared,
+    files, shared,
     test_env::TestEnv,
     wait::DEADLINE,
 };
@@ -40,16 +39,6 @@ use tokio::{
 const AT_A_TIME: usize = 6;
 /// The number of status writes that occur in every run, because the test waits for them.
 const STATUSES: usize = 3;
-
-async fn cluster() -> Arc<Cluster> {
-    static CLUSTER: Shared<Cluster> = Shared::new();
-    let start = async || {
-        let cluster = Cluster::start().await.unwrap();
-        cluster.install_crds().await.unwrap();
-        cluster
-    };
-    CLUSTER.get(start).await
-}
 
 /// The final state of a run.
 #[derive(Debug, PartialEq)]
@@ -384,7 +373,7 @@ async fn history(
 async fn crash_at_every_write(strategy: &str) {
     // The limit for all strategies together.
     static TURN: Semaphore = Semaphore::const_new(AT_A_TIME);
-    let cluster = &*cluster().await;
+    let cluster = &*shared::cluster().await;
     let run = async |crash_point: CrashPoint| {
         let _turn = TURN.acquire().await.unwrap();
         Box::pin(history(cluster, strategy, crash_point)).await

@@ -8,7 +8,6 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::{Output, Stdio},
-    sync::Arc,
     time::Duration,
 };
 
@@ -16,7 +15,7 @@ use futures::future::join_all;
 use quorate_harness::{
     Cluster,
     programs::path_of,
-    shared::Shared,
+    shared,
     test_env::TestEnv,
     wait::{DEADLINE, wait_for},
 };
@@ -32,17 +31,6 @@ use tokio::{
     sync::watch,
     time::timeout,
 };
-
-/// Returns the cluster for all tests that do not disrupt it or list all of its namespaces.
-async fn shared() -> Arc<Cluster> {
-    static SHARED: Shared<Cluster> = Shared::new();
-    let start = async || {
-        let cluster = Cluster::start().await.unwrap();
-        cluster.install_crds().await.unwrap();
-        cluster
-    };
-    SHARED.get(start).await
-}
 
 /// The plugin in a test environment, with a log file for scripts.
 struct Cli<'a> {
@@ -230,7 +218,7 @@ fn exclusive(log: &[String]) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn locked_commands_run_one_by_one_in_order() {
-    let cluster = shared().await;
+    let cluster = shared::cluster().await;
     let cli = Cli::new(&cluster);
     let (brief, patient) = (section(10), section(PATIENCE));
     let all = join_all((0..4).map(|_| cli.run_locked("nightly", &brief))).await;
@@ -302,7 +290,7 @@ async fn locked_commands_run_one_by_one_in_order() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn exit_codes_distinguish_all_outcomes() {
-    let cluster = shared().await;
+    let cluster = shared::cluster().await;
     let cli = Cli::new(&cluster);
     // The command's own exit code.
     for (script, code) in [
@@ -799,7 +787,7 @@ async fn lock_commands_show_holders_waiters_and_elections() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn counter_commands_count_exactly() {
-    let cluster = shared().await;
+    let cluster = shared::cluster().await;
     let cli = Cli::new(&cluster);
     let missing = cli.run("counter add orders").await;
     assert_eq!(missing.code, 2, "{missing:?}");
@@ -869,7 +857,7 @@ async fn counter_commands_count_exactly() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn queue_commands_deliver_until_acknowledgement() {
-    let cluster = shared().await;
+    let cluster = shared::cluster().await;
     let cli = Cli::new(&cluster);
     let missing = cli.run("queue receive mails").await;
     assert_eq!(missing.code, 2, "{missing:?}");

@@ -25,7 +25,7 @@ use quorate_coordination::{
 use quorate_crds::{
     AcceptedValue, Acceptor, AcceptorBallot, AcceptorSpec, AcceptorUid, DistributedCounterSpec,
 };
-use quorate_harness::{Cluster, cluster::Options, wait::wait_for};
+use quorate_harness::{Cluster, cluster::Options, shared, wait::wait_for};
 use tokio::sync::{Semaphore, watch};
 
 /// The time limit of a call to one member. Killed members refuse connections at once.
@@ -103,8 +103,7 @@ fn accepted(round: i64, proposer: &str, value: &str) -> AcceptedValue {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_api_server_enforces_acceptor_promises() {
-    let cluster = Cluster::start().await.unwrap();
-    cluster.install_crds().await.unwrap();
+    let cluster = shared::cluster().await;
     let api: Api<Acceptor> = Api::default_namespaced(cluster.client().await.unwrap());
     let params = PostParams::default();
     let mut object = Acceptor::new("a", AcceptorSpec::default());
@@ -258,8 +257,7 @@ async fn the_api_server_enforces_acceptor_promises() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_cluster_with_two_names_is_rejected() {
-    let cluster = Cluster::start().await.unwrap();
-    cluster.install_crds().await.unwrap();
+    let cluster = shared::cluster().await;
     let client = cluster.client().await.unwrap();
     let twins = [("eu".to_owned(), client.clone()), ("us".to_owned(), client)];
     let message = register(&twins, "orders").await.err().unwrap().to_string();

@@ -1,6 +1,11 @@
 //! Runs the plugin on a real API server, with objects as the operator would store them.
 
-use std::{path::Path, process::Stdio, sync::Arc};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Stdio,
+    sync::Arc,
+};
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{
@@ -13,7 +18,7 @@ use quorate_crds::{
     head::{Bundle, Head},
     names,
 };
-use quorate_harness::Cluster;
+use quorate_harness::{Cluster, cluster, shared};
 use quorate_resolve::{Keys, SourceKind, SourceRef, Sources, resolve};
 use serde_json::{Value, json};
 use tokio::{
@@ -22,7 +27,10 @@ use tokio::{
 };
 
 struct TestEnv {
-    cluster: Cluster,
+    cluster: Arc<Cluster>,
+    namespace: &'static str,
+    /// The administrator's, with the test's namespace.
+    kubeconfig: PathBuf,
     client: Client,
     config: DistributedConfig,
 }
@@ -47,12 +55,14 @@ const SPEC: &str = r#"{
 }"#;
 
 impl TestEnv {
-    /// Creates config default/web with its sources and three revisions. According to its head,
-    /// revision 4 was rolled back.
-    async fn start() -> Self {
-        let cluster = Cluster::start().await.unwrap();
-        cluster.install_crds().await.unwrap();
-        let client = cluster.client().await.unwrap();
+    /// Creates this namespace, and in it config `web` with its sources and three revisions.
+    /// According to its head, revision 4 was rolled back.
+    async fn start(namespace: &'static str) -> Self {
+        let cluster = shared::cluster().await;
+        let object = json!({"metadata": {"name": namespace}}).to_string();
+        cluster.create("/api/v1/namespaces", &object).unwrap();
+        let kubeconfig = in_namespace(&cluster.kubeconfig(0), namespace);
+        let client = cluster::client(&kubeconfig).await.unwrap();
         let config: DistributedConfig = serde_json::from_value(json!({
             "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig", "metadata": {"name": "web"},
             "spec": serde_json::from_str::<Value>(SPEC).unwrap()
@@ -65,6 +75,8 @@ impl TestEnv {
             .unwrap();
         let env = Self {
             cluster,
+            namespace,
+            kubeconfig,
             client,
             config,
         };
@@ -98,7 +110,7 @@ impl TestEnv {
         let mut put = |kind, name: &str, key: &str, value: String| {
             let reference = SourceRef {
                 kind,
-                namespace: "default".into(),
+                namespace: self.namespace.into(),
                 name: name.into(),
             };
             let keys = Keys([(key.to_owned(), value.into_bytes())].into());
@@ -126,7 +138,7 @@ impl TestEnv {
         let second = Head::next(Some(&first), 2, self.resolve_bundle(9000, "hunter2"), now);
         let mut third = Head::next(Some(&second), 3, self.resolve_bundle(8443, "hunter2"), now);
         third.last_good = Some(2);
-        third.changed_by = Some("ConfigMap default/web-eu by bob".into());
+        third.changed_by = Some(format!("ConfigMap {}/web-eu by bob", self.namespace));
         let reason = "2 of 10 pods rejected it".to_owned();
         third.rollout_state.rolled_back = Some(RolledBack {
             revision: 4,
@@ -153,7 +165,8 @@ impl TestEnv {
             "message": "nginx -t says no", "since": "2026-01-01T00:00:00.000000Z"
         }))
         .unwrap();
-        self.create(ConfigReplica::of_pod("default", spec)).await;
+        self.create(ConfigReplica::of_pod(self.namespace, spec))
+            .await;
     }
 
     async fn patch_status(&self, status: Value) {
@@ -231,6 +244,20 @@ impl TestEnv {
         RolloutControl::from_annotations(self.read_config().await.annotations())
     }
 
+    fn kubectl(&self, arguments: &str) {
+        let arguments: Vec<_> = arguments.split(' ').collect();
+        cluster::kubectl(&self.cluster.kubectl_path(), &self.kubeconfig, &arguments).unwrap();
+    }
+
+    /// Returns the kubeconfig of a service account in the test's namespace.
+    fn kubeconfig_of(&self, account: &str) -> PathBuf {
+        let account = format!("{}:{account}", self.namespace);
+        in_namespace(
+            &self.cluster.kubeconfig_of(&account).unwrap(),
+            self.namespace,
+        )
+    }
+
     async fn run_as(&self, kubeconfig: &Path, arguments: &str) -> CommandOutput {
         let output = command(kubeconfig, arguments).output().await.unwrap();
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
@@ -242,12 +269,12 @@ impl TestEnv {
     }
 
     async fn run(&self, arguments: &str) -> CommandOutput {
-        self.run_as(&self.cluster.kubeconfig(0), arguments).await
+        self.run_as(&self.kubeconfig, arguments).await
     }
 
     /// Starts a command that follows a config. Returns it and its output lines.
     fn follow(&self, arguments: &str) -> (Child, Lines<BufReader<ChildStdout>>) {
-        let mut command = command(&self.cluster.kubeconfig(0), arguments);
+        let mut command = command(&self.kubeconfig, arguments);
         let mut child = command
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -256,6 +283,15 @@ impl TestEnv {
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
         (child, lines)
     }
+}
+
+/// Returns a copy of a kubeconfig with this namespace.
+fn in_namespace(kubeconfig: &Path, namespace: &str) -> PathBuf {
+    let text = fs::read_to_string(kubeconfig).unwrap();
+    let text = text.replace("namespace: default", &format!("namespace: {namespace}"));
+    let copy = kubeconfig.with_extension(namespace);
+    fs::write(&copy, text).unwrap();
+    copy
 }
 
 /// The plugin with these arguments.
@@ -300,7 +336,7 @@ fn assert_contains(text: &str, parts: &[&str]) {
 
 #[tokio::test]
 async fn stored_revisions_are_shown() {
-    let env = TestEnv::start().await;
+    let env = TestEnv::start("shown").await;
 
     let output = env.run("status").await;
     assert_contains(
@@ -327,7 +363,7 @@ async fn stored_revisions_are_shown() {
     let output = env.run("status nope").await;
     assert_eq!(
         (output.code, output.err.trim()),
-        (2, "error: DistributedConfig default/nope does not exist")
+        (2, "error: DistributedConfig shown/nope does not exist")
     );
 
     let output = env.run("explain web").await;
@@ -336,7 +372,7 @@ async fn stored_revisions_are_shown() {
         &[
             "/server/port   8443         region   base",
             "/db/password   «redacted»   creds",
-            "ConfigMap default/web-eu",
+            "ConfigMap shown/web-eu",
         ],
     );
     assert!(!output.out.contains("hunter2"));
@@ -346,7 +382,7 @@ async fn stored_revisions_are_shown() {
     assert_contains(
         &output.out,
         &[
-            "ConfigMap default/web-eu by bob   current",
+            "ConfigMap shown/web-eu by bob   current",
             "good",
             "Rolled back: revision 4",
         ],
@@ -392,21 +428,19 @@ async fn stored_revisions_are_shown() {
 
 #[tokio::test]
 async fn missing_permissions_are_reported() {
-    let env = TestEnv::start().await;
+    let env = TestEnv::start("rights").await;
     for arguments in [
         "create serviceaccount reader",
         "create role reader --verb=get,list --resource=distributedconfigs.quorate.io",
-        "create rolebinding reader --role=reader --serviceaccount=default:reader",
+        "create rolebinding reader --role=reader --serviceaccount=rights:reader",
         "create serviceaccount head-reader",
         "create role head-reader --verb=get --resource=secrets --resource-name=web.quorate",
-        "create rolebinding head-reader --role=head-reader --serviceaccount=default:head-reader",
-        "create rolebinding head-reader-too --role=reader --serviceaccount=default:head-reader",
+        "create rolebinding head-reader --role=head-reader --serviceaccount=rights:head-reader",
+        "create rolebinding head-reader-too --role=reader --serviceaccount=rights:head-reader",
     ] {
-        env.cluster
-            .kubectl(&arguments.split(' ').collect::<Vec<_>>())
-            .unwrap();
+        env.kubectl(arguments);
     }
-    let reader = env.cluster.kubeconfig_of("default:reader").unwrap();
+    let reader = env.kubeconfig_of("reader");
     let output = env.run_as(&reader, "status web").await;
     assert_eq!(output.code, 0, "{output:?}");
     assert_contains(
@@ -419,18 +453,15 @@ async fn missing_permissions_are_reported() {
     );
     let output = env.run_as(&reader, "explain web").await;
     assert_eq!(output.code, 1);
-    assert_contains(
-        &output.err,
-        &["get Secret default/web.quorate", "forbidden"],
-    );
+    assert_contains(&output.err, &["get Secret rights/web.quorate", "forbidden"]);
     let output = env.run_as(&reader, "pause web").await;
     assert_eq!(output.code, 1);
     assert_contains(
         &output.err,
-        &["patch DistributedConfig default/web", "forbidden"],
+        &["patch DistributedConfig rights/web", "forbidden"],
     );
 
-    let head_reader = env.cluster.kubeconfig_of("default:head-reader").unwrap();
+    let head_reader = env.kubeconfig_of("head-reader");
     let output = env.run_as(&head_reader, "explain web /server/port").await;
     assert_eq!(output.code, 0, "{output:?}");
     assert_contains(&output.out, &["/server/port           region   base"]);
@@ -439,7 +470,7 @@ async fn missing_permissions_are_reported() {
 
 #[tokio::test]
 async fn actions_are_written_for_the_revision_seen() {
-    let env = TestEnv::start().await;
+    let env = TestEnv::start("actions").await;
     let output = env.run("promote web").await;
     assert_eq!(output.code, 2);
     assert_contains(
@@ -522,7 +553,7 @@ async fn actions_are_written_for_the_revision_seen() {
 
 #[tokio::test]
 async fn a_pause_without_effect_fails() {
-    let env = TestEnv::start().await;
+    let env = TestEnv::start("pause").await;
     env.patch_spec(json!({"rollout": null, "selector": null}))
         .await;
     let output = env.run("pause web").await;
@@ -534,19 +565,12 @@ async fn a_pause_without_effect_fails() {
     assert_contains(
         &output.err,
         &[
-            "default/web cannot be paused: with strategy Immediate",
+            "pause/web cannot be paused: with strategy Immediate",
             "spec.suspend: true",
         ],
     );
     // The annotation can still be set without the plugin.
-    env.cluster
-        .kubectl(&[
-            "annotate",
-            "distributedconfig",
-            "web",
-            "quorate.io/paused=true",
-        ])
-        .unwrap();
+    env.kubectl("annotate distributedconfig web quorate.io/paused=true");
     assert_contains(
         &env.run("status web").await.out,
         &["Paused:   without effect: with strategy Immediate"],
@@ -557,7 +581,7 @@ async fn a_pause_without_effect_fails() {
 
 #[tokio::test]
 async fn a_rollout_is_followed_to_its_end() {
-    let env = TestEnv::start().await;
+    let env = TestEnv::start("follow").await;
     assert_eq!(env.run("watch nope").await.code, 2);
     assert_eq!(env.run("watch web").await.code, 0);
 
@@ -617,8 +641,6 @@ async fn a_rollout_is_followed_to_its_end() {
     env.set_candidate("Canary", 1).await;
     let (child, mut lines) = env.follow("watch web");
     read_until(&mut lines, "1 of 10").await;
-    env.cluster
-        .kubectl(&["delete", "distributedconfig", "web"])
-        .unwrap();
+    env.kubectl("delete distributedconfig web");
     assert_eq!(code(child).await, 2);
 }

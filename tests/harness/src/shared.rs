@@ -9,6 +9,8 @@ use std::{
     sync::{Arc, Mutex, PoisonError, Weak},
 };
 
+use crate::Cluster;
+
 /// The latest shared value. It survives while no test of its module is running.
 static LATEST: Mutex<Option<Arc<dyn Any + Send + Sync>>> = Mutex::new(None);
 
@@ -45,6 +47,19 @@ impl<T: Any + Send + Sync> Default for Shared<T> {
     fn default() -> Self {
         Self::new()
     }
+}
+
+/// Returns a cluster with the CRDs and no operator, for all tests that neither disrupt it nor list
+/// or serve all of its namespaces.
+#[allow(clippy::unwrap_used)]
+pub async fn cluster() -> Arc<Cluster> {
+    static CLUSTER: Shared<Cluster> = Shared::new();
+    let start = async || {
+        let cluster = Cluster::start().await.unwrap();
+        cluster.install_crds().await.unwrap();
+        cluster
+    };
+    CLUSTER.get(start).await
 }
 
 #[cfg(test)]

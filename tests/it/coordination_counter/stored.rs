@@ -11,13 +11,13 @@ use quorate_crds::names::RECORDED_UID;
 use quorate_harness::{
     Cluster,
     cluster::{client, root},
-    helm, programs,
+    helm, programs, shared,
     test_env::TestEnv,
     wait::wait_for,
 };
 use serde_json::Value;
 
-use super::{LIMIT, shared};
+use super::LIMIT;
 
 /// Creates the counter `ids` and the queue `jobs`. Returns their namespace, with the permissions
 /// that the docs give to an application.
@@ -76,7 +76,7 @@ fn plugin(cluster: &Cluster, env: &TestEnv<'_>, line: &str) -> (i32, String) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restored_objects_wait_for_a_persons_number() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let (env, namespace) = application(cluster).await;
     let run = |line| plugin(cluster, &env, line);
     let unrecorded = exported(&env, "dctr/ids");
@@ -129,7 +129,7 @@ async fn restored_objects_wait_for_a_persons_number() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_operator_records_the_uids_of_new_objects_only() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let (env, namespace) = application(cluster).await;
     env.kubectl(&["annotate", "dctr/ids", "quorate.io/uid=lost"])
         .unwrap();
@@ -161,7 +161,7 @@ async fn the_operator_records_the_uids_of_new_objects_only() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_leave_the_counter_for_buckets_that_it_owns() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let (env, namespace) = application(cluster).await;
     let add_all = async || {
         let counter = counter(&namespace);
@@ -187,7 +187,7 @@ async fn keys_leave_the_counter_for_buckets_that_it_owns() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_take_no_more_space_than_they_reserve() {
-    let cluster = &*shared().await;
+    let cluster = &*shared::cluster().await;
     let (env, namespace) = application(cluster).await;
     let jobs = Queue::on_object(&namespace, "jobs", Session::new("pod").unwrap(), LIMIT).unwrap();
     for payload in [

@@ -2,10 +2,10 @@
 
 use std::fs;
 
+use quorate_harness::shared;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::{Cli, output_of};
-use crate::coordination_counter::shared;
 
 /// A grandchild of `lock run`, which keeps the output open. It ends with the test's folder.
 const WORKER: &str = r#"sh -c '
@@ -16,7 +16,7 @@ const WORKER: &str = r#"sh -c '
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killing_lock_run_ends_its_grandchildren() {
-    let cluster = shared().await;
+    let cluster = shared::cluster().await;
     let cli = Cli::new(&cluster);
     // `timeout` makes itself the leader of a process group.
     for (lock, script) in [

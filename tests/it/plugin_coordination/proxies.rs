@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use quorate_harness::programs::path_of;
+use quorate_harness::{programs::path_of, shared};
 use serde_json::{Value, json};
 use tokio::{
     io::{self, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
@@ -17,7 +17,6 @@ use tokio::{
 };
 
 use super::Cli;
-use crate::coordination_counter::shared;
 
 /// Answers HTTP CONNECT or SOCKS5, and connects the client to `server`, whatever it asked for.
 async fn tunnel(client: TcpStream, server: String) -> io::Result<()> {
@@ -44,7 +43,7 @@ async fn the_plugin_uses_a_proxy_where_kubectl_does() {
     // This address reaches this machine, but does not count as loopback.
     const FAR: &str = "0.0.0.0";
     const NEAR: &str = "127.0.0.1";
-    let cluster = shared().await;
+    let cluster = shared::cluster().await;
     let cli = Cli::new(&cluster);
     let mut kubeconfig: Value =
         serde_yaml::from_slice(&fs::read(&cli.kubeconfig).unwrap()).unwrap();
