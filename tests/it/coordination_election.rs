@@ -272,7 +272,7 @@ async fn quorate_and_client_go_never_lead_simultaneously() {
         if race.candidates[leader].process.ended().is_some()
             || (round % 3 == 1 && kind == Kind::ClientGo)
         {
-            race.candidates[leader].process.wait();
+            race.candidates[leader].process.until_ended();
             race.candidates[leader] = race.enter(kind.other(), &[]);
         }
     }

@@ -136,7 +136,8 @@ async fn candidate(env: &TestEnv<'_>, name: &str, lease_duration: &str) -> Progr
 async fn until_elected(operator: &Program) {
     wait_for("the next candidate to be elected", || async {
         let output = operator.process.output();
-        if output.contains("elected as the leader") {
+        // Before that, it logs "waiting to be elected as the leader".
+        if output.contains("elected as the leader term=") {
             Ok(())
         } else {
             Err(output)
@@ -163,7 +164,7 @@ async fn a_standby_replaces_the_leader_however_it_ends() {
 
     // The leader ends and hands over to the first candidate, which crashes.
     a.process.signal(Signal::TERM);
-    a.process.wait();
+    a.process.until_ended();
     until_elected(&b).await;
     b.process.kill();
     apply(&env, "two");
@@ -175,7 +176,7 @@ async fn a_standby_replaces_the_leader_however_it_ends() {
     // turn comes.
     b = candidate(&env, "op-b", LONG).await;
     b.process.signal(Signal::TERM);
-    b.process.wait();
+    b.process.until_ended();
     let left = claims(&env).await;
     assert!(left.contains("op-c") && !left.contains("op-b"), "{left}");
 
@@ -184,14 +185,14 @@ async fn a_standby_replaces_the_leader_however_it_ends() {
     let mut d = candidate(&env, "op-d", SHORT).await;
     let last = candidate(&env, "op-e", LONG).await;
     c.process.signal(Signal::TERM);
-    c.process.wait();
+    c.process.until_ended();
     until_elected(&d).await;
     d.process.signal(Signal::STOP);
     apply(&env, "three");
     let third = published(&env, "three").await;
     assert!(third > second, "{third} after {second}");
     d.process.signal(Signal::CONT);
-    d.process.wait();
+    d.process.until_ended();
     let output = d.process.output();
     assert!(output.contains("is no longer the leader"), "{output}");
     assert_eq!(published(&env, "three").await, third);

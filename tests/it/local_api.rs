@@ -300,7 +300,7 @@ async fn two_pods_compete_for_one_lock() {
     let ending = async {
         waits(&env, &one, "job", 1).await;
         one.sidecar.process.signal(Signal::TERM);
-        one.sidecar.process.wait();
+        one.sidecar.process.until_ended();
     };
     tokio::join!(waiting, ending).0.is(201);
 }

@@ -68,7 +68,7 @@ async fn a_lagging_new_leader_publishes_no_older_spec() {
     // No operator runs during the patch, so the next status is that of the new leader.
     standby.process.signal(Signal::STOP);
     leader.process.signal(Signal::TERM);
-    leader.process.wait();
+    leader.process.until_ended();
     let patch = r#"{"status": {"phase": null}}"#;
     env.kubectl(&[
         "patch",

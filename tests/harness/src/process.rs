@@ -10,10 +10,13 @@ use std::{
     process::{Child, Command, Output, Stdio},
     sync::{OnceLock, mpsc},
     thread,
+    time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};
+
+use crate::wait::DEADLINE;
 
 /// The file with the ids of processes that may outlive this one, for `make demo KEEP=1`.
 static PID_FILE: OnceLock<PathBuf> = OnceLock::new();
@@ -129,7 +132,21 @@ impl Process {
         self.wait();
     }
 
-    /// Waits until the process ends.
+    /// Waits for an end that is due, and fails with the output if it does not come.
+    pub fn until_ended(&mut self) {
+        let began = Instant::now();
+        while self.ended().is_none() {
+            assert!(
+                began.elapsed() < DEADLINE,
+                "waited {DEADLINE:?} for the process of {} to end:\n{}",
+                self.log.display(),
+                self.output()
+            );
+            thread::sleep(Duration::from_millis(5));
+        }
+    }
+
+    /// Waits until the process ends, without a time limit.
     pub fn wait(&mut self) {
         let _ = self.child.wait();
     }
