@@ -102,11 +102,12 @@ impl<R: Register<State = LockState>> Held<R> {
     /// [`LockError::NoSuchClaim`] if the lock was lost before. If the API server cannot be reached,
     /// the release continues in the background, and at worst the lock expires.
     pub async fn release(self) -> Result<(), LockError> {
-        self.yield_to_holders().await;
         self.yield_to_waiters().await;
+        // Nothing renews the claim from now on.
+        let (since, until) = (self.since, Instant::now() + self.valid_for() / 2);
         let guard = self.into_claim();
         let inner = Arc::clone(&guard.inner);
-        let released = inner.release(guard.id(), inner.ttl).await?;
+        let released = inner.release_in_turn(guard.id(), since, until).await?;
         let claim = guard.disarm();
         if released {
             return Ok(());
@@ -121,16 +122,6 @@ impl<R: Register<State = LockState>> Held<R> {
     pub(super) fn into_claim(self) -> ClaimGuard<R> {
         drop(self.renewer);
         self.guard
-    }
-
-    /// Waits in a crowd like the holders whose release has conflicted. The last writer needs no
-    /// read, so it would win again and again, until their releases time out.
-    async fn yield_to_holders(&self) {
-        let inner = &self.guard.inner;
-        let (window, held) = (inner.congestion.window(), self.since.elapsed());
-        if window > held && inner.has_other_holders(self.claim()) {
-            sleep(inner.session.random.up_to(window).saturating_sub(held)).await;
-        }
     }
 
     /// Waits briefly for a new claim of the previous holder. It often claims the lock again right

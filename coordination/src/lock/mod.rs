@@ -27,6 +27,7 @@ mod lease;
 mod limits;
 mod mailbox;
 mod relay;
+mod release_order;
 mod renewer;
 mod repair;
 mod scope;
@@ -41,8 +42,9 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use quorate_crds::names;
-use tokio::{sync::watch, task::JoinHandle};
+use tokio::{sync::watch, task::JoinHandle, time::Instant};
 
 use crate::{
     Completed, Driver, KubeNamespace, KubeRegister, OperationError, Register, RetryPolicy, Session,
@@ -146,6 +148,8 @@ struct Inner<R: Register<State = LockState>> {
     congestion: Congestion,
     /// Whether others tend to claim the lock as soon as it is granted.
     waiters_expected: AtomicBool,
+    /// When its last release beside other holders ended, if that was in its turn.
+    last_turn: Mutex<Option<Instant>>,
     /// The duration of the last write, in nanoseconds.
     write_nanos: AtomicU64,
     /// The number of claims being withdrawn in the background.
@@ -221,6 +225,7 @@ impl<R: Register<State = LockState>> Lock<R> {
             contended: AtomicBool::new(false),
             congestion: Congestion::default(),
             waiters_expected: AtomicBool::new(true),
+            last_turn: Mutex::default(),
             write_nanos: AtomicU64::new(0),
             withdrawals: watch::Sender::new(0),
         })))

@@ -266,6 +266,10 @@ impl LockState {
         self.hand_over(before, now);
         if let Some(own) = self.holders.last_mut().filter(|h| h.claim.id == claim.id) {
             own.provisional = false;
+            // The reply tells the writer. So the event is free for the holder that releases next.
+            if !self.notifies_all() {
+                self.granted = self.next_to_release();
+            }
         }
         let claimed = self
             .position(&claim.id)
@@ -301,9 +305,15 @@ impl LockState {
     pub(super) fn notify_holder(&mut self) {
         if self.concerns_all() {
             self.notify_all();
-        } else if let Some(last) = self.holders.last().filter(|_| !self.waiters.is_empty()) {
-            self.granted = Some(last.claim.client.clone());
+        } else if let Some(next) = self.next_to_release().filter(|_| !self.waiters.is_empty()) {
+            self.granted = Some(next);
         }
+    }
+
+    /// Returns the client of the holder that probably releases next.
+    fn next_to_release(&self) -> Option<String> {
+        let next = self.brief_holders().next().or(self.holders.last())?;
+        Some(next.claim.client.clone())
     }
 
     /// Returns the lowest slots that no holder has, as many as this mode needs.
