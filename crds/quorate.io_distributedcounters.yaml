@@ -79,6 +79,15 @@ spec:
           status:
             description: The counter's value and writers. Each write changes them atomically.
             properties:
+              anonymousWriters:
+                description: |-
+                  The writers that found 32 others in `writers`, without their names. An entry is
+                  `ID:SEQUENCE:BEFORE:LAMPORT:TIME`, and spaces separate them. The last three are differences
+                  from the previous entry, the time in seconds. `:awaited|late:MIN:MAX` follows if one of
+                  these differs from the previous entry. Before the first, all numbers are 0, the writer is
+                  awaited, and the bounds are empty.
+                maxLength: 102400
+                type: string
               hlc:
                 default: '0000000000000000'
                 description: |-

@@ -81,6 +81,15 @@ pub struct DistributedCounterStatus {
     #[schemars(extend("maxProperties" = MAX_COUNTER_WRITERS, "x-kubernetes-map-type" = "atomic"))]
     pub writers: BTreeMap<String, CounterWriter>,
 
+    /// The writers that found 32 others in `writers`, without their names. An entry is
+    /// `ID:SEQUENCE:BEFORE:LAMPORT:TIME`, and spaces separate them. The last three are differences
+    /// from the previous entry, the time in seconds. `:awaited|late:MIN:MAX` follows if one of
+    /// these differs from the previous entry. Before the first, all numbers are 0, the writer is
+    /// awaited, and the bounds are empty.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schemars(length(max = MAX_COUNTER_WRITERS * 200))]
+    pub anonymous_writers: String,
+
     /// The latest operations done under idempotency keys, by a hash of the key. Earlier ones are in
     /// CounterKeyBuckets.
     #[x_kube(validation = Rule::new("self.all(key, !(key in oldSelf) || self[key] == oldSelf[key])").message("the record of an idempotency key never changes"))]

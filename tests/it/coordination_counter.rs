@@ -19,7 +19,7 @@ use kube::{
 };
 use quorate_coordination::{
     Counter, CounterError, CounterState, KubeNamespace, KubeRegister, Random, Register, Session,
-    counter::{IdempotencyKey, Operation},
+    counter::{FEW_WRITERS, IdempotencyKey, Operation},
 };
 use quorate_crds::{
     CounterKey, CounterWriter, DistributedCounter, DistributedCounterSpec, MAX_COUNTER_KEYS,
@@ -281,6 +281,22 @@ async fn invalid_counter_status_changes_are_rejected() {
         .writers
         .insert("x".to_owned(), after.writers["x"].clone());
     assert_eq!(after, expected);
+}
+
+#[tokio::test]
+async fn the_api_server_keeps_anonymous_writers() {
+    let api = api(&*shared::cluster().await).await;
+    create(&api, "crowd", bounded(0, Some(0), None))
+        .await
+        .unwrap();
+    let writer = |number| handle(api.clone().into_client(), "crowd", &format!("pod-{number}"));
+    let writers: Vec<_> = (0..FEW_WRITERS + 2).map(writer).collect();
+    for (before, writer) in (0..).zip(writers.iter().chain(&writers)) {
+        assert_eq!(writer.add(1).await.unwrap().before, before);
+    }
+    let status = api.get("crowd").await.unwrap().status.unwrap();
+    let anonymous = status.anonymous_writers.split(' ').count();
+    assert_eq!((status.writers.len(), anonymous), (FEW_WRITERS, 2));
 }
 
 #[tokio::test]

@@ -49,6 +49,11 @@ pub(super) struct Batcher<R: Register<State = CounterState>, B> {
     limit: Duration,
     calls: mpsc::Receiver<Call>,
     writer: Option<Writer>,
+    /// Whether it may register as an anonymous writer. Earlier builds and CRDs drop those, so it
+    /// tries that only once.
+    may_be_anonymous: bool,
+    /// Whether it is this writer's turn. All others wait for its next write then.
+    has_turn: bool,
     /// The state after the last write, and its time.
     known: Option<(At<R>, Duration)>,
     turn_timer: TurnTimer,
@@ -84,6 +89,8 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
             limit,
             calls,
             writer: None,
+            may_be_anonymous: true,
+            has_turn: false,
             known: None,
             turn_timer: TurnTimer::default(),
             congestion: Congestion::default(),
@@ -174,6 +181,7 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
                     sleep(self.congestion.fastest_write()).await;
                 }
                 self.remember(at);
+                self.has_turn = true;
                 return;
             }
             // The operation will meet the same error and report it.
@@ -189,6 +197,7 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
                 self.next_turn = None;
             }
             if before == 0 || stalled {
+                self.has_turn = at.state.status.next == id;
                 self.remember(at);
                 return;
             }
@@ -364,8 +373,13 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
     /// Registers this writer under a new id.
     async fn register(&mut self) -> Result<String, CounterError> {
         let id = self.session.random.id();
+        let register = if self.may_be_anonymous {
+            CounterState::join
+        } else {
+            CounterState::register
+        };
         let registered = self
-            .operate(|state, info| state.register(&id, info))
+            .operate(|state, info| register(state, &id, info))
             .await?;
         let Completed {
             outcome: room,
@@ -382,6 +396,7 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
         let now = self.session.clock.now();
         self.turn_timer
             .registered(now, now.saturating_sub(sent), conflicts);
+        self.may_be_anonymous = false;
         let last = at.state.status.lamport;
         self.writer = Some(Writer {
             id: id.clone(),
@@ -417,11 +432,11 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
         let known = self.known.take().map(|(at, _)| at);
         let session = &self.session;
         let signed = |at: &At<R>| operation(&at.state, &info(session, &at.state));
-        let done = session
-            .driver(self.limit)
-            .crowded(&self.congestion)
-            .run(register, known, signed)
-            .await?;
+        let mut driver = session.driver(self.limit);
+        if !std::mem::take(&mut self.has_turn) {
+            driver = driver.crowded(&self.congestion);
+        }
+        let done = driver.run(register, known, signed).await?;
         self.observe(&done.at.state);
         self.remember(done.at.clone());
         Ok(done)

@@ -18,6 +18,7 @@
 //! that does an error say that the operation may have been done. Concurrent calls of one handle are
 //! combined into one write.
 
+mod anonymous;
 mod batcher;
 mod bucket;
 mod ids;
@@ -43,6 +44,7 @@ use crate::{
     restore::RecordingRegister,
     server_time::server_time,
 };
+pub use anonymous::FEW_WRITERS;
 use batcher::{Batcher, Call};
 pub use bucket::{Bucket, KEY_LIFETIME, KeyLookup, Keys};
 pub use ids::Ids;

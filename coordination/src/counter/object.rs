@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource, api::ObjectMeta};
 use quorate_crds::{CounterKeyBucket, CounterKeyBucketSpec, DistributedCounter, MAX_BUCKET_KEYS};
 
-use super::{bucket::Bucket, limits, state::CounterState};
+use super::{anonymous, bucket::Bucket, limits, state::CounterState};
 use crate::{
     KubeState, OutOfRange,
     out_of_range::within,
@@ -17,6 +17,14 @@ pub enum InvalidCounter {
     /// The object exceeds a limit.
     #[error(transparent)]
     OutOfRange(#[from] OutOfRange),
+    /// An entry of `status.anonymousWriters` cannot be read.
+    #[error(
+        "entry {number} of status.anonymousWriters is invalid, so another program wrote it: remove the field"
+    )]
+    AnonymousWriter {
+        /// The entry's number, from 1.
+        number: usize,
+    },
     /// The object was restored from a backup.
     #[error(transparent)]
     Restored(#[from] Restored),
@@ -49,16 +57,14 @@ impl KubeState for CounterState {
             });
         }
         restore::check::<Self>(&object.metadata)?;
-        object.status.iter().try_for_each(limits::check)?;
+        let status = object.status.clone().map(anonymous::unpacked).transpose()?;
+        status.iter().try_for_each(limits::check)?;
         let fresh = Self {
             uid: object.metadata.uid.clone().unwrap_or_default(),
             ..Self::new(object.spec.clone())
         };
-        Ok(match &object.status {
-            Some(status) => Self {
-                status: status.clone(),
-                ..fresh
-            },
+        Ok(match status {
+            Some(status) => Self { status, ..fresh },
             None => fresh,
         })
     }
@@ -67,7 +73,7 @@ impl KubeState for CounterState {
         DistributedCounter {
             metadata,
             spec: self.spec.clone(),
-            status: Some(self.status.clone()),
+            status: Some(anonymous::packed(self.status.clone())),
         }
     }
 }

@@ -388,7 +388,8 @@ impl CounterState {
             by, lamport, at, ..
         } = info.clone();
         let writer = CounterWriter {
-            by,
+            // An anonymous writer stays so.
+            by: (self.status.writers.get(id)).map_or(by, |last| last.by.clone()),
             sequence,
             before: self.status.value,
             min,

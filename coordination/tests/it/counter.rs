@@ -1,6 +1,7 @@
 //! Tests the counter: its state machine, and handles over a register in memory, in virtual time and
 //! with faults.
 
+mod anonymous;
 mod key_model;
 mod keys;
 mod machine;

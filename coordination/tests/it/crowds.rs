@@ -7,7 +7,7 @@ use quorate_coordination::{
     Counter, CounterState, Lock, LockState, Mode, Random, Session, Step, Virtual,
 };
 use quorate_crds::DistributedCounterSpec;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::support::{
     busy::{BusyServer, Connection},
@@ -15,15 +15,16 @@ use crate::support::{
 };
 
 const CROWD: usize = 96;
-const WARM_UP: Duration = Duration::from_secs(9);
+const WARM_UP: Duration = Duration::from_secs(20);
 const SECONDS: u8 = 6;
 
 #[derive(Debug)]
 struct Throughput {
     /// Operations a second, after the warm-up.
     rate: usize,
-    /// The clients without any operation.
-    starved: usize,
+    /// The fewest and the most operations of a client, after the warm-up.
+    fewest: usize,
+    most: usize,
 }
 
 /// Lets each client repeat its operation, which returns whether it succeeded.
@@ -51,9 +52,19 @@ where
         })
     };
     let times = try_join_all((0..clients).map(compete)).await.unwrap();
+    let share = |own: &Vec<Duration>| own.iter().filter(|at| **at > WARM_UP).count();
+    let shares = || times.iter().map(share);
     Throughput {
-        rate: times.iter().flatten().filter(|at| **at > WARM_UP).count() / usize::from(SECONDS),
-        starved: times.iter().filter(|own| own.is_empty()).count(),
+        rate: shares().sum::<usize>() / usize::from(SECONDS),
+        fewest: shares().min().unwrap(),
+        most: shares().max().unwrap(),
+    }
+}
+
+impl Throughput {
+    /// Returns whether all clients had the same number of turns, apart from the last round.
+    const fn is_fair(&self) -> bool {
+        self.fewest > 0 && self.most <= self.fewest + 1
     }
 }
 
@@ -84,14 +95,13 @@ async fn a_crowd_keeps_the_rate_and_starves_nobody() {
         cycles(CROWD, Mode::Exclusive).await,
     );
     assert!(many.rate * 10 >= few.rate * 7, "{few:?} {many:?}");
-    assert_eq!((few.starved, many.starved), (0, 0));
+    assert!(few.is_fair() && many.is_fair(), "{few:?} {many:?}");
 }
 
-/// Holders release in no order, so some are unlucky for this long.
 #[tokio::test(start_paused = true)]
 async fn a_semaphore_does_not_collapse_in_a_crowd() {
     let many = cycles(CROWD, Mode::Permits { take: 1, of: 64 }).await;
-    assert!(many.rate >= 25 && many.starved < CROWD / 10, "{many:?}");
+    assert!(many.rate >= 50 && many.is_fair(), "{many:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -105,7 +115,29 @@ async fn a_counter_does_not_collapse_in_a_crowd() {
         }
     };
     let many = measure(CROWD, client).await;
-    assert!(many.rate >= 60 && many.starved == 0, "{many:?}");
+    assert!(many.rate >= 100 && many.is_fair(), "{many:?}");
+}
+
+/// Holders that work for a while are not about to release, although they have not renewed yet.
+#[tokio::test(start_paused = true)]
+async fn brief_holders_do_not_wait_for_long_ones() {
+    let server = BusyServer::new(LockState::default());
+    let client = |session: Session| {
+        let is_brief = ["c0", "c1"].contains(&session.identity.as_str());
+        let work = Duration::from_secs(if is_brief { 0 } else { 3 });
+        let connection = Connection(Arc::clone(&server), session.id.clone());
+        let lock = Lock::new(connection, session, "n/l", TTL).unwrap();
+        move || {
+            let lock = lock.clone();
+            async move {
+                let held = lock.acquire(Mode::Shared, None).await.unwrap();
+                sleep(work).await;
+                held.release().await.is_ok()
+            }
+        }
+    };
+    let mixed = measure(18, client).await;
+    assert!(mixed.rate >= 30, "{mixed:?}");
 }
 
 /// The control: the smallest possible writes, retried without congestion control.

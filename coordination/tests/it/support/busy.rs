@@ -38,7 +38,9 @@ impl Served for LockState {
 
 impl Served for CounterState {
     fn cost(&self) -> usize {
-        3 + self.status.writers.len() / 20
+        let writers = self.status.writers.values();
+        let tenths = writers.map(|one| if one.by.is_empty() { 1 } else { 10 });
+        3 + tenths.sum::<usize>() / 200
     }
 
     fn concerns(&self, client: &str) -> bool {
