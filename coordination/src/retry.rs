@@ -15,6 +15,8 @@ const CONFLICT_BASE: Duration = Duration::from_millis(4);
 const DOUBLINGS: u32 = 4;
 /// The bound never falls below this. Without waits, a crowd would only keep the API server busy.
 const CONFLICT_FLOOR: Duration = Duration::from_millis(8);
+/// The conflicts after which a writer whose turn it was backs off like all others.
+const CONFLICTS_IN_TURN: u32 = 4;
 /// The first wait after a failed request. It doubles up to [`OUTAGE_MAX`].
 const OUTAGE_BASE: Duration = Duration::from_millis(20);
 /// The longest wait during an outage.
@@ -26,6 +28,8 @@ pub struct RetryPolicy {
     conflicts: u32,
     failures: u32,
     pace: Pace,
+    /// Whether it is the writer's turn in a crowd.
+    has_turn: bool,
 }
 
 /// How an operation waits after conflicts.
@@ -55,6 +59,11 @@ impl RetryPolicy {
         }
     }
 
+    /// Lets a writer in a crowd retry briskly at first if it is its turn, since all wait for it.
+    pub(crate) fn in_turn(self, has_turn: bool) -> Self {
+        Self { has_turn, ..self }
+    }
+
     /// Records a write that got a definite reply.
     pub(crate) fn record(&self, attempt: Attempt) {
         if let Pace::Crowded(congestion) = &self.pace {
@@ -66,8 +75,11 @@ impl RetryPolicy {
     pub fn after_conflict(&mut self, random: &Random) -> Duration {
         self.conflicts += 1;
         self.failures = 0;
+        self.has_turn &= self.conflicts <= CONFLICTS_IN_TURN;
+        if let (Pace::Crowded(congestion), false) = (&self.pace, self.has_turn) {
+            return random.up_to(congestion.window());
+        }
         match self.conflicts - 1 {
-            _ if let Pace::Crowded(congestion) = &self.pace => random.up_to(congestion.window()),
             // Usually a single write came between.
             0 => Duration::ZERO,
             _ if let Pace::Urgent = self.pace => random.up_to(CONFLICT_BASE / 4),

@@ -50,7 +50,7 @@ pub(super) struct Batcher<R: Register<State = CounterState>, B> {
     calls: mpsc::Receiver<Call>,
     writer: Option<Writer>,
     /// Whether it may register as an anonymous writer. Earlier builds and CRDs drop those, so it
-    /// tries that only once.
+    /// does not try that twice in a row.
     may_be_anonymous: bool,
     /// Whether it is this writer's turn. All others wait for its next write then.
     has_turn: bool,
@@ -295,6 +295,7 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
                 outcome,
                 at,
                 sent: since,
+                had_unknown_write,
                 ..
             } = done?;
             match outcome {
@@ -302,9 +303,9 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
                     self.wrote(&writer, &at, since);
                     return Ok((outcomes, at));
                 }
-                // The writer was removed after a long pause, or the counter was recreated. Nothing
-                // was written, so it registers again.
-                None if !sent => self.writer = None,
+                // The writer was removed after a long pause or by an earlier build, or the counter
+                // was recreated. No write has landed, so it registers again.
+                None if !had_unknown_write => self.writer = None,
                 None => {
                     self.writer = None;
                     return Err(CounterError::Forgotten {
@@ -396,7 +397,8 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
         let now = self.session.clock.now();
         self.turn_timer
             .registered(now, now.saturating_sub(sent), conflicts);
-        self.may_be_anonymous = false;
+        let entry = at.state.status.writers.get(&id);
+        self.may_be_anonymous = entry.is_some_and(|entry| !entry.by.is_empty());
         let last = at.state.status.lamport;
         self.writer = Some(Writer {
             id: id.clone(),
@@ -432,10 +434,8 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
         let known = self.known.take().map(|(at, _)| at);
         let session = &self.session;
         let signed = |at: &At<R>| operation(&at.state, &info(session, &at.state));
-        let mut driver = session.driver(self.limit);
-        if !std::mem::take(&mut self.has_turn) {
-            driver = driver.crowded(&self.congestion);
-        }
+        let mut driver = session.driver(self.limit).crowded(&self.congestion);
+        driver.retry = driver.retry.in_turn(std::mem::take(&mut self.has_turn));
         let done = driver.run(register, known, signed).await?;
         self.observe(&done.at.state);
         self.remember(done.at.clone());

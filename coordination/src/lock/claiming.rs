@@ -21,9 +21,9 @@ use crate::{Completed, OperationError, Register, RetryPolicy, Step, Version, Ver
 
 /// How long a write may delay the result after the time to wait has passed.
 const OVERTIME: Duration = Duration::from_secs(2);
-/// The time limit for writing a claim that may wait for ever. The waits of a crowd are a part of
-/// it, and hundreds of clients need several seconds to stay out of each other's way.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The time limit, in TTLs, for writing a claim that may wait for ever. The waits in a crowd are a
+/// part of it, and hundreds of clients need several seconds to stay out of each other's way.
+const TTLS_PER_CLAIM: u32 = 4;
 /// The wait after a failed read or repair.
 const RETRY: Duration = Duration::from_millis(500);
 /// A grant with less than this percentage of its TTL left is renewed before it is used. A waiter
@@ -164,16 +164,14 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
     async fn submit(&mut self) -> Result<Progress<R>, LockError> {
         let (inner, replaces) = (self.inner, self.replaces.take());
         let mut guard = ClaimGuard::new(Arc::clone(inner), inner.new_claim(self.mode));
-        let limit = match self.deadline.left_or(PATIENCE) {
+        let limit = match self.deadline.left_or(inner.ttl * TTLS_PER_CLAIM) {
             Duration::ZERO => self.deadline.write_limit(inner.ttl),
             left => left,
         };
-        // A claim that replaces a held one blocks all others, and so does one that follows a
-        // release in turn: it notifies the next holder.
-        let retry = if replaces.is_some() || inner.has_just_had_turn() {
-            RetryPolicy::default()
-        } else {
-            RetryPolicy::crowded(&inner.congestion)
+        // A claim that replaces a held one blocks all others.
+        let retry = match replaces {
+            Some(_) => RetryPolicy::default(),
+            None => RetryPolicy::crowded(&inner.congestion).in_turn(inner.has_just_had_turn()),
         };
         let done = inner.run(limit, retry, |state, now| {
             // A claim that was removed before its writer knew of it must not reappear under its old

@@ -104,10 +104,10 @@ impl<R: Register<State = LockState>> Held<R> {
     pub async fn release(self) -> Result<(), LockError> {
         self.yield_to_waiters().await;
         // Nothing renews the claim from now on.
-        let (since, until) = (self.since, Instant::now() + self.valid_for() / 2);
+        let (since, valid_for) = (self.since, self.valid_for());
         let guard = self.into_claim();
         let inner = Arc::clone(&guard.inner);
-        let released = inner.release_in_turn(guard.id(), since, until).await?;
+        let released = inner.release_in_turn(guard.id(), since, valid_for).await?;
         let claim = guard.disarm();
         if released {
             return Ok(());

@@ -18,6 +18,12 @@ use crate::{OperationError, Register, RetryPolicy, Step};
 const ATTEMPTS: u32 = 2;
 /// Even a healthy API server is sometimes this late.
 const GRACE: Duration = Duration::from_millis(20);
+/// Failed tries double the waits up to this factor.
+const MAX_SLOWNESS: u32 = 4;
+/// The longest wait of a release. The plugin and the local API wait a little longer for it.
+const LONGEST_WAIT: Duration = Duration::from_secs(4);
+/// A turn shows a crowd for this long.
+const CROWD_LASTS: Duration = Duration::from_secs(10);
 
 impl LockState {
     /// Returns the holders in the order of their turns. One that has renewed is not about to
@@ -34,20 +40,21 @@ impl LockState {
 }
 
 impl<R: Register<State = LockState>> Inner<R> {
-    /// Releases a claim that has held the lock `since` then, and waits for its turn up to `until`.
+    /// Releases a claim that has held the lock `since` then, and is valid for this much longer.
     /// Returns whether the claim was there.
     pub(super) async fn release_in_turn(
         &self,
         claim: &str,
         since: Instant,
-        until: Instant,
+        valid_for: Duration,
     ) -> Result<bool, OperationError> {
+        let until = Instant::now() + LONGEST_WAIT.min(valid_for / 2);
         let is_brief = |state: &LockState| state.brief_holders().any(|one| one.claim.id == claim);
         // Conflicts of the claim show a crowd too, and so does a long queue.
-        let mut waits = self.last_turn.lock().is_some()
+        let mut waits = self.had_turn_within(CROWD_LASTS)
             || self.contended.load(Ordering::Relaxed)
             || (self.latest()).is_some_and(|at| at.state.waiters.len() >= FEW_WAITERS);
-        let (mut since, mut slowness) = (since, 1_u32);
+        let (mut since, mut slowness, mut was_seen) = (since, 1, false);
         while Instant::now() < until
             && self.has_other_holders(claim)
             && self.latest().is_some_and(|at| is_brief(&at.state))
@@ -55,24 +62,30 @@ impl<R: Register<State = LockState>> Inner<R> {
             let mut has_turn = false;
             if waits {
                 has_turn = self.wait_for_turn(claim, slowness, since..until).await;
-                slowness = slowness.saturating_mul(2);
+                slowness = MAX_SLOWNESS.min(slowness * 2);
             }
             if let Some(was_there) = self.try_release(claim).await? {
                 *self.last_turn.lock() = has_turn.then(Instant::now);
-                return Ok(was_there);
+                return Ok(was_there || was_seen);
             }
             // Leaves room for claims: each one that lands is a rival less.
             if self.releases_before(claim) == 0 {
                 sleep_until(until.min(Instant::now() + GRACE * slowness)).await;
             }
-            (waits, since) = (true, Instant::now());
+            // The claim has outlasted its holder's work, even if it is revoked from now on.
+            (waits, since, was_seen) = (true, Instant::now(), true);
         }
-        self.release(claim, self.ttl).await
+        Ok(self.release(claim, self.ttl).await? || was_seen)
     }
 
-    /// Returns whether this handle has just released in its turn.
+    /// Returns whether this handle has just released in its turn. The next holder then waits for
+    /// the event of its claim.
     pub(super) fn has_just_had_turn(&self) -> bool {
-        self.last_turn.lock().is_some_and(|at| at.elapsed() < GRACE)
+        self.had_turn_within(GRACE)
+    }
+
+    fn had_turn_within(&self, time: Duration) -> bool {
+        self.last_turn.lock().is_some_and(|at| at.elapsed() < time)
     }
 
     /// Returns how many holders release before this one, as far as this process knows.

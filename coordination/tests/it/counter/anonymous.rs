@@ -6,12 +6,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::ObjectMeta;
 use proptest::prelude::*;
 use quorate_coordination::{
-    CounterState, KubeState, Random, Register, RegisterError, Step, Versioned,
+    Clock, CounterError, CounterState, KubeState, Random, Register, RegisterError, Step, Versioned,
+    Virtual,
     counter::{Batch, FEW_WRITERS, KeyLookup, Operation, WriteInfo},
 };
 use quorate_crds::{CounterWriter, DistributedCounter, MAX_COUNTER_WRITERS};
 
-use super::{Sim, free, handle, machine::signed, state, value};
+use super::{Sim, handle, machine::signed, state, value};
 
 fn stored(state: &CounterState) -> DistributedCounter {
     state.to_object(ObjectMeta::default())
@@ -30,6 +31,7 @@ fn used_by(writers: usize) -> CounterState {
         };
         let info = |state: &CounterState| WriteInfo {
             lamport: state.status.lamport + 1,
+            at: Timestamp::from_second(Virtual::default().wall().as_second()).unwrap(),
             ..signed(0)
         };
         let Step::Write(joined, true) = counter.join(&batch.writer, &info(&counter)) else {
@@ -43,8 +45,8 @@ fn used_by(writers: usize) -> CounterState {
     counter
 }
 
-#[test]
-fn a_crowd_takes_little_room() {
+#[tokio::test(start_paused = true)]
+async fn a_crowd_takes_little_room() {
     let full = used_by(MAX_COUNTER_WRITERS);
     let object = stored(&full);
     assert_eq!(CounterState::from_object(&object).unwrap(), full);
@@ -54,8 +56,8 @@ fn a_crowd_takes_little_room() {
     assert!(bytes < 32 * (MAX_COUNTER_WRITERS - FEW_WRITERS), "{bytes}");
 }
 
-#[test]
-fn a_few_writers_need_no_new_field() {
+#[tokio::test(start_paused = true)]
+async fn a_few_writers_need_no_new_field() {
     let object = serde_json::to_value(stored(&used_by(FEW_WRITERS))).unwrap();
     assert_eq!(object["status"].get("anonymousWriters"), None);
 }
@@ -81,11 +83,27 @@ fn invalid_anonymous_writers_are_reported() {
     }
 }
 
-/// A register with the CRD of an earlier version, which prunes the anonymous writers.
-#[derive(Clone)]
-struct Pruning(Sim);
+/// Returns what an earlier build or CRD keeps of a state.
+fn pruned(state: &CounterState) -> CounterState {
+    let mut object = stored(state);
+    object.status.as_mut().unwrap().anonymous_writers.clear();
+    CounterState::from_object(&object).unwrap()
+}
 
-impl Register for Pruning {
+/// What happens to a write.
+#[derive(Clone, Copy, PartialEq)]
+enum Skew {
+    /// An earlier CRD prunes it.
+    EarlierCrd,
+    /// An earlier build writes right before the first batch of an anonymous writer.
+    EarlierBuild,
+    /// That batch lands, its reply is lost, and then an earlier build writes.
+    LostReply,
+}
+
+struct Skewed(Sim, Skew);
+
+impl Register for Skewed {
     type State = CounterState;
     type Version = u64;
 
@@ -98,10 +116,16 @@ impl Register for Pruning {
         base: &u64,
         next: &CounterState,
     ) -> Result<u64, RegisterError> {
-        let mut object = stored(next);
-        object.status.as_mut().unwrap().anonymous_writers.clear();
-        let pruned = CounterState::from_object(&object).unwrap();
-        self.0.compare_and_swap(base, &pruned).await
+        let mut writers = next.status.writers.values();
+        let is_batch = writers.any(|one| one.by.is_empty() && one.sequence > 0);
+        let (kept, error) = match self.1 {
+            Skew::EarlierCrd => return self.0.compare_and_swap(base, &pruned(next)).await,
+            _ if !is_batch => return self.0.compare_and_swap(base, next).await,
+            Skew::EarlierBuild => (pruned(&self.0.now().state), RegisterError::Conflict),
+            Skew::LostReply => (pruned(next), RegisterError::Unknown("lost".to_owned())),
+        };
+        self.0.compare_and_swap(base, &kept).await?;
+        Err(error)
     }
 
     fn watch(&self, from: &u64) -> BoxStream<'static, Option<Versioned<CounterState, u64>>> {
@@ -114,14 +138,15 @@ impl Register for Pruning {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_crowd_counts_with_an_earlier_crd() {
-    let register = free();
-    let writer = |number| handle(Pruning(register.clone()), &format!("w{number}"));
-    let writers: Vec<_> = (0..FEW_WRITERS + 4).map(writer).collect();
-    for writer in writers.iter().chain(&writers) {
-        writer.add(1).await.unwrap();
+async fn a_dropped_anonymous_writer_counts_once() {
+    for skew in [Skew::EarlierCrd, Skew::EarlierBuild, Skew::LostReply] {
+        let register = Sim::new(used_by(FEW_WRITERS));
+        let before = value(&register);
+        let added = handle(Skewed(register.clone(), skew), "new").add(1).await;
+        let is_unknown = matches!(added, Err(CounterError::Forgotten { .. }));
+        assert_eq!(is_unknown, skew == Skew::LostReply, "{added:?}");
+        assert_eq!(value(&register), before + 1);
     }
-    assert_eq!(value(&register), i64::try_from(2 * writers.len()).unwrap());
 }
 
 fn any_writer() -> impl Strategy<Value = CounterWriter> {
