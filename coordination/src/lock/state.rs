@@ -266,7 +266,7 @@ impl LockState {
         self.hand_over(before, now);
         if let Some(own) = self.holders.last_mut().filter(|h| h.claim.id == claim.id) {
             own.provisional = false;
-            // The reply tells the writer. So the event is free for the holder that releases next.
+            // The writer sees its grant in the reply, so this notifies the next holder to release.
             if !self.notifies_all() {
                 self.granted = self.next_to_release();
             }
