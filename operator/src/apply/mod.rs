@@ -53,6 +53,8 @@ pub struct Applier<'a> {
     pub desired: &'a Result<Desired, Problems>,
     /// The inputs that the decision was based on.
     pub inputs: &'a RolloutInputs,
+    /// Whether the log entry of a new head is left to the next run.
+    pub defers_log: bool,
 }
 
 impl Applier<'_> {
@@ -288,7 +290,7 @@ impl Applier<'_> {
         }
         head_written();
         snapshot.highest = snapshot.highest.max(head.revision);
-        if snapshot.unarchived().is_some() {
+        if !self.defers_log && snapshot.unarchived().is_some() {
             archive::append(self.client, self.config, &head, &mut snapshot).await;
         }
         self.store.end_write(&key, Some(snapshot.clone()));

@@ -10,7 +10,7 @@ use quorate_telemetry::Category;
 
 use super::{RunError, evaluate::decide_run, failure::Attempt, resolve::resolve};
 use crate::{
-    Operator, agreement,
+    Key, Operator, agreement,
     apply::{Applier, archive_published, emit_events},
     decide::{Action, ApplyOutcome, Desired, RestoreReason, rollout::Progress},
     observe::{self, ReadError, View},
@@ -24,6 +24,8 @@ pub(super) struct Run {
     pub outcome: ApplyOutcome,
     pub progress: Option<Progress>,
     pub problems: Option<Problems>,
+    /// Whether the run ends with its head, and leaves log entry and report to the next one.
+    pub is_deferred: bool,
 }
 
 /// Reads, resolves, decides and applies. Takes `triggered_at` when the written head contains the
@@ -92,6 +94,8 @@ pub(super) async fn publish(
         }
     };
     let rollout_end = rollout_end(&snapshot, &decision.action);
+    let is_deferred = can_defer(config, &snapshot, &decision.action)
+        && store.queue.has_burst(&Key::of(&**config).namespace);
     attempt.step("writing the config's Secrets");
     let applier = Applier {
         client,
@@ -99,6 +103,7 @@ pub(super) async fn publish(
         config,
         desired: &desired,
         inputs: &inputs,
+        defers_log: is_deferred,
     };
     let (snapshot, outcome) = applier
         .apply(snapshot, decision.action, head_written)
@@ -112,7 +117,17 @@ pub(super) async fn publish(
         outcome,
         progress: decision.progress,
         problems: decision.problems,
+        is_deferred,
     }))
+}
+
+/// Whether the next run can do all that follows this action, as it would after a crash. Log and
+/// status must have the revision before, so that a config that keeps changing is still reported.
+fn can_defer(config: &DistributedConfig, snapshot: &HeadSnapshot, action: &Action) -> bool {
+    let reported = config.status.as_ref().and_then(|status| status.revision);
+    matches!(action, Action::Publish(_))
+        && snapshot.unarchived().is_none()
+        && [snapshot.published(), reported] == [Some(snapshot.highest); 2]
 }
 
 /// Returns an error if a write could drop or contradict what a newer version has stored.

@@ -108,7 +108,7 @@ async fn take_steps(
     let next_access_check;
     (*access, next_access_check) = access::reconcile(operator, config).await;
     let run = result?;
-    if can_report_later(config, &run) && operator.store.queue.has_burst(&key.namespace) {
+    if run.is_deferred {
         // The next run comes after the heads of the waiting configs.
         if operator.refresh_volumes {
             operator.store.expire_pods(&key);
@@ -125,20 +125,6 @@ async fn take_steps(
         .chain(next_delivery)
         .fold(next_run(config, &run), Duration::min);
     Ok(Some((run, next)))
-}
-
-/// Whether the next run can report this publication from the log. The status must show the revision
-/// before, so that a config that keeps changing is still reported and pruned.
-fn can_report_later(config: &DistributedConfig, run: &Run) -> bool {
-    let reported = config.status.as_ref().and_then(|status| status.revision);
-    matches!(
-        run.outcome,
-        ApplyOutcome::Published {
-            restored: None,
-            repaired: None
-        }
-    ) && run.snapshot.unarchived().is_none()
-        && run.snapshot.published() == reported.map(|revision| revision.saturating_add(1))
 }
 
 /// Reports the result of a run without further steps. Returns when the rest of the report is due.
@@ -288,6 +274,7 @@ mod tests {
                 },
                 progress: None,
                 problems: None,
+                is_deferred: false,
             };
             assert_eq!(next_run(&config, &run), next);
         }

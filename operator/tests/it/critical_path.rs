@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use quorate_crds::names::{LABEL_CONFIG, revision_name};
 use quorate_testing::api_server::Fault;
 use serde_json::{Value, json};
+use tokio::task::JoinSet;
 
 use crate::support::shop::{REPLICAS, SECRETS, Shop, pass};
 
@@ -75,8 +77,8 @@ async fn a_changed_source_adds_one_read() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn in_a_burst_heads_come_before_all_reports() {
+/// Returns a shop with 30 good configs of the ConfigMap `base`, its operator, and their names.
+async fn many_configs() -> (Shop, JoinSet<anyhow::Result<()>>, Vec<String>) {
     let shop = Shop::new();
     set_base(&shop, MAPS, "one").await;
     let names: Vec<String> = (0..30).map(|number| format!("c{number}")).collect();
@@ -86,14 +88,14 @@ async fn in_a_burst_heads_come_before_all_reports() {
             .await;
         shop.pod(name, name);
     }
-    let _operator = shop.operator().await;
+    let operator = shop.operator().await;
     // All revisions become good while the first of them is being assessed.
     shop.api
         .inject_faults(|call| (call.name == "list configreplicas").then_some(Fault::Held));
     for name in &names {
         shop.api.put(REPLICAS, json!({
             "apiVersion": "quorate.io/v1alpha1", "kind": "ConfigReplica",
-            "metadata": {"name": name, "namespace": "shop", "labels": {quorate_crds::names::LABEL_CONFIG: name}},
+            "metadata": {"name": name, "namespace": "shop", "labels": {LABEL_CONFIG: name}},
             "spec": {"config": name, "pod": name, "podUID": name, "runningRevision": 1, "revision": 1,
                 "state": "Applied", "since": "2026-01-01T00:00:00.000000Z"}
         }));
@@ -101,7 +103,12 @@ async fn in_a_burst_heads_come_before_all_reports() {
     pass(2).await;
     shop.api.inject_faults(|_| None);
     pass(5).await;
+    (shop, operator, names)
+}
 
+#[tokio::test(start_paused = true)]
+async fn in_a_burst_heads_come_before_logs_and_reports() {
+    let (shop, _operator, names) = many_configs().await;
     let calls = calls(&shop, set_base(&shop, MAPS, "two")).await;
     let last_head = calls
         .iter()
@@ -113,12 +120,33 @@ async fn in_a_burst_heads_come_before_all_reports() {
             .count()
     };
     // Three other runs may be beside that of the last head.
-    assert!(count("list") == 0 && count("post events") <= 3, "{calls:?}");
-    assert_eq!(
-        calls.iter().filter(|call| *call == "post events").count(),
-        30
-    );
+    assert!(count("list") == 0 && count("post") <= 3, "{calls:?}");
+    for write in ["post secrets", "post events"] {
+        assert_eq!(calls.iter().filter(|call| *call == write).count(), 30);
+    }
     assert!(names.iter().all(|name| shop.status(name)["revision"] == 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_in_a_burst_leaves_no_gap_in_the_log() {
+    let (shop, operator, names) = many_configs().await;
+    let logged = |revision| {
+        let entries = names.iter().map(|name| revision_name(name, revision));
+        let found = entries.filter_map(|entry| shop.api.get(&format!("{SECRETS}/{entry}")));
+        found.count()
+    };
+    shop.api
+        .inject_faults(|call| (call.name == "post secrets").then_some(Fault::Ignored));
+    let calls = calls(&shop, set_base(&shop, MAPS, "two")).await;
+    drop(operator);
+    let heads = calls.iter().filter(|call| call.starts_with("put c"));
+    let heads = heads.count();
+    assert!(heads > 20 && logged(2) == 0, "{calls:?}");
+
+    shop.api.inject_faults(|_| None);
+    set_base(&shop, MAPS, "three").await;
+    let _operator = shop.operator().await;
+    assert_eq!([2, 3].map(logged), [30, heads]);
 }
 
 #[tokio::test(start_paused = true)]
