@@ -1,5 +1,7 @@
 //! The memory of the operator with many configs, and of a sidecar over many updates.
 
+use std::fs::File;
+
 use anyhow::{Context, Result, ensure};
 use futures::TryStreamExt;
 use jiff::Timestamp;
@@ -11,7 +13,12 @@ use quorate_crds::{
     DistributedConfig,
     head::{Bundle, BundleFile, Head},
 };
-use quorate_harness::{process::Process, programs::http_get, wait::wait_for};
+use quorate_harness::{
+    process::Process,
+    programs::{http_get, path_of},
+    wait::wait_for,
+};
+use rustix::fs::{Advice, fadvise};
 use serde_json::{Value, json};
 
 use crate::{
@@ -84,6 +91,7 @@ pub async fn sidecar(env: &BenchEnv) -> Result<Vec<Value>> {
     let secrets = Api::default_namespaced(env.client.clone());
     let name = secrets.create(&put, &head(1, "{}")?).await?.name_any();
     let volume = volume(&env.cluster)?;
+    evict_sidecar()?;
     let mut mirrored = Mirrored::start(env, volume.path(), "alone", &["--api=127.0.0.1:0"]).await?;
     let address = mirrored.sidecar.api_address().await?;
     let updates = settings::number("UPDATES", 10_000)?;
@@ -108,6 +116,14 @@ pub async fn sidecar(env: &BenchEnv) -> Result<Vec<Value>> {
         rows.push(row(&format!("sidecar-{stage}"), &mirrored.sidecar.process)?);
     }
     Ok(rows)
+}
+
+/// Removes the sidecar's program from the page cache. The linker leaves it there in pieces of up to
+/// 2 MiB, each of which is resident as a whole.
+pub fn evict_sidecar() -> Result<()> {
+    let program = File::open(path_of("quorate-sidecar")?)?;
+    program.sync_all()?;
+    Ok(fadvise(&program, 0, None, Advice::DontNeed)?)
 }
 
 /// Returns the memory of a process. What is resident and not anonymous is backed by files.
