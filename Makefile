@@ -41,6 +41,8 @@ UNTESTED := --exclude quorate-demo --exclude quorate-bench
 BUILD_MEASURED := QUORATE_LINK=static RUSTC_WRAPPER="$(CURDIR)/tests/cluster/static-rustc.sh" \
   $(CARGO) build --release --workspace --bin quorate-operator --bin quorate-sidecar \
   --bin kubectl-quorate --bin bench
+# With PERF=1, a profile says what the processors did during the samples.
+BENCH := ulimit -Sn hard; BESIDE=$(BESIDE) $(if $(PERF),tests/profiler.py) target/release/bench
 
 .PHONY: help tools restored demo demo-stop test test-pure test-cluster test-node readers images bench \
   bench-resolve scale soak repeat chart-check manifest crds cluster lint docs book deny \
@@ -126,14 +128,14 @@ images: tools restored ## builds the images of operator and sidecar as OCI archi
 release-dry-run: tools restored ## builds a release in target/dist/files, and installs it on a real node; as root; PROFILE=dev is faster
 	@PROFILE=$(PROFILE) release/dry-run.sh
 
-bench: tools restored $(if $(PART)$(RIVALS),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: propagation, memory, sidecar-memory, rollout, scale, pods or pod-start (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); RIVALS=1 measures other systems beside Quorate instead; BESIDE=FOLDER also measures the programs of another build
+bench: tools restored $(if $(PART)$(RIVALS),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: propagation, memory, sidecar-memory, rollout, scale, pods or pod-start (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); RIVALS=1 measures other systems beside Quorate instead; BESIDE=FOLDER also measures the programs of another build; PERF=1 adds a profile
 	@$(TOGETHER) '$(KUBE) && $(NODE)' '$(BUILD_MEASURED)'
-	@ulimit -Sn hard; BESIDE=$(BESIDE) target/release/bench $(if $(RIVALS),rivals,$(PART))
+	@$(BENCH) $(if $(RIVALS),rivals,$(PART))
 	@tests/figures.py report
 
-scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs, with pictures in target/bench; PART= selects one: sidecars, configs, hot or one-namespace; SIZES=100,1000, SAMPLES= and REST=0 shorten it
+scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs, with pictures in target/bench; PART= selects one: sidecars, configs, hot or one-namespace; SIZES=100,1000, SAMPLES= and REST=0 shorten it; PERF=1 adds a profile
 	@$(TOGETHER) '$(KUBE)' '$(BUILD_MEASURED)'
-	@ulimit -Sn hard; target/release/bench $(if $(PART),scale-$(PART),growth)
+	@$(BENCH) $(if $(PART),scale-$(PART),growth)
 
 bench-resolve: ## measures resolving 10, 1,000 and 100,000 keys
 	$(CARGO) bench -p quorate-resolve

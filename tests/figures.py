@@ -35,13 +35,13 @@ OBSERVED = re.compile(
 COMMAND = re.compile(r"\bmake (?!test|lint|help)([a-z][\w-]*)(?: PART=([\w-]+))?")
 
 
-def number(value):
-    """Three significant digits, since no measurement here has more.
+def number(value, digits=3):
+    """At most three significant digits, since no measurement here has more.
 
     >>> [number(value) for value in (0.256, 16.04, 999.7, 33549, None)]
     ['0.256', '16', '1,000', '33,500', '']
     """
-    return "" if value is None else f"{float(f'{value:.3g}'):,.10g}"
+    return "" if value is None else f"{float(f'{value:.{digits}g}'):,.10g}"
 
 
 def figure(row):

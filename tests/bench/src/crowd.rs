@@ -34,6 +34,7 @@ use crate::{
     naive_lock::NaiveLock,
     objects::named,
     results::{Round, rounded, throughput},
+    span::Span,
 };
 use cost::Cost;
 use etcd::EtcdMutex;
@@ -208,7 +209,8 @@ async fn run(cluster: &Cluster, crowd: &Crowd) -> Result<Value> {
     drop(gate);
     sleep(crowd.warm_up()).await;
     let before = Cost::so_far(cluster, &observer).await?;
-    let until = Instant::now() + crowd.time();
+    let start = Instant::now();
+    let until = start + crowd.time();
     window.send_replace(Some(until));
     sleep_until(until).await;
     let cost = Cost::so_far(cluster, &observer).await?.since(&before);
@@ -224,6 +226,7 @@ async fn run(cluster: &Cluster, crowd: &Crowd) -> Result<Value> {
         let most = holders.most.load(Ordering::SeqCst);
         ensure!(most <= permits, "{most} held {permits} permits at once");
     }
+    Span::between(start, until).keep_operations(&crowd.name, crowd.peer, all.latencies.len())?;
     let mut row = row(crowd, all, &cost)?;
     row["longest_open"] = json!(rounded(longest_open.as_secs_f64() * 1e3));
     Ok(row)

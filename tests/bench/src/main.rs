@@ -19,6 +19,7 @@ mod rivals;
 mod rollout;
 mod scale;
 mod settings;
+mod span;
 mod tenant;
 mod timed;
 

@@ -30,7 +30,8 @@ use crate::{
     objects::{config, map, named, next, payload, secret},
     results::percentile,
     settings,
-    timed::{file_seen, timed},
+    span::Span,
+    timed::{file_seen, spanned},
     volume,
 };
 
@@ -139,6 +140,7 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
         vec!["mirror".into(), path(&kubeconfig), path(&file)],
         "mirror.log",
     )?;
+    memory::evict_sidecar()?;
     let mut inline = Mirrored::create(env, volume.path(), "bench", None).await?;
     let mut by_map = Mirrored::create(env, volume.path(), "map", Some("configMapRef")).await?;
     let mut by_secret = Mirrored::create(env, volume.path(), "secret", Some("secretRef")).await?;
@@ -182,10 +184,10 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
             sleep(PAUSE).await;
             let text = payload(sample);
             let whole = format!("{{\n  \"value\": \"{text}\"\n}}\n");
-            let milliseconds = match row.name {
+            let span = match row.name {
                 "raw-watch" => {
                     let new = secret("raw", sample);
-                    timed(
+                    spanned(
                         secrets.replace("raw", &put, &new),
                         secret_seen(&mut raw_seen, sample),
                     )
@@ -194,21 +196,21 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
                 "raw-watch-config" => raw_config(&configs, &mut raw_config_seen, sample).await,
                 "relay" => {
                     let new = secret("relay-in", sample);
-                    timed(
+                    spanned(
                         secrets.replace("relay-in", &put, &new),
                         secret_seen(&mut relay_seen, sample),
                     )
                     .await
                 }
                 "quorate-configmap" => {
-                    timed(
+                    spanned(
                         maps.replace(SOURCE, &put, &source_map(sample)),
                         by_map.seen(&whole),
                     )
                     .await
                 }
                 "quorate-secret" => {
-                    timed(
+                    spanned(
                         secrets.replace(SOURCE, &put, &secret(SOURCE, sample)),
                         by_secret.seen(&whole),
                     )
@@ -216,7 +218,7 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
                 }
                 "plain-mirror" => {
                     let new = map(sample);
-                    timed(
+                    spanned(
                         maps.replace("mirror", &put, &new),
                         file_seen(&mut mirror_changes, &file, &text),
                     )
@@ -227,12 +229,12 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
                     // The status may have been written a moment ago.
                     sleep(PAUSE).await;
                     let seen = inline.seen(&whole);
-                    timed(configs.replace("bench", &put, &new), seen).await
+                    spanned(configs.replace("bench", &put, &new), seen).await
                 }
             }
             .with_context(|| format!("{}, sample {sample}", row.name))?;
             if sample > WARM_UP {
-                row.milliseconds.push(milliseconds);
+                row.milliseconds.push(span.keep("propagation", row.name)?);
             }
         }
     }
@@ -282,7 +284,7 @@ async fn raw_config(
     configs: &Api<DistributedConfig>,
     seen: &mut mpsc::Receiver<(Instant, DistributedConfig)>,
     sample: usize,
-) -> Result<f64> {
+) -> Result<Span> {
     let mut new = suspended(config("raw", sample)?);
     new.metadata = configs.get("raw").await?.metadata;
     sleep(PAUSE).await;
@@ -294,7 +296,7 @@ async fn raw_config(
             }
         }
     };
-    timed(
+    spanned(
         configs.replace("raw", &PostParams::default(), &new),
         arrived,
     )

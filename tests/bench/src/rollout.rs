@@ -29,7 +29,7 @@ use crate::{
     objects::{config, named, secret},
     results::{percentile, rounded},
     settings,
-    timed::timed,
+    timed::spanned,
     volume,
 };
 use acknowledgements::Acknowledgements;
@@ -123,16 +123,16 @@ async fn take_turns(env: &BenchEnv, fleet: &mut Fleet) -> Result<Vec<Turn>> {
     for sample in 1..=WARM_UP + samples {
         eprintln!("  rollout: {sample} of {}", WARM_UP + samples);
         for turn in &mut turns {
-            let milliseconds = match &turn.rollout {
+            let span = match &turn.rollout {
                 None => {
                     let new = secret(floor::SECRET, sample);
                     let seen = fleet.watches.until_all_run(i64::try_from(sample)?);
-                    timed(secrets.replace(floor::SECRET, &put, &new), seen).await
+                    spanned(secrets.replace(floor::SECRET, &put, &new), seen).await
                 }
                 Some(rollout) => {
                     revision += 1;
                     let new = changed(&configs, rollout, revision).await?;
-                    timed(
+                    spanned(
                         configs.replace("web", &put, &new),
                         fleet.sidecars.until_all_run(revision),
                     )
@@ -143,7 +143,7 @@ async fn take_turns(env: &BenchEnv, fleet: &mut Fleet) -> Result<Vec<Turn>> {
             let now = at_rest(env, fleet, &configs, revision).await?;
             let used = now.since(&std::mem::replace(&mut before, now.clone()));
             if sample > WARM_UP {
-                turn.milliseconds.push(milliseconds);
+                turn.milliseconds.push(span.keep("rollout-500", turn.name)?);
                 turn.used.push(used);
                 let mib = env
                     .operator

@@ -8,6 +8,8 @@ use tokio::{
     time::{Instant, timeout},
 };
 
+use crate::span::Span;
+
 /// The time limit for any operation.
 const LIMIT: Duration = Duration::from_secs(90);
 
@@ -17,8 +19,16 @@ pub async fn timed<T>(
     write: impl Future<Output = kube::Result<T>>,
     seen: impl Future<Output = Result<Instant>>,
 ) -> Result<f64> {
+    Ok(spanned(write, seen).await?.milliseconds())
+}
+
+/// The same as [`timed`], for a sample that a profile may cover.
+pub async fn spanned<T>(
+    write: impl Future<Output = kube::Result<T>>,
+    seen: impl Future<Output = Result<Instant>>,
+) -> Result<Span> {
     let (start, seen) = timed_within(LIMIT, write, seen).await?;
-    Ok(seen.duration_since(start).as_secs_f64() * 1e3)
+    Ok(Span::between(start, seen))
 }
 
 /// Returns the start of the write, and the result of `seen`.

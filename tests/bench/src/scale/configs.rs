@@ -25,7 +25,7 @@ use super::{
     seed::{self, Layout, SOURCE},
     sum,
 };
-use crate::{memory, results::rounded, settings, timed::timed};
+use crate::{memory, results::rounded, settings, span::Span, timed::spanned};
 
 /// The pause between two changes.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -46,7 +46,12 @@ pub async fn measure(size: usize, layout: Layout, rest: usize) -> Result<Vec<Val
     } else {
         ""
     };
-    let row = |bench, times| row(bench, size, &format!("quorate{suffix}"), times);
+    let name = format!("quorate{suffix}");
+    let row = |bench, times| row(bench, size, &name, times);
+    let kept = |bench: &str, spans: &[Span]| -> Result<Vec<f64>> {
+        let bench = format!("{bench}-{size}");
+        spans.iter().map(|span| span.keep(&bench, &name)).collect()
+    };
 
     let (start, server) = (Instant::now(), &env.cluster.api_servers[0]);
     let cpu_before = cpu(server)?;
@@ -84,11 +89,11 @@ pub async fn measure(size: usize, layout: Layout, rest: usize) -> Result<Vec<Val
         .change_until_reconciled(&standby, Instant::now())
         .await?;
     let mut failover = row("operator-failover", vec![took]);
-    failover["first_change_ms"] = json!(rounded(changes[0]));
+    failover["first_change_ms"] = json!(rounded(changes[0].milliseconds()));
     Ok(vec![
         startup,
-        row("change-at-startup", during),
-        row("change", after),
+        row("change-at-startup", kept("change-at-startup", &during)?),
+        row("change", kept("change", &after)?),
         status,
         failover,
         memory,
@@ -107,7 +112,8 @@ pub async fn hot(size: usize) -> Result<Value> {
         .await?;
     let maps: Api<ConfigMap> = Api::namespaced(env.client.clone(), &namespace);
     let patch = Patch::Merge(json!({"data": {"level": "debug"}}));
-    let took = timed(maps.patch(SOURCE, &PatchParams::default(), &patch), written).await?;
+    let span = spanned(maps.patch(SOURCE, &PatchParams::default(), &patch), written).await?;
+    let took = span.keep(&format!("hot-{size}"), "quorate")?;
     Ok(row("hot", size, "quorate", vec![took]))
 }
 
@@ -167,7 +173,7 @@ impl Seeded {
         &self,
         operator: &Program,
         start: Instant,
-    ) -> Result<(f64, Vec<f64>)> {
+    ) -> Result<(f64, Vec<Span>)> {
         let is_over = Cell::new(false);
         let reconciled = async {
             self.until_reconciled(operator).await?;
@@ -185,7 +191,7 @@ impl Seeded {
     }
 
     /// Changes another config each time. Returns the time until its head has the change.
-    async fn change(&self) -> Result<f64> {
+    async fn change(&self) -> Result<Span> {
         let number = self.changes.replace(self.changes.get() + 1);
         // Steps of a prime visit all configs.
         let (namespace, name) = self.layout.place(number * 7919 % self.size);
@@ -198,7 +204,7 @@ impl Seeded {
             .await?;
         let configs: Api<DistributedConfig> = Api::namespaced(self.client.clone(), &namespace);
         let patch = Patch::Merge(json!({"spec": {"layers": seed::layers(100 + number)}}));
-        let took = timed(
+        let took = spanned(
             configs.patch(&name, &PatchParams::default(), &patch),
             written,
         )

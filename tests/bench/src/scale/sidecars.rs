@@ -26,7 +26,9 @@ use crate::{
     objects::{payload, secret},
     results::rounded,
     rollout::{self, NAMESPACE, floor::SECRET},
-    settings, volume,
+    settings,
+    span::Span,
+    volume,
 };
 
 /// Who receives the change.
@@ -90,14 +92,9 @@ async fn fleet(name: &str, reader: Reader, size: usize, rest: usize) -> Result<V
     for revision in (2..).take(samples) {
         let start = SystemTime::now();
         publish(&env, reader, revision).await?;
-        times.push(
-            delivered(revision)
-                .await?
-                .duration_since(start)
-                .unwrap_or_default()
-                .as_secs_f64()
-                * 1e3,
-        );
+        let last = delivered(revision).await?;
+        let length = last.duration_since(start).unwrap_or_default();
+        times.push(Span { start, length }.keep(&format!("scale-{size}"), name)?);
     }
     let mut row = row("scale", size, name, times);
     row["api_kib_each"] = json!(rounded((with - without) * 1024.0 / float(size)));
