@@ -450,6 +450,12 @@ async fn hooks_can_run_programs_from_a_volume() {
             .until_logged("tools", "app", &format!("changed: web {value}"))
             .await;
     }
+    // Only a revision that the pod has reported is good to roll back to.
+    let is_reported = |config: &Value| {
+        config["status"]["revision"] == 3 && config["status"]["pods"]["applied"] == 1
+    };
+    let reported = cluster.until(("dcfg", "tools", "web"), "the pod's report", is_reported);
+    reported.await.unwrap();
     test_app.set("bad");
     wait_for("the rejection", || async {
         let config = test_app.get(&["dcfg", "web"])?;

@@ -159,10 +159,11 @@ async fn the_chart_grants_the_operator_least_privilege() {
     let sidecar = env.sidecar_as(&pod, "hello", &[]).await;
     sidecar.ready().await.unwrap();
     env.file("hello/hello.yaml", "greeting: hello\n").await;
-    assert_eq!(
-        condition(&env.get("dcfg", "hello"), "AccessGranted")["status"],
-        "True"
-    );
+    // The status comes after the files.
+    env.until("hello", "access to be granted", |config| {
+        condition(config, "AccessGranted")["status"] == "True"
+    })
+    .await;
 
     let operator = As::account(&cluster, ACCOUNT);
     for action in [
