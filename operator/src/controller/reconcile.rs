@@ -28,6 +28,10 @@ pub(super) const RESYNC: Duration = Duration::from_secs(300);
 /// The oldest list of pods that is used at rest, where only the status shows it.
 const IDLE_PODS_AGE: Duration = Duration::from_secs(30);
 
+/// How long a burst puts off the rest of a publication. That is then routine work, which lets
+/// changes go first.
+const DEFERRAL: Duration = Duration::from_secs(1);
+
 /// How often a log entry that could not be written is tried again.
 const ARCHIVE_RETRY: Duration = Duration::from_secs(10);
 
@@ -56,6 +60,7 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
         never = attempt.watchdog() => match never {},
     };
     let (run, mut next) = match result {
+        Ok(Some((run, next))) if run.is_deferred => return Ok(Some(next)),
         Ok(Some(reported)) => reported,
         Ok(None) => return Ok(Some(Duration::ZERO)),
         Err(error) => {
@@ -109,11 +114,10 @@ async fn take_steps(
     (*access, next_access_check) = access::reconcile(operator, config).await;
     let run = result?;
     if run.is_deferred {
-        // The next run comes after the heads of the waiting configs.
         if operator.refresh_volumes {
             operator.store.expire_pods(&key);
         }
-        return Ok(None);
+        return Ok(Some((run, DEFERRAL)));
     }
     attempt.step("writing outputs and restarting workloads");
     let next_delivery = deliver(operator, config, &run).await;

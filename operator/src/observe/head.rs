@@ -41,7 +41,9 @@ pub async fn read_head(
             .max(published.head.revision)
             .max(published.head.rollout_state.highest);
     }
-    highest = highest.max(highest_in_status(config));
+    highest = highest
+        .max(highest_in_status(config))
+        .max(store.unarchived_revision(&key, &config_uid).unwrap_or(0));
     if !matches!(observed, ObservedHead::Owned(_)) {
         pods::list_replicas(client, store, config).await?;
         highest = highest_reported(store, &key, highest);

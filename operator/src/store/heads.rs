@@ -195,6 +195,10 @@ impl Store {
     pub fn end_write(&self, key: &Key, snapshot: Option<HeadSnapshot>) {
         let mut inner = self.lock();
         let epoch = inner.tick();
+        if let (Some(entry), Some(snapshot)) = (inner.live_entry(key), &snapshot) {
+            let head = snapshot.unarchived();
+            entry.unarchived = head.map(|head| (snapshot.config_uid.clone(), head.revision));
+        }
         // The config was deleted or recreated.
         let Some(slot) = inner.head_slot(key) else {
             return;
@@ -212,6 +216,14 @@ impl Store {
         if foreign {
             self.trigger(&mut inner, BTreeSet::from([key.clone()]));
         }
+    }
+
+    /// A revision that was written without its log entry. Its number must outlive its head.
+    #[must_use]
+    pub fn unarchived_revision(&self, key: &Key, config_uid: &str) -> Option<i64> {
+        let inner = self.lock();
+        let (uid, revision) = inner.entries.get(key)?.unarchived.as_ref()?;
+        (uid == config_uid).then_some(*revision)
     }
 
     /// Drops the cached head and candidate, so that both are read again.

@@ -118,6 +118,8 @@ struct ConfigEntry {
     withheld: Option<Box<Withheld>>,
     references: BTreeSet<SourceRef>,
     head: Option<HeadSlot>,
+    /// The config's uid and a revision that only its head had, after the last write.
+    unarchived: Option<(String, i64)>,
     /// The reports of its pods, by pod uid.
     replicas: BTreeMap<String, ReplicaReport>,
     listings: ActiveListings,

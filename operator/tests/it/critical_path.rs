@@ -1,9 +1,12 @@
 //! The calls that pods wait for: those between a change and the write of its head.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use quorate_crds::names::{LABEL_CONFIG, revision_name};
+use quorate_crds::{
+    head::Head,
+    names::{LABEL_CONFIG, revision_name},
+};
 use quorate_testing::api_server::Fault;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -119,8 +122,9 @@ async fn in_a_burst_heads_come_before_logs_and_reports() {
             .filter(|call| call.starts_with(start))
             .count()
     };
-    // Three other runs may be beside that of the last head.
-    assert!(count("list") == 0 && count("post") <= 3, "{calls:?}");
+    // The last eight that wait and the four that run are no burst.
+    let posts = count("post secrets").max(count("post events"));
+    assert!(count("list") == 0 && posts < 12, "{calls:?}");
     for write in ["post secrets", "post events"] {
         assert_eq!(calls.iter().filter(|call| *call == write).count(), 30);
     }
@@ -147,6 +151,25 @@ async fn a_crash_in_a_burst_leaves_no_gap_in_the_log() {
     set_base(&shop, MAPS, "three").await;
     let _operator = shop.operator().await;
     assert_eq!([2, 3].map(logged), [30, heads]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_head_lost_in_a_burst_takes_no_number_along() {
+    let (shop, _operator, names) = many_configs().await;
+    let (head, base) = (format!("{SECRETS}/c0.quorate"), format!("{MAPS}/base"));
+    shop.api
+        .edit(&base, |base| base["data"]["x"] = json!("two"));
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    let revision = || {
+        let secret = serde_json::from_value(shop.api.get(&head).unwrap()).unwrap();
+        Head::from_secret(&secret).unwrap().revision
+    };
+    let entry = format!("{SECRETS}/{}", revision_name(&names[0], 2));
+    assert_eq!((revision(), shop.api.get(&entry)), (2, None));
+
+    shop.api.remove(&head);
+    set_base(&shop, MAPS, "three").await;
+    assert!(revision() > 2 && shop.api.get(&entry).is_none());
 }
 
 #[tokio::test(start_paused = true)]
