@@ -3,6 +3,7 @@
 
   profiler.py PROGRAM [ARGUMENT…]
 
+Times are those of all processors in a mean sample, whether or not the sample waited for that work.
 The tables are also written to target/bench/profile-NAME.md. This needs perf (Debian: linux-perf),
 Go, and the right to profile all processors, which root has.
 """
@@ -30,7 +31,8 @@ PROGRAMS = {"kube-apiserver": "API server", "etcd": "etcd", "quorate-operato": "
             "quorate-sidecar": "Sidecar", "bench": "Clients"}
 # A tick counts for the first stage that matches a function of its stack. Rust's programs are
 # stripped, so only the kernel's functions tell their stages.
-FILES = "files", r"__x64_sys_(open|mkdir|rmdir|unlink|rename|symlink|readlink|fch|getdents|stat|new)"
+FILES = "files", r"shmem_|sys_(open|mkdir|rmdir|unlink|rename|symlink|readlink|fch|getdents|stat)"
+REST = "the rest", ""
 STAGES = {
     "API server": [
         ("garbage collection", r"runtime\.(gcBgMarkWorker|gcAssistAlloc|gcDrain|bgsweep|bgscavenge)"),
@@ -38,23 +40,24 @@ STAGES = {
         ("schema and rules", r"apiextensions-apiserver/pkg/apiserver/(schema|validation)"),
         ("watch events", r"WatchServer|watchEncoder|cacher\.\(\*(cacheWatcher|Cacher\)\.dispatch)"),
         ("JSON and protobuf", r"runtime/serializer|unstructured|/json\."),
-        ("calls of etcd", r"etcd3|go\.etcd\.io|grpc"),
+        ("calls of etcd", r"go\.etcd\.io|grpc"),
+        REST,
     ],
-    "Sidecar": [FILES],
-    "Clients": [(FILES[0], FILES[1] + "|shmem_")],
+    "Sidecar": [FILES, REST],
+    "Clients": [FILES, REST],
 }
 
 
 def ticks(data):
-    """Yields the time, the program and the stack of each tick. A frame is address, name and file."""
+    """Yields the time, the program and the stack of each tick. A frame is a line of perf."""
     fields = "comm,pid,tid,time,ip,sym,dso"
     script = subprocess.Popen(["perf", "script", "--show-task-events", "--no-inline", "-F", fields, "-i", data],
                               stdout=subprocess.PIPE, text=True, errors="replace")
     programs, tick = {}, None
     for line in script.stdout:
         if line.startswith("\t"):
-            tick[2].append(line)
-        elif head := re.match(r"\s*(.*?) +(\d+)/(\d+) +([\d.]+): (.*)", line):
+            tick[2].append(sys.intern(line))
+        elif head := re.match(r"\s*(.*?) +(-?\d+)/(-?\d+) +([\d.]+): (.*)", line):
             # Threads may have other names than their process.
             if began := re.match(r"PERF_RECORD_COMM exec: (.*):", head[5]):
                 programs[head[2]] = PROGRAMS.get(began[1])
@@ -66,48 +69,48 @@ def ticks(data):
         sys.exit("perf script failed")
 
 
-@cache
-def go_functions(path):
-    """Returns a function from an offset in a stripped Go program to the name of its function."""
-    tool = subprocess.Popen(["go", "tool", "addr2line", path], stdin=subprocess.PIPE,
-                            stdout=subprocess.PIPE, text=True)
+def go_functions(path, offsets):
+    """Returns the names of the functions at these offsets of a stripped Go program."""
     with open(path, "rb") as file:
         # The first program header is that of the headers themselves: its offset and its address.
         offset, address = struct.unpack_from("<QQ", file.read(88), 72)
+    addresses = "".join(f"{at - offset + address:#x}\n" for at in offsets)
+    lines = subprocess.check_output(["go", "tool", "addr2line", path], input=addresses, text=True)
+    return lines.splitlines()[::2]
 
-    def name(at):
-        print(hex(at - offset + address), file=tool.stdin, flush=True)
-        return [tool.stdout.readline(), tool.stdout.readline()][0]
-    return name
+
+def functions(frames):
+    """Returns the name of the function of each frame."""
+    names, of_go = {}, defaultdict(dict)
+    for frame in frames:
+        offset, names[frame], path = re.match(r"\s*(\w+) (.*) \((.*)\)", frame).groups()
+        if names[frame] == "[unknown]" and Path(path).name.startswith("kube"):
+            of_go[path][frame] = int(offset, 16)
+    for path, offsets in of_go.items():
+        names.update(zip(offsets, go_functions(path, offsets.values())))
+    return names
 
 
 @cache
-def rank(program, frame):
-    """Returns the index of the first stage of the program that a frame belongs to."""
-    address, name, path = re.match(r"\s*(\w+) (.*) \((.*)\)", frame).groups()
-    if name == "[unknown]" and Path(path).name.startswith("kube"):
-        name = go_functions(path)(int(address, 16))
-    stages = STAGES[program]
-    return next((index for index, (_, part) in enumerate(stages) if re.search(part, name)), len(stages))
-
-
-def stage(program, stack):
-    if program not in STAGES:
-        return program
-    names = [name for name, _ in STAGES[program]] + ["the rest"]
-    return f"{program}: {names[min((rank(program, frame) for frame in stack), default=-1)]}"
+def rank(program, function):
+    """Returns the index of the program's first stage that a function belongs to."""
+    return next(index for index, (_, part) in enumerate(STAGES[program]) if re.search(part, function))
 
 
 def count(spans, data):
     """Adds the ticks of each stage to the spans. These do not overlap."""
     spans.sort(key=lambda span: span["start"])
-    starts = [span["start"] for span in spans]
+    starts, within = [span["start"] for span in spans], []
     for span in spans:
         span["ticks"] = Counter()
     for time, program, stack in ticks(data):
         span = spans[bisect_right(starts, time) - 1]
         if span["start"] <= time <= span["end"] and program != "Idle":
-            span["ticks"][stage(program, stack)] += 1
+            within.append((span, program, stack if program in STAGES else []))
+    names = functions({frame for _, _, stack in within for frame in stack})
+    for span, program, stack in within:
+        ranks = [rank(program, names[frame]) for frame in stack]
+        span["ticks"][f"{program}: {STAGES[program][min(ranks)][0]}" if ranks else program] += 1
 
 
 def length(span):
@@ -129,7 +132,7 @@ def table(rows):
         columns["quorate, slowest 5 %"] = column(sorted(many, key=length)[-len(many) // 20:])
     order = [*PROGRAMS.values(), "Others", "**All CPU time**", "**Elapsed**"]
     stages = sorted({name for cells in columns.values() for name in cells},
-                    key=lambda name: (order.index(name.split(":")[0]), "the rest" in name, name))
+                    key=lambda name: (order.index(name.split(":")[0]), REST[0] in name, name))
     lines = [["ms", *columns], ["---"] * (len(columns) + 1)]
     lines += [[name, *(number(cells.get(name), 2) for cells in columns.values())] for name in stages]
     return "".join(f"| {' | '.join(line)} |\n" for line in lines)

@@ -109,6 +109,9 @@ async fn measure(parts: &[&str]) -> Result<()> {
     );
     let beside = std::env::var_os(BESIDE).filter(|folder| !folder.is_empty());
     let beside = beside.map(PathBuf::from);
+    if beside.is_some() && span::is_profiled() {
+        bail!("a profile would mix both builds: leave out PERF or {BESIDE}");
+    }
     for &part in parts {
         let rows = measure_part(part).await?;
         if rows.is_empty() {

@@ -6,6 +6,8 @@ use anyhow::{Context, Result, ensure};
 use quorate_harness::{cluster::root, images};
 use serde_json::{Value, json};
 
+use crate::span::is_profiled;
+
 /// The results of one measurement with several clients.
 #[derive(Default)]
 pub struct Round {
@@ -37,8 +39,9 @@ fn run() -> Result<String> {
     let model = cpus
         .lines()
         .find_map(|line| line.strip_prefix("model name\t: "));
+    let perf = if is_profiled() { ", under perf" } else { "" };
     Ok(format!(
-        "{}, {}, {} cores of {}",
+        "{}, {}, {} cores of {}{perf}",
         jiff::Timestamp::now().strftime("%F"),
         commit.trim(),
         std::thread::available_parallelism()?,

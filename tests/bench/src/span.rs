@@ -13,6 +13,11 @@ use tokio::time::Instant;
 /// The variable with the file that gets the spans, as lines of JSON.
 const SPANS: &str = "QUORATE_SPANS";
 
+/// Whether a profile is being made.
+pub fn is_profiled() -> bool {
+    std::env::var_os(SPANS).is_some()
+}
+
 /// The time of a sample.
 pub struct Span {
     pub start: SystemTime,
