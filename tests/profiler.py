@@ -48,10 +48,21 @@ STAGES = {
 }
 
 
-def ticks(data):
+def periods(spans):
+    """Returns perf's argument for the times of sorted spans. Near ones are joined, to keep it short."""
+    joined = []
+    for span in spans:
+        if joined and span["start"] < joined[-1][1] + 1:
+            joined[-1][1] = span["end"]
+        else:
+            joined.append([span["start"], span["end"]])
+    return " ".join(f"{start:.6f},{end:.6f}" for start, end in joined)
+
+
+def ticks(data, spans):
     """Yields the time, the program and the stack of each tick. A frame is a line of perf."""
-    fields = "comm,pid,tid,time,ip,sym,dso"
-    script = subprocess.Popen(["perf", "script", "--show-task-events", "--no-inline", "-F", fields, "-i", data],
+    command = "perf script --show-task-events --no-inline -F comm,pid,tid,time,ip,sym,dso".split()
+    script = subprocess.Popen([*command, "-i", data, "--time", periods(spans)],
                               stdout=subprocess.PIPE, text=True, errors="replace")
     programs, tick = {}, None
     for line in script.stdout:
@@ -103,7 +114,7 @@ def count(spans, data):
     starts, within = [span["start"] for span in spans], []
     for span in spans:
         span["ticks"] = Counter()
-    for time, program, stack in ticks(data):
+    for time, program, stack in ticks(data, spans):
         span = spans[bisect_right(starts, time) - 1]
         if span["start"] <= time <= span["end"] and program != "Idle":
             within.append((span, program, stack if program in STAGES else []))
