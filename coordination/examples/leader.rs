@@ -5,7 +5,7 @@
 //! Programs that use client-go's leader election take part if they use a `LeaseLock` with the same
 //! namespace and name.
 
-use std::{error::Error, time::Duration};
+use std::{error::Error, pin::pin, time::Duration};
 
 use kube::Client;
 use quorate_coordination::{Election, KubeNamespace, Session};
@@ -17,9 +17,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let namespace = KubeNamespace::default_of(Client::try_default().await?);
     let (session, ttl) = (Session::new(&identity)?, Duration::from_secs(15));
     let election = Election::on_lease(&namespace, "example-leader", session, ttl)?;
+    // One listener for both waits, since a Ctrl-C between two of them would be lost.
+    let mut stop = pin!(ctrl_c());
     let leadership = tokio::select! {
         elected = election.campaign() => elected?,
-        _ = ctrl_c() => {
+        _ = &mut stop => {
             election.drained().await;
             return Ok(());
         }
@@ -28,7 +30,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     tokio::select! {
         reason = leadership.lost() => return Err(format!("leadership lost: {reason}").into()),
         () = work() => {}
-        _ = ctrl_c() => {}
+        _ = &mut stop => {}
     }
     // The next candidate leads at once. Otherwise it would wait until the Lease expires.
     leadership.resign().await?;
