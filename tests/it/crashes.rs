@@ -39,8 +39,6 @@ use tokio::{
 const AT_A_TIME: usize = 6;
 /// The number of status writes that occur in every run, because the test waits for them.
 const STATUSES: usize = 3;
-/// The reason of the event that a slow machine causes.
-const OVERDUE: &str = "RunOverdue";
 
 /// The final state of a run.
 #[derive(Debug, PartialEq)]
@@ -230,9 +228,6 @@ impl<'a> CrashTest<'a> {
                 event.reason.unwrap_or_default(),
                 event.note.unwrap_or_default(),
             );
-            if reason == OVERDUE {
-                println!("{}: {note}", self.env.namespace);
-            }
             // Omits the pod's name, because it varies which pod rejects first.
             let revision: Vec<&str> = note.split([' ', ':']).take(2).collect();
             let step = note
@@ -381,13 +376,7 @@ async fn crash_at_every_write(strategy: &str) {
     let cluster = &*shared::cluster().await;
     let run = async |crash_point: CrashPoint| {
         let _turn = TURN.acquire().await.unwrap();
-        let (end, plan) = Box::pin(history(cluster, strategy, crash_point.clone())).await;
-        // The operator rightly warns if the API server takes seconds, which adds writes. If the
-        // crash point is the cause, it warns again.
-        if end.events.keys().any(|event| event.starts_with(OVERDUE)) {
-            return Box::pin(history(cluster, strategy, crash_point)).await;
-        }
-        (end, plan)
+        Box::pin(history(cluster, strategy, crash_point)).await
     };
     let (expected, plan) = run(CrashPoint::Never).await;
     assert!(
