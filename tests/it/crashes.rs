@@ -39,6 +39,8 @@ use tokio::{
 const AT_A_TIME: usize = 6;
 /// The number of status writes that occur in every run, because the test waits for them.
 const STATUSES: usize = 3;
+/// A call that takes this long shows a stalled API server. Calls take milliseconds otherwise.
+const STALL: Duration = Duration::from_secs(1);
 
 /// The final state of a run.
 #[derive(Debug, PartialEq)]
@@ -287,19 +289,19 @@ where
 
 /// Runs three rollouts: a first revision, an accepted one and a rejected one. The operator crashes
 /// at the crash point, and another one takes over.
+///
+/// Returns nothing if the API server stalled and an operator said so. That is right, but it adds
+/// writes, so the run cannot be compared. The same report without a stall is a hang, and fails.
 async fn history(
     cluster: &Cluster,
     strategy: &str,
     crash_point: CrashPoint,
-) -> (FinalState, Arc<Plan>) {
+) -> Option<(FinalState, Arc<Plan>)> {
     let test = CrashTest::new(cluster).await;
-    let plan = Plan::new(crash_point);
+    let (plan, successor) = (Plan::new(crash_point), Plan::new(CrashPoint::Never));
     // The operators and sidecars end with the run.
     let mut tasks = JoinSet::new();
-    let (first, second) = (
-        test.operator(&plan).await,
-        test.operator(&Plan::new(CrashPoint::Never)).await,
-    );
+    let (first, second) = (test.operator(&plan).await, test.operator(&successor).await);
     let end = Arc::clone(&plan);
     tasks.spawn(async move {
         tokio::select! {
@@ -367,7 +369,13 @@ async fn history(
         events: test.events().await,
         status,
     };
-    (end, plan)
+    let slowest = plan.slowest_call().max(successor.slowest_call());
+    let is_report = |event: &String| event.starts_with("RunOverdue");
+    if slowest >= STALL && end.events.keys().any(is_report) {
+        println!("{strategy}: a run was overdue, and the API server took {slowest:?} for a call");
+        return None;
+    }
+    Some((end, plan))
 }
 
 async fn crash_at_every_write(strategy: &str) {
@@ -376,7 +384,11 @@ async fn crash_at_every_write(strategy: &str) {
     let cluster = &*shared::cluster().await;
     let run = async |crash_point: CrashPoint| {
         let _turn = TURN.acquire().await.unwrap();
-        Box::pin(history(cluster, strategy, crash_point)).await
+        let play = || Box::pin(history(cluster, strategy, crash_point.clone()));
+        match play().await {
+            Some(played) => played,
+            None => play().await.expect("the API server not to stall again"),
+        }
     };
     let (expected, plan) = run(CrashPoint::Never).await;
     assert!(

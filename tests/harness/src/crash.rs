@@ -11,6 +11,7 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll},
+    time::{Duration, Instant},
 };
 
 use anyhow::Result;
@@ -55,6 +56,7 @@ pub enum CrashPoint {
 pub struct Plan {
     crash_point: CrashPoint,
     writes: Mutex<BTreeMap<String, usize>>,
+    slowest_call: Mutex<Duration>,
     over: AtomicBool,
     ended: Notify,
 }
@@ -66,6 +68,7 @@ impl Plan {
         Arc::new(Self {
             crash_point,
             writes: Mutex::default(),
+            slowest_call: Mutex::default(),
             over: AtomicBool::new(false),
             ended: Notify::new(),
         })
@@ -84,6 +87,15 @@ impl Plan {
                 .collect::<Vec<_>>()
         };
         writes.iter().flat_map(of_kind).collect()
+    }
+
+    /// Returns the longest time that the operator has waited for the API server to answer a call.
+    #[must_use]
+    pub fn slowest_call(&self) -> Duration {
+        *self
+            .slowest_call
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the operator has crashed.
@@ -110,6 +122,28 @@ impl Plan {
     fn end(&self) {
         self.over.store(true, Ordering::SeqCst);
         self.ended.notify_one();
+    }
+}
+
+/// Records the time of a call when it is answered or given up.
+struct Stopwatch(Arc<Plan>, Instant);
+
+impl Drop for Stopwatch {
+    fn drop(&mut self) {
+        let Self(plan, sent) = self;
+        let mut slowest = plan
+            .slowest_call
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        *slowest = sent.elapsed().max(*slowest);
+    }
+}
+
+fn timed<F: Future>(plan: &Arc<Plan>, answer: F) -> impl Future<Output = F::Output> + use<F> {
+    let stopwatch = Stopwatch(Arc::clone(plan), Instant::now());
+    async move {
+        let _stopwatch = stopwatch;
+        answer.await
     }
 }
 
@@ -164,14 +198,14 @@ where
             return Box::pin(std::future::pending());
         }
         if request.method() == Method::GET {
-            return Box::pin(self.inner.call(request));
+            return Box::pin(timed(&plan, self.inner.call(request)));
         }
         let write = plan.count(kind(&request));
         if matches!(&plan.crash_point, CrashPoint::Before(last) if *last == write) {
             plan.end();
             return Box::pin(std::future::pending());
         }
-        let answer = self.inner.call(request);
+        let answer = timed(&plan, self.inner.call(request));
         if matches!(&plan.crash_point, CrashPoint::After(last) if *last == write) {
             // From now on, no other request is sent, even if one is in progress.
             plan.over.store(true, Ordering::SeqCst);
