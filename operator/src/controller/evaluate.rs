@@ -6,11 +6,12 @@ use quorate_crds::{DistributedConfig, Strategy};
 use quorate_resolve::Problems;
 use tokio::time::Instant;
 
-use super::RunError;
+use super::{RunError, publish::Run};
 use crate::{
     Key, Operator,
     decide::{
-        Action, Decision, DecisionInput, Desired, decide, rollout::RolloutInputs, rollout_of,
+        Action, ApplyOutcome, Decision, DecisionInput, Desired, decide, rollout::RolloutInputs,
+        rollout_of,
     },
     observe::{ReadError, logs, pods},
     store::{Assessment, HeadSnapshot, StepState, Store},
@@ -106,20 +107,20 @@ async fn strong_reads(
 /// Assesses the published revision in the background, as soon as the watches suggest that it is
 /// good. The next change then need not wait for lists by quorum. After an error, the next change
 /// lists by itself.
-pub(super) fn assess_at_rest(
-    operator: &Arc<Operator>,
-    config: &Arc<DistributedConfig>,
-    snapshot: &HeadSnapshot,
-) {
-    let (store, key) = (&operator.store, Key::of(&**config));
-    let turn = match expected_assessment(store, config, snapshot) {
-        None => return,
+pub(super) fn assess_at_rest(operator: &Arc<Operator>, config: &DistributedConfig, run: &Run) {
+    let (store, key) = (&operator.store, Key::of(config));
+    let has_published = matches!(run.outcome, ApplyOutcome::Published { .. });
+    let turn = match expected_assessment(store, config, &run.snapshot) {
         Some(Assessment::Good) => None,
-        // This one soon expires, so it is not worth a wait.
-        Some(Assessment::Unreported(_)) => match store.assessments.free_turn(&key) {
-            None => return,
-            turn => turn,
-        },
+        // This one expires in seconds. So it only helps a series of changes, and is not worth a
+        // wait.
+        Some(Assessment::Unreported(_)) if has_published => {
+            match store.assessments.free_turn(&key) {
+                None => return,
+                turn => turn,
+            }
+        }
+        Some(Assessment::Unreported(_)) | None => return,
     };
     let operator = Arc::clone(operator);
     tokio::spawn(async move {

@@ -85,7 +85,7 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
             }
         }
     }
-    assess_at_rest(operator, &config, &run.snapshot);
+    assess_at_rest(operator, &config, &run);
     Ok(Some(next))
 }
 

@@ -200,3 +200,33 @@ async fn access_is_watched_or_else_polled() {
         assert!(shop.api.get(binding).is_some());
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_config_at_rest_reads_only_pods_and_access() {
+    for (has_selector, reports) in [(false, false), (false, true), (true, false), (true, true)] {
+        let shop = Shop::new();
+        shop.change("web", |spec| {
+            spec["access"] = json!({"serviceAccounts": ["a"]});
+            if !has_selector {
+                spec["selector"] = json!(null);
+            }
+        })
+        .await;
+        let _operator = shop.operator().await;
+        if reports {
+            shop.report("a", 1, "Applied").await;
+        }
+        pass(600).await;
+        let before = shop.api.log().len();
+        pass(7200).await;
+        let calls = shop.api.log().split_off(before);
+        let count = |part| calls.iter().filter(|call| call.contains(part)).count();
+        let case = format!("selector {has_selector}, reports {reports}");
+        // Every four to five minutes.
+        let most_lists = if has_selector || reports { 35 } else { 0 };
+        assert!(count("list pods") <= most_lists, "{case}");
+        assert_eq!(count("list configreplicas"), 0, "{case}");
+        // Role and RoleBinding, once an hour.
+        assert!(count("web") <= 6, "{case}");
+    }
+}
