@@ -62,3 +62,23 @@ async fn new_permits_wait_for_the_old_ones() {
     let state = lease.state();
     assert_eq!((state.holders.len(), state.waiters.len()), (5, 1));
 }
+
+/// Beside other holders, a release takes turns and has only two writes in each.
+#[tokio::test(start_paused = true)]
+async fn a_release_in_turn_survives_lost_replies() {
+    use Fault::{Delayed, FalseConflict, LostReply, LostRequest};
+    let faults = [LostReply, LostRequest, Delayed, FalseConflict];
+    // Each series of four faults.
+    for number in 0..256_usize {
+        let series = [0, 2, 4, 6].map(|shift| faults[(number >> shift) % 4]);
+        let lease = SimLease::new();
+        let first = lease.client("a").hold(Shared).await;
+        let second = lease.client("b").hold(Shared).await;
+        lease.register.inject(series);
+        let released = second.release().await;
+        assert!(released.is_ok(), "{series:?}: {released:?}");
+        let holders = lease.state().holders;
+        let claims: Vec<_> = holders.iter().map(|one| one.claim.id.as_str()).collect();
+        assert_eq!(claims, [first.claim()], "{series:?}");
+    }
+}
