@@ -11,8 +11,12 @@ use tower::util::MapResponseLayer;
 
 use crate::{InvalidProxy, config_of, retry_after};
 
-/// The API server sends a bookmark in every watch each minute, so a connection that is silent for
-/// longer is dead. The sidecar notices a silent watch before, after 90 s, and counts it.
+/// A watch that is silent for this long is renewed, since its connection may be dead. That is no
+/// error: the API server sends a bookmark each minute only if its cache has a newer version than
+/// the watch began with. With etcd's defaults, that takes up to ten minutes.
+pub const WATCH_SILENCE: Duration = Duration::from_secs(90);
+
+/// A response that is silent for this long fails. Watches are renewed before.
 pub const MAX_SILENCE: Duration = Duration::from_secs(100);
 
 /// Why there is no client.

@@ -40,7 +40,7 @@ mod wrap;
 pub use backoff::{Backoff, Jitter, random_seed};
 pub use bounded::bounded;
 pub use call::{call, found, timed};
-pub use connect::{ConnectError, client, connect, infer_config};
+pub use connect::{ConnectError, WATCH_SILENCE, client, connect, infer_config};
 pub use error::{ApiError, Cause, describe, error_chain};
 pub use get::get;
 pub use kubeconfig::config_of;

@@ -252,7 +252,7 @@ async fn a_watch_that_ends_on_time_is_renewed_at_once() {
     let service = tower::service_fn(move |request: Request<Body>| {
         seen.lock().unwrap().push(request.uri().to_string());
         let (seconds, text) = if crate::is_watch(request.uri()) {
-            (100, String::new())
+            (80, String::new())
         } else {
             (0, page(&[], ""))
         };
@@ -265,8 +265,32 @@ async fn a_watch_that_ends_on_time_is_renewed_at_once() {
     let api = Api::<ConfigMap>::default_namespaced(Client::new(service, "n"));
     // Errors may cause longer pauses than a watch lasts.
     let events = watch(api, ListParams::default(), Duration::from_secs(300));
-    let _ = timeout(Duration::from_secs(2990), events.count()).await;
+    let _ = timeout(Duration::from_secs(2390), events.count()).await;
     assert_eq!(queries.lock().unwrap().len(), 1 + 30);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_quiet_watch_is_renewed_without_an_error() {
+    let queries = Queries::default();
+    let seen = Arc::clone(&queries);
+    let service = tower::service_fn(move |request: Request<Body>| {
+        seen.lock().unwrap().push(request.uri().to_string());
+        let body = if crate::is_watch(request.uri()) {
+            stream::pending().boxed()
+        } else {
+            stream::iter([frame(page(&[], ""))]).boxed()
+        };
+        std::future::ready(Response::builder().body(StreamBody::new(body)))
+    });
+    let api = Api::<ConfigMap>::default_namespaced(crate::wrap(Client::new(service, "n")));
+    let events = watch(api.clone(), ListParams::default(), LONGEST);
+    let end = tokio::time::sleep(Duration::from_secs(899));
+    let events: Vec<_> = events.take_until(end).collect().await;
+    assert!(matches!(events[..], [Ok(Event::Init), Ok(Event::InitDone)]));
+    assert_eq!(queries.lock().unwrap().len(), 1 + 10);
+    // The control: this client does fail a watch that is not renewed.
+    let unrenewed = api.watch(&WatchParams::default(), "7").await.unwrap();
+    assert!(unrenewed.boxed().next().await.unwrap().is_err());
 }
 
 #[tokio::test(start_paused = true)]

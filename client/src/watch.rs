@@ -16,7 +16,7 @@ use serde_json::value::RawValue;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    Backoff, Jitter, Raw,
+    Backoff, Jitter, Raw, WATCH_SILENCE,
     error::is_disconnected,
     list::{Listed, Listing},
     random_seed,
@@ -27,8 +27,6 @@ use crate::{
 const FIRST_DELAY: Duration = Duration::from_millis(200);
 /// A watch that gets this old has worked. The API server ends none earlier.
 const HEALTHY_AGE: Duration = Duration::from_secs(60);
-/// The API server has ended every watch by this time, so a watch that is silent for longer is dead.
-const MAX_SILENCE: Duration = Duration::from_secs(300);
 
 /// Watches the objects that the selectors of `params` select. The stream never ends. After an
 /// error, it waits for a growing time, up to `longest_delay`. Without a connection it waits
@@ -138,7 +136,7 @@ impl<K: Resource + Clone> Watcher<K> {
             }
             State::Watching { events, since } => {
                 events.envelope.clear();
-                let next = timeout(MAX_SILENCE, events.next())
+                let next = timeout(WATCH_SILENCE, events.next())
                     .await
                     .unwrap_or(Ok(None));
                 // Only a watch that lasts shows that the trouble is over.

@@ -24,7 +24,7 @@ pub enum Category {
     ApiInvalid,
     /// Any other error of the API server.
     ApiError,
-    /// A watch was interrupted, or silent for too long.
+    /// A watch was interrupted.
     ApiWatch,
     /// The layers or files of a config are wrong.
     Config,

@@ -2,9 +2,9 @@
 //!
 //! Each session begins with a quorum read and then watches from the version that was read. During
 //! the watch, the read is repeated as often as `spec.freshness` demands, and soon after an error. A
-//! session ends when the API server ends the watch, when the watch is silent for longer than the
-//! interval of bookmarks, or when the watch shows an older revision than a read did: only another
-//! quorum read may take the pod back to an older revision.
+//! session ends when the API server ends the watch, when the watch has been silent for long, or
+//! when the watch shows an older revision than a read did: only another quorum read may take the
+//! pod back to an older revision.
 
 use std::{future, pin::pin, sync::Arc, time::Duration};
 
@@ -15,12 +15,12 @@ use kube::{
     Api, ResourceExt,
     api::{ListParams, ObjectMeta, WatchEvent, WatchParams},
 };
-use quorate_client::{Backoff, Cause, Jitter, timed};
+use quorate_client::{Backoff, Cause, Jitter, WATCH_SILENCE, timed};
 use quorate_crds::{ContentRef, ReplicaState, head::Head, names};
 use quorate_telemetry::Category;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep},
+    time::{Instant, sleep, sleep_until},
 };
 
 use crate::{
@@ -38,8 +38,6 @@ use crate::{
     report::replica_report::ReplicaReport,
 };
 
-/// A watch that is silent for this long is dead: bookmarks come every minute.
-const MAX_SILENCE: Duration = Duration::from_secs(90);
 /// The time limit of a read, and of the start of a watch.
 const CALL_LIMIT: Duration = Duration::from_secs(10);
 /// The watch loop records its progress at least this often.
@@ -304,6 +302,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             let event = tokio::select! {
                 biased;
                 event = events.next() => event,
+                () = sleep_until(last_event + WATCH_SILENCE) => return Ok(SessionEnd::Other),
                 () = changed(&mut self.replica_created_at), if self.has_canary => {
                     self.next_read_at = Duration::ZERO;
                     continue;
@@ -312,13 +311,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                     self.next_read_at = Duration::ZERO;
                     continue;
                 }
-                () = sleep(read_in.min(PROGRESS_INTERVAL)) => {
-                    if last_event.elapsed() > MAX_SILENCE {
-                        self.shared.metrics.error(Category::ApiWatch);
-                        return Ok(SessionEnd::Other);
-                    }
-                    continue;
-                }
+                () = sleep(read_in.min(PROGRESS_INTERVAL)) => continue,
             };
             last_event = Instant::now();
             match event {

@@ -209,6 +209,9 @@ async fn a_silent_watch_is_reconnected() {
     let env = TestEnv::start(&[Ok(Some(1)), Ok(Some(2))], vec![]);
     env.wait_for_revision(1).await;
     env.wait_for_revision(2).await;
+    // A quiet API server is as silent as a dead connection.
+    let none = "errors_total{category=\"api_watch\"} 0\n";
+    assert!(env.shared.metrics().contains(none));
 }
 
 #[tokio::test(start_paused = true)]
