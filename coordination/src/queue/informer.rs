@@ -10,6 +10,7 @@ use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use futures::StreamExt;
 use parking_lot::Mutex;
+use quorate_client::WATCH_SILENCE;
 use tokio::{
     sync::Notify,
     task::JoinHandle,
@@ -30,9 +31,6 @@ use crate::{Register, RegisterError, Session, Version, Versioned};
 const LINGER: Duration = Duration::from_secs(300);
 /// The time between two reads of the queue.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// The API server sends a bookmark about every minute. A watch that is silent for this long is
-/// broken.
-const WATCH_TIMEOUT: Duration = Duration::from_secs(100);
 /// The wait between two watches, and after an error.
 const PAUSE: Duration = Duration::from_millis(200);
 /// The time limit of a read.
@@ -66,6 +64,9 @@ struct CacheState<V> {
     highest_sequence: i64,
     /// Whether the cache is complete and up to date.
     synced: bool,
+    /// Whether the cache has a part of a list. Lists are ordered by name, so the first message may
+    /// still be missing.
+    is_partial: bool,
     error: Option<QueueError>,
     users: usize,
     used: Duration,
@@ -99,6 +100,7 @@ impl<S: Store> QueueInformer<S> {
             queue: None,
             highest_sequence: 0,
             synced: false,
+            is_partial: false,
             error: None,
             users: 0,
             used: session.clock.now(),
@@ -172,6 +174,11 @@ impl<S: Store> QueueInformer<S> {
         self.shared.cache.lock().queue.clone()
     }
 
+    /// Returns whether a list has begun and is not complete.
+    pub fn is_partial(&self) -> bool {
+        self.shared.cache.lock().is_partial
+    }
+
     /// Returns the current error, if there is one.
     pub fn error(&self) -> Option<QueueError> {
         self.shared.cache.lock().error.clone()
@@ -199,7 +206,15 @@ impl<S: Store> QueueInformer<S> {
     /// See [`Line::choose`] and [`ItemCache::pick`].
     pub fn pick(&self, caller: Caller) -> Choice<Pick<VersionOf<S>>> {
         let now = self.session.clock.now();
-        let CacheState { items, line, .. } = &mut *self.shared.cache.lock();
+        let CacheState {
+            items,
+            line,
+            is_partial,
+            ..
+        } = &mut *self.shared.cache.lock();
+        if *is_partial {
+            return Choice::Nothing(None);
+        }
         match line.choose(items, caller, now) {
             Choice::Claim(name, turn) => items
                 .pick(name)
@@ -284,6 +299,7 @@ impl<S: Store> QueueWatcher<S> {
         });
         let mut each = |name: String, at: Versioned<Item, _>| {
             if at.state.queue_uid == queue.uid {
+                self.with_cache(|cache| (cache.synced, cache.is_partial) = (false, true));
                 self.record(&name, at);
                 names.insert(name);
             }
@@ -297,7 +313,7 @@ impl<S: Store> QueueWatcher<S> {
             .map_err(of_read)?;
         self.with_cache(|cache| {
             cache.items.retain_listed(&names, token);
-            (cache.synced, cache.error) = (true, None);
+            (cache.synced, cache.is_partial, cache.error) = (true, false, None);
         });
         self.shared.changed.notify_waiters();
         Ok(token)
@@ -310,6 +326,7 @@ impl<S: Store> QueueWatcher<S> {
         let (mut from, mut previous_sequence) = (from, 0);
         loop {
             let mut events = self.store.watch(from);
+            let mut heard = Instant::now();
             let why = loop {
                 tokio::select! {
                     // No random order, so that a simulation repeats exactly.
@@ -319,12 +336,12 @@ impl<S: Store> QueueWatcher<S> {
                             return;
                         }
                         match self.refresh_queue(&mut previous_sequence).await {
-                            Ok(true) => {}
+                            Ok(true) => continue,
                             Ok(false) => return,
                             Err(error) => return self.fail(error),
                         }
                     }
-                    event = timeout(WATCH_TIMEOUT, events.next()) => match event {
+                    event = timeout_at(heard + WATCH_SILENCE, events.next()) => match event {
                         Ok(Some(Event::Updated(name, at))) => {
                             from = at.version.token();
                             let uid = self.with_cache(|cache| cache.queue.as_ref().map(|queue| queue.uid.clone()));
@@ -339,10 +356,10 @@ impl<S: Store> QueueWatcher<S> {
                         }
                         Ok(Some(Event::Bookmark(token))) => from = token,
                         Ok(Some(Event::Interrupted(why))) => break Some(why),
-                        Ok(None) => break None,
-                        Err(_) => break Some("the watch was silent for too long".to_owned()),
+                        Ok(None) | Err(_) => break None,
                     },
                 }
+                heard = Instant::now();
             };
             if let Some(why) = why {
                 let failure =

@@ -67,6 +67,9 @@ impl<S: Store> Queue<S> {
                 Choice::Yield(end) => {
                     let _ = timeout(end.saturating_sub(self.clock().now()), changed).await;
                 }
+                Choice::Nothing(_) if Instant::now() >= until && informer.is_partial() => {
+                    informer.synced(self.0.limit).await?;
+                }
                 Choice::Nothing(_) if Instant::now() >= until => {
                     return informer.error().map_or(Ok(None), Err);
                 }

@@ -68,6 +68,8 @@ struct Simulation {
     stalled: Option<Instant>,
     /// Watches cannot resume from a version before this one.
     compacted: u64,
+    /// The time between two items of a list.
+    page_time: Duration,
 }
 
 #[derive(Clone)]
@@ -94,6 +96,7 @@ impl SimStore {
             delayed: Vec::new(),
             stalled: None,
             compacted: 0,
+            page_time: Duration::ZERO,
         };
         let (simulation, revisions) = (
             Arc::new(Mutex::new(simulation)),
@@ -126,6 +129,11 @@ impl SimStore {
     /// Silences all watches for this long, without an error.
     pub fn stall_watches(&self, time: Duration) {
         self.simulation().stalled = Some(Instant::now() + time);
+    }
+
+    /// Makes each item of a list a page, which takes this long.
+    pub fn page_lists(&self, time: Duration) {
+        self.simulation().page_time = time;
     }
 
     /// Ends all watches with an error. They can only resume from now on.
@@ -405,9 +413,13 @@ impl Store for SimStore {
             .0
             .call(|simulation| Ok((simulation.items.clone(), simulation.revision)))
             .await?;
+        let page_time = self.simulation().page_time;
         for (name, at) in items {
             if matches_filter(&at.state, filter) {
                 each(name, at);
+                if !page_time.is_zero() {
+                    tokio::time::sleep(page_time).await;
+                }
             }
         }
         Ok(revision)

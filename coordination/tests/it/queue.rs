@@ -125,6 +125,29 @@ async fn a_single_consumer_receives_in_order() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_list_in_pages_keeps_the_order() {
+    let store = store();
+    let (producer, consumer) = (handle(store.clone(), "a"), handle(store.clone(), "b"));
+    assert!(consumer.receive(None, NOW).await.unwrap().is_none());
+    store.stall_watches(seconds(100_000));
+    store.page_lists(seconds(1));
+    // A list has them in the opposite order.
+    let names = ["e", "d", "c", "b", "a"];
+    for name in names {
+        producer.send(name, Some(name)).await.unwrap();
+    }
+    let mut received = Vec::new();
+    for _ in 0..200 {
+        let wait = Duration::from_millis(300);
+        if let Some(got) = consumer.receive(None, wait).await.unwrap() {
+            received.push(got.payload().as_text().unwrap().to_owned());
+            got.acknowledge().await.unwrap();
+        }
+    }
+    assert_eq!(received, names);
+}
+
+#[tokio::test(start_paused = true)]
 async fn concurrent_sends_share_a_write_of_the_queue() {
     let store = store();
     let queue = handle(store.clone(), "a");
