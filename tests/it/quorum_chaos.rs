@@ -17,7 +17,8 @@ use futures::future::{join_all, try_join_all};
 use kube::Client;
 use quorate_coordination::{
     Boottime, Clock, Counter, CounterState, Lock, LockState, Mode, Random, Session,
-    counter::Operation, quorum::QuorumClient,
+    counter::Operation,
+    quorum::{KubeQuorum, QuorumClient},
 };
 use quorate_crds::DistributedCounterSpec;
 use quorate_harness::{
@@ -120,6 +121,19 @@ impl TestEnv for EventLog {
     }
 }
 
+async fn lock(kubeconfigs: &[PathBuf], who: &str) -> Lock<KubeQuorum<LockState>> {
+    let (members, session) = (
+        lines(kubeconfigs, who, FAULTS).await,
+        Session::new(who).unwrap(),
+    );
+    let register = wait_for("the lock to be opened", || async {
+        let quorum = quorum(&members, &session);
+        let opened = quorum.open("lock.nightly", LockState::default());
+        opened.await.map_err(|e| e.to_string())
+    });
+    Lock::new(register.await.unwrap(), session, "nightly", TTL).unwrap()
+}
+
 /// Acquires and releases the lock until the test ends.
 async fn take(
     kubeconfigs: Vec<PathBuf>,
@@ -127,16 +141,7 @@ async fn take(
     events: Arc<EventLog>,
     ends: Arc<AtomicBool>,
 ) {
-    let (members, session) = (
-        lines(&kubeconfigs, &who, FAULTS).await,
-        Session::new(&who).unwrap(),
-    );
-    let register = wait_for("the lock to be opened", || async {
-        let quorum = quorum(&members, &session);
-        let opened = quorum.open("lock.nightly", LockState::default());
-        opened.await.map_err(|e| e.to_string())
-    });
-    let lock = Lock::new(register.await.unwrap(), session, "nightly", TTL).unwrap();
+    let lock = lock(&kubeconfigs, &who).await;
     let script = Script {
         who: who.clone(),
         ttl: TTL,
@@ -221,7 +226,8 @@ async fn any_three_of_five_clusters_stay_consistent() {
         .iter()
         .map(|cluster| cluster.kubeconfig(0))
         .collect();
-    // Created while all members are available.
+    // Creating a register needs all members, so both are created before any is lost.
+    lock(&kubeconfigs, "creator").await;
     let steady = counter(&kubeconfigs, "steady", 0, Duration::from_secs(20)).await;
     steady.get().await.unwrap();
     let (counted, events, ends, done) = (
