@@ -16,7 +16,7 @@ use crate::{InvalidProxy, config_of, retry_after};
 /// the watch began with. With etcd's defaults, that takes up to ten minutes.
 pub const WATCH_SILENCE: Duration = Duration::from_secs(90);
 
-/// A response that is silent for this long fails. Watches are renewed before.
+/// A response that is silent for this long fails. So does a watch that is not renewed before.
 pub const MAX_SILENCE: Duration = Duration::from_secs(100);
 
 /// Why there is no client.

@@ -245,14 +245,14 @@ async fn forbidden_lists_and_empty_watches_back_off() {
     assert!(queries.lock().unwrap().len() > 2000);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_watch_that_ends_on_time_is_renewed_at_once() {
+/// A server without objects, which ends each watch after this many seconds of silence.
+fn quiet_server(watch_seconds: u64) -> (Client, Queries) {
     let queries = Queries::default();
     let seen = Arc::clone(&queries);
     let service = tower::service_fn(move |request: Request<Body>| {
         seen.lock().unwrap().push(request.uri().to_string());
         let (seconds, text) = if crate::is_watch(request.uri()) {
-            (80, String::new())
+            (watch_seconds, String::new())
         } else {
             (0, page(&[], ""))
         };
@@ -262,7 +262,13 @@ async fn a_watch_that_ends_on_time_is_renewed_at_once() {
         });
         std::future::ready(Response::builder().body(StreamBody::new(body.boxed())))
     });
-    let api = Api::<ConfigMap>::default_namespaced(Client::new(service, "n"));
+    (Client::new(service, "n"), queries)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_that_ends_on_time_is_renewed_at_once() {
+    let (client, queries) = quiet_server(80);
+    let api = Api::<ConfigMap>::default_namespaced(client);
     // Errors may cause longer pauses than a watch lasts.
     let events = watch(api, ListParams::default(), Duration::from_secs(300));
     let _ = timeout(Duration::from_secs(2390), events.count()).await;
@@ -271,18 +277,8 @@ async fn a_watch_that_ends_on_time_is_renewed_at_once() {
 
 #[tokio::test(start_paused = true)]
 async fn a_quiet_watch_is_renewed_without_an_error() {
-    let queries = Queries::default();
-    let seen = Arc::clone(&queries);
-    let service = tower::service_fn(move |request: Request<Body>| {
-        seen.lock().unwrap().push(request.uri().to_string());
-        let body = if crate::is_watch(request.uri()) {
-            stream::pending().boxed()
-        } else {
-            stream::iter([frame(page(&[], ""))]).boxed()
-        };
-        std::future::ready(Response::builder().body(StreamBody::new(body)))
-    });
-    let api = Api::<ConfigMap>::default_namespaced(crate::wrap(Client::new(service, "n")));
+    let (client, queries) = quiet_server(3600);
+    let api = Api::<ConfigMap>::default_namespaced(crate::wrap(client));
     let events = watch(api.clone(), ListParams::default(), LONGEST);
     let end = tokio::time::sleep(Duration::from_secs(899));
     let events: Vec<_> = events.take_until(end).collect().await;

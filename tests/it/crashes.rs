@@ -41,6 +41,8 @@ const AT_A_TIME: usize = 6;
 const STATUSES: usize = 3;
 /// A call that takes this long shows a stalled API server. Calls take milliseconds otherwise.
 const STALL: Duration = Duration::from_secs(1);
+/// The reason of the event about a slow run. Its note names the step that waited.
+const OVERDUE: &str = "RunOverdue";
 
 /// The final state of a run.
 #[derive(Debug, PartialEq)]
@@ -230,6 +232,9 @@ impl<'a> CrashTest<'a> {
                 event.reason.unwrap_or_default(),
                 event.note.unwrap_or_default(),
             );
+            if reason == OVERDUE {
+                println!("{}: {note}", self.env.namespace);
+            }
             // Omits the pod's name, because it varies which pod rejects first.
             let revision: Vec<&str> = note.split([' ', ':']).take(2).collect();
             let step = note
@@ -370,7 +375,7 @@ async fn history(
         status,
     };
     let slowest = plan.slowest_call().max(successor.slowest_call());
-    let is_report = |event: &String| event.starts_with("RunOverdue");
+    let is_report = |event: &String| event.starts_with(OVERDUE);
     if slowest >= STALL && end.events.keys().any(is_report) {
         println!("{strategy}: a run was overdue, and the API server took {slowest:?} for a call");
         return None;
