@@ -140,6 +140,9 @@ pub(super) fn assess_at_rest(operator: &Arc<Operator>, config: &DistributedConfi
 /// Assesses the revision that is published now, if it still needs that.
 async fn assess(operator: &Operator, key: &Key) -> Result<(), ReadError> {
     let store = &operator.store;
+    // The API server refreshes its watch cache for lists at most every 100 ms. Among thousands of
+    // assessments, the list of a change would wait for that, and for a busy server as well.
+    store.queue.after_first_runs().await;
     if let (Some(config), Some(mut snapshot)) = (store.config(key), store.head(key).1)
         && config.metadata.uid.as_ref() == Some(&snapshot.config_uid)
         && expected_assessment(store, &config, &snapshot).is_some()

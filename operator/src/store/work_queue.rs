@@ -32,6 +32,9 @@ const CROWDED: usize = 16;
 const MAX_RUNS: usize = 64;
 /// After this many changes in a row, routine work has a turn.
 const MAX_CHANGES_IN_A_ROW: usize = 16;
+/// The longest time for which first runs hold background work back. One namespace with thousands of
+/// slow configs must not do that to all others.
+const FIRST_RUNS_TIME: Duration = Duration::from_secs(60);
 
 /// Why a config is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +62,10 @@ struct Inner {
     is_served: bool,
     started_runs: u64,
     changes_in_a_row: usize,
+    /// When the operator began to lead, or a namespace opened. What was due by then is a first run.
+    began: Option<Instant>,
+    /// When the last of these runs started.
+    last_first_run: Option<Instant>,
 }
 
 /// The configs of a namespace, by name.
@@ -113,7 +120,10 @@ impl WorkQueue {
     /// Lets the configs of a namespace run (`None` is all). Call it when the namespace's configs,
     /// sources and ConfigReplicas are listed, since a decision requires all of them.
     pub fn open(&self, namespace: Option<&str>) {
-        self.inner.lock().open.insert(namespace.map(str::to_owned));
+        let mut inner = self.inner.lock();
+        if inner.open.insert(namespace.map(str::to_owned)) {
+            inner.began = Some(Instant::now());
+        }
         self.changed.notify_one();
     }
 
@@ -124,7 +134,9 @@ impl WorkQueue {
             let changed = self.changed.notified();
             let retry_at = {
                 let (mut inner, now) = (self.inner.lock(), Instant::now());
-                inner.is_served = true;
+                if !std::mem::replace(&mut inner.is_served, true) {
+                    inner.began = Some(now);
+                }
                 match inner.choose(now) {
                     Ok((key, priority)) => {
                         inner.start(&key, priority, now);
@@ -136,6 +148,17 @@ impl WorkQueue {
             tokio::select! {
                 () = changed => {}
                 () = tokio::time::sleep_until(retry_at) => {}
+            }
+        }
+    }
+
+    /// Waits while first runs follow each other closely. Those that hang delay nobody.
+    pub async fn after_first_runs(&self) {
+        loop {
+            let last = self.inner.lock().last_first_run;
+            match last.map(|last| last + ROUTINE_SLOT_TIME) {
+                Some(end) if end > Instant::now() => tokio::time::sleep_until(end).await,
+                _ => return,
             }
         }
     }
@@ -251,6 +274,13 @@ impl Inner {
             Priority::Routine => 0,
         };
         let lane = self.lanes.entry(key.namespace.clone()).or_default();
+        let due = lane.timetables[priority as usize].by_name.get(&key.name);
+        if let (Some((due, _)), Some(began)) = (due, self.began)
+            && *due <= began
+            && now < began + FIRST_RUNS_TIME
+        {
+            self.last_first_run = Some(now);
+        }
         lane.unschedule(&key.name);
         lane.running.insert(key.name.clone(), (now, priority));
         lane.last_run = self.started_runs;
@@ -392,6 +422,33 @@ mod tests {
         queue.add(key("changed"));
         assert_eq!(queue.next().await, key("changed"));
         assert_eq!(start.elapsed(), ROUTINE_SLOT_TIME + SLOT_TIME);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_first_runs_hold_background_work_back() {
+        let pause = Duration::from_millis(100);
+        for (configs, time) in [(20, pause * 20), (1_000, FIRST_RUNS_TIME)] {
+            let queue = WorkQueue::default();
+            for number in 0..configs {
+                queue.add(key(&number.to_string()));
+            }
+            queue.open(None);
+            let start = Instant::now();
+            let runs = async {
+                loop {
+                    let next = queue.next().await;
+                    tokio::time::sleep(pause).await;
+                    queue.done(&next);
+                    queue.schedule(next, Duration::ZERO, Priority::Routine);
+                }
+            };
+            tokio::select! {
+                biased;
+                _ = tokio::time::timeout(FIRST_RUNS_TIME * 2, runs) => {}
+                () = queue.after_first_runs() => {}
+            }
+            assert_eq!(start.elapsed() + pause, time + ROUTINE_SLOT_TIME);
+        }
     }
 
     #[tokio::test(start_paused = true)]

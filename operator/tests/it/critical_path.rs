@@ -110,6 +110,17 @@ async fn many_configs() -> (Shop, JoinSet<anyhow::Result<()>>, Vec<String>) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn after_a_start_first_runs_come_before_assessments() {
+    let (shop, operator, names) = many_configs().await;
+    drop(operator);
+    let calls = calls(&shop, async { drop(shop.operator().await) }).await;
+    let last_head = calls.iter().rposition(|call| call.ends_with(".quorate"));
+    let assessments = calls[last_head.unwrap()..].iter();
+    let assessments = assessments.filter(|call| *call == "list configreplicas");
+    assert_eq!(assessments.count(), names.len(), "{calls:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn in_a_burst_heads_come_before_logs_and_reports() {
     let (shop, _operator, names) = many_configs().await;
     let calls = calls(&shop, set_base(&shop, MAPS, "two")).await;
