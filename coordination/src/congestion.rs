@@ -40,6 +40,8 @@ pub struct Congestion(Arc<Mutex<Option<Estimate>>>);
 struct Estimate {
     fastest: Duration,
     window: Duration,
+    /// The duration of the last write, if that was a conflict and not slow.
+    fast_conflict: Option<Duration>,
     last_write: Instant,
 }
 
@@ -53,8 +55,15 @@ pub struct Attempt {
 }
 
 impl Congestion {
-    /// Returns the longest wait before the next write.
-    pub fn window(&self) -> Duration {
+    /// Returns the longest wait after a conflict. If that was fast, the server has room now, even
+    /// if it had none before. A writer without a turn loses most attempts, and would starve with a
+    /// whole window for each.
+    pub fn longest_wait(&self) -> Duration {
+        let fast_conflict = self.0.lock().and_then(|known| known.fast_conflict);
+        fast_conflict.unwrap_or_else(|| self.window())
+    }
+
+    fn window(&self) -> Duration {
         let estimate = *self.0.lock();
         estimate
             .filter(|known| known.last_write.elapsed() <= known.window * IDLE_WINDOWS)
@@ -76,14 +85,15 @@ impl Congestion {
             None => took,
         };
         let mut window = before.mul_f64(DECAY);
+        let excess = (took.div_duration_f64(fastest) - NORMAL_SLOWDOWN).clamp(0.0, 100.0);
         if attempt.conflicted {
-            let excess = (took.div_duration_f64(fastest) - NORMAL_SLOWDOWN).clamp(0.0, 100.0);
             let wanted = took.mul_f64(1.0 + GAIN * excess * excess);
             window = window.max(wanted.min(before.max(took) * GROWTH));
         }
         *estimate = Some(Estimate {
             fastest,
             window: window.min(attempt.limit / WINDOWS_PER_LIMIT),
+            fast_conflict: (attempt.conflicted && excess <= 0.0).then_some(took),
             last_write: Instant::now(),
         });
     }
@@ -118,8 +128,10 @@ mod tests {
             ("one slow conflict", after(&[5], &[50]), 300),
             ("a crowd", after(&[5], &[50; 3]), 3000),
             ("a start within a crowd", after(&[], &[200; 2]), 3000),
+            ("a lull", after(&[5], &[50, 50, 50, 8]), 8),
+            ("the end of a lull", after(&[5], &[50, 50, 50, 8, 14]), 1920),
         ] {
-            assert_eq!(congestion.window().as_millis(), millis, "{case}");
+            assert_eq!(congestion.longest_wait().as_millis(), millis, "{case}");
         }
     }
 

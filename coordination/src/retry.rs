@@ -77,7 +77,7 @@ impl RetryPolicy {
         self.failures = 0;
         self.has_turn &= self.conflicts <= CONFLICTS_IN_TURN;
         if let (Pace::Crowded(congestion), false) = (&self.pace, self.has_turn) {
-            return random.up_to(congestion.window());
+            return random.up_to(congestion.longest_wait());
         }
         match self.conflicts - 1 {
             // Usually a single write came between.

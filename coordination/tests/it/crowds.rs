@@ -7,7 +7,11 @@ use quorate_coordination::{
     Counter, CounterState, Lock, LockState, Mode, Random, Session, Step, Virtual,
 };
 use quorate_crds::DistributedCounterSpec;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::{
+    sync::Semaphore,
+    task::JoinSet,
+    time::{Instant, sleep, timeout},
+};
 
 use crate::support::{
     busy::{BusyServer, Connection},
@@ -116,6 +120,28 @@ async fn a_counter_does_not_collapse_in_a_crowd() {
     };
     let many = measure(CROWD, client).await;
     assert!(many.rate >= 100 && many.is_fair(), "{many:?}");
+}
+
+/// With a whole window for each attempt of a newcomer, this takes over 30 s.
+#[tokio::test(start_paused = true)]
+async fn busy_writers_let_a_burst_of_newcomers_in() {
+    let server = BusyServer::new(CounterState::new(DistributedCounterSpec::default()));
+    let (mut writers, served) = (JoinSet::new(), Arc::new(Semaphore::new(0)));
+    for number in 0..256 {
+        let name = format!("c0-{number}");
+        let random = Arc::new(Random::from_seed(&name));
+        let session = Session::with(&name, Arc::new(Virtual::default()), random);
+        let connection = Connection(Arc::clone(&server), String::new());
+        let counter = Counter::new(connection, session, TTL * 4);
+        let served = Arc::clone(&served);
+        writers.spawn(async move {
+            counter.add(1).await.unwrap();
+            served.add_permits(1);
+            while counter.add(1).await.is_ok() {}
+        });
+    }
+    let all = timeout(Duration::from_secs(25), served.acquire_many(256)).await;
+    assert!(all.is_ok() && writers.try_join_next().is_none());
 }
 
 /// Holders that work for a while are not about to release, although they have not renewed yet.
