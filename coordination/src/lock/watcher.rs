@@ -17,7 +17,8 @@ use crate::{OperationError, Register, Session, Stamped, Version, Versioned};
 const LINGER: Duration = Duration::from_secs(30);
 /// The time limit of the read before a watch.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// The wait between two watches. It doubles up to [`LONGEST_PAUSE`] while they report nothing.
+/// The wait between two watches. It doubles up to [`LONGEST_PAUSE`] while they end early and
+/// report nothing.
 const PAUSE: Duration = Duration::from_millis(200);
 /// The longest wait between two watches.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
@@ -100,7 +101,8 @@ pub async fn run<R: Register<State = LockState>>(
                     Ok(Some(None)) => latest.send_modify(|_| {}),
                     Ok(None) => break,
                     Err(_) if latest.receiver_count() == 0 => break,
-                    Err(_) => {}
+                    // The watch works, and the lock is quiet.
+                    Err(_) => pause = PAUSE,
                 }
             }
         }

@@ -8,12 +8,12 @@ use std::{
     time::Duration,
 };
 
-use futures::stream::BoxStream;
+use futures::{StreamExt, stream::BoxStream};
 use jiff::Timestamp;
 use quorate_coordination::{
     Fault, Lock, LockError, LockState, Mode, Random, RegisterError, Session, SimRegister, Step,
     Versioned, Virtual,
-    lock::{Claim, holder_ttl, observer_ttl},
+    lock::{Claim, LONGEST_TTL, holder_ttl, observer_ttl},
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -475,4 +475,48 @@ async fn a_claim_that_lands_after_a_stall_is_withdrawn() {
     sleep_until(end + Duration::from_secs(2)).await;
     let now = register.now();
     assert!(now.version >= 2 && now.state.is_free(), "{now:?}");
+}
+
+/// A register whose watches end after 100 s, as those of a quiet API server do.
+struct ShortWatches(Register);
+
+impl quorate_coordination::Register for ShortWatches {
+    type State = LockState;
+    type Version = u64;
+
+    async fn read(&self) -> Result<Versioned<LockState, u64>, RegisterError> {
+        self.0.read().await
+    }
+
+    async fn compare_and_swap(&self, base: &u64, next: &LockState) -> Result<u64, RegisterError> {
+        self.0.compare_and_swap(base, next).await
+    }
+
+    fn watch(&self, from: &u64) -> BoxStream<'static, Option<Versioned<LockState, u64>>> {
+        let end = sleep(Duration::from_secs(100));
+        self.0.watch(from).take_until(end).boxed()
+    }
+
+    fn name(&self) -> String {
+        self.0.name()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_quiet_lock_is_handed_over_at_once() {
+    // Some of these releases fall between the fifth watch and the sixth.
+    for seconds in 500..510 {
+        let register = Register::new(LockState::default());
+        let [holder, waiter] = ["a", "b"].map(|name| {
+            let random = Arc::new(Random::from_seed(name));
+            let session = Session::with(name, Arc::new(Virtual::default()), random);
+            Lock::new(ShortWatches(register.clone()), session, "n/l", LONGEST_TTL).unwrap()
+        });
+        let held = holder.acquire(Mode::Exclusive, None).await.unwrap();
+        let waiting = tokio::spawn(async move { waiter.acquire(Mode::Exclusive, None).await });
+        sleep(Duration::from_secs(seconds)).await;
+        held.release().await.unwrap();
+        let granted = timeout(Duration::from_millis(300), waiting).await;
+        assert!(matches!(granted, Ok(Ok(Ok(_)))), "after {seconds} s");
+    }
 }
