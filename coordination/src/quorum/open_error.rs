@@ -18,7 +18,7 @@ pub enum OpenError {
     },
     /// Too few clusters reply to find out the register's members.
     #[error(
-        "register {register}: {known} of {members} clusters know it, and {needed} are needed: {why}"
+        "register {register}: {known} of {members} clusters know it; {needed} are needed to open it, and all to create it: {why}"
     )]
     Unknown {
         /// Namespace and name.

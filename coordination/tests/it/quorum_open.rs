@@ -312,3 +312,12 @@ async fn a_member_freed_during_the_creation_joins() {
     clusters.servers[&'b'].inject_faults(|_| Some(Fault::Refused));
     assert_eq!(increment(&register).await, 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_creation_names_the_cluster_that_it_lacks() {
+    let clusters = Clusters::new();
+    clusters.servers[&'c'].inject_faults(|_| Some(Fault::Refused));
+    let message = clusters.open("abc").await.err().unwrap().to_string();
+    let parts = ["and all to create it", "c: the API server cannot be"];
+    assert!(parts.iter().all(|part| message.contains(part)), "{message}");
+}
