@@ -30,9 +30,9 @@ async fn a_lease_full_of_the_dead_needs_one_grant() {
     let mut at = register.read().await.unwrap();
     for number in 0..=MAX_WAITERS {
         let claim = Claim {
-            id: number.to_string(),
-            client: number.to_string(),
-            identity: "dead".to_owned(),
+            id: number.to_string().into(),
+            client: number.to_string().into(),
+            identity: "dead".into(),
             mode: Mode::Exclusive,
             ttl_millis: 1000,
             process: None,

@@ -89,9 +89,9 @@ fn claim(client: usize, number: u8) -> Claim {
     let id = format!("{client}-{number}");
     let (client, mode) = (format!("c{client}"), Mode::Exclusive);
     Claim {
-        id,
-        client,
-        identity: "p".to_owned(),
+        id: id.into(),
+        client: client.into(),
+        identity: "p".into(),
         mode,
         ttl_millis: 15_000,
         process: None,
@@ -125,7 +125,7 @@ impl System {
     /// Updates what a client knows after it saw a state.
     fn see(&mut self, client: usize, at: (u64, LockState)) {
         let own = &mut self.clients[client];
-        let id = claim(client, own.claim).id;
+        let id = claim(client, own.claim).id.to_string();
         match at.1.holders.iter().find(|holder| holder.claim.id == id) {
             // A read shows a grant that the client did not know of yet.
             Some(holder)
@@ -367,7 +367,7 @@ impl System {
             return;
         }
         self.left(client);
-        let id = claim(client, self.clients[client].claim).id;
+        let id = claim(client, self.clients[client].claim).id.to_string();
         if let Some(renewals) = write.renewal
             && self.register.1.holds(&id)
             && !self.expired.contains(&(id, renewals))

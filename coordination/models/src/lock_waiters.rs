@@ -88,9 +88,9 @@ enum Action {
 
 fn claim(client: usize) -> Claim {
     Claim {
-        id: client.to_string(),
-        client: client.to_string(),
-        identity: String::new(),
+        id: client.to_string().into(),
+        client: client.to_string().into(),
+        identity: "".into(),
         mode: Mode::Exclusive,
         ttl_millis: TTL.as_secs() * 1000,
         process: None,
@@ -184,7 +184,7 @@ impl Variant {
                 system
                     .lock
                     .waiters
-                    .retain(|claim| !probes.contains_key(&claim.id));
+                    .retain(|claim| !probes.contains_key(claim.id.as_str()));
             }
             system.waiters[client].as_mut()?.since = now;
         }

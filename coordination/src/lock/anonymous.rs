@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use smol_str::{SmolStr, format_smolstr};
 use tokio::time::sleep;
 
 use super::{Claim, Inner, LockState, MAX_HOLDERS, MAX_WAITERS, Mode, limits, state::MAX_BYTES};
@@ -37,16 +38,16 @@ pub fn address(id: &str) -> &str {
 }
 
 /// Returns a new id for a claim of this session.
-pub(super) fn claim_id(session: &Session) -> String {
-    format!("{}{:016x}", address(&session.id), session.random.bits())
+pub(super) fn claim_id(session: &Session) -> SmolStr {
+    format_smolstr!("{}{:016x}", address(&session.id), session.random.bits())
 }
 
 impl Claim {
     fn anonymous(id: &str, mode: Mode, ttl_millis: u64) -> Self {
         Self {
-            id: id.to_owned(),
-            client: address(id).to_owned(),
-            identity: IDENTITY.to_owned(),
+            id: id.into(),
+            client: address(id).into(),
+            identity: SmolStr::new_static(IDENTITY),
             mode,
             ttl_millis,
             process: None,

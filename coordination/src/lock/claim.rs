@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 use super::expiry::provisional_ttl;
 use crate::{Process, Random};
@@ -43,16 +44,17 @@ impl Mode {
     }
 }
 
-/// A client's request for the lock.
+/// A client's request for the lock. A state may have hundreds and is copied for each operation,
+/// so an anonymous claim has nothing on the heap.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Claim {
     /// A unique id that is never reused.
-    pub id: String,
+    pub id: SmolStr,
     /// The id of the [`crate::Session`].
-    pub client: String,
+    pub client: SmolStr,
     /// The client's name, shown to users.
-    pub identity: String,
+    pub identity: SmolStr,
     /// How much of the lock is claimed.
     pub mode: Mode,
     /// The TTL in milliseconds.

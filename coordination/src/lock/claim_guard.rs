@@ -42,7 +42,7 @@ impl<R: Register<State = LockState>> ClaimGuard<R> {
     /// Withdraws nothing, because the claim is not in the register. Returns its id.
     pub fn disarm(mut self) -> String {
         self.armed = false;
-        std::mem::take(&mut self.claim.id)
+        std::mem::take(&mut self.claim.id).into()
     }
 }
 

@@ -102,7 +102,7 @@ impl Observer {
         claim: &Claim,
         now: Duration,
     ) -> Option<(Duration, Repair)> {
-        if state.probes.contains_key(&claim.id) {
+        if state.probes.contains_key(claim.id.as_str()) {
             return Some((self.answer_due(state, claim)?, Repair::Answer));
         }
         let rank = state.ahead_of(&claim.id).count();
@@ -132,10 +132,10 @@ impl Observer {
 
     /// Spreads the answers over a poll interval: hundreds at once would conflict with each other.
     fn answer_due(&self, state: &LockState, claim: &Claim) -> Option<Duration> {
-        let round = state.probes.get(&claim.id)?.round();
+        let round = state.probes.get(claim.id.as_str())?.round();
         let since = self
             .since
-            .get(&Heartbeat::Probed(claim.id.clone(), round))?;
+            .get(&Heartbeat::Probed(claim.id.to_string(), round))?;
         let position = state.position(&claim.id)?;
         Some(*since + share(poll_interval(claim.ttl()), position, MAX_WAITERS))
     }

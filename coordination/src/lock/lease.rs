@@ -202,9 +202,9 @@ mod tests {
         let ttl_millis = 15_000;
         let (client, identity) = ("c1".to_owned(), format!("pod-{id}"));
         Claim {
-            id: id.to_owned(),
-            client,
-            identity,
+            id: id.into(),
+            client: client.into(),
+            identity: identity.into(),
             mode: Mode::Exclusive,
             ttl_millis,
             process: None,
@@ -309,8 +309,8 @@ mod tests {
         refused(|s| s.holders[0].slots = vec![0; 513], "513 slots");
         refused(|s| s.holders[0].claim.ttl_millis = u64::MAX, "to 1 h");
         refused(|s| s.waiters[0].ttl_millis = 0, "from 1 s");
-        refused(|s| s.waiters[0].client = "c".repeat(64), "64 bytes");
-        refused(|s| s.waiters[0].identity.push('\n'), "an identity");
+        refused(|s| s.waiters[0].client = "c".repeat(64).into(), "64 bytes");
+        refused(|s| s.waiters[0].identity = "a\n".into(), "an identity");
         refused(
             |s| s.waiters[0].mode = Mode::Permits { take: 2, of: 1 },
             "2 of 1",

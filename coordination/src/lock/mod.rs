@@ -300,15 +300,13 @@ impl<R: Register<State = LockState>> Inner<R> {
     fn new_claim(&self, mode: Mode) -> Claim {
         let Session { id, identity, .. } = &self.session;
         let ttl_millis = u64::try_from(self.ttl.as_millis()).unwrap_or(u64::MAX);
-        let (client, identity, process) =
-            (id.clone(), identity.clone(), self.session.process.clone());
         Claim {
             id: anonymous::claim_id(&self.session),
-            client,
-            identity,
+            client: id.into(),
+            identity: identity.into(),
             mode,
             ttl_millis,
-            process,
+            process: self.session.process.clone(),
         }
     }
 

@@ -128,7 +128,7 @@ impl LockState {
     #[must_use]
     pub fn front(&self) -> Option<Front> {
         Some(Front {
-            first: self.eligible().next()?.id.clone(),
+            first: self.eligible().next()?.id.to_string(),
             vacant: self.is_vacant(),
             round: self.round,
         })
@@ -137,8 +137,8 @@ impl LockState {
     /// Returns the heartbeat and TTL of all that can expire: holders, and waiters with a probe.
     pub(super) fn expiring(&self) -> impl Iterator<Item = (Heartbeat, Duration)> {
         let probed = self.waiters.iter().filter_map(|claim| {
-            let round = self.probes.get(&claim.id)?.round();
-            Some((Heartbeat::Probed(claim.id.clone(), round), claim.ttl()))
+            let round = self.probes.get(claim.id.as_str())?.round();
+            Some((Heartbeat::Probed(claim.id.to_string(), round), claim.ttl()))
         });
         self.heartbeats().chain(probed)
     }
@@ -164,8 +164,11 @@ impl LockState {
     fn probe<'a>(&mut self, waiters: impl Iterator<Item = &'a Claim>, kind: fn(u32) -> Probe) {
         self.round = self.round.wrapping_add(1);
         for Claim { id, .. } in waiters {
-            let round = self.probes.get(id).map_or(self.round, |old| old.round());
-            self.probes.insert(id.clone(), kind(round));
+            let round = self
+                .probes
+                .get(id.as_str())
+                .map_or(self.round, |old| old.round());
+            self.probes.insert(id.to_string(), kind(round));
         }
     }
 }

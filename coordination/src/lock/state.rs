@@ -130,10 +130,12 @@ impl LockState {
 
     /// Returns the heartbeat and TTL of each holder.
     pub fn heartbeats(&self) -> impl Iterator<Item = (Heartbeat, Duration)> {
-        let ours = self
-            .holders
-            .iter()
-            .map(|h| (Heartbeat::Claim(h.claim.id.clone(), h.renewals), h.ttl()));
+        let ours = self.holders.iter().map(|h| {
+            (
+                Heartbeat::Claim(h.claim.id.to_string(), h.renewals),
+                h.ttl(),
+            )
+        });
         ours.chain(
             self.foreign
                 .iter()
@@ -313,7 +315,7 @@ impl LockState {
     /// Returns the client of the holder that probably releases next.
     fn next_to_release(&self) -> Option<String> {
         let next = self.brief_holders().next().or(self.holders.last())?;
-        Some(next.claim.client.clone())
+        Some(next.claim.client.to_string())
     }
 
     /// Returns the lowest slots that no holder has, as many as this mode needs.
@@ -335,7 +337,7 @@ impl LockState {
             && self.fits(self.waiters[first].mode)
         {
             let claim = self.waiters.remove(first);
-            self.probes.remove(&claim.id);
+            self.probes.remove(claim.id.as_str());
             granted.push(claim.client.clone());
             self.holders.push(Holder {
                 slots: self.free_slots(claim.mode),
@@ -346,7 +348,7 @@ impl LockState {
         }
         let Some(first) = granted.first() else { return };
         self.granted = Some(if granted.len() == 1 {
-            first.clone()
+            first.to_string()
         } else {
             MANY.to_owned()
         });

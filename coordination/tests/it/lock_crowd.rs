@@ -21,9 +21,9 @@ const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 fn of_pod(number: usize, mode: Mode) -> Claim {
     let pod = format!("{number:063}");
     Claim {
-        id: format!("{number:04x}{:016}", 1),
-        client: format!("{number:04x}{:016}", 2),
-        identity: pod.clone(),
+        id: format!("{number:04x}{:016}", 1).into(),
+        client: format!("{number:04x}{:016}", 2).into(),
+        identity: pod.clone().into(),
         mode,
         ttl_millis: 15_000,
         process: Some(Process {
@@ -75,7 +75,11 @@ fn a_lease_has_room_for_1024_pods() {
         if (520..1020).contains(&number) {
             let Claim { id, .. } = claim(number);
             let (client, last) = (address(&id).to_owned(), state.waiters[7].clone());
-            state.waiters.push(Claim { id, client, ..last });
+            state.waiters.push(Claim {
+                id,
+                client: client.into(),
+                ..last
+            });
         } else {
             state = written(state.acquire(&claim(number), true, NOW));
         }
@@ -84,7 +88,7 @@ fn a_lease_has_room_for_1024_pods() {
     assert!(state.holders[511].claim.is_anonymous());
     assert!(state.introduce(&claim(511)) == Step::Answer(()));
     let ids = state.waiters.iter().map(|claim| claim.id.clone());
-    state.probes = ids.map(|id| (id, Probe::Passed(u32::MAX))).collect();
+    state.probes = ids.map(|id| (id.into(), Probe::Passed(u32::MAX))).collect();
     assert!(stored_bytes(&state) < 250 * 1024);
 }
 

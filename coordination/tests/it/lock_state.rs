@@ -55,9 +55,9 @@ fn operation() -> impl Strategy<Value = Operation> {
 fn claim(number: usize, mode: Mode) -> Claim {
     let (client, identity) = (format!("client-{}", number % 5), format!("pod-{number}"));
     Claim {
-        id: format!("id-{number}"),
-        client,
-        identity,
+        id: format!("id-{number}").into(),
+        client: client.into(),
+        identity: identity.into(),
         mode,
         ttl_millis: 15_000,
         process: None,
@@ -244,7 +244,7 @@ fn claims_are_limited_by_the_size_of_the_object() {
         let mut state = LockState::default();
         for number in 0.. {
             let claim = Claim {
-                identity: identity.to_owned(),
+                identity: identity.into(),
                 ..claim(number, Mode::Exclusive)
             };
             match state.acquire(&claim, true, now) {
@@ -284,8 +284,8 @@ fn grants_and_probes_fit_into_a_full_lease() {
     // With this length, both the number of claims and their size are at the limit.
     for number in 0..1024 {
         let claim = Claim {
-            id: format!("{number:020}"),
-            identity: "p".repeat(62),
+            id: format!("{number:020}").into(),
+            identity: "p".repeat(62).into(),
             ..claim(number, Mode::Permits { take: 1, of: 512 })
         };
         // Only the last claims can be rejected, and each check measures all others.
@@ -305,7 +305,7 @@ fn grants_and_probes_fit_into_a_full_lease() {
         state.waiters.len()
     );
     let ids = state.waiters.iter().map(|claim| claim.id.clone());
-    state.probes = ids.map(|id| (id, Probe::Passed(u32::MAX))).collect();
+    state.probes = ids.map(|id| (id.into(), Probe::Passed(u32::MAX))).collect();
     let annotations = state.to_object(ObjectMeta::default()).metadata.annotations;
     let bytes: usize = annotations.unwrap().values().map(String::len).sum();
     assert!(bytes < 240 * 1024, "{bytes}");

@@ -204,7 +204,7 @@ impl LeaseReclaimer<'_> {
                         namespace: lease.namespace.clone(),
                         name: claim.process.as_ref()?.pod.clone(),
                     };
-                    Some((pod, claim.id.clone()))
+                    Some((pod, claim.id.to_string()))
                 })
             }))
     }
@@ -325,7 +325,7 @@ struct EndedClaim {
 impl EndedClaim {
     /// Releases the claim, with retries while the node is not ready.
     async fn release_with_retries(&self, operator: &Operator) {
-        let (lock, holder) = (self.lock.to_string(), &self.claim.identity);
+        let (lock, holder) = (self.lock.to_string(), self.claim.identity.as_str());
         for _ in 0..ATTEMPTS {
             match self.release().await {
                 Ok(true) => {
@@ -333,7 +333,7 @@ impl EndedClaim {
                     tracing::info!(
                         lock,
                         holder,
-                        claim = self.claim.id,
+                        claim = self.claim.id.as_str(),
                         "released the claim of an ended process"
                     );
                     return;

@@ -417,7 +417,7 @@ fn lock_status<V: Version>(name: String, read: &Versioned<LockState, V>) -> Lock
             Mode::Permits { take, .. } => (LockMode::Permits, Some(take)),
         };
         LockHolder {
-            identity: holder.claim.identity.clone(),
+            identity: holder.claim.identity.to_string(),
             mode: Some(mode),
             take,
             container: holder

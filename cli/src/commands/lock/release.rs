@@ -82,8 +82,8 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &LockReleaseArgs)
 
 fn target(name: &str, state: &LockState, claim: Option<&str>) -> Result<ReleaseTarget> {
     let holder = |claim: &quorate_coordination::lock::Claim| ReleaseTarget::Claim {
-        id: claim.id.clone(),
-        identity: claim.identity.clone(),
+        id: claim.id.to_string(),
+        identity: claim.identity.to_string(),
         holds: state.holds(&claim.id),
     };
     if let Some(id) = claim {
@@ -151,7 +151,7 @@ mod tests {
         let claim = Claim {
             id: id.into(),
             client: "c".into(),
-            identity: format!("pod-{id}"),
+            identity: format!("pod-{id}").into(),
             mode,
             ttl_millis: 15_000,
             process: None,

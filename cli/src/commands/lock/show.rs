@@ -140,8 +140,8 @@ fn read_lock(lease: &Lease, now: Timestamp) -> Option<LockView> {
 impl LockView {
     pub(crate) fn of(lease: &Lease, state: &LockState, now: Timestamp) -> Self {
         let claim = |claim: &Claim, renewals: Option<u64>| ClaimView {
-            claim: claim.id.clone(),
-            identity: claim.identity.clone(),
+            claim: claim.id.to_string(),
+            identity: claim.identity.to_string(),
             mode: claim.mode,
             ttl_millis: claim.ttl_millis,
             renewals,
@@ -375,7 +375,7 @@ mod tests {
         let claim = Claim {
             id: id.into(),
             client: "c".into(),
-            identity: format!("web-{id}"),
+            identity: format!("web-{id}").into(),
             mode,
             ttl_millis: 15_000,
             process: Some(process),

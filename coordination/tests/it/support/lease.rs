@@ -103,9 +103,9 @@ impl SimLease {
         let add = |state: &mut LockState| {
             for number in 0..count {
                 let claim = Claim {
-                    id: format!("dead-{version}-{number}"),
-                    client: "dead".to_owned(),
-                    identity: "dead".to_owned(),
+                    id: format!("dead-{version}-{number}").into(),
+                    client: "dead".into(),
+                    identity: "dead".into(),
                     mode,
                     ttl_millis: TTL.as_secs() * 1000,
                     process: None,
@@ -122,7 +122,7 @@ impl SimLease {
     /// Lets a client wait for the lock, and returns once it is in the queue.
     pub async fn enqueue(&self, client: &Client, mode: Mode) -> JoinHandle<Held<Connection>> {
         let waiting = client.spawn(mode);
-        let is_own = |claim: &Claim| client.id.starts_with(&claim.client);
+        let is_own = |claim: &Claim| client.id.starts_with(claim.client.as_str());
         self.until(|state| state.waiters.iter().any(is_own)).await;
         waiting
     }

@@ -104,7 +104,7 @@ impl Simulation {
             let heartbeat = (holder.renewals, self.now() + holder.ttl());
             let mut heartbeats = locked(&self.heartbeats);
             let last = heartbeats
-                .entry(holder.claim.id.clone())
+                .entry(holder.claim.id.to_string())
                 .or_insert(heartbeat);
             if last.0 != holder.renewals {
                 *last = heartbeat;

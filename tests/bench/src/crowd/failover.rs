@@ -46,9 +46,9 @@ async fn crash(namespace: &KubeNamespace, number: u32) -> Result<f64> {
     let (name, session) = (format!("crash-{number}"), Session::new("holder")?);
     let register = KubeRegister::<LockState>::new(namespace, &name, TTL);
     let claim = Claim {
-        id: session.random.id(),
-        client: session.id.clone(),
-        identity: session.identity.clone(),
+        id: session.random.id().into(),
+        client: session.id.clone().into(),
+        identity: session.identity.clone().into(),
         mode: Mode::Exclusive,
         ttl_millis: TTL.as_secs() * 1000,
         process: None,
