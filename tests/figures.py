@@ -60,6 +60,7 @@ COLUMNS = {
     "p99, ms": lambda row: number(row.get("p99") if row.get("n") != 1 else None),
     "n": lambda row: f"{row['n']:,}" if "n" in row else "",
     "n by client": lambda row: span(row.get("client_min"), row.get("client_max")),
+    "Warm-up, s": lambda row: number(row.get("warm_up_s")),
     "MiB": lambda row: number(row.get("mib", row.get("peak_mib"))),
     "Anonymous, MiB": lambda row: number(row.get("anonymous")),
     "Writes": lambda row: number(row.get("writes")),

@@ -1,9 +1,10 @@
-//! Hundreds of clients on one lock, one semaphore or one counter, beside the naive ways.
-//! `CONTENDERS=32,512` selects the sizes, and `ONLY=lock-quorate` or a part of it the rows.
+//! Hundreds of clients on one lock, one semaphore or one counter, beside the naive ways and
+//! other systems. `CONTENDERS=32,512` selects the sizes, and `ONLY=lock-quorate` or a part of it
+//! the rows.
 
 mod cost;
-mod etcd;
 mod failover;
+mod rival;
 pub mod steady;
 
 use std::{
@@ -37,19 +38,20 @@ use crate::{
     span::Span,
 };
 use cost::Cost;
-use etcd::EtcdMutex;
 
 const TTL: Duration = Duration::from_secs(15);
 /// The time between the starts of two clients. A burst of all at once is not measured.
 const ARRIVAL: Duration = Duration::from_millis(8);
 /// About the time of one operation.
 const TURN: Duration = Duration::from_millis(10);
+/// The warm-up lasts until each client has had a turn, but no longer than this.
+const LONGEST_WARM_UP: Duration = Duration::from_secs(120);
 
 /// One measurement.
 #[derive(Clone)]
 struct Crowd {
     primitive: Primitive,
-    /// `quorate`, `naive` or `etcd`.
+    /// `quorate`, `naive`, or another system.
     peer: &'static str,
     size: u32,
     /// The name of its object.
@@ -57,6 +59,15 @@ struct Crowd {
 }
 
 impl Crowd {
+    fn new(kind: &str, primitive: Primitive, peer: &'static str, size: u32) -> Self {
+        Self {
+            primitive,
+            peer,
+            size,
+            name: format!("crowd-{kind}-{size}"),
+        }
+    }
+
     /// Returns the time in which each client has its first turn.
     fn warm_up(&self) -> Duration {
         Duration::from_secs(1) + TURN * self.size
@@ -78,7 +89,7 @@ const PRIMITIVES: [(&str, Primitive, &[&str]); 3] = [
     (
         "lock",
         Primitive::Lock { permits: 1 },
-        &["quorate", "etcd", "naive"],
+        &["quorate", "etcd", "zookeeper", "naive"],
     ),
     (
         "semaphore",
@@ -103,14 +114,15 @@ async fn control_plane() -> Result<Cluster> {
 
 pub async fn measure() -> Result<Vec<Value>> {
     let (sizes, only) = (setting("CONTENDERS", "32,128,512"), setting("ONLY", ""));
+    let sizes: Vec<u32> = sizes.split(',').map(str::parse).collect::<Result<_, _>>()?;
     let mut rows = Vec::new();
     if "failover".contains(&only) {
         rows.push(failover::measure(&control_plane().await?).await?);
     }
     println!(
-        "\n| crowd | | per s | mean, ms | p99, ms | longest open wait, ms | fewest of a client | most | failed | bytes each | conflicts each | API server CPU each, ms |"
+        "\n| crowd | | per s | mean, ms | p99, ms | longest open wait, ms | fewest of a client | most | failed | bytes each | conflicts each | API server CPU each, ms | warm-up, s |"
     );
-    println!("|---|---|---|---|---|---|---|---|---|---|---|---|");
+    println!("|---|---|---|---|---|---|---|---|---|---|---|---|---|");
     for (kind, primitive, peers) in PRIMITIVES {
         for &peer in peers {
             if !format!("{kind}-{peer}").contains(&only) {
@@ -120,34 +132,20 @@ pub async fn measure() -> Result<Vec<Value>> {
             if let Primitive::Counter = primitive {
                 cluster.install_crds().await?;
             }
-            for size in sizes.split(',') {
-                let (bench, size) = (format!("crowd-{kind}-{size}"), size.parse()?);
-                let crowd = Crowd {
-                    primitive,
-                    peer,
-                    size,
-                    name: bench.clone(),
-                };
-                let cluster = Arc::clone(&cluster);
+            if !matches!(peer, "quorate" | "naive") {
+                let measured = rival::measure(&cluster, peer, &sizes).await?;
+                rows.extend(measured.into_iter().inspect(print));
+                continue;
+            }
+            for &size in &sizes {
+                let (cluster, crowd) = (
+                    Arc::clone(&cluster),
+                    Crowd::new(kind, primitive, peer, size),
+                );
                 // Ending a runtime ends what the clients have left running.
                 let run = move || tokio::runtime::Runtime::new()?.block_on(run(&cluster, &crowd));
                 let row = tokio::task::spawn_blocking(run).await??;
-                let fields = [
-                    "value",
-                    "mean",
-                    "p99",
-                    "longest_open",
-                    "client_min",
-                    "client_max",
-                    "failures",
-                    "bytes",
-                    "conflicts",
-                    "api_cpu_ms",
-                ];
-                println!(
-                    "| {bench} | {peer} | {} |",
-                    fields.map(|field| row[field].to_string()).join(" | ")
-                );
+                print(&row);
                 rows.push(row);
             }
         }
@@ -155,7 +153,31 @@ pub async fn measure() -> Result<Vec<Value>> {
     Ok(rows)
 }
 
-fn row(crowd: &Crowd, round: Round, cost: &Cost) -> Result<Value> {
+fn print(row: &Value) {
+    let fields = [
+        "bench",
+        "name",
+        "value",
+        "mean",
+        "p99",
+        "longest_open",
+        "client_min",
+        "client_max",
+        "failures",
+        "bytes",
+        "conflicts",
+        "api_cpu_ms",
+        "warm_up_s",
+    ];
+    let cells = fields.map(|field| match &row[field] {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        number => number.to_string(),
+    });
+    println!("| {} |", cells.join(" | "));
+}
+
+fn row(crowd: &Crowd, round: Round, cost: Option<&Cost>) -> Result<Value> {
     let count = f64::from(u32::try_from(round.latencies.len())?);
     let (waited, failures) = (round.latencies.iter().sum(), round.failures);
     let mut row = throughput(
@@ -165,12 +187,14 @@ fn row(crowd: &Crowd, round: Round, cost: &Cost) -> Result<Value> {
         &[round],
     );
     row["failures"] = json!(failures);
-    for (field, total) in [
-        ("mean", waited),
-        ("bytes", cost.bytes),
-        ("conflicts", cost.conflicts),
-        ("api_cpu_ms", cost.cpu_seconds * 1e3),
-    ] {
+    let costs = cost.into_iter().flat_map(|cost| {
+        [
+            ("bytes", cost.bytes),
+            ("conflicts", cost.conflicts),
+            ("api_cpu_ms", cost.cpu_seconds * 1e3),
+        ]
+    });
+    for (field, total) in costs.chain([("mean", waited)]) {
         row[field] = json!(rounded(total / count));
     }
     Ok(row)
@@ -207,7 +231,16 @@ async fn run(cluster: &Cluster, crowd: &Crowd) -> Result<Value> {
         }
     }
     drop(gate);
+    let arrived = Instant::now();
     sleep(crowd.warm_up()).await;
+    // The naive ways never serve all.
+    while crowd.peer == "quorate"
+        && holders.served.load(Ordering::SeqCst) < crowd.size
+        && arrived.elapsed() < LONGEST_WARM_UP
+    {
+        sleep(TURN).await;
+    }
+    let warm_up = arrived.elapsed();
     let before = Cost::so_far(cluster, &observer).await?;
     let start = Instant::now();
     let until = start + crowd.time();
@@ -227,8 +260,9 @@ async fn run(cluster: &Cluster, crowd: &Crowd) -> Result<Value> {
         ensure!(most <= permits, "{most} held {permits} permits at once");
     }
     Span::between(start, until).keep_operations(&crowd.name, crowd.peer, all.latencies.len())?;
-    let mut row = row(crowd, all, &cost)?;
+    let mut row = row(crowd, all, Some(&cost))?;
     row["longest_open"] = json!(rounded(longest_open.as_secs_f64() * 1e3));
+    row["warm_up_s"] = json!(rounded(warm_up.as_secs_f64()));
     Ok(row)
 }
 
@@ -251,9 +285,10 @@ async fn create(cluster: &Cluster, crowd: &Crowd) -> Result<()> {
     Ok(())
 }
 
-/// Counts the clients that hold the lock.
+/// Counts the clients that hold the lock, and those that have completed an operation.
 #[derive(Default)]
 struct Holders {
+    served: AtomicU32,
     now: AtomicU32,
     most: AtomicU32,
 }
@@ -272,15 +307,11 @@ enum Contender {
     NaiveLock(Box<NaiveLock>),
     Counter(Counter),
     NaiveCounter(Client, String),
-    Etcd(EtcdMutex),
 }
 
 impl Contender {
     async fn new(cluster: &Cluster, crowd: &Crowd, number: usize) -> Result<Self> {
         let name = &crowd.name;
-        if crowd.peer == "etcd" {
-            return Ok(Self::Etcd(EtcdMutex::new(cluster, name).await?));
-        }
         let client = cluster.client().await?;
         // Connects before the crowd starts.
         client.apiserver_version().await?;
@@ -321,11 +352,14 @@ impl Contender {
             sleep_until(until.unwrap_or_else(Instant::now)).await;
         };
         let repeat = async {
+            let mut is_served = false;
             loop {
                 began = Instant::now();
                 if self.operate(&holders).await.is_err() {
                     round.failures += 1;
                     sleep(Duration::from_secs(1)).await;
+                } else if !std::mem::replace(&mut is_served, true) && window.borrow().is_none() {
+                    holders.served.fetch_add(1, Ordering::SeqCst);
                 } else if window.borrow().is_some() {
                     round.latencies.push(began.elapsed().as_secs_f64() * 1e3);
                 }
@@ -353,11 +387,6 @@ impl Contender {
             }
             Self::Counter(counter) => Ok(counter.add(1).await.map(drop)?),
             Self::NaiveCounter(client, name) => counter::naive(client, name).await,
-            Self::Etcd(mutex) => {
-                let key = mutex.lock().await?;
-                holders.hold().await;
-                mutex.unlock(key).await
-            }
         }
     }
 }

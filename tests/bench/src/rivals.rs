@@ -1,7 +1,7 @@
 //! Quorate beside what a user would pick instead, each from its own package. `RIVALS=etcd,redis`
 //! selects some. docs/benchmarks.md describes the method.
 
-mod coordination;
+pub mod coordination;
 mod election;
 mod files;
 mod pods;
@@ -82,7 +82,8 @@ impl Rivals {
     }
 }
 
-fn install(name: &str) -> Result<PathBuf> {
+/// Installs a rival once on this machine, and returns its folder.
+pub fn install(name: &str) -> Result<PathBuf> {
     if matches!(name, "kubelet" | "reloader") {
         machine::check().map_err(anyhow::Error::msg)?;
     }

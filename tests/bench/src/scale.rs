@@ -49,7 +49,7 @@ pub async fn measure(part: &str) -> Result<Vec<Value>> {
             let rest = if sizes.last() == Some(&size) { rest } else { 0 };
             let measured = match part {
                 "scale-sidecars" => Box::pin(sidecars::measure(size, rest)).await?,
-                "scale-hot" => vec![Box::pin(configs::hot(size)).await?],
+                "scale-hot" => Box::pin(configs::hot(size)).await?,
                 "scale-configs" => Box::pin(configs::measure(size, Layout::Spread, rest)).await?,
                 _ => Box::pin(configs::measure(size, Layout::Together, rest)).await?,
             };

@@ -3,6 +3,7 @@
 
 use std::{
     fs,
+    ops::Range,
     path::Path,
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
@@ -49,7 +50,7 @@ const ROWS: [(&str, &str, &str); 11] = [
 
 /// An operation, with its times in milliseconds.
 #[derive(Deserialize)]
-struct Record {
+pub struct Record {
     client: usize,
     start: f64,
     end: f64,
@@ -80,7 +81,7 @@ pub(super) async fn measure(cluster: &Cluster, rivals: &Rivals) -> Result<Vec<Va
             for clients in CLIENTS {
                 eprintln!("  {primitive}: {system}, {clients} at once");
                 let records = match &rival {
-                    Some(rival) => rival.run(primitive, clients).await?,
+                    Some(rival) => rival.run(primitive, clients, duration()).await?,
                     None => quorate(cluster, primitive, clients).await?,
                 };
                 let mut row = evaluate(primitive, system, clients, records)?;
@@ -90,6 +91,19 @@ pub(super) async fn measure(cluster: &Cluster, rivals: &Rivals) -> Result<Vec<Va
         }
     }
     Ok(rows)
+}
+
+/// Returns the operations that end in this time, which is in milliseconds.
+pub fn round_within(records: &[Record], clients: usize, time: &Range<f64>) -> Round {
+    let mut round = Round {
+        clients: vec![0; clients],
+        ..Round::default()
+    };
+    for record in records.iter().filter(|record| time.contains(&record.end)) {
+        round.clients[record.client] += 1;
+        round.latencies.push(record.end - record.start);
+    }
+    round
 }
 
 fn evaluate(
@@ -103,23 +117,14 @@ fn evaluate(
         primitive != "counter" || records.iter().zip(1..).all(|(record, n)| record.value == n),
         "the counter of {system} has skipped or repeated a value"
     );
-    let mut round = Round {
-        clients: vec![0; clients],
-        ..Round::default()
+    let windows = |from: u32, to: u32| {
+        let [from, to] = [from, to].map(|n| (WARM_UP + WINDOW * n).as_secs_f64() * 1e3);
+        round_within(&records, clients, &(from..to))
     };
-    let mut rates = Vec::new();
+    let (round, mut rates) = (windows(0, WINDOWS), Vec::new());
     for window in 0..WINDOWS {
-        let [from, to] = [window, window + 1].map(|n| (WARM_UP + WINDOW * n).as_secs_f64() * 1e3);
-        let mut count = 0.0;
-        for record in records
-            .iter()
-            .filter(|record| (from..to).contains(&record.end))
-        {
-            round.clients[record.client] += 1;
-            round.latencies.push(record.end - record.start);
-            count += 1.0;
-        }
-        rates.push(count / WINDOW.as_secs_f64());
+        let count = u32::try_from(windows(window, window + 1).latencies.len())?;
+        rates.push(f64::from(count) / WINDOW.as_secs_f64());
     }
     let (bench, rate) = (format!("rivals-{primitive}-{clients}"), percentile(rates));
     let mut row = throughput(
@@ -210,7 +215,8 @@ async fn repeat(
     Ok(records)
 }
 
-struct Rival<'a> {
+/// A running server of another system, and the program with its clients.
+pub struct Rival<'a> {
     system: &'a str,
     folder: &'a Path,
     address: String,
@@ -219,7 +225,7 @@ struct Rival<'a> {
 
 impl<'a> Rival<'a> {
     /// Starts one server that syncs each write to the disk, as the cluster's etcd does.
-    async fn start(cluster: &Cluster, system: &'a str, folder: &'a Path) -> Result<Self> {
+    pub async fn start(cluster: &Cluster, system: &'a str, folder: &'a Path) -> Result<Self> {
         let (port, data) = (ports::reserve(1)?[0].to_string(), text(cluster.folder()));
         let own = format!("127.0.0.1:{port}");
         let (address, server) = match system {
@@ -244,7 +250,8 @@ impl<'a> Rival<'a> {
             }
             _ => {
                 let file = format!("{data}/zoo.cfg");
-                let local = "clientPortAddress=127.0.0.1\nadmin.enableServer=false";
+                let local =
+                    "clientPortAddress=127.0.0.1\nadmin.enableServer=false\nmaxClientCnxns=0";
                 fs::write(
                     &file,
                     format!("dataDir={data}/zookeeper\nclientPort={port}\n{local}\n"),
@@ -277,7 +284,12 @@ impl<'a> Rival<'a> {
         })
     }
 
-    async fn run(&self, primitive: &str, clients: usize) -> Result<Vec<Record>> {
+    pub async fn run(
+        &self,
+        primitive: &str,
+        clients: usize,
+        time: Duration,
+    ) -> Result<Vec<Record>> {
         let mut command = Command::new(self.folder.join("clients"));
         if self.system == "zookeeper" {
             command = Command::new("java");
@@ -288,7 +300,7 @@ impl<'a> Rival<'a> {
             &kind,
             &self.address,
             &clients.to_string(),
-            &duration().as_millis().to_string(),
+            &time.as_millis().to_string(),
         ]);
         let output = command.kill_on_drop(true).output().await?;
         ensure!(

@@ -1,13 +1,14 @@
 //! An operator with many configs: its start, changes among them, its memory, and a fail-over.
+//! Then half of the configs may get a pod, for `status -A` and the time at rest.
 
 use std::{cell::Cell, collections::BTreeSet, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use futures::{StreamExt, TryStreamExt};
+use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{
     Api, Client, ResourceExt,
-    api::{Patch, PatchParams, WatchEvent, WatchParams},
+    api::{ListParams, Patch, PatchParams, PostParams, WatchEvent, WatchParams},
     core::PartialObjectMeta,
 };
 use quorate_crds::{DistributedConfig, names};
@@ -29,6 +30,8 @@ use crate::{memory, results::rounded, settings, span::Span, timed::spanned};
 
 /// The pause between two changes.
 const PAUSE: Duration = Duration::from_millis(100);
+/// Enough concurrent writes to keep the API server busy.
+const FLOOR_WRITERS: usize = 16;
 
 /// A control plane with its configs.
 struct Seeded {
@@ -58,13 +61,18 @@ pub async fn measure(size: usize, layout: Layout, rest: usize) -> Result<Vec<Val
     let leader = env.operator("first").await?;
     leader.ready().await?;
     let (took, during) = env.change_until_reconciled(&leader, start).await?;
+    // Only now does the operator assess the published revisions.
+    let assessing = env
+        .changes(settings::number("SAMPLES", 50)?.min(size.div_ceil(20)))
+        .await?;
     let mut startup = row("startup", vec![took]);
-    startup["calls_each"] = json!(rounded(env.until_quiet().await? / float(size)));
+    startup["calls_each"] = json!(rounded(env.until_quiet(0).await? / float(size)));
+    startup["until_quiet_ms"] = json!(start.elapsed().as_millis());
     startup["api_cpu_ms_each"] = json!(rounded((cpu(server)? - cpu_before) * 1e3 / float(size)));
     startup["operator_cpu_ms_each"] = json!(rounded(cpu(&leader.process)? * 1e3 / float(size)));
     let writes = calls(&env.client, r#"verb="PUT""#).await?;
     ensure!(
-        writes <= float(4 * during.len() + 4),
+        writes <= float(4 * env.changes.get() + 4),
         "{writes} writes: the seeded configs were not up to date"
     );
     // `operator-1000` is a row of the part `memory`, with other configs.
@@ -72,15 +80,8 @@ pub async fn measure(size: usize, layout: Layout, rest: usize) -> Result<Vec<Val
     let mut memory = memory::row(&format!("operator-{size}{seeded}{suffix}"), &leader.process)?;
     let anonymous = leader.process.anonymous_mib().context("no memory figure")?;
     memory["kb_each"] = json!(rounded(anonymous * 1048.576 / float(size)));
-    startup["each_minute_at_rest"] = at_rest(&env.cluster, size, rest).await?;
 
-    let mut after = Vec::new();
-    for _ in 0..settings::number("SAMPLES", 50)? {
-        after.push(env.change().await?);
-    }
-    let (took, peak) = env.status().await?;
-    let mut status = row("status", vec![took]);
-    status["peak_mib"] = json!(rounded(peak));
+    let after = env.changes(settings::number("SAMPLES", 50)?).await?;
 
     let standby = env.operator("second").await?;
     standby.ready().await?;
@@ -90,9 +91,24 @@ pub async fn measure(size: usize, layout: Layout, rest: usize) -> Result<Vec<Val
         .await?;
     let mut failover = row("operator-failover", vec![took]);
     failover["first_change_ms"] = json!(rounded(changes[0].milliseconds()));
+
+    // One namespace has few runs at a time, and would list its pods for many minutes.
+    let pods = match layout {
+        Layout::Spread => seed::pods(&env.cluster, size, layout).await?,
+        Layout::Together => 0,
+    };
+    env.until_quiet(pods).await?;
+    let (took, peak) = env.status().await?;
+    let mut status = row("status", vec![took]);
+    (status["peak_mib"], status["pods"]) = (json!(rounded(peak)), json!(pods));
+    startup["each_minute_at_rest"] = at_rest(&env.cluster, size, rest).await?;
     Ok(vec![
         startup,
         row("change-at-startup", kept("change-at-startup", &during)?),
+        row(
+            "change-after-startup",
+            kept("change-after-startup", &assessing)?,
+        ),
         row("change", kept("change", &after)?),
         status,
         failover,
@@ -100,21 +116,41 @@ pub async fn measure(size: usize, layout: Layout, rest: usize) -> Result<Vec<Val
     ])
 }
 
-/// Measures the time from a change of a ConfigMap until the heads of all its configs have it.
-pub async fn hot(size: usize) -> Result<Value> {
+/// Measures the time from a change of a ConfigMap until the heads of all its configs have it,
+/// and the time that the API server needs for these writes alone.
+pub async fn hot(size: usize) -> Result<Vec<Value>> {
     let env = Seeded::new(size, Layout::Together).await?;
     let operator = env.operator("first").await?;
     env.until_reconciled(&operator).await?;
-    env.until_quiet().await?;
+    env.until_quiet(0).await?;
     let (namespace, _) = env.layout.place(0);
-    let written = env
-        .heads_written(&namespace, &format!("type={}", names::HEAD_TYPE), size)
-        .await?;
+    let heads = format!("type={}", names::HEAD_TYPE);
+    let written = env.heads_written(&namespace, &heads, size).await?;
     let maps: Api<ConfigMap> = Api::namespaced(env.client.clone(), &namespace);
     let patch = Patch::Merge(json!({"data": {"level": "debug"}}));
     let span = spanned(maps.patch(SOURCE, &PatchParams::default(), &patch), written).await?;
-    let took = span.keep(&format!("hot-{size}"), "quorate")?;
-    Ok(row("hot", size, "quorate", vec![took]))
+    env.until_quiet(0).await?;
+    drop(operator);
+
+    let secrets: Api<Secret> = Api::namespaced(env.client.clone(), &namespace);
+    let listed = secrets.list(&ListParams::default().fields(&heads)).await?;
+    let write = async |mut head: Secret| {
+        head.labels_mut().insert("floor".into(), String::new());
+        let (name, params) = (head.name_any(), PostParams::default());
+        secrets.replace(&name, &params, &head).await.map(drop)
+    };
+    let writes = stream::iter(listed)
+        .map(Ok)
+        .try_for_each_concurrent(FLOOR_WRITERS, write);
+    let floor = spanned(writes, env.heads_written(&namespace, &heads, size).await?).await?;
+    let row = |(name, span): (&str, Span)| {
+        let took = span.keep(&format!("hot-{size}"), name)?;
+        Ok(row("hot", size, name, vec![took]))
+    };
+    [("quorate", span), ("floor", floor)]
+        .into_iter()
+        .map(row)
+        .collect()
 }
 
 impl Seeded {
@@ -155,12 +191,13 @@ impl Seeded {
     }
 
     /// Waits for the end of the operator's work in the background. Returns all calls so far.
-    async fn until_quiet(&self) -> Result<f64> {
+    async fn until_quiet(&self, pods: usize) -> Result<f64> {
         let mut before = 0.0;
         loop {
             sleep(Duration::from_secs(1)).await;
             let now = calls(&self.client, "").await?;
-            if now - before < 3.0 {
+            // The periodic runs of configs with pods never end.
+            if now - before < 3.0 + float(pods) / 125.0 {
                 return Ok(now);
             }
             before = now;
@@ -188,6 +225,13 @@ impl Seeded {
             Ok(times)
         };
         tokio::try_join!(reconciled, changes)
+    }
+
+    async fn changes(&self, count: usize) -> Result<Vec<Span>> {
+        stream::iter(0..count)
+            .then(|_| self.change())
+            .try_collect()
+            .await
     }
 
     /// Changes another config each time. Returns the time until its head has the change.

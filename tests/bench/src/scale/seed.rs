@@ -7,13 +7,15 @@
 use std::{fs, sync::Arc};
 
 use anyhow::{Context, Result};
-use futures::{TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
+use jiff::Timestamp;
 use k8s_openapi::{
     ByteString,
-    api::core::v1::{ConfigMap, Secret},
+    api::core::v1::{ConfigMap, Pod, Secret},
+    apimachinery::pkg::apis::meta::v1::MicroTime,
 };
 use kube::{Api, Client, Config, api::PostParams};
-use quorate_crds::DistributedConfig;
+use quorate_crds::{ConfigReplica, DistributedConfig};
 use quorate_harness::Cluster;
 use quorate_operator::{
     decide::inputs_hash,
@@ -121,6 +123,44 @@ pub async fn cluster(size: usize, layout: Layout) -> Result<Cluster> {
     Ok(cluster)
 }
 
+/// Gives every second config a pod that reports its revision, and waits until the last one counts.
+/// Returns their number.
+pub async fn pods(cluster: &Cluster, size: usize, layout: Layout) -> Result<usize> {
+    let (client, put) = (cluster.client().await?, PostParams::default());
+    let add = async |number: usize| {
+        let (namespace, name) = layout.place(number);
+        let configs: Api<DistributedConfig> = Api::namespaced(client.clone(), &namespace);
+        let status = configs.get(&name).await?.status.context("no status")?;
+        let pod: Pod = serde_json::from_value(json!({
+            "metadata": {"name": name}, "spec": {"containers": [{"name": "app", "image": "none"}]}
+        }))?;
+        let pod = Api::namespaced(client.clone(), &namespace)
+            .create(&put, &pod)
+            .await?;
+        let report = serde_json::from_value(json!({
+            "config": name, "pod": name, "podUID": pod.metadata.uid, "state": "Applied",
+            "revision": status.revision, "runningRevision": status.revision, "hash": status.hash,
+            "since": MicroTime(Timestamp::now()),
+        }))?;
+        let report = ConfigReplica::of_pod(&namespace, report);
+        Api::namespaced(client.clone(), &namespace)
+            .create(&put, &report)
+            .await?;
+        anyhow::Ok(())
+    };
+    let numbers = (0..size).step_by(2);
+    let (namespace, name) = layout.place(numbers.clone().next_back().unwrap_or_default());
+    stream::iter(numbers)
+        .map(Ok)
+        .try_for_each_concurrent(4, add)
+        .await?;
+    let counts = |config: &Value| config["status"]["pods"]["applied"] == 1;
+    cluster
+        .until(("dcfg", &namespace, &name), "its pod", counts)
+        .await?;
+    Ok(size.div_ceil(2))
+}
+
 /// What differs between copies: namespace, name and the hash of the inputs.
 type Texts = [String; 3];
 
@@ -154,6 +194,7 @@ impl Original {
     async fn create(env: &BenchEnv, namespace: &str, name: &str) -> Result<Self> {
         let (cluster, put) = (&env.cluster, PostParams::default());
         cluster.kubectl(&["create", "namespace", namespace])?;
+        cluster.kubectl(&["-n", namespace, "create", "serviceaccount", "default"])?;
         let source = |data| json!({"metadata": {"name": SOURCE}, "data": data});
         let map = serde_json::from_value(source(json!({"level": "info"})))?;
         let secret =
