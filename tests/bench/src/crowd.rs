@@ -27,7 +27,7 @@ use quorate_harness::{Cluster, cluster::Options};
 use serde_json::{Value, json};
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep, sleep_until, timeout_at},
 };
 
 use crate::{
@@ -234,11 +234,10 @@ async fn run(cluster: &Cluster, crowd: &Crowd) -> Result<Value> {
     let arrived = Instant::now();
     sleep(crowd.warm_up()).await;
     // The naive ways never serve all.
-    while crowd.peer == "quorate"
-        && holders.served.load(Ordering::SeqCst) < crowd.size
-        && arrived.elapsed() < LONGEST_WARM_UP
-    {
-        sleep(TURN).await;
+    if crowd.peer == "quorate" {
+        let mut served = holders.served.subscribe();
+        let all_served = served.wait_for(|served| *served == crowd.size);
+        drop(timeout_at(arrived + LONGEST_WARM_UP, all_served).await);
     }
     let warm_up = arrived.elapsed();
     let before = Cost::so_far(cluster, &observer).await?;
@@ -288,7 +287,7 @@ async fn create(cluster: &Cluster, crowd: &Crowd) -> Result<()> {
 /// Counts the clients that hold the lock, and those that have completed an operation.
 #[derive(Default)]
 struct Holders {
-    served: AtomicU32,
+    served: watch::Sender<u32>,
     now: AtomicU32,
     most: AtomicU32,
 }
@@ -358,10 +357,10 @@ impl Contender {
                 if self.operate(&holders).await.is_err() {
                     round.failures += 1;
                     sleep(Duration::from_secs(1)).await;
-                } else if !std::mem::replace(&mut is_served, true) && window.borrow().is_none() {
-                    holders.served.fetch_add(1, Ordering::SeqCst);
                 } else if window.borrow().is_some() {
                     round.latencies.push(began.elapsed().as_secs_f64() * 1e3);
+                } else if !std::mem::replace(&mut is_served, true) {
+                    holders.served.send_modify(|served| *served += 1);
                 }
             }
         };
