@@ -1,5 +1,6 @@
 //! The state of a RedLock member in its Lease. The holder is in the Lease's own fields. The token
-//! is in an annotation that the fencing policy never lets fall.
+//! is in an annotation that the fencing policy never lets fall. A placeholder has no token, so
+//! earlier builds do not use it either.
 
 use std::{num::ParseIntError, time::Duration};
 
@@ -84,13 +85,10 @@ impl KubeState for MemberState {
         let spec = lease.spec.clone().unwrap_or_default();
         let shown = spec.holder_identity.filter(|identity| !identity.is_empty());
         let written = spec.renew_time.map(|MicroTime(time)| time);
-        let (Some(text), Some(token)) =
-            (annotation(names::REDLOCK), annotation(names::FENCING_TOKEN))
-        else {
-            return Err(InvalidRedLease::Foreign);
-        };
+        let text = annotation(names::REDLOCK).ok_or(InvalidRedLease::Foreign)?;
         let annotation_state: LeaseAnnotation = serde_json::from_str(text)?;
-        let token = token.parse::<u64>()?;
+        let token = annotation(names::FENCING_TOKEN).map(|token| token.parse::<u64>());
+        let token = token.transpose()?;
         // client-go keeps annotations and replaces the spec. So the holder is a client of this
         // crate only if it matches the annotation.
         let ours = format!("_{}", annotation_state.claim);
@@ -112,8 +110,8 @@ impl KubeState for MemberState {
             },
         });
         within_limits(Self {
-            joined: true,
-            token,
+            joined: token.is_some(),
+            token: token.unwrap_or_default(),
             longest: Duration::from_millis(annotation_state.longest_millis),
             holder,
             written,
@@ -137,7 +135,9 @@ impl KubeState for MemberState {
             names::REDLOCK.to_owned(),
             serde_json::to_string(&annotation_state).unwrap_or_default(),
         );
-        annotations.insert(names::FENCING_TOKEN.to_owned(), self.token.to_string());
+        if self.joined {
+            annotations.insert(names::FENCING_TOKEN.to_owned(), self.token.to_string());
+        }
         let seconds = holder.map_or(1, |holder| whole_seconds(holder.ttl));
         let spec = LeaseSpec {
             // An empty string means a free Lease, also to client-go.
@@ -211,6 +211,16 @@ mod tests {
             MemberState::from_object(&free.to_object(lease.metadata)).unwrap(),
             free
         );
+    }
+
+    #[test]
+    fn a_placeholder_takes_no_part() {
+        let placeholder = MemberState {
+            written: held().written,
+            ..MemberState::default()
+        };
+        let lease = placeholder.to_object(ObjectMeta::default());
+        assert_eq!(MemberState::from_object(&lease).unwrap(), placeholder);
     }
 
     #[test]

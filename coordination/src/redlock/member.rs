@@ -12,7 +12,7 @@ use super::{
     state::{Heartbeat, Holder, MemberState},
 };
 use crate::{
-    Register, RegisterError, Session, Step, Versioned,
+    Register, RegisterError, Session, Step, Version, Versioned,
     lock::{micros, observer_ttl},
 };
 
@@ -62,13 +62,8 @@ struct CachedMember<R: Register<State = MemberState>> {
     at: Option<Versioned<MemberState, R::Version>>,
     /// The holder's heartbeat, and since when it has not changed.
     heartbeat: Option<(Heartbeat, Duration)>,
-    /// Since when the member takes no part.
-    absent: Option<Duration>,
-    /// The time of the last reply.
-    replied_at: Duration,
-    /// An absence counts anew after so long without a reply: the member may have joined, granted
-    /// the lock, and lost its Lease again.
-    longest_gap: Duration,
+    /// The version at which the member takes no part, and since when it has not changed.
+    absent: Option<(u64, Duration)>,
     /// The highest token seen here.
     highest: u64,
 }
@@ -88,9 +83,11 @@ impl<R: Register<State = MemberState>> CachedMember<R> {
             .map(|heartbeat| (heartbeat.clone(), since(&heartbeat)));
         // A lower token means that the member was restored from a backup, which lacks later grants.
         let takes_part = state.joined && state.token >= self.highest;
-        let is_unbroken = now <= self.replied_at + self.longest_gap;
-        let since = self.absent.filter(|_| is_unbroken).unwrap_or(now);
-        (self.absent, self.replied_at) = ((!takes_part).then_some(since), now);
+        // Between two reads, the member may have joined, granted the lock, and lost its Lease
+        // again. The same version of a Lease rules that out, unless etcd was restored.
+        let version = at.version.token();
+        let unchanged = (self.absent).filter(|(seen, _)| *seen == version && !state.is_missing());
+        self.absent = (!takes_part).then(|| unchanged.unwrap_or((version, now)));
         self.highest = self.highest.max(state.token);
         self.at = Some(at);
     }
@@ -106,7 +103,7 @@ impl<R: Register<State = MemberState>> CachedMember<R> {
 
     fn snapshot(&self, state: &MemberState, now: Duration) -> MemberSnapshot {
         let status = match (&self.absent, &state.holder) {
-            (Some(since), _) => MemberStatus::Absent(*since),
+            (Some((_, since)), _) => MemberStatus::Absent(*since),
             (None, Some(holder)) if self.expired(state, now).is_none() => {
                 MemberStatus::Held(holder.identity.clone())
             }
@@ -133,8 +130,6 @@ impl<R: Register<State = MemberState>> Member<R> {
             at: None,
             heartbeat: None,
             absent: None,
-            replied_at: Duration::ZERO,
-            longest_gap: ttl,
             highest: 0,
         };
         Self {
@@ -205,11 +200,22 @@ impl<R: Register<State = MemberState>> Member<R> {
             .await
     }
 
-    /// Lets the member take part again, if it does not.
-    pub async fn join(&self, token: u64, longest: Duration) -> Result<bool, MemberError> {
-        self.update(|known, state, _| match known.absent {
-            Some(_) => Step::Write(state.join(token.max(known.highest), longest), true),
-            None => Step::Answer(true),
+    /// Creates a missing Lease as a placeholder, which takes no part. The absence counts from then.
+    pub async fn create_placeholder(&self) -> Result<bool, MemberError> {
+        self.update(|_, state, _| write_or_decline(state.is_missing().then(|| state.clone())))
+            .await
+    }
+
+    /// Lets the member take part again, if it has been absent since `absent_by` or longer.
+    pub async fn join(
+        &self,
+        token: u64,
+        longest: Duration,
+        absent_by: Duration,
+    ) -> Result<bool, MemberError> {
+        self.update(|known, state, _| {
+            let is_due = known.absent.is_some_and(|(_, since)| since <= absent_by);
+            write_or_decline(is_due.then(|| state.join(token.max(known.highest), longest)))
         })
         .await
     }

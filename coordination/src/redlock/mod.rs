@@ -12,8 +12,8 @@
 //! consensus. `docs/quorum.md` compares the two.
 //!
 //! A missing Lease is not a free one: the member may have lost its data while somebody held it. It
-//! rejoins, with the majority's token, after the longest TTL ever granted. If no majority is left,
-//! the lock fails closed until [`RedLock::recover`].
+//! gets a placeholder, and rejoins with the majority's token once that has stayed for the longest
+//! TTL ever granted. If no majority is left, the lock fails closed until [`RedLock::recover`].
 
 mod held;
 mod lease;
@@ -30,7 +30,7 @@ use tokio::{
 };
 
 use crate::{
-    KubeNamespace, KubeRegister, Register, Session,
+    KubeNamespace, KubeRegister, Register, RegisterError, Session,
     lock::{Invalid, check_identity, check_ttl, object_name},
 };
 use held::ClaimGuard;
@@ -147,6 +147,8 @@ struct Inner<R: Register<State = MemberState>> {
 struct RoundFailure {
     held_by: Vec<String>,
     other: Vec<String>,
+    /// How many of the other problems would recur, such as a missing permission.
+    refusals: usize,
 }
 
 /// Replies from all members. Requests that nobody waits for any more continue in the background.
@@ -223,7 +225,8 @@ impl<R: Register<State = MemberState>> RedLock<R> {
     }
 
     /// Acquires the lock, and waits for it up to `limit`. Without a limit it waits as long as it
-    /// takes. Waiters retry at random times and are not served in order.
+    /// takes, unless so many members refuse it that no majority is left. Waiters retry at random
+    /// times and are not served in order.
     ///
     /// # Errors
     /// See [`RedLockError`].
@@ -236,7 +239,8 @@ impl<R: Register<State = MemberState>> RedLock<R> {
             };
             inner.rejoin_members().await?;
             let wait = inner.session.random.up_to(longest);
-            if limit.is_some_and(|limit| began.elapsed() + wait >= limit) {
+            let is_hopeless = failure.refusals > inner.members.len() - inner.majority();
+            if is_hopeless || limit.is_some_and(|limit| began.elapsed() + wait >= limit) {
                 return Err(inner.error(&failure, began.elapsed()));
             }
             sleep(wait).await;
@@ -300,16 +304,22 @@ impl<R: Register<State = MemberState>> Inner<R> {
     }
 
     /// Releases the claim on all members. Returns how many held it.
-    async fn release(&self, claim: &str) -> usize {
+    async fn release(self: &Arc<Self>, claim: &str) -> usize {
         let claim = claim.to_owned();
         let answers = self.ask_all(move |member| {
             let claim = claim.clone();
             async move { member.release(&claim).await }
         });
-        answers
+        let held = answers
             .filter(|answer| std::future::ready(matches!(answer, Ok((_, Ok(true))))))
             .count()
-            .await
+            .await;
+        if (self.majority()..self.members.len()).contains(&held) {
+            // A brief holder neither renews nor fails, and would never let a member rejoin.
+            let inner = Arc::clone(self);
+            tokio::spawn(async move { inner.rejoin_members().await });
+        }
+        held
     }
 
     /// Reads members until a majority is free. Returns the token to request.
@@ -324,7 +334,7 @@ impl<R: Register<State = MemberState>> Inner<R> {
                     failure.note(&name, &snapshot);
                     snapshots.push(snapshot);
                 }
-                Err(why) => failure.other.push(format!("{name}: {why}")),
+                Err(why) => failure.note_error(&name, &why),
             }
             if let Some(token) = self.next_token(snapshots.iter().cloned()) {
                 return Ok(token);
@@ -362,7 +372,7 @@ impl<R: Register<State = MemberState>> Inner<R> {
             match answer {
                 Ok(true) => agreed += 1,
                 Ok(false) => failure.held_by.push(format!("another at {name}")),
-                Err(why) => failure.other.push(format!("{name}: {why}")),
+                Err(why) => failure.note_error(&name, &why),
             }
             if agreed >= self.majority() {
                 return Ok(());
@@ -413,6 +423,14 @@ impl RoundFailure {
             other: vec![why.to_owned()],
             ..Self::default()
         }
+    }
+
+    fn note_error(&mut self, name: &str, why: &MemberError) {
+        self.refusals += usize::from(matches!(
+            why,
+            MemberError::Register(RegisterError::Refused(_))
+        ));
+        self.other.push(format!("{name}: {why}"));
     }
 
     fn note(&mut self, name: &str, snapshot: &MemberSnapshot) {

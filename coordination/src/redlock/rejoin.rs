@@ -49,16 +49,23 @@ impl<R: Register<State = MemberState>> Survey<'_, R> {
         problems
     }
 
-    /// Lets those members join that were absent for so long. Returns the problems.
+    /// Lets those members join that were absent for so long, and begins the time of others. Returns
+    /// the problems.
     async fn join(&self, after: Duration) -> Vec<String> {
         let mut joins = Vec::new();
         for (member, since) in self.absent() {
-            if after.is_zero() || since + after <= self.began {
-                joins.push(async move {
-                    let why = member.join(self.token, self.longest).await.err()?;
-                    Some(format!("{}: {why}", member.name))
-                });
-            }
+            joins.push(async move {
+                let done = if after.is_zero() {
+                    member.join(self.token, self.longest, Duration::MAX).await
+                } else if since + after <= self.began {
+                    member.join(self.token, self.longest, since).await
+                } else if since >= self.began {
+                    member.create_placeholder().await
+                } else {
+                    return None;
+                };
+                Some(format!("{}: {}", member.name, done.err()?))
+            });
         }
         join_all(joins).await.into_iter().flatten().collect()
     }

@@ -52,6 +52,12 @@ pub struct Holder {
 pub type Heartbeat = (String, u64, Option<Timestamp>);
 
 impl MemberState {
+    /// Returns whether the member has no Lease, not even a placeholder.
+    #[must_use]
+    pub const fn is_missing(&self) -> bool {
+        !self.joined && self.written.is_none()
+    }
+
     /// Returns the holder's heartbeat: its claim and renewals, or the time of the last write if the
     /// holder does not use this crate.
     #[must_use]

@@ -297,9 +297,8 @@ impl Plan {
 struct TestEnv {
     began: Instant,
     events: Mutex<Vec<Event>>,
-    /// The protected resource: its highest token, and all accepted ones.
+    /// The protected resource: its highest token.
     highest: AtomicU64,
-    accepted: Mutex<Vec<u64>>,
 }
 
 fn play(plan: &Plan) -> TestEnv {
@@ -312,7 +311,6 @@ fn play(plan: &Plan) -> TestEnv {
             began: Instant::now(),
             events: Mutex::default(),
             highest: AtomicU64::new(0),
-            accepted: Mutex::default(),
         });
         lock(&clusters, "first").create().await.unwrap();
         let faults = tokio::spawn(faults(clusters.clone(), Arc::clone(&random)));
@@ -412,12 +410,12 @@ async fn client(number: u64, plan: Plan, clusters: Vec<Cluster>, env: Arc<TestEn
             });
             // It pauses between the check and the write.
             sleep(random.up_to(TTL / 4)).await;
-            write(&env, held.token(), plan.fenced);
+            write(&env, &claim, held.token(), plan.fenced);
         }
         if cut.load(Ordering::SeqCst) {
             // A disconnected client writes once more, later.
             sleep(random.up_to(TTL * 2)).await;
-            write(&env, held.token(), plan.fenced);
+            write(&env, &claim, held.token(), plan.fenced);
         }
         note(Event::Ended {
             claim,
@@ -427,18 +425,43 @@ async fn client(number: u64, plan: Plan, clusters: Vec<Cluster>, env: Arc<TestEn
     }
 }
 
-fn write(env: &TestEnv, token: u64, fenced: bool) {
+fn write(env: &TestEnv, claim: &str, token: u64, fenced: bool) {
     let highest = env.highest.fetch_max(token, Ordering::SeqCst);
-    if token >= highest || !fenced {
-        env.accepted.lock().unwrap().push(token);
+    env.events.lock().unwrap().push(Event::Wrote {
+        claim: claim.to_owned(),
+        token,
+        accepted: token >= highest || !fenced,
+        at: env.began.elapsed(),
+    });
+}
+
+/// Checks that the resource accepted no write of a holder after one of a later holder. Tokens play
+/// no part, since the resource sorts by them.
+fn no_stale_writes(env: &TestEnv) -> Result<(), String> {
+    let events = env.events.lock().unwrap();
+    let (grants, mut newest) = (history::grants(&events), None);
+    for event in events.iter() {
+        if let Event::Wrote {
+            claim,
+            accepted: true,
+            ..
+        } = event
+        {
+            let grant = grants.iter().position(|grant| grant.claim == *claim);
+            if grant < std::mem::replace(&mut newest, grant) {
+                return Err(format!("{event:?} came after a write of its successor"));
+            }
+        }
     }
+    Ok(())
 }
 
 fn check(env: &TestEnv) -> Result<(), String> {
     let grants = history::grants(&env.events.lock().unwrap());
     history::tokens(&grants)?;
     history::succession(&grants)?;
-    history::fenced(&env.accepted.lock().unwrap())?;
+    history::no_valid_holder_rejected(&grants, &env.events.lock().unwrap())?;
+    no_stale_writes(env)?;
     history::exclusion(&grants)
 }
 
@@ -482,7 +505,7 @@ fn tokens_protect_resources_beyond_the_drift_limit() {
     assert!(find_violation(wild, exclusion).is_some(), "two believe");
     let resource = |env: &TestEnv| {
         history::tokens(&history::grants(&env.events.lock().unwrap()))?;
-        history::fenced(&env.accepted.lock().unwrap())
+        no_stale_writes(env)
     };
     assert_eq!(find_violation(wild, resource), None);
     let unfenced = |plan: &mut Plan| {

@@ -3,9 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_coordination::{
-    Random, RedLock, RedLockError, Session, Virtual, lock::observer_ttl, redlock::MemberState,
+    KubeNamespace, Random, RedLock, RedLockError, Session, Virtual, lock::observer_ttl,
+    redlock::MemberState,
 };
-use tokio::time::{Instant, sleep};
+use quorate_testing::api_server::{ApiServer, Fault};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     redlock::{Cluster, Link, TTL, clusters},
@@ -143,4 +145,53 @@ async fn an_error_names_the_token_of_a_fast_clock() {
     };
     person.recover(highest_token).await.unwrap();
     assert!(next_token(&running).await > highest_token);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_brief_holder_lets_a_member_rejoin() {
+    let clusters = clusters(3);
+    let lock = client(&clusters, "brief", Arc::default());
+    lock.create().await.unwrap();
+    clusters[0].restore(&MemberState::default()).await;
+    for joined in [false, true] {
+        next_token(&lock).await;
+        sleep(TTL * 100).await;
+        assert_eq!(clusters[0].register.now().state.joined, joined);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_loss_between_two_reads_counts_anew() {
+    let clusters = clusters(3);
+    let lock = client(&clusters, "waiter", Arc::default());
+    lock.create().await.unwrap();
+    let other = client(&clusters, "other", Arc::default());
+    let held = other.acquire(None).await.unwrap();
+    clusters[0].restore(&MemberState::default()).await;
+    let waits = tokio::spawn(async move { lock.acquire(None).await.is_ok() });
+    sleep(TTL).await;
+    // The member joins and grants the lock, and loses that before anybody has read it.
+    clusters[0].set_down(true);
+    clusters[0].restore(&clusters[1].register.now().state).await;
+    clusters[0].restore(&MemberState::default()).await;
+    clusters[0].set_down(false);
+    for (wait, joined) in [(TTL, false), (TTL / 2, true)] {
+        sleep(wait).await;
+        assert_eq!(clusters[0].register.now().state.joined, joined);
+    }
+    held.release().await.unwrap();
+    assert!(waits.await.unwrap());
+}
+
+#[tokio::test(start_paused = true)]
+async fn refusals_end_the_wait_for_a_redlock() {
+    let member = |name: &str| {
+        let server = ApiServer::default();
+        server.inject_faults(|_| Some(Fault::Status(403)));
+        (name.to_owned(), KubeNamespace::default_of(server.client()))
+    };
+    let (members, session) = (["eu", "us", "asia"].map(member), Session::new("a").unwrap());
+    let lock = RedLock::on_leases(members.into(), "l", session, TTL).unwrap();
+    let error = timeout(TTL, lock.acquire(None)).await.unwrap().err();
+    assert!(error.unwrap().to_string().contains("needs permission"));
 }

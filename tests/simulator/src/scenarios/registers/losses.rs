@@ -66,8 +66,16 @@ fn creation(trace: &Trace, after: Duration) -> Option<&Write> {
 }
 
 fn has_rejoined(trace: &Trace, lost: Duration) -> Result<(), String> {
-    let Write { at, after, .. } = creation(trace, lost).ok_or("the Lease stays missing")?;
-    require!(*at >= lost + TTL, "lost at {lost:?}, and back at {at:?}");
+    let placeholder = creation(trace, lost).ok_or("the Lease stays missing")?.at;
+    let has_token = |lease| annotation(lease, names::FENCING_TOKEN).is_some();
+    let mut joins =
+        (trace.of("Lease")).filter(|one| !has_token(&one.before) && has_token(&one.after));
+    let join = joins.find(|write| write.at >= placeholder);
+    let Write { at, after, .. } = join.ok_or("the Lease stays a placeholder")?;
+    require!(
+        *at >= placeholder + TTL,
+        "created at {placeholder:?}, and back at {at:?}"
+    );
     let token = annotation(after, names::FENCING_TOKEN).unwrap();
     let highest = highest_token(trace, lost);
     require!(
