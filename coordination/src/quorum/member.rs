@@ -42,6 +42,17 @@ pub enum AcceptorReply<S> {
     Moved(Box<AcceptorState<S>>),
     /// The member sent no reply, or an inconclusive one, for this reason.
     Silent(String),
+    /// The member's server did nothing and would do so again, for a reason such as missing rights.
+    Denied(String),
+}
+
+impl<S> From<RegisterError> for AcceptorReply<S> {
+    fn from(failure: RegisterError) -> Self {
+        match failure {
+            RegisterError::Refused(why) => Self::Denied(why),
+            failure => Self::Silent(failure.to_string()),
+        }
+    }
 }
 
 /// A member of a quorum.
@@ -123,11 +134,7 @@ impl<S: Clone + PartialEq + Send + Sync + 'static, R: Register<State = AcceptorS
         highest: &mut u64,
     ) -> Result<Versioned<AcceptorState<S>, R::Version>, AcceptorReply<S>> {
         for _ in 0..TRIES {
-            let at = self
-                .register
-                .read()
-                .await
-                .map_err(|failure| AcceptorReply::Silent(failure.to_string()))?;
+            let at = self.register.read().await?;
             if at.version.token() < *highest {
                 return Err(silent(
                     "it was restored from a backup and lacks later votes, so it no longer counts: the other members continue without it",
@@ -163,7 +170,7 @@ impl<S: Clone + PartialEq + Send + Sync + 'static, R: Register<State = AcceptorS
                 }
                 // Another client may have done the same.
                 Err(RegisterError::Conflict) => {}
-                Err(failure) => return Err(AcceptorReply::Silent(failure.to_string())),
+                Err(failure) => return Err(failure.into()),
             }
         }
         Err(silent(BUSY))
@@ -309,7 +316,7 @@ impl<S: Clone + PartialEq + Send + Sync + 'static, R: Register<State = AcceptorS
                                 return given;
                             }
                             Err(RegisterError::Conflict) => {}
-                            Err(failure) => return AcceptorReply::Silent(failure.to_string()),
+                            Err(failure) => return failure.into(),
                         }
                     }
                 }

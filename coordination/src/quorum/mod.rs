@@ -252,6 +252,7 @@ impl<S: Value, R: Register<State = AcceptorState<S>>> QuorumRegister<S, R> {
         match error {
             RoundError::Outbid(round) => proposer.observe(round),
             RoundError::Silent(why) => return Err(RegisterError::Unknown(why).into()),
+            RoundError::Denied { why, .. } => return Err(RegisterError::Refused(why).into()),
             RoundError::Moved(there) => return Err(EpochError::Moved(there)),
         }
         // The random wait keeps two proposers from outbidding each other forever.
@@ -271,6 +272,7 @@ impl<S: Value, R: Register<State = AcceptorState<S>>> QuorumRegister<S, R> {
             Ok(found) => found,
             Err(RoundError::Outbid(_)) => self.settle(&mut *self.proposer.lock().await).await?,
             Err(RoundError::Silent(why)) => return Err(RegisterError::Unknown(why).into()),
+            Err(RoundError::Denied { why, .. }) => return Err(RegisterError::Refused(why).into()),
             Err(RoundError::Moved(there)) => return Err(EpochError::Moved(there)),
         };
         // A proposer that is busy learns the round by itself.
@@ -305,7 +307,10 @@ impl<S: Value, R: Register<State = AcceptorState<S>>> QuorumRegister<S, R> {
                 proposer.observe(round);
                 "another proposer intervened".to_owned()
             }
-            Err(RoundError::Silent(why)) => why,
+            Err(RoundError::Denied { why, by_all: true }) => {
+                return Err(RegisterError::Refused(why).into());
+            }
+            Err(RoundError::Silent(why) | RoundError::Denied { why, .. }) => why,
             // The value may have been chosen before the change, and be the new members' first one.
             Err(RoundError::Moved(_)) => "its members were changed at the same time".to_owned(),
         };

@@ -259,7 +259,7 @@ impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
         let asked = clusters.iter().map(|cluster| async move {
             // It may take three calls: a read, a create and an update.
             let uid = self.transport.joinable(cluster, present);
-            let uid = tokio::time::timeout(self.options.limit * 3, uid).await;
+            let uid = tokio::time::timeout(self.options.limit.saturating_mul(3), uid).await;
             (cluster.clone(), uid.unwrap_or(Err(JoinError::Silent)))
         });
         let (mut members, mut unready) = (BTreeMap::new(), Vec::new());

@@ -168,7 +168,7 @@ impl QuorumClient<'_> {
     ) -> Result<O, OpenError> {
         let name = names::registry(self.cluster_quorum, register);
         let registry = self.open_registry(&name).await?;
-        let driver = self.session.driver(self.limit * CALLS);
+        let driver = self.session.driver(self.limit.saturating_mul(CALLS));
         match driver.run(&registry, None, |at| change(&at.state)).await {
             Ok(done) => Ok(done.outcome),
             Err(error) => Err(self.registry_error(register, error.to_string())),

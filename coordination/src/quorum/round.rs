@@ -33,6 +33,8 @@ pub(super) enum RoundError<S> {
     Outbid(u64),
     /// Too few members replied, for this reason.
     Silent(String),
+    /// So many members deny the request that no majority is left.
+    Denied { why: String, by_all: bool },
 }
 
 /// Sends requests to members, and passes each that agrees to `conclude`, with its accepted value.
@@ -57,6 +59,7 @@ where
     let mut answers: FuturesUnordered<_> = first.into_iter().map(call).collect();
     let mut late = pin!(sleep(fast.map_or(Duration::ZERO, FastQuorum::hedge_delay)));
     let (mut agreed, mut outbid, mut silent) = (Vec::new(), None, Vec::new());
+    let mut denials = 0;
     while !answers.is_empty() || !unasked.is_empty() {
         let ended = tokio::select! {
             biased;
@@ -73,6 +76,11 @@ where
             }
             Some((number, AcceptorReply::Silent(why))) => {
                 silent.push(format!("{}: {why}", members[number].name));
+                None
+            }
+            Some((number, AcceptorReply::Denied(why))) => {
+                silent.push(format!("{}: {why}", members[number].name));
+                denials += 1;
                 None
             }
             // One such reply is enough: a member joins new members only after the old ones have
@@ -95,13 +103,18 @@ where
         }
     }
     let (good, all, needed) = (agreed.len(), members.len(), majority_of(members.len()));
+    let why = format!(
+        "{good} of {all} members answer, and {needed} are needed: {}",
+        silent.join("; ")
+    );
     Err(match outbid {
+        _ if all - denials < needed => RoundError::Denied {
+            why,
+            by_all: denials == all,
+        },
         Some(round) => RoundError::Outbid(round),
         // A majority replied, but without a common result.
         None if good >= needed => RoundError::Outbid(0),
-        None => RoundError::Silent(format!(
-            "{good} of {all} members answer, and {needed} are needed: {}",
-            silent.join("; ")
-        )),
+        None => RoundError::Silent(why),
     })
 }

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use futures::future::join_all;
+use futures::{future::join_all, stream::BoxStream};
 use quorate_coordination::{
     Counter, CounterError, CounterState, Election, Lock, LockState, Mode, QuorumRegister, Random,
     Register, RegisterError, Session, Version, Versioned, Virtual,
@@ -394,4 +394,53 @@ async fn duelling_proposers_all_make_progress() {
     }));
     assert!(done.await.iter().all(Result::is_ok));
     assert_eq!(counters[0].get().await.unwrap().after, 30);
+}
+
+/// An acceptor that its client may read, and perhaps not write.
+struct Guarded<R>(R, bool);
+
+impl<R: Register> Register for Guarded<R> {
+    type State = R::State;
+    type Version = R::Version;
+
+    async fn read(&self) -> Result<Versioned<R::State, R::Version>, RegisterError> {
+        self.0.read().await
+    }
+
+    async fn compare_and_swap(
+        &self,
+        base: &R::Version,
+        next: &R::State,
+    ) -> Result<R::Version, RegisterError> {
+        if self.1 {
+            return Err(RegisterError::Refused("forbidden".to_owned()));
+        }
+        self.0.compare_and_swap(base, next).await
+    }
+
+    fn watch(
+        &self,
+        from: &R::Version,
+    ) -> BoxStream<'static, Option<Versioned<R::State, R::Version>>> {
+        self.0.watch(from)
+    }
+
+    fn name(&self) -> String {
+        self.0.name()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_majority_of_refusals_ends_a_wait() {
+    for (forbidden, is_held) in [(1, true), (2, false)] {
+        let (session, member) = (session("a"), std::cell::Cell::new(0));
+        let register = quorum_of(&clusters(3, 0), LockState::default(), &session, |link| {
+            Guarded(link, member.replace(member.get() + 1) < forbidden)
+        });
+        let lock = Lock::new(register, session, "n/l", LIMIT).unwrap();
+        let held = timeout(LIMIT, lock.acquire(Mode::Exclusive, None)).await;
+        let error = held.unwrap().err().map(|error| error.to_string());
+        assert_eq!(error.is_none(), is_held, "{error:?}");
+        assert!(error.is_none_or(|error| error.contains("cluster-1: forbidden")));
+    }
 }
