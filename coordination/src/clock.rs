@@ -14,6 +14,9 @@ const SINCE_BOOT: ClockId = ClockId::Boottime;
 #[cfg(all(unix, not(target_os = "linux")))]
 const SINCE_BOOT: ClockId = ClockId::Monotonic;
 
+/// Longer time limits, such as [`Duration::MAX`], are cut to this, so that their end has a time.
+pub const LONGEST_LIMIT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+
 /// A source of monotonic and wall-clock time.
 pub trait Clock: Send + Sync {
     /// Returns the time since an arbitrary moment. It advances while the machine sleeps and is

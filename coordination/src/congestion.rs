@@ -28,6 +28,8 @@ const GROWTH: u32 = 6;
 const DECAY: f64 = 0.8;
 /// An operation's time limit has room for this many windows.
 const WINDOWS_PER_LIMIT: u32 = 5;
+/// The widest window under any time limit. It is enough for 512 writers.
+const WIDEST_WINDOW: Duration = Duration::from_secs(12);
 /// After this many windows without a write, the crowd may be gone.
 const IDLE_WINDOWS: u32 = 4;
 
@@ -92,7 +94,7 @@ impl Congestion {
         }
         *estimate = Some(Estimate {
             fastest,
-            window: window.min(attempt.limit / WINDOWS_PER_LIMIT),
+            window: window.min(WIDEST_WINDOW.min(attempt.limit / WINDOWS_PER_LIMIT)),
             fast_conflict: (attempt.conflicted && excess <= 0.0).then_some(took),
             last_write: Instant::now(),
         });
@@ -133,6 +135,19 @@ mod tests {
         ] {
             assert_eq!(congestion.longest_wait().as_millis(), millis, "{case}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_limit_does_not_make_waits_long() {
+        let congestion = after(&[5], &[]);
+        for _ in 0..10 {
+            congestion.record(Attempt {
+                took: Duration::from_secs(1),
+                conflicted: true,
+                limit: Duration::MAX,
+            });
+        }
+        assert_eq!(congestion.longest_wait(), WIDEST_WINDOW);
     }
 
     #[tokio::test(start_paused = true)]

@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
     Clock, Random, Register, RegisterError, RetryPolicy, Version as _, Versioned,
+    clock::LONGEST_LIMIT,
     congestion::{Attempt, Congestion},
     throttle::OVERLOADED,
 };
@@ -229,7 +230,8 @@ struct Run<'a, R> {
 
 impl<'a, R: Register> Run<'a, R> {
     fn new(driver: &'a Driver<'a>, register: &'a R) -> Self {
-        let (began, until) = (driver.clock.now(), Instant::now() + driver.limit);
+        let limit = driver.limit.min(LONGEST_LIMIT);
+        let (began, until) = (driver.clock.now(), Instant::now() + limit);
         Self {
             driver,
             register,

@@ -13,7 +13,7 @@ use std::{collections::BTreeSet, time::Duration};
 use jiff::Timestamp;
 use quorate_coordination::{
     LockState, Mode, Step,
-    lock::{Claim, MANY, Observer, Repair, holder_ttl, observer_ttl, poll_interval},
+    lock::{Claim, Heartbeat, MANY, Observer, Repair, holder_ttl, observer_ttl, poll_interval},
 };
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
@@ -174,7 +174,9 @@ impl Variant {
                 .filter(|(due, _)| *due <= now)
             {
                 Some((_, Repair::Expire(all))) if self == Self::OneByOne => {
-                    system.write(system.lock.steal(&all[0], wall));
+                    if let Heartbeat::Claim(dead, _) | Heartbeat::Probed(dead, _) = &all[0] {
+                        system.write(system.lock.release(dead, wall));
+                    }
                 }
                 Some((_, repair)) => system.write(system.lock.repair(&repair, &id, wall)),
                 None => {}

@@ -17,7 +17,10 @@ use super::{
     state::{Claimed, LockState},
     watcher::Latest,
 };
-use crate::{Completed, OperationError, Register, RetryPolicy, Step, Version, Versioned};
+use crate::{
+    Completed, OperationError, Register, RetryPolicy, Step, Version, Versioned,
+    clock::LONGEST_LIMIT,
+};
 
 /// How long a write may delay the result after the time to wait has passed.
 const OVERTIME: Duration = Duration::from_secs(2);
@@ -43,7 +46,7 @@ impl Deadline {
         let began = Instant::now();
         Self {
             began,
-            until: limit.map(|limit| began + limit),
+            until: limit.map(|limit| began + limit.min(LONGEST_LIMIT)),
         }
     }
 
@@ -284,7 +287,14 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
             let renewed = inner.run(limit, RetryPolicy::urgent(), |state, now| {
                 state.renew(guard.id(), request.number, now)
             });
-            let renewed = renewed.await?;
+            let renewed = match renewed.await {
+                // The permission may be missing only for a moment. Otherwise the next claim fails.
+                Err(OperationError::Refused { .. }) if self.deadline.until.is_none() => {
+                    sleep(RETRY).await;
+                    return Ok(Progress::Lost);
+                }
+                renewed => renewed?,
+            };
             (at, since) = (renewed.at, renewed.sent);
             // The heartbeat is a forged one, of unknown age. The guard withdraws the claim.
             if at.state.holds(guard.id()) && !at.state.shows(&request) {
@@ -335,6 +345,9 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
         if notified && let Some(latest) = inner.latest() {
             let token = latest.version.token();
             if token > known && latest.state.has(claim.guard.id()) == claim.queued {
+                if (latest.state).replaces_read(&claim.at.state, claim.guard.id()) {
+                    claim.read_at = Instant::now() + poll_interval(inner.ttl);
+                }
                 // A watch may be late, so it does not move the time from which the grant counts.
                 claim.at = latest;
                 return Ok(claim);

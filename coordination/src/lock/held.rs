@@ -178,7 +178,10 @@ impl<R: Register<State = LockState>> Renewable for HeldLease<R> {
     /// Removes waiters that have expired. There may be no live waiter to do it.
     async fn maintain(&self) {
         let inner = &self.inner;
-        let Some(at) = inner.latest() else { return };
+        let probed = (inner.cache.latest.borrow().as_ref())
+            .filter(|at| !at.state.probes.is_empty())
+            .cloned();
+        let Some(at) = probed else { return };
         let now = inner.session.clock.now();
         let mut expired = inner.cache.observer.lock().expired(&at.state, now);
         expired.retain(|heartbeat| matches!(heartbeat, Heartbeat::Probed(..)));

@@ -287,12 +287,17 @@ impl<R: Register<State = LockState>> Lock<R> {
     }
 
     /// Takes the lock from a holder that is known to be dead, unless its heartbeat has changed.
-    /// Returns whether it did.
+    /// Returns whether it did. The waiters may be dead too, so the lock is granted to none of them:
+    /// the first live one takes it.
     ///
     /// # Errors
     /// If the API server cannot be reached.
     pub async fn steal(&self, heartbeat: &Heartbeat) -> Result<bool, LockError> {
-        self.0.steal(heartbeat).await
+        let (inner, expiry) = (&self.0, Repair::Expire(vec![heartbeat.clone()]));
+        let done = inner.run(inner.ttl, RetryPolicy::urgent(), |state, now| {
+            state.repair(&expiry, &inner.session.id, now)
+        });
+        Ok(done.await?.outcome)
     }
 }
 
@@ -385,15 +390,6 @@ impl<R: Register<State = LockState>> Inner<R> {
             self.waiters_expected.store(true, Ordering::Relaxed);
         }
         Ok(was_there)
-    }
-
-    async fn steal(&self, heartbeat: &Heartbeat) -> Result<bool, LockError> {
-        let done = self
-            .run(self.ttl, RetryPolicy::urgent(), |state, now| {
-                state.steal(heartbeat, now)
-            })
-            .await?;
-        Ok(done.outcome)
     }
 
     /// Returns whether others held the lock when it was last seen. Then this claim is not what all

@@ -15,11 +15,13 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use super::{Inner, Lock, LockState, Renewal, held::loss_reason};
+use super::{FEW_WAITERS, Inner, Lock, LockState, Renewal, held::loss_reason};
 use crate::{Register, RetryPolicy, Step};
 
 /// Up to this many holders write their renewals by themselves.
 pub const FEW_HOLDERS: usize = 8;
+/// A waiter expects the queue to keep its pace for this many writes of the relay: half a TTL.
+const RELAYS_AHEAD: usize = 4;
 
 /// A renewal that a holder wants to have written.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,6 +73,18 @@ impl LockState {
             next.notify_all();
         }
         step
+    }
+
+    /// Returns whether a waiter that learns of this state after `before` can put off its next read.
+    /// A relay's writes reach all waiters more often than they read, and the reads of hundreds
+    /// would cost more than all renewals. Near its turn, a waiter reads anyway: its grant counts
+    /// from its last read.
+    pub(super) fn replaces_read(&self, before: &Self, id: &str) -> bool {
+        let positions = before.position(id).zip(self.position(id));
+        self.relay.is_some()
+            && positions.is_some_and(|(before, now)| {
+                now >= FEW_WAITERS + before.saturating_sub(now) * RELAYS_AHEAD
+            })
     }
 
     /// Returns whether the holder has exactly this renewal.

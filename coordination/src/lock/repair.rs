@@ -149,7 +149,7 @@ impl LockState {
     }
 
     /// Removes the holders and waiters that still have one of these heartbeats.
-    pub(super) fn remove_unchanged(&mut self, heartbeats: &[Heartbeat]) {
+    fn remove_unchanged(&mut self, heartbeats: &[Heartbeat]) {
         let present = self.expiring().map(|(heartbeat, _)| heartbeat);
         let unchanged: Vec<_> = present.filter(|one| heartbeats.contains(one)).collect();
         for heartbeat in unchanged {

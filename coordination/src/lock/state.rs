@@ -225,19 +225,6 @@ impl LockState {
         next.enqueue(self, claim, now)
     }
 
-    /// Removes a holder whose heartbeat is still the same, and grants the lock to the next waiter.
-    /// Returns whether it did.
-    #[must_use]
-    pub fn steal(&self, heartbeat: &Heartbeat, now: Timestamp) -> Step<Self, bool> {
-        if !self.heartbeats().any(|(present, _)| present == *heartbeat) {
-            return Step::Answer(false);
-        }
-        let mut next = self.clone();
-        next.remove_unchanged(std::slice::from_ref(heartbeat));
-        next.hand_over(self, now);
-        Step::Write(next, true)
-    }
-
     /// Gives shared holders their token, in a state that replaces the version with the token
     /// `base`. No earlier holder has seen a version above `base`, and every later one will see a
     /// version above this one. A missing Lease has no version, so the next write does it then.

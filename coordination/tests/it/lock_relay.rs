@@ -4,7 +4,7 @@ use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use quorate_coordination::{
     Held, LockState, Mode,
-    lock::{FEW_HOLDERS, holder_ttl, observer_ttl},
+    lock::{FEW_HOLDERS, FEW_WAITERS, holder_ttl, observer_ttl},
 };
 use tokio::time::{Instant, sleep};
 
@@ -62,6 +62,26 @@ async fn renewals_of_many_holders_do_not_conflict() {
     let (writes, conflicts) = keep(&lease, &crowd).await;
     println!("{writes} writes, {conflicts} conflicts");
     assert!(writes <= 22 && conflicts == 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn far_waiters_read_only_while_no_relay_writes() {
+    let (lease, mode) = (SimLease::new(), Mode::Permits { take: 1, of: 12 });
+    let crowd = crowd(&lease, 12, mode).await;
+    lease.add_dead(FEW_WAITERS, mode).await;
+    let waiting = lease.enqueue(&lease.client("far"), mode).await;
+    sleep(TTL).await;
+    let reads = lease.reads.load(Relaxed);
+    keep(&lease, &crowd).await;
+    assert_eq!(lease.reads.load(Relaxed), reads);
+    let died = Instant::now();
+    for (holder, _) in &crowd {
+        holder.set_online(false);
+    }
+    sleep(TTL / 2).await;
+    assert!(lease.reads.load(Relaxed) > reads);
+    waiting.await.unwrap();
+    assert!(died.elapsed() < observer_ttl(TTL) + Duration::from_millis(500));
 }
 
 #[tokio::test(start_paused = true)]

@@ -137,10 +137,11 @@ fn applied(state: &LockState, operation: &Operation, number: usize, now: Timesta
             }
             return next(state, step);
         }
-        Operation::Steal(which) => match state.heartbeats().nth(*which) {
-            Some((heartbeat, _)) => state.steal(&heartbeat, now),
-            None => state.steal(&Heartbeat::Claim("nobody".to_owned(), 0), now),
-        },
+        Operation::Steal(which) => {
+            let unknown = (Heartbeat::Claim("nobody".to_owned(), 0), Duration::ZERO);
+            let (heartbeat, _) = state.heartbeats().nth(*which).unwrap_or(unknown);
+            state.repair(&Repair::Expire(vec![heartbeat]), "outsider", now)
+        }
         Operation::Repair(by, after) => {
             let outside = claim(number, Mode::Shared);
             let by = state.waiters.get(*by).unwrap_or(&outside);
@@ -212,7 +213,7 @@ proptest! {
             prop_assert_eq!(&back.foreign, &after.foreign);
             prop_assert_eq!((&back.probes, back.round), (&after.probes, after.round));
             prop_assert!(after.probes.keys().all(|id| after.position(id).is_some()));
-            let may_vacate = matches!(operation, Operation::Repair(..) | Operation::ForeignLeaves);
+            let may_vacate = matches!(operation, Operation::Steal(_) | Operation::Repair(..) | Operation::ForeignLeaves);
             prop_assert!(!after.is_vacant() || state.is_vacant() || may_vacate);
             if after != state {
                 history.push(LeaseSeen { token: u64::try_from(number).unwrap() + 1, state: after.clone() });

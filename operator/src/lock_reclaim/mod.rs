@@ -55,6 +55,9 @@ const LONGEST_DELAY: Duration = Duration::from_secs(15);
 /// between costs no call.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long the pods of a namespace are watched after its last claim. Each new watch lists them.
+const LINGER: Duration = Duration::from_secs(300);
+
 /// The interval at which silent holders are removed.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -135,10 +138,17 @@ struct LeaseReclaimer<'a> {
     claims: BTreeMap<Key, Vec<Claim>>,
     silence: Silence,
     /// The watches on pods, by namespace.
-    watches: HashMap<String, JoinSet<()>>,
+    watches: HashMap<String, PodWatch>,
     reads: PodReads,
     pod_events: mpsc::Sender<Pod>,
     reclaims: JoinSet<()>,
+}
+
+/// The watch on the pods of a namespace. Dropping it ends the watch.
+struct PodWatch {
+    _task: JoinSet<()>,
+    /// Since when the namespace has no claims.
+    unused_since: Option<Instant>,
 }
 
 impl LeaseReclaimer<'_> {
@@ -192,8 +202,10 @@ impl LeaseReclaimer<'_> {
             .keys()
             .map(|key| key.namespace.clone())
             .collect();
-        self.watches
-            .retain(|namespace, _| namespaces.contains(namespace));
+        for (namespace, watch) in &mut self.watches {
+            let since = watch.unused_since.unwrap_or_else(Instant::now);
+            watch.unused_since = (!namespaces.contains(namespace)).then_some(since);
+        }
         for namespace in &namespaces {
             self.watch(namespace);
         }
@@ -213,9 +225,12 @@ impl LeaseReclaimer<'_> {
         let (client, pod_events) = (self.client.clone(), self.pod_events.clone());
         let space = namespace.to_owned();
         self.watches.entry(namespace.to_owned()).or_insert_with(|| {
-            let mut tasks = JoinSet::new();
-            tasks.spawn(watch_pods(client, space, pod_events));
-            tasks
+            let mut task = JoinSet::new();
+            task.spawn(watch_pods(client, space, pod_events));
+            PodWatch {
+                _task: task,
+                unused_since: None,
+            }
         });
     }
 
@@ -271,7 +286,10 @@ impl LeaseReclaimer<'_> {
         });
     }
 
+    /// Ends unused watches, and removes silent holders.
     fn sweep(&mut self) {
+        self.watches
+            .retain(|_, watch| watch.unused_since.is_none_or(|at| at.elapsed() < LINGER));
         for (key, heartbeats) in self.silence.take_due(Instant::now()) {
             let (operator, session) = (Arc::clone(self.operator), self.session.clone());
             let leases = KubeNamespace::new(self.client.clone(), &key.namespace);

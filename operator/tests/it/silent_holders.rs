@@ -1,25 +1,25 @@
 //! Locks whose clients never wait, with whole operators in virtual time.
 
 use quorate_coordination::{
-    KubeNamespace, Lock, Session,
+    KubeNamespace, KubeRegister, Lock, LockState, Process, Session,
     lock::{DEFAULT_TTL, Mode},
 };
-use quorate_testing::api_server::Fault;
+use quorate_testing::api_server::{ApiServer, Fault};
+use tokio::task::JoinSet;
 
 use crate::support::shop::{Shop, pass};
 
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/shop/leases/backup";
 
-/// Tries the lock as a new process does, which has observed nothing.
-async fn try_lock(shop: &Shop) -> Option<impl Sized + use<>> {
+/// Returns the lock as a new process has it, which has observed nothing.
+fn new_client(shop: &Shop) -> Lock<KubeRegister<LockState>> {
     let leases = KubeNamespace::new(shop.api.client(), "shop");
-    let lock = Lock::on_lease(
-        &leases,
-        "backup",
-        Session::new("cron").unwrap(),
-        DEFAULT_TTL,
-    );
-    lock.unwrap().try_acquire(Mode::Exclusive).await.ok()
+    let session = Session::new("cron").unwrap();
+    Lock::on_lease(&leases, "backup", session, DEFAULT_TTL).unwrap()
+}
+
+async fn try_lock(shop: &Shop) -> Option<impl Sized + use<>> {
+    new_client(shop).try_acquire(Mode::Exclusive).await.ok()
 }
 
 #[tokio::test(start_paused = true)]
@@ -37,6 +37,47 @@ async fn a_dead_holder_is_removed_without_a_waiter() {
     assert!(try_lock(&shop).await.is_none(), "too early");
     pass(DEFAULT_TTL.as_secs() + 5).await;
     assert!(try_lock(&shop).await.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn dead_waiters_do_not_follow_a_removed_holder() {
+    let shop = Shop::new();
+    let held = try_lock(&shop).await.unwrap();
+    let mut waiters = JoinSet::new();
+    for _ in 0..8 {
+        let lock = new_client(&shop);
+        waiters.spawn(async move { lock.acquire(Mode::Exclusive, None).await.is_ok() });
+    }
+    pass(2).await;
+    let state = new_client(&shop).state().await.unwrap().state;
+    assert_eq!(state.waiters.len(), 8);
+    let left = shop.api.get(LEASE).unwrap();
+    drop((waiters, held));
+    pass(60).await;
+    shop.api.edit(LEASE, |lease| *lease = left);
+    let _operator = shop.operator().await;
+    pass(DEFAULT_TTL.as_secs() * 2 + 5).await;
+    assert!(try_lock(&shop).await.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn claims_that_come_and_go_list_pods_once() {
+    let shop = Shop {
+        api: ApiServer::default(),
+    };
+    let _operator = shop.operator().await;
+    let process = Process::of_pod("job".into(), "u".into(), None);
+    let session = Session::new("job").unwrap().with_process(process);
+    let leases = KubeNamespace::new(shop.api.client(), "shop");
+    let lock = Lock::on_lease(&leases, "backup", session, DEFAULT_TTL).unwrap();
+    // After the long pause, the watch has ended.
+    for (pause, expected) in [(3, 1), (3, 1), (400, 1), (3, 2)] {
+        let held = lock.try_acquire(Mode::Exclusive).await.unwrap();
+        pass(2).await;
+        held.release().await.unwrap();
+        assert_eq!(shop.api.calls("list pods"), expected);
+        pass(pause).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

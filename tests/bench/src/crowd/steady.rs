@@ -1,6 +1,7 @@
 //! What a full semaphore costs while nothing happens: 512 holders, and 512 waiters behind them.
 //!
-//! The API server compacts etcd every five minutes, so the database's size settles after ten.
+//! The API server compacts etcd every five minutes, so the database's size settles after ten. In
+//! one more minute at the end, the holder that writes the renewals of all has released its permit.
 //!
 //! `PERMITS`, `MINUTES` and `PODS` change the sizes. The claims of a pod share a watch, and write
 //! as if each had its own pod. With `PODS=1024`, this process has to parse over 100 MB a second.
@@ -22,7 +23,7 @@ use kube::{
 };
 use quorate_coordination::{KubeNamespace, Lock, Mode, Process, Session};
 use quorate_harness::Cluster;
-use tokio::{task::JoinSet, time::sleep};
+use tokio::{sync::watch, task::JoinSet, time::sleep};
 
 use super::{TTL, cost::Cost, setting};
 
@@ -43,8 +44,9 @@ pub async fn measure() -> Result<()> {
     }
     let granted = Arc::new(AtomicU32::new(0));
     let mut clients: JoinSet<Result<()>> = JoinSet::new();
-    for (number, lock) in (0..2 * permits).zip(locks.into_iter().cycle()) {
-        let granted = Arc::clone(&granted);
+    let ends = watch::Sender::new(None);
+    for (number, lock) in (0..2 * permits).zip(locks.iter().cloned().cycle()) {
+        let (granted, mut ends) = (Arc::clone(&granted), ends.subscribe());
         clients.spawn(async move {
             let held = lock
                 .acquire(
@@ -56,7 +58,13 @@ pub async fn measure() -> Result<()> {
                 )
                 .await?;
             granted.fetch_add(1, Ordering::SeqCst);
-            bail!("client {number} has lost its permit: {}", held.lost().await)
+            tokio::select! {
+                why = held.lost() => bail!("client {number} has lost its permit: {why}"),
+                _ = ends.wait_for(|claim: &Option<String>| claim.as_deref() == Some(held.claim())) => {}
+            }
+            granted.fetch_sub(1, Ordering::SeqCst);
+            held.release().await?;
+            std::future::pending().await
         });
         sleep(ARRIVAL).await;
     }
@@ -65,7 +73,10 @@ pub async fn measure() -> Result<()> {
     );
     println!("|---|---|---|---|---|---|---|---|");
     let mut before = Cost::so_far(&cluster, &observer).await?;
-    for minute in 1..=minutes {
+    for minute in 1..=minutes + 1 {
+        if let Some(lock) = locks.first().filter(|_| minute > minutes) {
+            ends.send_replace(lock.state().await?.state.relay);
+        }
         let median = tokio::select! {
             Some(ended) = clients.join_next() => return ended?,
             median = median_write(observer.clone()) => median,
