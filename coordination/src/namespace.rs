@@ -96,6 +96,7 @@ mod tests {
         time::Duration,
     };
 
+    use futures::StreamExt;
     use http::{Request, Response};
     use k8s_openapi::api::coordination::v1::Lease;
     use kube::{
@@ -106,7 +107,7 @@ mod tests {
 
     use crate::{
         KubeRegister, LockState, ObjectVersion, OperationError, Session, Step, Versioned,
-        queue::{Item, KubeStore, Store},
+        queue::{Item, KubeStore, MessageFilter, Store},
     };
 
     #[tokio::test(start_paused = true)]
@@ -132,6 +133,29 @@ mod tests {
             );
             assert!(expected.contains(&sent.load(Ordering::SeqCst)), "{sent:?}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lists_and_watches_of_a_queue_are_throttled() {
+        let sent = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&sent);
+        let overloaded = service_fn(move |_: Request<Body>| {
+            counted.fetch_add(1, Ordering::SeqCst);
+            let response = Response::builder().status(429).header("retry-after", "30");
+            async { response.body(Body::empty()) }
+        });
+        let namespace = KubeNamespace::default_of(Client::new(overloaded, "default"));
+        let store = KubeStore::new(&namespace, "q", Duration::from_secs(1));
+        for _ in 0..3 {
+            assert!(
+                store
+                    .list(MessageFilter::Live, &mut |_, _| {})
+                    .await
+                    .is_err()
+            );
+            let _ = tokio::time::timeout(Duration::from_secs(5), store.watch(1).next()).await;
+        }
+        assert_eq!(sent.load(Ordering::SeqCst), 1);
     }
 
     #[tokio::test(start_paused = true)]

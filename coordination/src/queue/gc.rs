@@ -13,24 +13,26 @@ use futures::{StreamExt, future::join_all, stream};
 use jiff::Timestamp;
 use kube::{
     Api, Client, ResourceExt,
-    api::{DeleteParams, ListParams, ObjectMeta, Preconditions},
+    api::{ListParams, ObjectMeta},
     runtime::watcher::{self, Event},
 };
-use quorate_client::{Raw, error_chain, timed, watch};
+use parking_lot::Mutex;
+use quorate_client::{Raw, error_chain, watch};
 use quorate_crds::{
     DistributedQueue, DistributedQueueSpec, QueueCounts, QueueItem, QueueItemState, QueueItemStatus,
 };
 use tokio::time::{interval, timeout};
 
 use super::{
+    KubeStore, Store,
     item::{Heartbeat, Item},
     object::queue_uid,
     payload::Payload,
     state::QueueState,
 };
 use crate::{
-    KubeNamespace, KubeRegister, KubeState, Session, Versioned, lock::observer_ttl,
-    server_time::server_time,
+    KubeNamespace, KubeRegister, KubeState, ObjectVersion, RegisterError, Session, Versioned,
+    lock::observer_ttl, server_time::server_time,
 };
 
 /// The longest delay before a broken watch is retried.
@@ -51,6 +53,8 @@ pub const GRACE: Duration = Duration::from_secs(5);
 const AT_A_TIME: usize = 16;
 /// The most tasks of a queue in a round.
 const PER_ROUND: usize = 2000;
+/// The least time between two warnings. A refused deletion is repeated in each round.
+const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 /// The time limit of a call.
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -201,6 +205,7 @@ async fn clean(client: Client, namespace: Option<&str>, session: &Session) {
         queues: HashMap::new(),
         items: HashMap::new(),
         listed: false,
+        next_warning: Mutex::default(),
     };
     let mut round = interval(ROUND);
     loop {
@@ -228,6 +233,8 @@ struct Collector<'a> {
     items: HashMap<String, SeenItem>,
     /// Whether the first list of items is complete.
     listed: bool,
+    /// The earliest time of the next warning, by the session's clock.
+    next_warning: Mutex<Duration>,
 }
 
 /// The last known state of a queue.
@@ -385,8 +392,8 @@ impl Collector<'_> {
         let QueueState { uid, spec, status } = &queue.state;
         let mut counts = counts(items.iter().map(|(_, summary)| *summary), status.sequence);
         counts.sent_bytes = status.sent_bytes;
+        let namespace = self.cluster.sibling(&queue.namespace);
         if status.counts != Some(counts) {
-            let namespace = self.cluster.sibling(&queue.namespace);
             let register = KubeRegister::<QueueState>::new(&namespace, &queue.name, LIMIT);
             let driver = self.session.driver(LIMIT);
             let written = driver.run(&register, None, |at| at.state.with_counts(uid, counts));
@@ -400,58 +407,77 @@ impl Collector<'_> {
             server,
             self.session.clock.now(),
         );
+        // Its calls wait together if the API server asks for that.
+        let store = &KubeStore::new(&namespace, &queue.name, LIMIT);
         stream::iter(due)
             .take(PER_ROUND)
-            .for_each_concurrent(AT_A_TIME, |(item, task)| self.run_task(queue, item, task))
+            .for_each_concurrent(AT_A_TIME, |due| self.run_task(store, queue, due))
             .await;
     }
 
     /// Runs a task. A later round repeats a failed one.
-    async fn run_task(&self, queue: &SeenQueue, uid: String, task: CleanupTask) {
+    async fn run_task(
+        &self,
+        store: &KubeStore,
+        queue: &SeenQueue,
+        (uid, task): (String, CleanupTask),
+    ) {
         let Some(item) = self.items.get(&uid) else {
             return;
         };
-        let failed = match task {
+        let register = store.item(&item.name);
+        let why = match task {
             CleanupTask::Delete => {
-                let preconditions = Preconditions {
+                let version = ObjectVersion::of(&ObjectMeta {
                     uid: Some(uid),
                     resource_version: item.resource_version.clone(),
-                };
-                let params = DeleteParams {
-                    preconditions: Some(preconditions),
-                    ..DeleteParams::default()
-                };
-                let api: Api<QueueItem> = Api::namespaced(self.client.clone(), &queue.namespace);
-                match timed(LIMIT, api.delete(&item.name, &params)).await {
-                    Ok(_) => None,
-                    // Another client deleted or changed it first.
-                    Err(cause) if matches!(cause.code(), Some(404 | 409)) => None,
-                    Err(cause) => Some(cause.to_string()),
+                    ..ObjectMeta::default()
+                });
+                match store.remove(&item.name, &version).await {
+                    // Another client may have changed it first.
+                    Ok(()) | Err(RegisterError::Conflict) => return,
+                    Err(RegisterError::Refused(why)) if self.is_warning_due() => {
+                        return tracing::warn!(
+                            item = item.name,
+                            namespace = queue.namespace,
+                            "an expired message cannot be deleted, so its queue will fill up: {why}"
+                        );
+                    }
+                    Err(failure) => failure.to_string(),
                 }
             }
             CleanupTask::Expire(heartbeat) => {
-                let namespace = self.cluster.sibling(&queue.namespace);
-                let register = KubeRegister::<Item>::new(&namespace, &item.name, LIMIT);
                 let max_attempts = queue.state.spec.max_attempts;
                 let expire = |at: &Versioned<Item, _>| {
                     self.session
                         .stamped(&at.state, at.state.expire(&heartbeat, max_attempts))
                 };
-                self.session
+                match self
+                    .session
                     .driver(LIMIT)
                     .run(&register, None, expire)
                     .await
-                    .err()
-                    .map(|error| error.to_string())
+                {
+                    Ok(_) => return,
+                    Err(error) => error.to_string(),
+                }
             }
         };
-        if let Some(why) = failed {
-            tracing::debug!(
-                message = item.name,
-                namespace = queue.namespace,
-                "garbage collection of the message failed: {why}"
-            );
+        tracing::debug!(
+            item = item.name,
+            namespace = queue.namespace,
+            "garbage collection of the message failed: {why}"
+        );
+    }
+
+    /// Returns whether the last warning is long ago, and counts this as a new one.
+    fn is_warning_due(&self) -> bool {
+        let (now, mut next) = (self.session.clock.now(), self.next_warning.lock());
+        let is_due = *next <= now;
+        if is_due {
+            *next = now + WARNING_INTERVAL;
         }
+        is_due
     }
 }
 

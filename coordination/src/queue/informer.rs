@@ -33,6 +33,8 @@ const LINGER: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The wait between two watches, and after an error.
 const PAUSE: Duration = Duration::from_millis(200);
+/// The wait doubles up to this while lists or watches fail at once. Each round lists all messages.
+const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// The time limit of a read.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -265,16 +267,26 @@ struct QueueWatcher<S: Store> {
 
 impl<S: Store> QueueWatcher<S> {
     async fn run(self) {
+        let mut pause = PAUSE;
         loop {
+            let mut began = Instant::now();
             match self.list().await {
-                Ok(from) => self.watch(from).await,
+                Ok(from) => {
+                    began = Instant::now();
+                    self.watch(from).await;
+                }
                 Err(error) => self.fail(error),
             }
             if self.stop_if_idle() {
                 return;
             }
-            let pause = PAUSE + self.session.random.up_to(PAUSE);
-            let _ = timeout(pause, self.shared.again.notified()).await;
+            // The watch has worked for a while, or a call has waited already.
+            if began.elapsed() >= LONGEST_PAUSE {
+                pause = PAUSE;
+            }
+            let wait = pause + self.session.random.up_to(pause);
+            let _ = timeout(wait, self.shared.again.notified()).await;
+            pause = (pause * 2).min(LONGEST_PAUSE);
         }
     }
 

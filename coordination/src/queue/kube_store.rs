@@ -8,8 +8,9 @@ use kube::{
     api::{DeleteParams, ListParams, Preconditions, WatchEvent, WatchParams},
     core::{ObjectList, Request},
 };
-use quorate_client::{Raw, describe, timed};
+use quorate_client::{Raw, describe};
 use quorate_crds::QueueItem;
+use tokio::time::sleep;
 
 use super::{
     item::Item,
@@ -18,8 +19,7 @@ use super::{
 };
 use crate::{
     KubeNamespace, KubeRegister, KubeState, ObjectVersion, RegisterError, Version, Versioned,
-    kube_register::{timed_call, watch_seconds},
-    restore::RecordingRegister,
+    kube_register::watch_seconds, restore::RecordingRegister,
 };
 
 /// The number of items per page of a list. Payloads may be large.
@@ -95,8 +95,9 @@ impl Store for KubeStore {
         let mut params = ListParams::default()
             .fields(&self.selector(filter))
             .limit(PAGE);
+        let throttle = self.namespace.throttle();
         loop {
-            let page = timed_call(self.limit, "list", self.page(&params))
+            let page = (throttle.call(self.limit, "list", self.page(&params)))
                 .await
                 .map_err(|failure| match failure {
                     // The list took too long, and the API server has dropped its snapshot. A new
@@ -124,10 +125,16 @@ impl Store for KubeStore {
         let params = WatchParams::default()
             .fields(&self.selector(MessageFilter::Live))
             .timeout(watch_seconds());
-        let (api, limit) = (self.items.clone(), self.limit);
+        let (api, limit, throttle) = (self.items.clone(), self.limit, self.namespace.throttle());
         let events = async move {
             let broken = |why: String| stream::once(future::ready(Event::Interrupted(why))).boxed();
-            match timed(limit, api.watch(&params, &from.to_string())).await {
+            // An error would cost a list.
+            sleep(throttle.remaining().unwrap_or_default()).await;
+            let from = from.to_string();
+            match throttle
+                .call(limit, "watch", api.watch(&params, &from))
+                .await
+            {
                 Ok(events) => events.map(event).boxed(),
                 Err(cause) => broken(cause.to_string()),
             }
@@ -153,7 +160,8 @@ impl Store for KubeStore {
                 answer => answer.map(drop),
             }
         };
-        timed_call(self.limit, "delete", deleted).await
+        let throttle = self.namespace.throttle();
+        throttle.call(self.limit, "delete", deleted).await
     }
 }
 

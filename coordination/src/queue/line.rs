@@ -207,17 +207,19 @@ impl Line {
             Some((_, 0, item)) => (0, expired.or(item)),
             Some((_, before, item)) => (before, item),
             None if cache.watched < caller.replied => (places.len(), None),
-            // Only a claim gives a place. Without a spare item, it competes for a few of the first.
+            // Only a claim gives a place. Without a spare item, it competes for a few of the new
+            // ones. The claims of older ones are already on their way.
             None => {
                 let before = places.len() + caller.lot % self.spread;
                 let spare = ready.values().nth(before).filter(is_available);
-                let lot = first
+                let newest = ready.values().rfind(is_available).unwrap_or(first);
+                let lot = newest
                     .bytes()
                     .map(usize::from)
                     .fold(caller.lot, usize::wrapping_add);
                 (
                     before,
-                    spare.or(lot.is_multiple_of(self.spread).then_some(first)),
+                    spare.or(lot.is_multiple_of(self.spread).then_some(newest)),
                 )
             }
         };

@@ -66,7 +66,7 @@ pub use sim_store::{SimItem, SimQueue, SimStore, Written};
 pub use state::{QueueState, SequenceRange};
 pub use store::{Event, MessageFilter, Store, VersionOf};
 
-use crate::{Clock, Driver, KubeNamespace, Session};
+use crate::{Clock, Driver, KubeNamespace, Session, clock::LONGEST_LIMIT};
 use informer::QueueInformer;
 use sequencer::{SequenceRequest, Sequencer};
 
@@ -123,6 +123,7 @@ impl<S: Store> Queue<S> {
         limit: Duration,
     ) -> Result<Self, QueueError> {
         limits::queue_name(name)?;
+        let limit = limit.min(LONGEST_LIMIT);
         let (requests, waiting) = mpsc::channel(WAITING);
         let informer = Arc::new(QueueInformer::new(store, session));
         tokio::spawn(Sequencer::new(Arc::clone(&informer), limit, waiting).run());

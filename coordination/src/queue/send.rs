@@ -32,6 +32,20 @@ pub struct Sent {
     pub hlc: Stamp,
 }
 
+impl Sent {
+    fn of(id: String, at: &Versioned<Item, impl Version>, duplicate: bool) -> Self {
+        Self {
+            duplicate,
+            id,
+            sequence: at.state.spec.sequence,
+            state: at.state.state(),
+            token: at.version.token(),
+            lamport: at.state.spec.lamport,
+            hlc: at.state.spec.hlc.parse().unwrap_or_default(),
+        }
+    }
+}
+
 impl<S: Store> Queue<S> {
     /// Sends a message. If a message with the same `name` exists, nothing is sent. Acknowledged
     /// messages count for `spec.keepAcknowledged`. So a sender that does not know whether its send
@@ -50,6 +64,11 @@ impl<S: Store> Queue<S> {
         payload.check()?;
         let operation = self.session().random.id();
         let id = message_id(&self.0.name, name.unwrap_or(&operation))?;
+        if name.is_some()
+            && let Some(at) = self.existing(&id).await?
+        {
+            return Ok(Sent::of(id, &at, true));
+        }
         let number = self.next_sequence(payload.stored_bytes()).await?;
         let mut spec = QueueItemSpec {
             queue: self.0.name.clone(),
@@ -68,6 +87,19 @@ impl<S: Store> Queue<S> {
             ..Item::default()
         };
         self.create(id, &new).await
+    }
+
+    /// Returns the queue's message with this id. A duplicate must take no number: the queue may be
+    /// full, and consumers take a number without a message for a missed event.
+    async fn existing(
+        &self,
+        id: &str,
+    ) -> Result<Option<Versioned<Item, VersionOf<S>>>, QueueError> {
+        let (store, driver) = (&self.0.informer.store, self.driver());
+        let at = driver.read(&store.item(id)).await?;
+        let is_ours =
+            at.state.exists() && driver.read(store.queue()).await?.state.uid == at.state.queue_uid;
+        Ok(is_ours.then_some(at))
     }
 
     /// Returns the next sequence number, in one write with concurrent requests.
@@ -103,14 +135,6 @@ impl<S: Store> Queue<S> {
             });
         }
         self.0.informer.record(&id, &at);
-        Ok(Sent {
-            duplicate: outcome == SendOutcome::Duplicate,
-            id,
-            sequence: at.state.spec.sequence,
-            state: at.state.state(),
-            token: at.version.token(),
-            lamport: at.state.spec.lamport,
-            hlc: at.state.spec.hlc.parse().unwrap_or_default(),
-        })
+        Ok(Sent::of(id, &at, outcome == SendOutcome::Duplicate))
     }
 }

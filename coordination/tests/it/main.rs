@@ -21,4 +21,5 @@ mod quorum_reconfigure;
 mod quorum_watch;
 mod redlock;
 mod redlock_loss;
+mod strangers;
 mod support;

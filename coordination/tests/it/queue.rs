@@ -270,6 +270,23 @@ async fn a_shared_receipt_does_not_confuse_two_processes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_duplicate_needs_neither_room_nor_a_number() {
+    let spec = DistributedQueueSpec {
+        max_length: 1,
+        ..DistributedQueueSpec::default()
+    };
+    let store = SimStore::new(queue_state("u", spec));
+    let queue = handle(store.clone(), "a");
+    for duplicate in [false, true] {
+        let sent = queue.send("x", Some("n")).await.unwrap();
+        assert_eq!((sent.duplicate, sent.sequence), (duplicate, 1));
+    }
+    assert_eq!(store.state().unwrap().status.sequence, 1);
+    let other = queue.send("x", Some("other")).await;
+    assert!(matches!(other, Err(QueueError::Full { .. })), "{other:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_late_release_names_the_next_consumer() {
     let store = store();
     let (first, second) = (handle(store.clone(), "a"), handle(store.clone(), "b"));

@@ -15,7 +15,7 @@ pub enum Fault {
     Unconditional,
     /// The creation of an item is confirmed but not done.
     Forgetful,
-    /// Acknowledged items become ready again.
+    /// Items that are acknowledged in their first attempt become ready again.
     Reverted,
 }
 
@@ -46,10 +46,16 @@ impl Register for BrokenItem {
                 }
             },
             Fault::Forgetful if *base == 0 => Ok(1),
-            Fault::Reverted if next.state() == quorate_crds::QueueItemState::Acknowledged => {
+            Fault::Reverted
+                if next.state() == quorate_crds::QueueItemState::Acknowledged
+                    && next.status.attempts == 1 =>
+            {
                 let version = self.item.compare_and_swap(base, next).await?;
                 let again = Item {
-                    status: quorate_crds::QueueItemStatus::default(),
+                    status: quorate_crds::QueueItemStatus {
+                        attempts: 1,
+                        ..Default::default()
+                    },
                     ..next.clone()
                 };
                 self.item.compare_and_swap(&version, &again).await

@@ -23,6 +23,11 @@ struct Crowd {
 
 impl Crowd {
     fn new(consumers: u32, callers: u32) -> Self {
+        Self::with_lag(consumers, callers, Duration::from_millis(10))
+    }
+
+    /// Each request, reply and event of a consumer takes up to `lag`.
+    fn with_lag(consumers: u32, callers: u32, lag: Duration) -> Self {
         let spec = DistributedQueueSpec {
             max_length: 10_000,
             ..DistributedQueueSpec::default()
@@ -31,7 +36,7 @@ impl Crowd {
         let (done, mut tasks) = (Arc::new(Semaphore::new(0)), Vec::new());
         for name in (0..consumers).map(|number| format!("c{number}")) {
             let random = Arc::new(Random::from_seed(&format!("lag {name}")));
-            let queue = handle(store.clone().far(random, Duration::from_millis(10)), &name);
+            let queue = handle(store.clone().far(random, lag), &name);
             for _ in 0..callers {
                 let (queue, done) = (queue.clone(), Arc::clone(&done));
                 tasks.push(tokio::spawn(async move {
@@ -52,6 +57,23 @@ impl Crowd {
             done,
             tasks,
         }
+    }
+
+    /// Returns the fewest and the most acknowledgements of a consumer, after so many `writes`.
+    fn shares(&self, consumers: u32, writes: usize) -> (usize, usize) {
+        let mut shares: BTreeMap<_, _> = (0..consumers)
+            .map(|number| (format!("c{number}"), 0))
+            .collect();
+        let items = self.store.log().into_iter().skip(writes);
+        for item in items.filter_map(|written| written.after) {
+            if item.state() == QueueItemState::Acknowledged {
+                *shares.get_mut(&item.status.claimed_by.unwrap()).unwrap() += 1;
+            }
+        }
+        (
+            *shares.values().min().unwrap(),
+            *shares.values().max().unwrap(),
+        )
     }
 
     /// Passes messages through the queue, at most `ahead` at a time.
@@ -84,23 +106,7 @@ async fn consumers_choose_apart_and_get_equal_shares() {
             );
             crowd.pass(messages, ahead).await;
             let conflicts = crowd.store.conflicts() - conflicts;
-            let mut shares: BTreeMap<_, _> = (0..consumers)
-                .map(|number| (format!("c{number}"), 0))
-                .collect();
-            for item in crowd
-                .store
-                .log()
-                .drain(writes..)
-                .filter_map(|written| written.after)
-            {
-                if item.state() == QueueItemState::Acknowledged {
-                    *shares.get_mut(&item.status.claimed_by.unwrap()).unwrap() += 1;
-                }
-            }
-            let (least, most) = (
-                shares.values().min().unwrap(),
-                shares.values().max().unwrap(),
-            );
+            let (least, most) = crowd.shares(consumers, writes);
             let row = format!(
                 "{consumers} x {callers}, {ahead} ahead: {conflicts} conflicts, {least} to {most} each, in {:?}",
                 began.elapsed()
@@ -146,4 +152,17 @@ async fn the_first_in_line_redelivers_without_a_wait() {
     );
     // The consumer that abandoned it has no place, and competes.
     assert!(crowd.store.conflicts() <= conflicts + 1);
+}
+
+/// The queue is never drained, and has no spare message for a consumer without a place.
+#[tokio::test(start_paused = true)]
+async fn on_a_slow_server_every_consumer_gets_a_place() {
+    let crowd = Crowd::with_lag(64, 1, Duration::from_millis(300));
+    let warm_up = async {
+        sleep(seconds(12)).await;
+        crowd.store.log().len()
+    };
+    let ((), writes) = tokio::join!(crowd.pass(1_800, 64), warm_up);
+    let (least, most) = crowd.shares(64, writes);
+    assert!(least * 2 >= most, "{least} to {most}");
 }

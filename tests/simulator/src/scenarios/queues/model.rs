@@ -94,10 +94,10 @@ impl Model {
                 attempts: 0,
             }),
             Err(QueueError::Invalid(_)) if size > MAX_PAYLOAD => {}
-            Err(QueueError::Full { .. }) if is_too_long => {
+            Err(QueueError::Full { .. }) if is_too_long && !is_known => {
                 link.tell(|world| world.trace.count("sends beyond maxLength"));
             }
-            Err(QueueError::NoSpace { .. }) if is_too_large => {
+            Err(QueueError::NoSpace { .. }) if is_too_large && !is_known => {
                 link.tell(|world| world.trace.count("sends beyond maxBytes"));
             }
             other => {
