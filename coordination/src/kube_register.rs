@@ -164,7 +164,7 @@ impl<S: KubeState> KubeRegister<S> {
     #[must_use]
     pub fn with_writer(self, session: &Session) -> Self {
         Self {
-            writer: session.process.as_ref().map(|process| process.uid.clone()),
+            writer: session.signature(),
             ..self
         }
     }
@@ -356,11 +356,16 @@ fn classify(verb: &str, cause: &Cause) -> RegisterError {
         // The object is gone or was replaced by another one. Either way, the base is outdated.
         409 => RegisterError::Conflict,
         404 if verb == "update" => RegisterError::Conflict,
-        403 => RegisterError::Refused(format!(
-            "forbidden: the service account needs permission to {verb} it: {}",
-            message()
-        )),
-        400 | 401 | 404 | 405 | 406 | 410 | 413 | 415 | 422 => RegisterError::Refused(message()),
+        // An admission policy gives its own advice.
+        403 if !status.message.contains("ValidatingAdmissionPolicy") => {
+            RegisterError::Refused(format!(
+                "forbidden: the service account needs permission to {verb} it: {}",
+                message()
+            ))
+        }
+        400 | 401 | 403 | 404 | 405 | 406 | 410 | 413 | 415 | 422 => {
+            RegisterError::Refused(message())
+        }
         // This includes 429 and 5xx: the program that sent the reply may not be the one that wrote
         // or did not write the object.
         _ => RegisterError::Unknown(message()),

@@ -21,6 +21,10 @@ pub struct Session {
     pub hlc: Arc<Hlc>,
     /// The participant's process, if a kubelet runs it.
     pub process: Option<Process>,
+    /// Whether writes are signed with the uid of the process's pod, if there is one. Clear it if
+    /// the client has other credentials than that pod's token: the chart's policy rejects such a
+    /// signature.
+    pub signs: bool,
 }
 
 impl Session {
@@ -48,6 +52,7 @@ impl Session {
             lamport: Arc::default(),
             hlc: Arc::default(),
             process: None,
+            signs: true,
         }
     }
 
@@ -59,6 +64,12 @@ impl Session {
             process: Some(process),
             ..self
         }
+    }
+
+    /// Returns the pod uid that writes are signed with.
+    pub(crate) fn signature(&self) -> Option<String> {
+        let process = self.process.as_ref().filter(|_| self.signs);
+        process.map(|process| process.uid.clone())
     }
 
     /// Returns a driver whose operations have this time limit.

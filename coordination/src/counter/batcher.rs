@@ -484,14 +484,13 @@ fn info(session: &Session, state: &CounterState) -> WriteInfo {
         hlc,
         clock,
         identity,
-        process,
         ..
     } = session;
     lamport.observe(state.status.lamport);
     let at = clock.wall();
     WriteInfo {
         by: identity.chars().take(253).collect(),
-        uid: process.as_ref().map(|process| process.uid.clone()),
+        uid: session.signature(),
         lamport: lamport.tick_above(state.status.lamport),
         hlc: hlc.above(state.hlc(), at),
         at: at.round(jiff::Unit::Second).unwrap_or(at),

@@ -10,6 +10,8 @@
 //! let order = counter.add(1).await?.after;
 //! let ids = counter.ids(100);
 //! let id = ids.next().await?;
+//! drop(ids);
+//! counter.close().await;
 //! # Ok(()) }
 //! ```
 //!
@@ -34,12 +36,13 @@ mod turn_timer;
 use std::{future::ready, sync::Arc, time::Duration};
 
 use tokio::{
-    sync::{mpsc, oneshot},
+    sync::{mpsc, oneshot, watch},
     time::Instant,
 };
 
 use crate::{
     KubeNamespace, KubeRegister, OperationError, Register, Session, Stamp,
+    clock::LONGEST_LIMIT,
     lock::{Invalid, object_name},
     restore::RecordingRegister,
     server_time::server_time,
@@ -161,6 +164,7 @@ impl CounterError {
 #[derive(Clone)]
 pub struct Counter {
     calls: mpsc::Sender<Call>,
+    ended: watch::Receiver<()>,
     limit: Duration,
 }
 
@@ -212,9 +216,30 @@ impl Counter {
         session: Session,
         limit: Duration,
     ) -> Self {
-        let (calls, waiting) = mpsc::channel(WAITING);
-        tokio::spawn(Batcher::new((register, keys), session, limit, waiting).run());
-        Self { calls, limit }
+        let limit = limit.min(LONGEST_LIMIT);
+        let ((calls, waiting), (running, ended)) = (mpsc::channel(WAITING), watch::channel(()));
+        let batcher = Batcher::new((register, keys), session, limit, waiting);
+        tokio::spawn(async move {
+            batcher.run().await;
+            drop(running);
+        });
+        Self {
+            calls,
+            ended,
+            limit,
+        }
+    }
+
+    /// Waits until all clones are dropped, and this writer has removed its entry from the counter.
+    /// Call it before the process ends: a counter has room for 512 writers, and keeps the entry of
+    /// a lost one for an hour. Without an API server, the removal takes the handle's time limit.
+    pub async fn close(self) {
+        let Self {
+            calls, mut ended, ..
+        } = self;
+        drop(calls);
+        // Nothing is ever sent, so this ends with the task.
+        let _ = ended.changed().await;
     }
 
     /// Adds `delta`, which may be negative.

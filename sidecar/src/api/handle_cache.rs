@@ -32,6 +32,12 @@ impl<H: Clone> HandleCache<H> {
         handles.push((name.to_owned(), handle.clone()));
         Ok(handle)
     }
+
+    /// Removes all handles, and returns them.
+    pub fn drain(&self) -> impl Iterator<Item = H> + use<H> {
+        let handles = std::mem::take(&mut *self.0.lock());
+        handles.into_iter().map(|(_, handle)| handle)
+    }
 }
 
 #[cfg(test)]

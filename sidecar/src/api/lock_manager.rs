@@ -25,8 +25,6 @@ pub const MAX_LOCKS: usize = 64;
 const MAX_ENDED_LEASES: usize = 64;
 /// The most commands that wait for a lock's task.
 const MAX_COMMANDS: usize = 8;
-/// How long releasing all locks may delay the sidecar's end.
-const SHUTDOWN_LIMIT: Duration = Duration::from_secs(2);
 /// How long a client waits for the release of a lock. The release is retried after that.
 const RELEASE_LIMIT: Duration = Duration::from_secs(10);
 
@@ -141,9 +139,7 @@ impl LockManager {
     /// When all slots are taken, or the sidecar is ending.
     pub fn slot(&self, lock: &str) -> Result<Slot, Problem> {
         if *self.closing.borrow() {
-            return Err(Problem::unavailable(
-                "the sidecar is ending and acquires no more locks",
-            ));
+            return Err(ending());
         }
         let permit = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| {
             let detail =
@@ -237,13 +233,23 @@ impl LockManager {
         held.ok_or_else(|| no_lease(lock))?.release().await
     }
 
-    /// Releases all locks before the sidecar ends.
+    /// Waits until the sidecar is ending, and returns the answer to those that wait for a lock.
+    pub async fn closing(&self) -> Problem {
+        // `self` owns the sender, so the channel stays open.
+        let _ = self.closing.subscribe().wait_for(|closing| *closing).await;
+        ending()
+    }
+
+    /// Releases all locks and ends all waits, before the sidecar ends.
     pub async fn close(&self) {
         self.closing.send_replace(true);
         let all = u32::try_from(MAX_LOCKS).unwrap_or(u32::MAX);
-        // Locks that are not released by then expire.
-        let _ = timeout(SHUTDOWN_LIMIT, self.slots.acquire_many(all)).await;
+        let _ = self.slots.acquire_many(all).await;
     }
+}
+
+fn ending() -> Problem {
+    Problem::unavailable("the sidecar is ending and acquires no more locks")
 }
 
 fn no_lease(lock: &str) -> Problem {

@@ -382,7 +382,15 @@ async fn acquire_lock<B: Backend>(
     let open = || api.backend.lock(name, api.session_of(container), ttl);
     let lock = api.lock_handles.get(&key, open)?;
     // Dropping the future withdraws the claim, also when the client hangs up.
-    let held = timeout(wait + API_TIMEOUT, lock.acquire(mode, Some(wait))).await;
+    let held = tokio::select! {
+        biased;
+        problem = api.locks.closing() => {
+            // The sidecar waits for the slot, and its cache may no longer have this handle.
+            lock.drained().await;
+            return Err(problem);
+        }
+        held = timeout(wait + API_TIMEOUT, lock.acquire(mode, Some(wait))) => held,
+    };
     let held = held.map_err(|_| no_answer(name, "the claim is withdrawn: try again"))??;
     Ok((slot, held))
 }

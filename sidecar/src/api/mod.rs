@@ -23,10 +23,12 @@ mod problem;
 mod queues;
 mod routes;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::Router;
+use futures::future::{join, join_all};
 use quorate_coordination::{Counter, Lock, Process, Queue, Session};
+use tokio::time::timeout;
 
 use crate::Shared;
 use backend::Backend;
@@ -35,6 +37,9 @@ pub use extract::{MAX_BODY_BYTES, is_label};
 use handle_cache::HandleCache;
 use lock_manager::LockManager;
 pub use lock_manager::MAX_LOCKS;
+
+/// How long locks and counters may delay the sidecar's end. What is left by then expires.
+const SHUTDOWN_LIMIT: Duration = Duration::from_secs(2);
 
 /// The state of the local API.
 pub struct Api<B: Backend> {
@@ -69,9 +74,16 @@ impl<B: Backend> Api<B> {
         routes::router(self)
     }
 
-    /// Releases all locks before the sidecar ends.
+    /// Releases all locks, withdraws all claims and leaves all counters, before the sidecar ends.
     pub async fn close(&self) {
-        self.locks.close().await;
+        let locks = async {
+            self.locks.close().await;
+            for lock in self.lock_handles.drain() {
+                lock.drained().await;
+            }
+        };
+        let counters = join_all(self.counters.drain().map(Counter::close));
+        let _ = timeout(SHUTDOWN_LIMIT, join(locks, counters)).await;
     }
 
     /// Returns the session that identifies the container, if that is known.

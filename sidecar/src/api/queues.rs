@@ -314,19 +314,26 @@ async fn receive<B: Backend>(
         return Err(Problem::invalid(format!("max must be 1 to {MAX_RECEIVED}")));
     }
     let visibility = visibility(request.visibility)?;
-    let mut wait = seconds("wait", request.wait, LONGEST_WAIT)?;
+    let wait = seconds("wait", request.wait, LONGEST_WAIT)?;
     let queue = queue(&api, &name)?;
-    let mut messages = Vec::new();
-    while messages.len() < request.max {
-        match queue.receive(visibility, wait).await {
-            Ok(Some(delivery)) => messages.push(received_message(&delivery)),
-            Ok(None) => break,
+    let Some(first) = queue.receive(visibility, wait).await? else {
+        return Ok(Json(Received {
+            messages: Vec::new(),
+        }));
+    };
+    // The time of the first message runs while further ones are claimed.
+    let least_time = first.valid_for() * 3 / 4;
+    let mut deliveries = vec![first];
+    while deliveries.len() < request.max
+        && deliveries.iter().all(|one| one.valid_for() > least_time)
+    {
+        match queue.receive(visibility, Duration::ZERO).await {
+            Ok(Some(delivery)) => deliveries.push(delivery),
             // An error must not lose the messages that were received before it.
-            Err(_) if !messages.is_empty() => break,
-            Err(error) => return Err(error.into()),
+            Ok(None) | Err(_) => break,
         }
-        wait = Duration::ZERO;
     }
+    let messages = deliveries.iter().map(received_message).collect();
     Ok(Json(Received { messages }))
 }
 

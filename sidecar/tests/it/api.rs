@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quorate_coordination::{Register, lock::Claim};
+use quorate_coordination::{Lock, Mode, Register, Session, lock::Claim};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -270,6 +270,52 @@ async fn locks_are_limited_and_released_at_the_end() {
         assert!(local.lock_state(&format!("l{n}")).is_free(), "l{n}");
     }
     local.post("/v1/locks/l0", &json!({})).await.is(503);
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_claims_do_not_use_up_earlier_messages() {
+    let local = LocalApi::new(&[]).await;
+    for _ in 0..16 {
+        let sent = local
+            .post("/v1/queues/far/messages", &json!({"payload": "x"}))
+            .await;
+        sent.is(201);
+    }
+    let request = json!({"max": 16, "visibility": 8});
+    let received = local.post("/v1/queues/far/receive", &request).await.is(200);
+    let messages = received.json["messages"].as_array().unwrap();
+    assert!((2..16).contains(&messages.len()), "{messages:?}");
+    let left = messages[0]["validFor"].as_f64().unwrap();
+    assert!((4.0..5.7).contains(&left), "{left}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_ending_sidecar_withdraws_waiting_claims() {
+    let local = LocalApi::new(&[]).await;
+    let (register, session) = (
+        local.memory.lock_register("job"),
+        Session::new("other").unwrap(),
+    );
+    let other = Lock::new(register, session, "job", Duration::from_secs(600)).unwrap();
+    let _held = other.try_acquire(Mode::Exclusive).await.unwrap();
+    let waiting = tokio::spawn({
+        let local = local.clone();
+        async move { local.post("/v1/locks/job", &json!({"wait": 60})).await }
+    });
+    local.waiters("job", 1).await;
+    local.api.close().await;
+    assert_eq!(local.lock_state("job").waiters, []);
+    waiting.await.unwrap().is(503);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_ending_sidecar_leaves_its_counters() {
+    let local = LocalApi::new(&[]).await;
+    let writers = || local.counter_state("c").status.writers.len();
+    let added = local.post("/v1/counters/c/add", &json!({"by": 1})).await;
+    assert_eq!((added.status, writers()), (200, 1));
+    local.api.close().await;
+    assert_eq!(writers(), 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -146,6 +146,13 @@ impl Backend for Memory {
             .entry(name.to_owned())
             .or_insert_with(fresh)
             .clone();
+        let store = match name {
+            "far" => store.far(
+                Arc::new(Random::from_seed(name)),
+                Duration::from_millis(500),
+            ),
+            _ => store,
+        };
         Queue::new(store, name, session, Duration::from_secs(10))
     }
 }
@@ -378,6 +385,10 @@ impl LocalApi {
 
     pub fn lock_state(&self, name: &str) -> LockState {
         self.memory.lock_register(name).now().state
+    }
+
+    pub fn counter_state(&self, name: &str) -> CounterState {
+        self.memory.counters.lock().unwrap()[name].now().state
     }
 
     pub async fn waiters(&self, name: &str, count: usize) {
