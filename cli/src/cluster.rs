@@ -38,6 +38,8 @@ pub struct Cluster {
     pub client: Client,
     /// The selected namespace.
     pub namespace: String,
+    /// Whether the API server takes the client for the pod that it runs in.
+    pub has_pod_token: bool,
 }
 
 impl Cluster {
@@ -64,12 +66,17 @@ impl Cluster {
             .namespace
             .clone()
             .unwrap_or_else(|| config.default_namespace.clone());
+        let has_pod_token = kubeconfig::has_pod_token(&config.auth_info);
         let client = quorate_client::client(config).map_err(|error| unusable(&error))?;
         let client = match target.dry_run {
             DryRun::None => client,
             DryRun::Server => dry_run::client(client),
         };
-        Ok(Self { client, namespace })
+        Ok(Self {
+            client,
+            namespace,
+            has_pod_token,
+        })
     }
 
     /// The configs of the namespace.

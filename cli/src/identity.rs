@@ -3,6 +3,7 @@
 use quorate_coordination::{Process, Session, TERMINATION_LOG};
 
 use crate::{
+    cluster::Cluster,
     exit::{CliError, Result},
     printer::note,
 };
@@ -14,7 +15,7 @@ const MAX_CHARS: usize = 200;
 ///
 /// # Errors
 /// Fails when the system has no random numbers.
-pub fn session() -> Result<Session> {
+pub fn session(cluster: &Cluster) -> Result<Session> {
     #[cfg(windows)]
     let machine = std::env::var("COMPUTERNAME").unwrap_or_else(|_| "windows".into());
     #[cfg(unix)]
@@ -23,8 +24,9 @@ pub fn session() -> Result<Session> {
         .to_string_lossy()
         .into_owned();
     let process = ProcessIdentity::of(|name| std::env::var(name).ok(), &machine);
-    let session = Session::new(&process.identity)
+    let mut session = Session::new(&process.identity)
         .map_err(|error| CliError::new(format!("no random numbers: {error}")))?;
+    session.signs = cluster.has_pod_token;
     Ok(match process.pod {
         Some((pod, uid, container)) => session.with_process(Process::of_pod(pod, uid, container)),
         None => session,
@@ -35,8 +37,8 @@ pub fn session() -> Result<Session> {
 ///
 /// # Errors
 /// Fails when the system has no random numbers.
-pub fn holder_session() -> Result<Session> {
-    let mut session = session()?;
+pub fn holder_session(cluster: &Cluster) -> Result<Session> {
+    let mut session = session(cluster)?;
     if let Some(process) = &mut session.process
         && process.container.is_some()
         && let Err(error) = process.mark_instance(TERMINATION_LOG)

@@ -80,8 +80,13 @@ pub async fn run(cluster: &Cluster, printer: Printer, command: &options::Members
     let members = members.map_err(|error| CliError::new(error.to_string()))?;
     let (register_statuses, silent) =
         list_registers(&members, &cluster.namespace, CALL_TIMEOUT).await;
-    for (member, why) in silent {
+    for (member, why) in &silent {
         note(&format!("member {member} of ClusterQuorum {set}: {why}"));
+    }
+    if silent.len() == members.len() {
+        return Err(CliError::new(format!(
+            "no member of ClusterQuorum {set} answers, so its registers are unknown; nothing was done"
+        )));
     }
     let of_set = |register_status: &RegisterStatus| {
         members
@@ -123,7 +128,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, command: &options::Members
                 clusters: &members,
                 namespace: &cluster.namespace,
                 cluster_quorum: set,
-                session: &identity::session()?,
+                session: &identity::session(cluster)?,
                 limit: CALL_TIMEOUT,
             };
             change(&client, printer, names).await
@@ -185,7 +190,7 @@ async fn forget(
         clusters: members,
         namespace: &cluster.namespace,
         cluster_quorum: &of.set,
-        session: &identity::session()?,
+        session: &identity::session(cluster)?,
         limit: CALL_TIMEOUT,
     };
     let forgotten = client.forget(register).await;

@@ -9,10 +9,7 @@ use quorate_coordination::{
 };
 use quorate_crds::DistributedCounter;
 use serde::Serialize;
-use tokio::{
-    runtime::Handle,
-    time::{sleep, timeout},
-};
+use tokio::time::{Instant, timeout};
 
 use super::restored;
 use crate::{
@@ -25,9 +22,7 @@ use crate::{
 /// The timeout of an operation.
 const OPERATION_LIMIT: Duration = Duration::from_secs(15);
 /// The longest wait for the removal of this client from the counter.
-const DETACH_LIMIT: Duration = Duration::from_secs(5);
-/// The interval at which this wait checks for the removal.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const CLOSE_LIMIT: Duration = Duration::from_secs(5);
 
 /// The result of an operation.
 #[derive(Debug, PartialEq, Serialize)]
@@ -85,27 +80,27 @@ pub async fn run(cluster: &Cluster, printer: Printer, command: &options::Counter
     if let options::CounterCommand::Resume(options) = command {
         restored::resume::<CounterState>(&namespace, name, options.value).await?;
     }
-    let session = identity::session()?;
-    let tasks = Handle::current().metrics().num_alive_tasks();
-    let counter = Counter::open(
-        &namespace,
-        name,
-        session,
-        OPERATION_LIMIT.min(request_timeout()),
-    )
-    .await
-    .map_err(|error| match &error {
-        CounterOpenError::Counter(error) => failure(error),
-        error => CliError::new(error.to_string()),
-    })?;
+    let session = identity::session(cluster)?;
+    let counter = Counter::open(&namespace, name, session, operation_limit())
+        .await
+        .map_err(|error| match &error {
+            CounterOpenError::Counter(error) => failure(error),
+            error => CliError::new(error.to_string()),
+        })?;
     let result = match (operation, command) {
-        (Some(operation), _) => counter.perform(operation, key).await,
+        (Some(operation), _) => counter.perform(operation, key).await.map(Some),
         (None, options::CounterCommand::Set(options)) => overwrite(&counter, options.value).await,
-        (None, _) => counter.get().await,
+        (None, _) => counter.get().await.map(Some),
     };
-    drop(counter);
-    wait_until_detached(tasks).await;
-    let output = CounterView::of(cluster, name, result.map_err(|error| failure(&error))?);
+    // If this fails, the counter removes this client after a while.
+    let _ = timeout(CLOSE_LIMIT, counter.close()).await;
+    let reply = result.map_err(|error| failure(&error))?.ok_or_else(|| {
+        CliError::new(format!(
+            "others keep changing DistributedCounter {}/{name}, so it was not set: stop them first",
+            cluster.namespace
+        ))
+    })?;
+    let output = CounterView::of(cluster, name, reply);
     printer.print(&output, |_| format!("{}\n", output.value))?;
     Ok(Exit::Ok)
 }
@@ -127,31 +122,28 @@ async fn ensure_local(cluster: &Cluster, name: &str) -> Result<()> {
     }
 }
 
+fn operation_limit() -> Duration {
+    OPERATION_LIMIT.min(request_timeout())
+}
+
 /// Sets the counter whatever its value, by compare-and-set, so that the result has the exact
-/// previous value.
-async fn overwrite(counter: &Counter, new: i64) -> std::result::Result<CounterReply, CounterError> {
+/// previous value. Returns `None` if others keep changing it.
+async fn overwrite(
+    counter: &Counter,
+    new: i64,
+) -> std::result::Result<Option<CounterReply>, CounterError> {
     let mut expected = counter.get().await?.after;
-    loop {
+    let until = Instant::now() + operation_limit();
+    while Instant::now() < until {
         match counter.compare_and_set(expected, new).await {
             Err(CounterError::Refused {
                 why: CounterRefusal::Mismatch { value, .. },
                 ..
             }) => expected = value,
-            result => return result,
+            result => return result.map(Some),
         }
     }
-}
-
-/// Waits until the background task has removed this client from the counter, which keeps a limited
-/// number of clients. The process must not exit before that.
-async fn wait_until_detached(tasks: usize) {
-    let gone = async {
-        while Handle::current().metrics().num_alive_tasks() > tasks {
-            sleep(POLL_INTERVAL).await;
-        }
-    };
-    // Otherwise the counter removes this client after a while.
-    let _ = timeout(DETACH_LIMIT, gone).await;
+    Ok(None)
 }
 
 impl CounterView {

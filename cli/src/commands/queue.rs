@@ -45,7 +45,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, command: &options::QueueCo
     let queue = Queue::on_object(
         &namespace,
         name,
-        identity::session()?,
+        identity::session(cluster)?,
         OPERATION_LIMIT.min(request_timeout()),
     )
     .map_err(|error| failure(&error))?;

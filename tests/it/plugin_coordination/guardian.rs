@@ -5,7 +5,7 @@ use std::fs;
 use quorate_harness::shared;
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use super::{Cli, output_of};
+use super::{Cli, has, output_of, signal};
 
 /// A grandchild of `lock run`, which keeps the output open. It ends with the test's folder.
 const WORKER: &str = r#"sh -c '
@@ -39,4 +39,43 @@ async fn killing_lock_run_ends_its_grandchildren() {
     cli.until_logged("works c").await;
     fs::write(cli.log.with_extension("finish"), "").unwrap();
     assert_eq!(output_of(run).await.out, "survived\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_command_ends_before_the_release() {
+    let cluster = shared::cluster().await;
+    let cli = Cli::new(&cluster);
+    // The shell ends at once. Its child needs a moment, or does not end at all.
+    let slow = r#"sh -c '
+        trap "sleep 0.3; echo ends a >> $LOG; exit" TERM
+        echo "works a" >> $LOG
+        while [ -e $LOG ]; do sleep 0.1; done'"#;
+    for (lock, worker) in [("a", slow), ("b", WORKER)] {
+        let run = cli.spawn_locked(lock, &format!("{worker}; true"));
+        cli.until_logged(&format!("works {lock}")).await;
+        let next = cli.spawn_locked(lock, "echo next $QUORATE_LOCK >> $LOG");
+        cli.until_waiting(lock, 1).await;
+        signal(&run, Signal::TERM);
+        // The output ends with the worker.
+        let output = output_of(run).await;
+        assert_eq!((output.code, output.out.as_str()), (143, ""));
+        assert_eq!(output_of(next).await.code, 0);
+    }
+    let expected = ["works a", "ends a", "next a", "works b", "next b"];
+    assert_eq!(cli.logged(), expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ctrl_z_does_not_stop_the_renewals() {
+    let cluster = shared::cluster().await;
+    let cli = Cli::new(&cluster);
+    let mut command = cli.command(&["lock", "run", "a", "--", "sh", "-c", WORKER]);
+    let run = command.process_group(0).spawn().unwrap();
+    cli.until_logged("works a").await;
+    // The output is no terminal, so the signal goes to the group of `lock run`.
+    signal(&run, Signal::TSTP);
+    fs::write(cli.log.with_extension("finish"), "").unwrap();
+    let output = output_of(run).await;
+    assert_eq!(output.code, 0);
+    has(&output.out, &["survived"]);
 }

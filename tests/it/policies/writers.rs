@@ -9,6 +9,7 @@ use quorate_coordination::{
 use quorate_crds::names::{RECORDED_UID, WRITER};
 use quorate_harness::{
     cluster::client,
+    programs::path_of,
     test_env::TestEnv,
     wait::{DEADLINE, wait_for},
 };
@@ -134,6 +135,22 @@ async fn a_person_can_write_after_a_pod() {
     restore::resume::<CounterState>(&person.namespace, "signed", 100)
         .await
         .unwrap();
+}
+
+/// The pod of a CI job has these variables for other reasons.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_plugin_in_a_pod_can_use_a_kubeconfig() {
+    let cluster = &shared().await.cluster;
+    let env = TestEnv::new(cluster);
+    create_counter(&env, &env.namespace);
+    for line in ["lock run signed -- true", "counter add signed"] {
+        let mut plugin = tokio::process::Command::new(path_of("kubectl-quorate").unwrap());
+        plugin.args(["-n", &env.namespace]).args(line.split(' '));
+        plugin.env("KUBECONFIG", cluster.kubeconfig(0));
+        plugin.envs([("POD_NAME", "runner"), ("POD_UID", "u")]);
+        let output = plugin.output().await.unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

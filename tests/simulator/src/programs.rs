@@ -76,6 +76,7 @@ impl World {
             let options =
                 Options::parse_from(["kubectl-quorate"].into_iter().chain(line.split(' ')));
             let cluster = Cluster {
+                has_pod_token: false,
                 client: link.client(0),
                 namespace: NAMESPACE.to_owned(),
             };

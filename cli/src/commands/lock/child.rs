@@ -9,14 +9,19 @@ use std::{
     io,
     os::unix::process::{CommandExt, ExitStatusExt},
     process::{Child as Process, Command, ExitStatus},
+    time::Duration,
 };
 
 use rustix::process::{
-    Pid, Signal, WaitId, WaitIdOptions, getpid, getppid, kill_process, kill_process_group, waitid,
+    Pid, Signal, WaitId, WaitIdOptions, getpid, getppid, kill_process, kill_process_group,
+    test_kill_process_group, waitid,
 };
-use tokio::signal::unix::{Signal as Stream, SignalKind, signal};
+use tokio::{
+    signal::unix::{Signal as Stream, SignalKind, signal},
+    time::sleep,
+};
 
-use super::{guardian::Guardian, platform};
+use super::{guardian::Guardian, platform, signals::NOT_SUSPENDED};
 use crate::{
     exit::{CliError, Exit, Result},
     printer::note,
@@ -26,6 +31,8 @@ use crate::{
 const NOT_FOUND: u8 = 127;
 /// The exit code of shells for a command that cannot be run.
 const NOT_RUN: u8 = 126;
+/// The time between two checks whether a process group has ended. No event reports that.
+const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The running command.
 pub struct Child {
@@ -34,6 +41,8 @@ pub struct Child {
     guardian: Guardian,
     /// Whether the process was told to execute the command.
     begun: bool,
+    /// Whether the command was asked to end.
+    is_interrupted: bool,
     /// SIGCHLD: a child process has stopped or ended.
     changed: Stream,
 }
@@ -59,6 +68,7 @@ impl Child {
             group,
             guardian,
             begun: false,
+            is_interrupted: false,
             changed,
         })
     }
@@ -74,6 +84,12 @@ impl Child {
         // The group may have ended.
         let _ = kill_process_group(self.group, signal);
         let _ = kill_process_group(self.group, Signal::CONT);
+    }
+
+    /// Passes on a signal that `lock run` has received.
+    pub fn forward(&mut self, signal: Signal) {
+        self.is_interrupted |= matches!(signal, Signal::INT | Signal::TERM | Signal::QUIT);
+        self.signal(signal);
     }
 
     /// Waits until the command has ended. Its process group ID stays reserved until
@@ -105,20 +121,43 @@ impl Child {
         if !std::mem::replace(&mut self.begun, true) {
             self.signal(Signal::CONT);
         } else if by == Some(Signal::TSTP.as_raw()) {
-            note("the command cannot be suspended while it holds the lock: it continues");
+            note(NOT_SUSPENDED);
             self.signal(Signal::CONT);
         } else {
             note("the command is stopped and still holds the lock: continue it with SIGCONT");
         }
     }
 
-    /// Returns the exit status of the command, after [`Child::ended`].
+    /// Returns the exit status of the command, after [`Child::ended`]. If a signal has ended it,
+    /// the rest of its group has time until `grace` is over, and is then killed: a shell ends at
+    /// once, while the program that it started may still be at work.
     ///
     /// # Errors
     /// Fails when the process cannot be waited for.
-    pub fn reap(mut self) -> io::Result<ExitStatus> {
+    pub async fn reap(mut self, grace: impl Future<Output = ()>) -> io::Result<ExitStatus> {
+        let status = self.process.wait()?;
+        if self.is_interrupted || status.signal().is_some() {
+            tokio::select! {
+                biased;
+                () = emptied(self.group) => {}
+                () = grace => self.signal(Signal::KILL),
+            }
+        }
         self.guardian.dismiss();
-        self.process.wait()
+        Ok(status)
+    }
+}
+
+/// Waits until a process group has no process. Its ID stays reserved until then.
+async fn emptied(group: Pid) {
+    loop {
+        // As the first process of a container, this one inherits orphans, and has to reap them.
+        let ended = WaitIdOptions::EXITED | WaitIdOptions::NOHANG;
+        while let Ok(Some(_)) = waitid(WaitId::Pgid(Some(group)), ended) {}
+        if test_kill_process_group(group).is_err() {
+            return;
+        }
+        sleep(GROUP_POLL_INTERVAL).await;
     }
 }
 

@@ -41,8 +41,13 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &LockReleaseArgs)
         return Err(CliError::new(force_required(&name, &target)));
     }
     let namespace = KubeNamespace::new(cluster.client.clone(), &cluster.namespace);
-    let lock = Lock::on_lease(&namespace, &options.lock, identity::session()?, DEFAULT_TTL)
-        .map_err(|error| failure(&error))?;
+    let lock = Lock::on_lease(
+        &namespace,
+        &options.lock,
+        identity::session(cluster)?,
+        DEFAULT_TTL,
+    )
+    .map_err(|error| failure(&error))?;
     let identity = match &target {
         ReleaseTarget::Claim { id, identity, .. } => {
             lock.force_release(id)

@@ -52,7 +52,7 @@ pub async fn run(target: &Target, options: &LockRunArgs) -> Result {
         exit: Exit::ServerUnavailable,
         ..failure
     })?;
-    let session = identity::holder_session().map_err(|failure| CliError {
+    let session = identity::holder_session(&cluster).map_err(|failure| CliError {
         exit: Exit::LockRunUsage,
         ..failure
     })?;
@@ -132,7 +132,9 @@ impl LockRun<'_> {
             ("QUORATE_NAMESPACE", namespace.clone()),
             ("QUORATE_CLAIM", held.claim().to_owned()),
         ];
-        let mut child = match Child::start(&options.command, &environment) {
+        let started = signals::refuse_suspension()
+            .and_then(|()| Child::start(&options.command, &environment));
+        let mut child = match started {
             Ok(child) => child,
             Err(error) => {
                 release(held).await;
@@ -152,7 +154,14 @@ impl LockRun<'_> {
         if let Some(terminal) = terminal {
             terminal.reclaim();
         }
-        let status = child.reap().map_err(|error| usage_error(&error))?;
+        let grace = match lost {
+            None => self.schedule.until_sigkill(held.valid_for()),
+            Some(_) => Duration::ZERO,
+        };
+        // A further signal ends that time.
+        let grace = async { drop(timeout(grace, self.signals.next()).await) };
+        let status = child.reap(grace).await;
+        let status = status.map_err(|error| usage_error(&error))?;
         let lost = match (release(held).await, lost) {
             (_, Some(lost)) => Some(lost),
             (ReleaseOutcome::Gone, None) => {
@@ -209,7 +218,7 @@ impl LockRun<'_> {
                 biased;
                 () = child.ended() => return None,
                 reason = held.lost() => break reason,
-                signal = self.signals.next() => child.signal(signal),
+                signal = self.signals.next() => child.forward(signal),
                 () = sleep(until_term.min(TICK)), if !until_term.is_zero() => {}
                 () = std::future::ready(()), if until_term.is_zero() => {
                     break format!("it could not be renewed, and expires in {} ms", valid_for.as_millis());

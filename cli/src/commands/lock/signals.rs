@@ -2,13 +2,18 @@
 
 use std::io;
 
-use rustix::process::Signal;
+use rustix::process::{Signal, kill_current_process_group};
 use tokio::{
     signal::unix::{Signal as Stream, SignalKind, signal},
     sync::mpsc,
 };
 
 use super::platform::is_ignored;
+use crate::printer::note;
+
+/// The answer to Ctrl-Z.
+pub const NOT_SUSPENDED: &str =
+    "the command cannot be suspended while it holds the lock: it continues";
 
 /// The signals that would end this process, but not the command.
 const FORWARDED: [Signal; 6] = [
@@ -52,6 +57,26 @@ impl Signals {
 
 async fn forward(mut stream: Stream, signal: Signal, sender: mpsc::Sender<Signal>) {
     while stream.recv().await.is_some() && sender.send(signal).await.is_ok() {}
+}
+
+/// Keeps Ctrl-Z from stopping this process from now on. The command has another process group, so
+/// it would go on while its lock expires.
+///
+/// # Errors
+/// Fails when the signal handler cannot be installed.
+pub fn refuse_suspension() -> io::Result<()> {
+    if is_ignored(Signal::TSTP) {
+        return Ok(());
+    }
+    let mut suspensions = signal(SignalKind::from_raw(Signal::TSTP.as_raw()))?;
+    tokio::spawn(async move {
+        while suspensions.recv().await.is_some() {
+            // The other processes of a pipe have stopped, and would block the command's output.
+            let _ = kill_current_process_group(Signal::CONT);
+            note(NOT_SUSPENDED);
+        }
+    });
+    Ok(())
 }
 
 /// The name of a signal.
