@@ -24,9 +24,27 @@ pub(super) async fn read(
     config: &DistributedConfig,
 ) -> Result<(Log, i64), ApiError> {
     let key = Key::of(config);
-    let turn = store.log_lists.take(&key.namespace).await;
-    if let Some(listed) = store.take_log(&key) {
-        return Ok(listed);
+    // The list for thousands of configs takes seconds, and somebody waits for this one.
+    let listed = if store.queue.is_single_change(&key) {
+        store.take_log(&key)
+    } else {
+        read_shared(client, store, &key).await?
+    };
+    match listed {
+        Some(listed) => Ok(listed),
+        None => log::list(client, config).await,
+    }
+}
+
+/// Takes the log from a list for all configs that wait, unless they are few.
+async fn read_shared(
+    client: &Client,
+    store: &Store,
+    key: &Key,
+) -> Result<Option<(Log, i64)>, ApiError> {
+    let _turn = store.log_lists.take(&key.namespace).await;
+    if let Some(listed) = store.take_log(key) {
+        return Ok(Some(listed));
     }
     let waiting = store.awaiting_logs(&key.namespace);
     if waiting.len() >= SHARED_FROM {
@@ -36,11 +54,7 @@ pub(super) async fn read(
             store.cache_log(&Key::of(&**config), *epoch, listed);
         }
     }
-    drop(turn);
-    match store.take_log(&key) {
-        Some(listed) => Ok(listed),
-        None => log::list(client, config).await,
-    }
+    Ok(store.take_log(key))
 }
 
 /// Confirms by quorum the entries that decisions rely on: the published, the last good and the

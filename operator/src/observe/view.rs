@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use quorate_crds::DistributedConfig;
+use quorate_crds::{Cause, DistributedConfig};
 use quorate_resolve::SourceRef;
 
 use super::{
@@ -14,7 +14,7 @@ use super::{
 use crate::{
     Key, Operator,
     api::ApiError,
-    store::{HeadSnapshot, SourceSnapshot, has_same_intent},
+    store::{HeadSnapshot, ObservedHead, SourceSnapshot, has_same_intent},
 };
 
 /// What a run acts on, besides its config.
@@ -51,7 +51,13 @@ pub async fn read_view(
         (sources, unknown) = Box::pin(read_sources(operator, config, Consistency::Quorum)).await?;
         view = sources.view(&current);
     }
-    store.amend_head(&key, |known| known.view = view.clone());
+    store.amend_head(&key, |known| {
+        known.view = view.clone();
+        // The view replaces the head's cause, which takes a kilobyte.
+        if let ObservedHead::Owned(published) = &mut known.observed {
+            published.head.cause = Cause::default();
+        }
+    });
     snapshot.view = view;
     Ok(Some(View {
         sources,

@@ -21,10 +21,13 @@ use crate::Key;
 const SLOTS: usize = 8;
 /// How long a run keeps its slot.
 const SLOT_TIME: Duration = Duration::from_millis(20);
-/// How long a routine run keeps its slot from other routine runs. More of them would only wait in
-/// the API server, in front of the calls of a change.
+/// The most routine runs at a time that are younger than [`ROUTINE_SLOT_TIME`]. More of them would
+/// only wait in the API server, in front of the calls of a change.
+const ROUTINE_SLOTS: usize = 4;
+/// How long a routine run keeps its slot from other routine runs.
 const ROUTINE_SLOT_TIME: Duration = Duration::from_millis(250);
-/// The most runs of a namespace at a time, with or without a slot.
+/// The most runs of a namespace at a time, with or without a slot. If all are routine, a change may
+/// join them: after a start, they wait for a list that can take seconds.
 pub const MAX_RUNS_OF_NAMESPACE: usize = 4;
 /// From this many runs on, only namespaces without a run start one.
 const CROWDED: usize = 16;
@@ -180,6 +183,14 @@ impl WorkQueue {
             .is_some_and(|((at, _), _)| *at <= Instant::now())
     }
 
+    /// Whether a config runs for a change that is not one of a burst.
+    #[must_use]
+    pub fn is_single_change(&self, key: &Key) -> bool {
+        let priority = (self.inner.lock().lanes.get(&key.namespace))
+            .and_then(|lane| Some(lane.running.get(&key.name)?.1));
+        priority == Some(Priority::Change) && !self.has_burst(&key.namespace)
+    }
+
     /// Returns the names of a namespace's configs that are due or running.
     #[must_use]
     pub fn backlog(&self, namespace: &str) -> BTreeSet<String> {
@@ -236,11 +247,13 @@ impl Inner {
             CROWDED..MAX_RUNS => 1,
             _ => return Err(never),
         };
-        if let Some(end) = full_until(runs.iter().map(|(began, _)| *began + SLOT_TIME), now) {
+        let ends = runs.iter().map(|(began, _)| *began + SLOT_TIME);
+        if let Some(end) = full_until(SLOTS, ends, now) {
             return Err(end);
         }
         let routine = runs.iter().filter(|(_, why)| *why == Priority::Routine);
-        let routine_end = full_until(routine.map(|(began, _)| *began + ROUTINE_SLOT_TIME), now);
+        let ends = routine.map(|(began, _)| *began + ROUTINE_SLOT_TIME);
+        let routine_end = full_until(ROUTINE_SLOTS, ends, now);
         let mut priorities = [Priority::Change, Priority::Routine];
         if self.changes_in_a_row >= MAX_CHANGES_IN_A_ROW {
             priorities.reverse();
@@ -251,7 +264,7 @@ impl Inner {
                 continue;
             }
             let due = self.lanes.iter().filter_map(|(namespace, lane)| {
-                if lane.running.len() >= runs_of_namespace || !self.is_open(namespace) {
+                if !lane.has_room(priority, runs_of_namespace) || !self.is_open(namespace) {
                     return None;
                 }
                 let mut by_time = lane.timetables[priority as usize].by_time.iter();
@@ -288,12 +301,22 @@ impl Inner {
 }
 
 /// If all slots are taken until these times, returns the first of them.
-fn full_until(ends: impl Iterator<Item = Instant> + Clone, now: Instant) -> Option<Instant> {
+fn full_until(
+    slots: usize,
+    ends: impl Iterator<Item = Instant> + Clone,
+    now: Instant,
+) -> Option<Instant> {
     let taken = ends.filter(|end| *end > now);
-    taken.clone().min().filter(|_| taken.count() >= SLOTS)
+    taken.clone().min().filter(|_| taken.count() >= slots)
 }
 
 impl Lane {
+    fn has_room(&self, priority: Priority, most: usize) -> bool {
+        let is_routine = |(_, why): &(Instant, Priority)| *why == Priority::Routine;
+        let joins = priority == Priority::Change && most == MAX_RUNS_OF_NAMESPACE;
+        self.running.len() < most || joins && self.running.values().all(is_routine)
+    }
+
     fn due(&self) -> HashSet<&String> {
         let now = Instant::now();
         let timetables = self.timetables.iter();
@@ -415,13 +438,31 @@ mod tests {
             });
         }
         let start = Instant::now();
-        for _ in 0..2 * SLOTS {
+        for _ in 0..2 * ROUTINE_SLOTS {
             queue.next().await;
         }
         assert_eq!(start.elapsed(), ROUTINE_SLOT_TIME);
         queue.add(key("changed"));
         assert_eq!(queue.next().await, key("changed"));
-        assert_eq!(start.elapsed(), ROUTINE_SLOT_TIME + SLOT_TIME);
+        assert_eq!(start.elapsed(), ROUTINE_SLOT_TIME);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_change_joins_the_routine_runs_of_its_lane() {
+        let queue = WorkQueue::default();
+        for number in 0..100 {
+            queue.add(key(&number.to_string()));
+        }
+        queue.open(None);
+        for _ in 0..MAX_RUNS_OF_NAMESPACE {
+            assert!(!queue.is_single_change(&queue.next().await));
+        }
+        tokio::time::sleep(ROUTINE_SLOT_TIME).await;
+        assert!(nothing_due(&queue).await);
+        queue.add(key("first"));
+        queue.add(key("second"));
+        assert!(queue.is_single_change(&queue.next().await));
+        assert!(nothing_due(&queue).await);
     }
 
     #[tokio::test(start_paused = true)]

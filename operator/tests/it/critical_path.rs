@@ -121,6 +121,22 @@ async fn after_a_start_first_runs_come_before_assessments() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_change_does_not_wait_for_the_list_of_all_logs() {
+    let (shop, operator, _) = many_configs().await;
+    drop(operator);
+    shop.api.inject_faults(|call| {
+        let is_of_all = call.query.contains("kind%3Drevision") && !call.query.contains("%2Fconfig");
+        (call.name == "list secrets" && is_of_all).then_some(Fault::Held)
+    });
+    let reads = shop.api.calls("get c");
+    let _operator = shop.operator().await;
+    // Four first runs have read head and candidate, and wait for the list.
+    assert_eq!(shop.api.calls("get c") - reads, 4 * 2);
+    shop.set(2).await;
+    assert_eq!(shop.head().revision, 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn in_a_burst_heads_come_before_logs_and_reports() {
     let (shop, _operator, names) = many_configs().await;
     let calls = calls(&shop, set_base(&shop, MAPS, "two")).await;
