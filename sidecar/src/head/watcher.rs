@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api, ResourceExt,
-    api::{ListParams, ObjectMeta, WatchEvent, WatchParams},
+    api::{GetParams, ListParams, ObjectMeta, WatchEvent, WatchParams},
 };
 use quorate_client::{Backoff, Cause, Jitter, WATCH_SILENCE, timed};
 use quorate_crds::{ContentRef, ReplicaState, head::Head, names};
@@ -51,6 +51,7 @@ enum WatchError {
         name: String,
         reason: String,
         category: Category,
+        code: Option<u16>,
         is_outage: bool,
     },
     #[error("the candidate, Secret {name}, is ignored: {reason}")]
@@ -493,7 +494,17 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         let result = if let Some(result) = known {
             result
         } else {
-            let candidate = self.read_candidate(proposal).await?;
+            // All pods read it at once. It never changes, and a late vote does no harm. So the API
+            // server's cache will do, unless that has none yet or an earlier one.
+            let candidate = match self.read_candidate(proposal, &GetParams::any()).await {
+                Err(
+                    WatchError::Candidate { .. }
+                    | WatchError::Api {
+                        code: Some(404), ..
+                    },
+                ) => self.read_candidate(proposal, &GetParams::default()).await?,
+                cached => cached?,
+            };
             self.content
                 .prepare(proposal, &candidate, Some(&proposal.uid))
                 .await?
@@ -510,7 +521,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             Some(result @ CheckResult::Rejected(_)) => result,
             _ if self.content.is_active(proposal) => CheckResult::Accepted,
             _ => {
-                let candidate = self.read_candidate(proposal).await?;
+                let candidate = self.read_candidate(proposal, &GetParams::default()).await?;
                 self.content
                     .apply(proposal, &candidate, Some(&proposal.uid))
                     .await?
@@ -519,9 +530,15 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         Ok(candidate_report(proposal, result, ReplicaState::Applied))
     }
 
-    async fn read_candidate(&self, proposal: &ContentRef) -> Result<Arc<Head>, WatchError> {
+    async fn read_candidate(
+        &self,
+        proposal: &ContentRef,
+        params: &GetParams,
+    ) -> Result<Arc<Head>, WatchError> {
         let name = names::candidate_name(&self.config);
-        let secret = self.call(&name, "get", self.secrets.get(&name)).await?;
+        let secret = self
+            .call(&name, "get", self.secrets.get_with(&name, params))
+            .await?;
         let head =
             candidate::verify(&secret, proposal).map_err(|reason| WatchError::Candidate {
                 name: self.with_namespace(&name),
@@ -578,6 +595,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             name: self.with_namespace(name),
             reason,
             category: cause.into(),
+            code: cause.status().map(|status| status.code),
             is_outage: cause.is_outage(),
         }
     }

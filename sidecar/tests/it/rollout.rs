@@ -501,6 +501,22 @@ async fn an_aborted_canary_returns_to_the_head() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_vote_reads_from_the_cache_unless_that_lags() {
+    for (lags, reads) in [(false, 1), (true, 2)] {
+        let (server, pod) = pod_at_revision_4(&[]).await;
+        let proposal = server.propose(&content(5));
+        (*server).inject_faults(move |call| {
+            let is_read = call.name == "get web.quorate-next";
+            let fails = call.query.contains("resourceVersion=0") == lags;
+            (is_read && fails).then_some(Fault::Status(404))
+        });
+        server.publish(&with_rollout(content(4), &proposal, RolloutMode::Vote));
+        pod.wait_for_report("Staged 5").await;
+        assert_eq!(server.calls("get web.quorate-next"), reads);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn pods_that_are_not_chosen_stay_on_the_head() {
     let (server, pod) = pod_at_revision_4(&[]).await;
     let proposal = server.propose(&content(5));
