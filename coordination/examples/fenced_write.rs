@@ -30,12 +30,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .acquire(Mode::Exclusive, Some(Duration::from_secs(60)))
         .await?;
     println!("{identity} holds the lock with token {}", held.token());
-    tokio::select! {
-        written = write(client, &identity, held.token()) => written?,
+    let written = tokio::select! {
+        written = write(client, &identity, held.token()) => written,
         reason = held.lost() => return Err(format!("lock lost: {reason}").into()),
-    }
+    };
     held.release().await?;
-    Ok(())
+    Ok(written?)
 }
 
 /// Writes the Secret. The API server rejects the write if the Secret has a higher token.

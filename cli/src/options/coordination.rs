@@ -13,9 +13,9 @@ pub enum LockCommand {
     ///
     /// The lock is released when the command ends. The environment of the command has QUORATE_LOCK,
     /// QUORATE_NAMESPACE, QUORATE_CLAIM, QUORATE_SLOTS (the numbers of its permits) and
-    /// QUORATE_TOKEN (the fencing token). The token rises each time the lock is acquired, so that
+    /// QUORATE_TOKEN (the fencing token). The token rises with each exclusive grant, so that
     /// the target of the command's writes can reject a former holder. Signals are forwarded to the
-    /// command.
+    /// command's process group. Ctrl-Z does not suspend it.
     ///
     /// If the lock is lost or cannot be renewed, the command gets SIGTERM. Its process group gets
     /// SIGKILL before the lock expires.
@@ -61,8 +61,8 @@ pub struct LockRunArgs {
     #[arg(long, default_value = "15s")]
     pub ttl: Span,
 
-    /// Time between SIGTERM and SIGKILL when the lock cannot be renewed: at most a third of --ttl,
-    /// by default a quarter.
+    /// Time before SIGKILL after the lock is lost, or after an interrupted command has ended: at
+    /// most a third of --ttl, by default a quarter.
     #[arg(long)]
     pub grace: Option<Span>,
 
