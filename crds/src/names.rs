@@ -197,7 +197,15 @@ pub fn registry(cluster_quorum: &str, register: &str) -> String {
 /// Whether a register of this name is such a list.
 #[must_use]
 pub fn is_registry(register: &str) -> bool {
-    register.starts_with(REGISTRY) || register.starts_with(CONFIG_REGISTRY)
+    registry_owner(register).is_some()
+}
+
+/// The ClusterQuorum whose list has this name.
+#[must_use]
+pub fn registry_owner(register: &str) -> Option<&str> {
+    register
+        .strip_prefix(REGISTRY)
+        .or_else(|| register.strip_prefix(CONFIG_REGISTRY))
 }
 
 const REGISTRY: &str = "registry.";

@@ -309,6 +309,13 @@ async fn a_lost_member_is_replaced_while_configs_change() {
     for member in &members[..2] {
         members::set_members(member, &["eu", "us"]).unwrap();
     }
+    let asia = json!([{"name": "asia", "kubeconfigSecretRef": {"name": "cluster-asia"}}]);
+    members[0].apply(&cluster_quorum("far", &asia)).unwrap();
+    let error = plugin(&members[0], &["clusterquorum", "members", "change", "far"]).unwrap_err();
+    assert!(
+        error.contains("no member of ClusterQuorum far answers"),
+        "{error}"
+    );
     let list = plugin(&members[0], &["clusterquorum", "members", "list", "world"]).unwrap();
     assert!(
         list.contains("config.web") && list.contains("asia,eu,us (differs from the spec)"),
@@ -360,6 +367,43 @@ async fn a_lost_member_is_replaced_while_configs_change() {
     })
     .await
     .unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_of_members_spares_other_cluster_quorums() {
+    let members = try_join_all(["eu", "us"].map(Member::start)).await.unwrap();
+    members::connect(&members).unwrap();
+    let eu = &members[0];
+    eu.apply(&cluster_quorum(
+        "home",
+        &json!([{"name": "eu", "self": true}]),
+    ))
+    .unwrap();
+    for (name, set) in [("orders", "world"), ("taxes", "home")] {
+        eu.apply(&json!({
+            "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedCounter", "metadata": {"name": name},
+            "spec": {"clusterQuorumRef": {"name": set}}
+        }))
+        .unwrap();
+        plugin(eu, &["counter", "add", name]).unwrap();
+    }
+    let run = |command: &str| {
+        let words: Vec<_> = ["clusterquorum", "members"]
+            .into_iter()
+            .chain(command.split(' '))
+            .collect();
+        plugin(eu, &words).unwrap()
+    };
+    let expected = ["counter.orders", "registry.world"]
+        .map(|name| format!("register {name}: members are eu, us, epoch 1"));
+    assert_eq!(run("change world").lines().collect::<Vec<_>>(), expected);
+    let list = run("list world");
+    assert_eq!(list.matches("  eu (created for home)").count(), 2, "{list}");
+    assert_eq!(members[1].get("acceptor", "counter.taxes"), Value::Null);
+    assert_eq!(
+        run("change world counter.taxes"),
+        "register counter.taxes: members are eu, us, epoch 2"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

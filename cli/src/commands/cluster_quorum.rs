@@ -29,6 +29,9 @@ struct RegisterView {
     lost: Vec<Lost>,
     /// Whether the members are those in the spec of the ClusterQuorum.
     matches_spec: bool,
+    /// The other ClusterQuorum that it was created for, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    created_for: Option<String>,
 }
 
 /// The document for scripts.
@@ -44,15 +47,18 @@ struct Lost {
 }
 
 impl RegisterView {
-    fn of(register_status: RegisterStatus, set: &[NamedClient]) -> Self {
+    fn of(register_status: RegisterStatus, set: &str, members: &[NamedClient]) -> Self {
         let RegisterStatus {
             name,
             membership,
             lost,
+            mut created_for,
         } = register_status;
+        let is_own = created_for.contains(set);
         Self {
-            matches_spec: membership.clusters().count() == set.len()
-                && set
+            created_for: created_for.pop_first().filter(|_| !is_own),
+            matches_spec: membership.clusters().count() == members.len()
+                && members
                     .iter()
                     .all(|(name, _)| membership.members.contains_key(name)),
             name,
@@ -93,37 +99,20 @@ pub async fn run(cluster: &Cluster, printer: Printer, command: &options::Members
             .iter()
             .any(|(name, _)| register_status.membership.members.contains_key(name))
     };
-    let register_statuses = register_statuses.into_iter().filter(of_set);
+    let registers: Vec<_> = register_statuses
+        .into_iter()
+        .filter(of_set)
+        .map(|register_status| RegisterView::of(register_status, set, &members))
+        .collect();
     match command {
         options::Members::List(_) => {
-            let registers = register_statuses
-                .map(|register_status| RegisterView::of(register_status, &members))
-                .collect();
             let list = Registers { registers };
             printer.print(&list, |_| table(&list.registers, set))?;
             Ok(Exit::Ok)
         }
         options::Members::Forget(options) => forget(cluster, printer, &members, options).await,
         options::Members::Change(options) => {
-            let there: Vec<String> = register_statuses
-                .filter(|register_status| register_status.membership.epoch > 0)
-                .map(|register_status| register_status.name)
-                .collect();
-            // Checked first, since opening a missing register would create it.
-            if let Some(unknown) = options.registers.iter().find(|name| !there.contains(name)) {
-                let problem = format!(
-                    "register {}/{unknown} has no member in ClusterQuorum {set}",
-                    cluster.namespace
-                );
-                return Err(CliError::not_found(format!(
-                    "{problem}: see kubectl quorate clusterquorum members list {set}"
-                )));
-            }
-            let names = if options.registers.is_empty() {
-                &there
-            } else {
-                &options.registers
-            };
+            let names = selected(registers, &cluster.namespace, options)?;
             let client = QuorumClient {
                 clusters: &members,
                 namespace: &cluster.namespace,
@@ -131,9 +120,40 @@ pub async fn run(cluster: &Cluster, printer: Printer, command: &options::Members
                 session: &identity::session(cluster)?,
                 limit: CALL_TIMEOUT,
             };
-            change(&client, printer, names).await
+            change(&client, printer, &names).await
         }
     }
+}
+
+/// Returns the names of the registers to change: the given ones, or else those of the
+/// ClusterQuorum.
+fn selected(
+    mut registers: Vec<RegisterView>,
+    namespace: &str,
+    options: &options::MembersChange,
+) -> Result<Vec<String>> {
+    let set = &options.of.set;
+    registers.retain(|register| register.epoch > 0);
+    let is_missing = |name: &&String| registers.iter().all(|register| register.name != **name);
+    if let Some(unknown) = options.registers.iter().find(is_missing) {
+        return Err(CliError::not_found(format!(
+            "register {namespace}/{unknown} has no member in ClusterQuorum {set}: see kubectl quorate clusterquorum members list {set}"
+        )));
+    }
+    if !options.registers.is_empty() {
+        return Ok(options.registers.clone());
+    }
+    let mut own = Vec::new();
+    for register in registers {
+        match register.created_for {
+            None => own.push(register.name),
+            Some(other) => note(&format!(
+                "register {} is left out, since it was created for ClusterQuorum {other}: name it to change it",
+                register.name
+            )),
+        }
+    }
+    Ok(own)
 }
 
 fn table(registers: &[RegisterView], set: &str) -> String {
@@ -150,20 +170,20 @@ fn table(registers: &[RegisterView], set: &str) -> String {
         members,
         lost,
         matches_spec,
+        created_for,
     } in registers
     {
-        let mark = if *epoch == 0 {
-            " (half-created)"
-        } else if *matches_spec {
-            ""
-        } else {
-            " (differs from the spec)"
+        let mark = match created_for {
+            _ if *epoch == 0 => " (half-created)".to_owned(),
+            Some(other) => format!(" (created for {other})"),
+            None if *matches_spec => String::new(),
+            None => " (differs from the spec)".to_owned(),
         };
         let lost: Vec<String> = lost
             .iter()
             .map(|lost| format!("{}: {}", lost.member, lost.why))
             .collect();
-        let members = members.join(",") + mark;
+        let members = members.join(",") + &mark;
         lines.push(
             format!("{name:<32} {epoch:>5}  {members:<32} {}", lost.join("; "))
                 .trim_end()

@@ -62,7 +62,7 @@ pub struct MembersChange {
     pub of: MembersOf,
 
     /// Names of registers, from clusterquorum members list. By default all registers that have a
-    /// member in the ClusterQuorum.
+    /// member in the ClusterQuorum, and were not created for another one.
     #[arg(value_name = "REGISTER")]
     pub registers: Vec<String>,
 }

@@ -1,16 +1,20 @@
 //! Lists the registers of some clusters, with their members and which of these are lost.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures::future::join_all;
 use kube::{Api, Client, ResourceExt, api::ListParams};
-use quorate_crds::Acceptor;
+use quorate_crds::{Acceptor, names};
 
 use super::{
-    Membership,
+    AcceptorState, Chosen, Membership,
     object::{half_created, joined_membership, why_no_member},
+    registry::RegistryEntries,
 };
-use crate::kube_register::timed_call;
+use crate::{KubeState, kube_register::timed_call};
 
 /// The status of a register.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +25,8 @@ pub struct RegisterStatus {
     pub membership: Membership,
     /// The members that do not count at present: their clusters, and the reasons.
     pub lost: Vec<(String, String)>,
+    /// The ClusterQuorums that it was created for, as far as these clusters have their registries.
+    pub created_for: BTreeSet<String>,
 }
 
 /// Returns the registers of a namespace, sorted by name, and the clusters that do not reply, with
@@ -51,10 +57,32 @@ pub async fn list_registers(
             }
         }
     }
-    let statuses = acceptors
-        .into_iter()
-        .filter_map(|(name, acceptors)| status_of(name, &acceptors, &silent));
-    (statuses.collect(), silent.into_iter().collect())
+    let mut statuses: BTreeMap<&String, RegisterStatus> = acceptors
+        .iter()
+        .filter_map(|(name, of)| Some((name, status_of(name.clone(), of, &silent)?)))
+        .collect();
+    for (registry, acceptors) in &acceptors {
+        let Some(owner) = names::registry_owner(registry) else {
+            continue;
+        };
+        for (name, first) in acceptors.values().filter_map(recorded).flatten() {
+            if let Some(status) = statuses.get_mut(&name)
+                && status.membership.first == first
+            {
+                status.created_for.insert(owner.to_owned());
+            }
+        }
+    }
+    (
+        statuses.into_values().collect(),
+        silent.into_iter().collect(),
+    )
+}
+
+/// Returns the entries that an acceptor of a registry has accepted.
+fn recorded(acceptor: &Acceptor) -> Option<RegistryEntries> {
+    let state = AcceptorState::<Chosen<RegistryEntries>>::from_object(acceptor).ok()?;
+    state.accepted?.value.value
 }
 
 /// Lists the acceptors of a cluster, whose server may never stop sending some.
@@ -99,6 +127,10 @@ fn status_of(
     });
     let lost = lost.collect();
     Some(RegisterStatus {
+        created_for: names::registry_owner(&name)
+            .into_iter()
+            .map(str::to_owned)
+            .collect(),
         name,
         membership,
         lost,
