@@ -344,9 +344,10 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
         };
         if notified && let Some(latest) = inner.latest() {
             let token = latest.version.token();
+            claim.read_at = claim.read_at.min(Instant::now() + poll_interval(inner.ttl));
             if token > known && latest.state.has(claim.guard.id()) == claim.queued {
                 if (latest.state).replaces_read(&claim.at.state, claim.guard.id()) {
-                    claim.read_at = Instant::now() + poll_interval(inner.ttl);
+                    claim.read_at = Instant::now() + inner.until_far_read(&latest.state);
                 }
                 // A watch may be late, so it does not move the time from which the grant counts.
                 claim.at = latest;
@@ -462,7 +463,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
 impl<R: Register<State = LockState>> Held<R> {
     /// Hands the lock to all current waiters in turn and waits up to `limit` to get it back, for
     /// work that runs in steps under the lock. It takes one write, where a release and a new claim
-    /// take two. The returned lock has a new token.
+    /// take two. The returned lock has the token of a new grant.
     ///
     /// # Errors
     /// See [`Held::release`], and [`Lock::acquire`](crate::Lock::acquire) for the wait. In both

@@ -22,9 +22,12 @@ use quorate_client::{Cause, timed};
 use quorate_crds::head::hex;
 use quorate_crds::names;
 use sha2::{Digest, Sha256};
+use tokio::time::sleep;
 
 use super::{MOST_PERMITS, Mailboxes, RenewalRequest};
-use crate::{KubeNamespace, KubeRegister, KubeState, ObjectVersion, Session, Step, Versioned};
+use crate::{
+    KubeNamespace, KubeRegister, KubeState, ObjectVersion, OperationError, Session, Step, Versioned,
+};
 
 /// The mailboxes of one lock.
 pub struct LeaseMailboxes {
@@ -59,23 +62,29 @@ impl LeaseMailboxes {
         let name = format!("quorate-renewal-{}-{slot}", self.key);
         let register =
             KubeRegister::new(&self.namespace, &name, self.limit).with_writer(&self.session);
-        let known = self.written.lock().remove(&slot);
         let driver = self.session.driver(self.limit);
-        let written = driver.run(&register, known, |at| {
-            if at.state == next {
-                Step::Answer(())
-            } else {
-                Step::Write(next.clone(), ())
-            }
-        });
-        match written.await {
-            Ok(done) => {
-                self.written.lock().insert(slot, done.at);
-                true
-            }
-            Err(error) => {
-                tracing::debug!("posting a renewal: {error}");
-                false
+        loop {
+            let known = self.written.lock().remove(&slot);
+            let written = driver.run(&register, known, |at| {
+                if at.state == next {
+                    Step::Answer(())
+                } else {
+                    Step::Write(next.clone(), ())
+                }
+            });
+            match written.await {
+                Ok(done) => {
+                    self.written.lock().insert(slot, done.at);
+                    return true;
+                }
+                // A write of the lock would cost a slow API server far more.
+                Err(OperationError::TimedOut { .. } | OperationError::Unknown { .. }) => {
+                    sleep(self.limit / 10).await;
+                }
+                Err(error) => {
+                    tracing::debug!("posting a renewal: {error}");
+                    return false;
+                }
             }
         }
     }
@@ -83,7 +92,12 @@ impl LeaseMailboxes {
     async fn list(&self) -> Option<Vec<RenewalRequest>> {
         let selector = format!("{}={}", names::RENEWAL_OF, self.key);
         let params = ListParams::default().labels(&selector).limit(MOST_PERMITS);
-        let listed = timed(self.limit, self.namespace.api::<Lease>().list(&params)).await;
+        let listed = loop {
+            match timed(self.limit, self.namespace.api::<Lease>().list(&params)).await {
+                Err(cause) if cause.is_outage() => sleep(self.limit / 10).await,
+                listed => break listed,
+            }
+        };
         let status = listed.as_ref().err().and_then(Cause::status);
         let forbidden = status.is_some_and(|status| status.code == 403);
         if !self.forbidden.swap(forbidden, Ordering::Relaxed) && forbidden {

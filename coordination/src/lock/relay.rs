@@ -2,24 +2,28 @@
 //!
 //! Each holder posts its renewal to a small mailbox of its own. One holder, the **relay**, copies
 //! all of them into the lock. A holder whose renewal does not appear there in time copies them by
-//! itself, and so becomes the relay.
+//! itself, and so becomes the relay. Only a few **deputies** do that early: if hundreds did, a
+//! short stall of the API server would become an overload in which all lose the lock.
 //!
 //! **Why this is safe.** A renewal counts only once the lock shows it, and from before it was
 //! posted. Nobody can post it earlier, since its number is partly random. So observers and
 //! client-go need nothing but the lock, and no lost or forged request makes two holders.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
-use futures::future::BoxFuture;
+use futures::{TryFutureExt, future::BoxFuture};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use super::{FEW_WAITERS, Inner, Lock, LockState, Renewal, held::loss_reason};
+use super::{FEW_WAITERS, Inner, Lock, LockState, Renewal, held::loss_reason, poll_interval};
 use crate::{Register, RetryPolicy, Step};
 
 /// Up to this many holders write their renewals by themselves.
 pub const FEW_HOLDERS: usize = 8;
+/// About this many holders are deputies. They are drawn for each renewal, so they do not die
+/// together.
+const DEPUTIES: u64 = 16;
 /// A waiter expects the queue to keep its pace for this many writes of the relay: half a TTL.
 const RELAYS_AHEAD: usize = 4;
 
@@ -35,10 +39,11 @@ pub struct RenewalRequest {
 /// A mailbox for each slot of a lock whose register has versions of type `V`.
 pub trait Mailboxes<V>: Send + Sync {
     /// Replaces the request in a mailbox. `lock` is a recent version of the lock. Returns whether
-    /// that certainly succeeded.
+    /// that succeeded. It may go on trying until it is dropped.
     fn post(&self, lock: &V, slot: u32, request: RenewalRequest) -> BoxFuture<'_, bool>;
 
-    /// Returns the requests of all mailboxes; `None` if they cannot be read.
+    /// Returns the requests of all mailboxes; `None` if they cannot be read. It may go on trying
+    /// until it is dropped.
     fn collect(&self) -> BoxFuture<'_, Option<Vec<RenewalRequest>>>;
 }
 
@@ -109,6 +114,33 @@ impl<R: Register<State = LockState>> Inner<R> {
                 .is_some_and(|at| at.state.relay.as_deref() == Some(claim))
     }
 
+    /// Returns how long a holder waits for the relay, if its renewal has the time `limit`.
+    fn patience(&self, limit: Duration) -> Duration {
+        let random = &self.session.random;
+        let before = |percent: u32| limit.saturating_sub(self.ttl * percent / 100);
+        // It lets one holder replace a dead relay before the others try.
+        let jitter = random.up_to(self.ttl / 20);
+        // Longer than the relay's interval if possible, or new holders would replace a live one.
+        let least = before(30).min(self.ttl * 3 / 20).saturating_sub(jitter / 3);
+        // A deputy has half of the TTL left for its own write, or 40 % after a late grant. The
+        // others wait 5 % longer for each doubling of the holders.
+        let doublings = match self.crowd() {
+            Some(holders) if random.bits() % holders >= DEPUTIES => {
+                ((holders - 1) / DEPUTIES).ilog2() + 1
+            }
+            _ => 0,
+        };
+        before(40 - 5 * doublings.min(5))
+            .saturating_sub(jitter)
+            .max(least)
+    }
+
+    /// Returns the number of holders, if they are more than the deputies.
+    fn crowd(&self) -> Option<u64> {
+        let holders = self.cache.latest.borrow().as_ref()?.state.holders.len() as u64;
+        (holders > DEPUTIES).then_some(holders)
+    }
+
     /// Returns the time between two renewals of a claim. Those that wait for a relay begin earlier.
     pub(super) fn renewal_interval(&self, claim: &str) -> Duration {
         match self.mailboxes_in_use() {
@@ -118,57 +150,90 @@ impl<R: Register<State = LockState>> Inner<R> {
         }
     }
 
+    /// Returns the time until the next read of a waiter for which this state replaces one. If all
+    /// further changes will reach it, the read only guards against a broken watch. It then comes so
+    /// late that hundreds of them do not slow down a late relay.
+    pub(super) fn until_far_read(&self, state: &LockState) -> Duration {
+        let interval = poll_interval(self.ttl);
+        if state.notifies_all() && !self.cache.has_moved_on.load(Ordering::Relaxed) {
+            return interval * 2 + self.session.random.up_to(interval);
+        }
+        interval
+    }
+
     /// Renews a claim within `limit`, by the relay or by a write.
     pub(super) async fn renew(&self, request: &RenewalRequest, limit: Duration) -> Renewal {
-        let (clock, mailboxes) = (&self.session.clock, self.mailboxes_in_use());
+        let Some(mailboxes) = self.mailboxes_in_use() else {
+            return self.write_renewal(request, None, limit).await;
+        };
+        let clock = &self.session.clock;
         let began = clock.now();
-        let mut others = None;
-        if let Some(mailboxes) = mailboxes {
-            // Half of the TTL is left for the holder's own write, or 40 % after a late grant: soon
-            // after that, it has to prepare for a loss. The jitter lets one holder replace a dead
-            // relay before the others try.
-            let before = |percent: u32| limit.saturating_sub(self.ttl * percent / 100);
-            let jitter = self.session.random.up_to(self.ttl / 20);
-            // Longer than the relay's interval if possible, or new holders would replace a live
-            // one.
-            let least = before(30).min(self.ttl * 3 / 20).saturating_sub(jitter / 3);
-            let patience = before(40).saturating_sub(jitter).max(least);
-            let relayed = self.by_relay(mailboxes, request);
-            if !self.is_relay(&request.claim) && timeout(patience, relayed).await == Ok(Some(())) {
-                return Renewal::Done(began);
+        let left = || (began + limit).saturating_sub(clock.now());
+        let by_itself = async {
+            // In a crowd, a write without the list is the last resort: it serves one holder, and
+            // costs as much as one that serves all.
+            let spare = self.crowd().map(|_| left().saturating_sub(self.ttl / 8));
+            let time = (self.ttl / 15)
+                .min(limit / 2)
+                .max(spare.unwrap_or_default());
+            let others = timeout(time, mailboxes.collect()).await.ok().flatten();
+            match self.write_renewal(request, others.as_deref(), left()).await {
+                // The relay may have written it long before this attempt.
+                Renewal::Done(_) => Renewal::Done(began),
+                failed => failed,
             }
-            let collected = timeout((self.ttl / 15).min(limit / 2), mailboxes.collect());
-            others = collected.await.ok().flatten();
+        };
+        if self.is_relay(&request.claim) {
+            return by_itself.await;
         }
-        let limit = (began + limit).saturating_sub(clock.now());
-        let written = self.run(limit, RetryPolicy::urgent(), |state, now| match &others {
+        let mut updates = self.subscribe();
+        let shown = updates.wait_for(|at| at.as_ref().is_some_and(|at| at.state.shows(request)));
+        let unserved = async {
+            let posted = async {
+                if self.post(mailboxes, request).await.is_some() {
+                    std::future::pending::<()>().await;
+                }
+            };
+            let _ = timeout(self.patience(limit), posted).await;
+            by_itself.await
+        };
+        tokio::select! {
+            biased;
+            Ok(()) = shown.map_ok(drop) => Renewal::Done(began),
+            renewal = unserved => renewal,
+        }
+    }
+
+    /// Writes a renewal into the lock. With those of the others, the writer becomes the relay.
+    async fn write_renewal(
+        &self,
+        request: &RenewalRequest,
+        others: Option<&[RenewalRequest]>,
+        limit: Duration,
+    ) -> Renewal {
+        let written = self.run(limit, RetryPolicy::urgent(), |state, now| match others {
             Some(others) => state.renew_all(request, others, now),
             None => state.renew(&request.claim, request.number, now),
         });
         match written.await {
-            Ok(done) if !done.at.state.shows(request) => Renewal::Lost(loss_reason(&done.at.state)),
-            // The relay may have written it long before this attempt.
-            Ok(_) if mailboxes.is_some() => Renewal::Done(began),
-            Ok(done) => Renewal::Done(done.sent),
+            Ok(done) if done.at.state.shows(request) => Renewal::Done(done.sent),
+            Ok(done) => Renewal::Lost(loss_reason(&done.at.state)),
             Err(error) => Renewal::Failed(error.to_string()),
         }
     }
 
-    /// Posts a request, and waits until the lock shows it. Returns `None` if it cannot be posted.
-    async fn by_relay(
+    /// Posts a request. Returns `None` if it cannot be posted.
+    async fn post(
         &self,
         mailboxes: &dyn Mailboxes<R::Version>,
         request: &RenewalRequest,
     ) -> Option<()> {
-        let mut updates = self.subscribe();
         let posted = {
-            let latest = updates.borrow();
+            let latest = self.cache.latest.borrow();
             let at = latest.as_ref()?;
             let slot = *at.state.holder(&request.claim)?.slots.first()?;
             mailboxes.post(&at.version, slot, request.clone())
         };
-        posted.await.then_some(())?;
-        let shown = updates.wait_for(|at| at.as_ref().is_some_and(|at| at.state.shows(request)));
-        shown.await.ok().map(drop)
+        posted.await.then_some(())
     }
 }

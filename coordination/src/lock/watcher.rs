@@ -4,7 +4,13 @@
 //! use, because opening a watch for each claim would cost more than the lock itself. The watch only
 //! saves time: its users also read the lock regularly.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use futures::StreamExt;
 use parking_lot::Mutex;
@@ -33,6 +39,8 @@ pub type WatchTask = Arc<Mutex<Option<JoinHandle<()>>>>;
 pub struct LockCache<R: Register<State = LockState>> {
     pub latest: watch::Sender<Latest<R>>,
     pub observer: Mutex<Observer>,
+    /// Whether the lock has concerned other clients since `latest`, whose changes are not reported.
+    pub has_moved_on: AtomicBool,
     session: Session,
 }
 
@@ -41,6 +49,7 @@ impl<R: Register<State = LockState>> LockCache<R> {
         Self {
             latest: watch::Sender::new(None),
             observer: Mutex::default(),
+            has_moved_on: AtomicBool::new(false),
             session: session.clone(),
         }
     }
@@ -66,6 +75,7 @@ impl<R: Register<State = LockState>> LockCache<R> {
                 // A waiter gets its grant without a write of its own.
                 self.session.adopt(at.state.stamps());
                 *latest = Some(at.clone());
+                self.has_moved_on.store(false, Ordering::Relaxed);
             }
             replaces
         });
@@ -98,7 +108,9 @@ pub async fn run<R: Register<State = LockState>>(
                     }
                     // The change no longer concerns this client, or the Lease was deleted. Holders
                     // and waiters find out by a read.
-                    Ok(Some(None)) => latest.send_modify(|_| {}),
+                    Ok(Some(None)) => {
+                        latest.send_modify(|_| cache.has_moved_on.store(true, Ordering::Relaxed));
+                    }
                     Ok(None) => break,
                     Err(_) if latest.receiver_count() == 0 => break,
                     // The watch works, and the lock is quiet.

@@ -78,10 +78,44 @@ async fn far_waiters_read_only_while_no_relay_writes() {
     for (holder, _) in &crowd {
         holder.set_online(false);
     }
+    sleep(TTL / 3).await;
+    assert_eq!(lease.reads.load(Relaxed), reads, "the relay may be late");
     sleep(TTL / 2).await;
     assert!(lease.reads.load(Relaxed) > reads);
     waiting.await.unwrap();
     assert!(died.elapsed() < observer_ttl(TTL) + Duration::from_millis(500));
+}
+
+#[tokio::test(start_paused = true)]
+async fn far_waiters_read_on_time_after_a_release() {
+    let (lease, mode) = (SimLease::new(), Mode::Permits { take: 1, of: 12 });
+    let crowd = crowd(&lease, 12, mode).await;
+    lease.add_dead(2 * FEW_WAITERS, mode).await;
+    let waiting = lease.enqueue(&lease.client("far"), mode).await;
+    sleep(TTL).await;
+    let renewed = lease.state().renewed;
+    lease.until(|state| state.renewed != renewed).await;
+    for (_, held) in crowd {
+        held.release().await.unwrap();
+    }
+    let released = Instant::now();
+    waiting.await.unwrap();
+    assert!(released.elapsed() < observer_ttl(TTL) + Duration::from_millis(500));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_deputies_try_to_replace_a_late_relay() {
+    let lease = SimLease::new();
+    let crowd = crowd(&lease, 128, Mode::Shared).await;
+    let before = lease.lists.load(Relaxed);
+    lease.lists_hang.store(true, Relaxed);
+    sleep(TTL / 6).await;
+    lease.lists_hang.store(false, Relaxed);
+    sleep(TTL / 3).await;
+    let lists = lease.lists.load(Relaxed) - before;
+    assert!(lists < 32, "{lists}");
+    sleep(TTL).await;
+    assert!(crowd.iter().all(|(_, held)| !held.valid_for().is_zero()));
 }
 
 #[tokio::test(start_paused = true)]

@@ -36,6 +36,7 @@ pub struct SimLease {
     pub conflicts: Arc<AtomicUsize>,
     pub mailboxes: Arc<Mutex<BTreeMap<u32, RenewalRequest>>>,
     pub forbids_mailboxes: Arc<AtomicBool>,
+    pub lists: Arc<AtomicUsize>,
     pub lists_hang: Arc<AtomicBool>,
 }
 
@@ -63,6 +64,7 @@ impl SimLease {
             conflicts: Arc::default(),
             mailboxes: Arc::default(),
             forbids_mailboxes: Arc::default(),
+            lists: Arc::default(),
             lists_hang: Arc::default(),
         }
     }
@@ -219,6 +221,7 @@ impl Mailboxes<u64> for Connection {
     }
 
     fn collect(&self) -> BoxFuture<'_, Option<Vec<RenewalRequest>>> {
+        self.lease.lists.fetch_add(1, Ordering::Relaxed);
         if self.lease.lists_hang.load(Ordering::Relaxed) {
             return Box::pin(std::future::pending());
         }

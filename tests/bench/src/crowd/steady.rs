@@ -1,7 +1,8 @@
 //! What a full semaphore costs while nothing happens: 512 holders, and 512 waiters behind them.
 //!
 //! The API server compacts etcd every five minutes, so the database's size settles after ten. In
-//! one more minute at the end, the holder that writes the renewals of all has released its permit.
+//! one more minute, the holder that writes the renewals of all has released its permit. In the last
+//! one, the API server stops for `STALL` seconds.
 //!
 //! `PERMITS`, `MINUTES` and `PODS` change the sizes. The claims of a pod share a watch, and write
 //! as if each had its own pod. With `PODS=1024`, this process has to parse over 100 MB a second.
@@ -23,6 +24,7 @@ use kube::{
 };
 use quorate_coordination::{KubeNamespace, Lock, Mode, Process, Session};
 use quorate_harness::Cluster;
+use rustix::process::Signal;
 use tokio::{sync::watch, task::JoinSet, time::sleep};
 
 use super::{TTL, cost::Cost, setting};
@@ -34,6 +36,7 @@ pub async fn measure() -> Result<()> {
     let permits: u32 = setting("PERMITS", "512").parse()?;
     let minutes: u32 = setting("MINUTES", "25").parse()?;
     let pods: u32 = setting("PODS", "64").parse()?;
+    let stall = Duration::from_secs(setting("STALL", "3").parse()?);
     println!("{permits} holders and as many waiters, in {pods} pods. All writes are renewals.\n");
     let cluster = Cluster::start().await?;
     let observer = cluster.client().await?;
@@ -73,9 +76,14 @@ pub async fn measure() -> Result<()> {
     );
     println!("|---|---|---|---|---|---|---|---|");
     let mut before = Cost::so_far(&cluster, &observer).await?;
-    for minute in 1..=minutes + 1 {
-        if let Some(lock) = locks.first().filter(|_| minute > minutes) {
+    for minute in 1..=minutes + 2 {
+        if let Some(lock) = locks.first().filter(|_| minute == minutes + 1) {
             ends.send_replace(lock.state().await?.state.relay);
+        }
+        if minute == minutes + 2 {
+            cluster.api_servers[0].signal(Signal::STOP);
+            sleep(stall).await;
+            cluster.api_servers[0].signal(Signal::CONT);
         }
         let median = tokio::select! {
             Some(ended) = clients.join_next() => return ended?,
