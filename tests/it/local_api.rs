@@ -7,7 +7,7 @@ use std::{
     fs,
     process::{Command, Output},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use quorate_harness::{
@@ -247,7 +247,7 @@ async fn waits(env: &TestEnv<'_>, pod: &Pod, lock: &str, count: u64) {
 async fn two_pods_compete_for_one_lock() {
     let cluster = &shared().await.cluster;
     let env = new_env(cluster);
-    let (mut one, two) = (pod(&env, "web-1").await, pod(&env, "web-2").await);
+    let (one, two) = (pod(&env, "web-1").await, pod(&env, "web-2").await);
     let (stream, first) = one.hold("job", &json!({"ttl": 600})).await;
     let busy = two.post("/v1/locks/job", &json!({})).await.is(409);
     assert!(
@@ -286,7 +286,7 @@ async fn two_pods_compete_for_one_lock() {
     assert!(second.head.contains("quorate-lamport:"), "{}", second.head);
     let lease = format!("/v1/locks/job/{}", second.json()["lease"].as_str().unwrap());
 
-    // After a release, the next pod gets the lock. Its sidecar releases the lock when it ends.
+    // After a release, the next pod gets the lock.
     let (_stream, third) = {
         let waiting = one.hold("job", &asked);
         let giving = async {
@@ -296,31 +296,27 @@ async fn two_pods_compete_for_one_lock() {
         tokio::join!(waiting, giving).0
     };
     assert!(third["token"].as_u64() > second.json()["token"].as_u64());
-    let waiting = two.post("/v1/locks/job", &asked);
-    let ending = async {
-        waits(&env, &one, "job", 1).await;
-        one.sidecar.process.signal(Signal::TERM);
-        one.sidecar.process.until_ended();
-    };
-    tokio::join!(waiting, ending).0.is(201);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_killed_sidecar_keeps_its_lock_until_it_expires() {
+async fn an_ended_sidecar_keeps_its_lock_until_it_expires() {
     let cluster = &shared().await.cluster;
     let env = new_env(cluster);
-    let (mut one, two) = (pod(&env, "web-1").await, pod(&env, "web-2").await);
-    let (_stream, _) = one.hold("job", &json!({"ttl": 3})).await;
-    let killed = Instant::now();
-    one.sidecar.process.kill();
-    two.post("/v1/locks/job", &json!({"wait": 50}))
-        .await
-        .is(201);
-    assert!(
-        killed.elapsed() > Duration::from_secs(1),
-        "the lock was granted too early: {:?}",
-        killed.elapsed()
-    );
+    let next = pod(&env, "next").await;
+    for (name, signal) in [("killed", Signal::KILL), ("ended", Signal::TERM)] {
+        let mut holder = pod(&env, name).await;
+        let asked = Instant::now();
+        let (_stream, granted) = holder.hold(name, &json!({"ttl": 3})).await;
+        holder.sidecar.process.signal(signal);
+        holder.sidecar.process.until_ended();
+        let path = format!("/v1/locks/{name}");
+        next.post(&path, &json!({"wait": 50})).await.is(201);
+        let (took, promised) = (asked.elapsed(), &granted["validFor"]);
+        assert!(
+            took.as_secs_f64() > promised.as_f64().unwrap(),
+            "{name}: the lock was granted after {took:?}, and promised for {promised} s"
+        );
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

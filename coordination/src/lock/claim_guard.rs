@@ -39,7 +39,7 @@ impl<R: Register<State = LockState>> ClaimGuard<R> {
         &self.claim.id
     }
 
-    /// Withdraws nothing, because the claim is not in the register. Returns its id.
+    /// Leaves the register as it is. Returns the claim's id.
     pub fn disarm(mut self) -> String {
         self.armed = false;
         std::mem::take(&mut self.claim.id).into()

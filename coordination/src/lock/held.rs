@@ -118,6 +118,12 @@ impl<R: Register<State = LockState>> Held<R> {
         })
     }
 
+    /// Stops the renewals, and lets the lock expire. Unlike a release, this keeps the promise of
+    /// [`Held::valid_for`] to work that goes on in another process.
+    pub fn abandon(self) {
+        self.into_claim().disarm();
+    }
+
     /// Stops the renewal, and returns the claim.
     pub(super) fn into_claim(self) -> ClaimGuard<R> {
         drop(self.renewer);

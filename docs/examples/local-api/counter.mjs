@@ -8,8 +8,8 @@ const ask = async (path, body) => {
     body: JSON.stringify(body),
   });
   const result = await answer.json();
-  // Another client was first, or the counter's bounds do not allow it.
-  if (answer.status === 409) return undefined;
+  // Another client was first.
+  if (result.type?.endsWith(":mismatch")) return undefined;
   if (!answer.ok) throw new Error(result.detail);
   return result;
 };

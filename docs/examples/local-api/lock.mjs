@@ -9,15 +9,19 @@ async function ask(method, path, body) {
   return answer.status === 204 ? undefined : answer.json();
 }
 
+// Until then, the lock is certainly held. The first response may have taken long, so it does not count.
+let until = 0;
 const { lease, token, ttl } = await ask("POST", "/v1/locks/nightly", { wait: 60, ttl: 15 });
-const lost = new AbortController();
-const renewing = setInterval(
-  () => ask("PUT", `/v1/locks/nightly/${lease}`).catch((error) => lost.abort(error)),
-  (ttl * 1000) / 3,
-);
+async function renew() {
+  const asked = performance.now();
+  const { validFor } = await ask("PUT", `/v1/locks/nightly/${lease}`);
+  until = asked + validFor * 1000;
+}
+await renew();
+const renewing = setInterval(() => renew().catch(() => (until = 0)), (ttl * 1000) / 3);
 try {
   for (let step = 0; step < 3; step++) {
-    lost.signal.throwIfAborted();
+    if (until - performance.now() < 1000) throw new Error("the lock may end before this step");
     console.log(`step ${step} under token ${token}`);
   }
 } finally {

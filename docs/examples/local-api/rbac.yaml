@@ -12,7 +12,7 @@ rules:
 # Counters. Create the DistributedCounters yourself.
 - apiGroups: [quorate.io]
   resources: [distributedcounters]
-  verbs: [get]
+  verbs: [get, watch]
 - apiGroups: [quorate.io]
   resources: [distributedcounters/status]
   verbs: [update]

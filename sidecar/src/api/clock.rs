@@ -131,7 +131,7 @@ pub fn routes<B: Backend>() -> [Route<B>; 2] {
     let tick = Route::new(
         ("post", "/v1/clock/tick"),
         "tick",
-        "Issue stamps above all that this pod has seen and issued",
+        "Issue stamps above all that the sidecar has seen and issued since its start",
         post(tick::<B>),
     );
     let merge = Route::new(

@@ -240,7 +240,7 @@ impl LockManager {
         ending()
     }
 
-    /// Releases all locks and ends all waits, before the sidecar ends.
+    /// Ends all renewals and waits, before the sidecar ends.
     pub async fn close(&self) {
         self.closing.send_replace(true);
         let all = u32::try_from(MAX_LOCKS).unwrap_or(u32::MAX);
@@ -279,6 +279,8 @@ impl HoldTask {
             end,
         } = self;
         let mut expires_at = lease_ttl.map(|ttl| Instant::now() + ttl);
+        // The application relies on its last `validFor`, even if the sidecar ends or gives up.
+        let mut promised_until = Instant::now();
         let unwanted = loop {
             let closed = async { drop(closing.wait_for(|closing| *closing).await) };
             let expired = async {
@@ -291,6 +293,9 @@ impl HoldTask {
                 biased;
                 reason = held.lost() => {
                     end.send_replace(Some(reason.clone()));
+                    if Instant::now() < promised_until {
+                        held.abandon();
+                    }
                     return Some(reason);
                 }
                 command = commands.recv() => command,
@@ -298,12 +303,22 @@ impl HoldTask {
                     let ttl = lease_ttl.unwrap_or_default().as_secs_f64();
                     break format!("it was released after {ttl} s without a renewal");
                 }
-                () = closed => break "it was released, as the sidecar is ending".to_owned(),
+                () = closed => {
+                    if Instant::now() >= promised_until {
+                        break "it was released, as the sidecar is ending".to_owned();
+                    }
+                    end.send_replace(Some("it expires, as the sidecar is ending".to_owned()));
+                    held.abandon();
+                    return None;
+                }
             };
             match command {
                 Some(Command::Renew(reply)) => {
                     expires_at = lease_ttl.map(|ttl| Instant::now() + ttl);
-                    let _ = reply.send(held.valid_for());
+                    let valid_for = held.valid_for();
+                    if reply.send(valid_for).is_ok() {
+                        promised_until = Instant::now() + valid_for;
+                    }
                 }
                 Some(Command::Release(reply)) => {
                     end.send_replace(Some("it was released".to_owned()));

@@ -74,7 +74,8 @@ impl<B: Backend> Api<B> {
         routes::router(self)
     }
 
-    /// Releases all locks, withdraws all claims and leaves all counters, before the sidecar ends.
+    /// Lets all locks expire, withdraws waiting claims and leaves all counters, before the sidecar
+    /// ends.
     pub async fn close(&self) {
         let locks = async {
             self.locks.close().await;

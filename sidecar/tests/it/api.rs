@@ -251,7 +251,7 @@ async fn a_claim_names_its_container_and_instance() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn locks_are_limited_and_released_at_the_end() {
+async fn locks_are_limited_and_outlast_the_sidecar() {
     let local = LocalApi::new(&[]).await;
     for n in 0..quorate_sidecar::api::MAX_LOCKS {
         local
@@ -267,9 +267,26 @@ async fn locks_are_limited_and_released_at_the_end() {
     );
     local.api.close().await;
     for n in 0..quorate_sidecar::api::MAX_LOCKS {
-        assert!(local.lock_state(&format!("l{n}")).is_free(), "l{n}");
+        assert!(!local.lock_state(&format!("l{n}")).is_free(), "l{n}");
     }
     local.post("/v1/locks/l0", &json!({})).await.is(503);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_lock_is_not_released_while_it_is_promised() {
+    let local = LocalApi::new(&[]).await;
+    let mut events = local.events(None).await;
+    let held = local.post("/v1/locks/job", &json!({"ttl": 60})).await;
+    held.is(201);
+    // A forged renewal makes the sidecar give up a claim that still holds the lock.
+    let register = local.memory.lock_register("job");
+    let mut at = register.read().await.unwrap();
+    at.state.holders[0].renewals = u64::MAX / 2;
+    let forged = register.compare_and_swap(&at.version, &at.state).await;
+    forged.unwrap();
+    events.next("lock-lost").await;
+    sleep(Duration::from_secs(1)).await;
+    assert!(!local.lock_state("job").is_free());
 }
 
 #[tokio::test(start_paused = true)]
