@@ -107,11 +107,9 @@ impl<S: Store> Delivery<S> {
     /// # Errors
     /// [`QueueError::Stale`] if the message was redelivered; see [`QueueError`] for the rest.
     pub async fn extend(&mut self, visibility: Option<Duration>) -> Result<(), QueueError> {
-        self.until = self
-            .queue
-            .extend_until(&self.id, &self.receipt, visibility)
-            .await?;
-        Ok(())
+        self.queue
+            .extend_until((&self.id, &self.receipt), visibility, &mut self.until)
+            .await
     }
 
     /// Acknowledges the message, so that it is not redelivered. It can be repeated safely after an

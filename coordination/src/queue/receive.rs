@@ -139,7 +139,8 @@ impl<S: Store> Queue<S> {
     }
 
     /// Extends the visibility timeout of a message, identified by its id and its receipt, from any
-    /// process. Returns how long the message is certainly hidden from other consumers.
+    /// process. Returns how long the message is certainly hidden from other consumers. The new
+    /// timeout replaces the old one, so after an error, count on the shorter of the two.
     ///
     /// # Errors
     /// [`QueueError::Stale`] if the message was redelivered; see [`QueueError`] for the rest.
@@ -149,20 +150,25 @@ impl<S: Store> Queue<S> {
         receipt: &str,
         visibility: Option<Duration>,
     ) -> Result<Duration, QueueError> {
-        let until = self.extend_until(id, receipt, visibility).await?;
+        let mut until = Duration::ZERO;
+        self.extend_until((id, receipt), visibility, &mut until)
+            .await?;
         Ok(until.saturating_sub(self.clock().now()))
     }
 
+    /// Keeps `until` true even if the call fails or is dropped.
     pub(super) async fn extend_until(
         &self,
-        id: &str,
-        receipt: &str,
+        (id, receipt): (&str, &str),
         visibility: Option<Duration>,
-    ) -> Result<Duration, QueueError> {
+        until: &mut Duration,
+    ) -> Result<(), QueueError> {
         let seconds = match visibility {
             Some(visibility) => limits::visibility(visibility)?,
             None => visibility_of(&self.spec().await?),
         };
+        // The new timeout may be the shorter one, and may be written without a reply.
+        *until = (self.clock().now() + consumer_ttl(seconds)).min(*until);
         // This must start with a read. Otherwise an extension made by another process since the
         // cached state could be mistaken for this one, and the validity would count from too late a
         // time.
@@ -171,7 +177,8 @@ impl<S: Store> Queue<S> {
             let extension = *extension.get_or_insert(item.status.extensions + 1);
             item.extend(receipt, extension, seconds)
         });
-        Ok(done.await? + consumer_ttl(seconds))
+        *until = done.await? + consumer_ttl(seconds);
+        Ok(())
     }
 
     /// Acknowledges a message, identified by its id and its receipt, from any process. It can be

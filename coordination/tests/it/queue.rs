@@ -242,6 +242,32 @@ async fn extensions_keep_a_message_from_other_consumers() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_unanswered_extension_may_shorten_the_validity() {
+    let store = store();
+    let (first, second) = (handle(store.clone(), "a"), handle(store.clone(), "b"));
+    first.send("x", None).await.unwrap();
+    let received = first.receive(Some(seconds(600)), NOW).await;
+    let mut got = received.unwrap().unwrap();
+    store.inject([Fault::LostReply]);
+    let written = async {
+        while store
+            .items()
+            .values()
+            .all(|item| item.status.extensions == 0)
+        {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = written => {}
+        answered = got.extend(Some(seconds(10))) => unreachable!("{answered:?}"),
+    }
+    assert!(second.receive(None, seconds(20)).await.unwrap().is_some());
+    assert_eq!(got.valid_for(), Duration::ZERO);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_shared_receipt_does_not_confuse_two_processes() {
     let store = store();
     let (first, second) = (handle(store.clone(), "a"), handle(store.clone(), "b"));
