@@ -147,6 +147,13 @@ pub fn note(text: &str) {
     let _ = writeln!(io::stderr(), "{text}");
 }
 
+/// Writes a [`note`] on another thread. A full pipe or a stopped terminal must delay neither the
+/// renewals of a lock nor the signals after its loss.
+pub fn note_in_background(text: impl Into<String>) {
+    let text = text.into();
+    tokio::task::spawn_blocking(move || note(&text));
+}
+
 fn json<V: Serialize>(value: &V) -> Result<String> {
     serde_json::to_string_pretty(value).map_err(not_serializable)
 }

@@ -1,9 +1,10 @@
 //! What becomes of the processes of a command when `lock run` ends.
 
-use std::fs;
+use std::{fs, process::Stdio};
 
 use quorate_harness::shared;
 use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::process::Command;
 
 use super::{Cli, has, output_of, signal};
 
@@ -63,6 +64,43 @@ async fn an_interrupted_command_ends_before_the_release() {
     }
     let expected = ["works a", "ends a", "next a", "works b", "next b"];
     assert_eq!(cli.logged(), expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lock_run_reaps_the_orphans_that_it_inherits() {
+    let cluster = shared::cluster().await;
+    let cli = Cli::new(&cluster);
+    let script = "sh -c 'sleep 0.3; echo ends' & kill -TERM $$";
+    let run = cli.command(&["lock", "run", "a", "--ttl", "1h", "--", "sh", "-c", script]);
+    let run = run.as_std();
+    // With PR_SET_CHILD_SUBREAPER, a process inherits orphans as the first one of a container does.
+    let as_reaper = "import ctypes, os, sys; assert ctypes.CDLL(None).prctl(36, 1, 0, 0, 0) == 0; \
+        os.execv(sys.argv[1], sys.argv[1:])";
+    let mut command = Command::new("python3");
+    command
+        .args(["-c", as_reaper])
+        .arg(run.get_program())
+        .args(run.get_args())
+        .envs(
+            run.get_envs()
+                .filter_map(|(name, value)| Some((name, value?))),
+        )
+        .stdout(Stdio::piped())
+        .kill_on_drop(true);
+    let output = output_of(command.spawn().unwrap()).await;
+    assert_eq!((output.code, output.out.as_str()), (143, "ends\n"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_stderr_does_not_delay_the_signals() {
+    let cluster = shared::cluster().await;
+    let cli = Cli::new(&cluster);
+    let script = "yes >&2 & trap 'echo ends >> $LOG; exit' TERM; echo works >> $LOG; wait";
+    let run = cli.spawn_locked("a", script);
+    cli.until_logged("works").await;
+    assert_eq!(cli.run("lock release a --force").await.code, 0);
+    cli.until_logged("ends").await;
+    assert_eq!(output_of(run).await.code, 123);
 }
 
 #[tokio::test(flavor = "multi_thread")]

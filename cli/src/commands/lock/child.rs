@@ -24,7 +24,7 @@ use tokio::{
 use super::{guardian::Guardian, platform, signals::NOT_SUSPENDED};
 use crate::{
     exit::{CliError, Exit, Result},
-    printer::note,
+    printer::note_in_background,
 };
 
 /// The exit code of shells for a command that is not found.
@@ -121,10 +121,12 @@ impl Child {
         if !std::mem::replace(&mut self.begun, true) {
             self.signal(Signal::CONT);
         } else if by == Some(Signal::TSTP.as_raw()) {
-            note(NOT_SUSPENDED);
+            note_in_background(NOT_SUSPENDED);
             self.signal(Signal::CONT);
         } else {
-            note("the command is stopped and still holds the lock: continue it with SIGCONT");
+            note_in_background(
+                "the command is stopped and still holds the lock: continue it with SIGCONT",
+            );
         }
     }
 

@@ -24,7 +24,7 @@ use crate::{
     format::printable,
     identity,
     options::{LockRunArgs, Target},
-    printer::note,
+    printer::{note, note_in_background},
 };
 
 /// The interval at which the clock is checked: timers stop while the machine sleeps, but the lock
@@ -225,7 +225,7 @@ impl LockRun<'_> {
                 }
             }
         };
-        note(&format!(
+        note_in_background(format!(
             "the lock is lost: {}; sending SIGTERM to the command",
             printable(&reason)
         ));

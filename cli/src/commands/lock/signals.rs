@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use super::platform::is_ignored;
-use crate::printer::note;
+use crate::printer::note_in_background;
 
 /// The answer to Ctrl-Z.
 pub const NOT_SUSPENDED: &str =
@@ -73,7 +73,7 @@ pub fn refuse_suspension() -> io::Result<()> {
         while suspensions.recv().await.is_some() {
             // The other processes of a pipe have stopped, and would block the command's output.
             let _ = kill_current_process_group(Signal::CONT);
-            note(NOT_SUSPENDED);
+            note_in_background(NOT_SUSPENDED);
         }
     });
     Ok(())
