@@ -123,6 +123,8 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             Ok(Some(set)) => {
                 let (config, revision) = (&self.config, set.revision);
                 tracing::info!(config, revision, "the files on disk are complete");
+                // The recovery has removed all other folders.
+                self.staged = None;
                 self.set_active(set);
             }
             Ok(None) => {}

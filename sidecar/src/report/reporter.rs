@@ -194,11 +194,12 @@ impl Reporter {
                 // stale.
                 if is_stored || !self.in_doubt && report.is_routine(&replica.spec) {
                     // In the first tenth, the head is still on its way to other pods. Further
-                    // revisions keep the time, or a pod might never report.
+                    // revisions can only bring the time forward, or a pod might never report.
                     let (now, tenth) = (Instant::now(), report.window / 10);
                     let at = self
                         .routine_at
-                        .unwrap_or_else(|| now + tenth + jitter.up_to(tenth * 9));
+                        .unwrap_or_else(|| now + tenth + jitter.up_to(tenth * 9))
+                        .min(now + report.window);
                     if at > now {
                         return Ok(Some(at));
                     }

@@ -22,16 +22,20 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::client::Body;
 use quorate_coordination::Virtual;
 use quorate_crds::{
-    DistributedConfig,
+    ContentRef, DistributedConfig,
     head::{Bundle, BundleFile, Head},
 };
 use quorate_sidecar::{
     ConfigContext, Shared,
-    files::disk::{Disk, RealDisk},
+    files::{
+        atomic_writer::AtomicWriter,
+        content::ContentManager,
+        disk::{Disk, RealDisk},
+    },
     start,
 };
 use serde_json::{Value, json};
-use tokio::{task::JoinSet, time::sleep};
+use tokio::{sync::watch, task::JoinSet, time::sleep};
 
 use crate::support::test_env::options;
 
@@ -338,4 +342,33 @@ async fn a_set_without_its_links_is_not_ready() {
     disk.0.0.store(true, Ordering::Relaxed);
     env.wait_for_revision(1).await;
     assert!(env.shared.health.unready().is_empty());
+}
+
+#[tokio::test]
+async fn a_set_that_a_recovery_removed_is_staged_again() {
+    let (disk, directory) = (Unlinkable::default(), tempfile::tempdir().unwrap());
+    let shared = Shared::new(options(directory.path(), &[]), Arc::new(Virtual::default()));
+    let writer = Arc::new(AtomicWriter::new(
+        disk.clone(),
+        directory.path().join("web"),
+    ));
+    let active = watch::Sender::new(None);
+    let mut files = ContentManager::new(Arc::new(shared), "web".into(), writer, active);
+    let [(one, first), (two, second)] = [1, 2].map(|revision| {
+        let head = Head::from_secret(&secret(revision)).unwrap();
+        let (uid, hash) = (String::new(), head.hash.clone());
+        (
+            ContentRef {
+                uid,
+                revision,
+                hash,
+            },
+            Arc::new(head),
+        )
+    });
+    files.apply(&one, &first, None).await.unwrap_err();
+    files.prepare(&two, &second, None).await.unwrap();
+    disk.0.0.store(true, Ordering::Relaxed);
+    files.apply(&two, &second, None).await.unwrap();
+    assert_eq!(fs::read(directory.path().join("web/f")).unwrap(), b"2");
 }

@@ -406,6 +406,19 @@ async fn routine_reports_wait_but_files_do_not() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_revision_without_a_window_is_reported_at_once() {
+    let (server, start) = (Server::default(), Instant::now());
+    server.publish(&with_many_pods(1));
+    let pod = Pod::web(&server, &[]);
+    pod.wait_for_report("Applied 1").await;
+    server.publish(&with_many_pods(2));
+    pod.wait_for_revision(2).await;
+    server.publish(&content(3));
+    pod.wait_for_report("Applied 3").await;
+    assert!(start.elapsed().as_secs() < 10);
+}
+
+#[tokio::test(start_paused = true)]
 async fn votes_and_problems_do_not_wait_for_the_window() {
     let (server, start) = (Server::default(), Instant::now());
     server.publish(&with_many_pods(1));
