@@ -48,5 +48,5 @@ pub use list::list;
 pub use proxy::InvalidProxy;
 pub use raw::{MAX_OBJECT_WEIGHT, Raw, Unreadable};
 pub use scanner::Scanner;
-pub use watch::{is_watch, watch};
+pub use watch::{is_watch, watch, watch_more};
 pub use wrap::wrap;

@@ -37,8 +37,21 @@ pub fn watch<K: Resource + Clone + 'static>(
     params: ListParams,
     longest_delay: Duration,
 ) -> BoxStream<'static, Result<Event<Raw<K>>, Error>> {
+    watch_more(api, params.clone(), params, longest_delay)
+}
+
+/// Does what [`watch`] does, but lists only the objects that `listed` selects. Changes of the
+/// others are lost when it has to list again.
+#[must_use]
+pub fn watch_more<K: Resource + Clone + 'static>(
+    api: Api<K>,
+    listed: ListParams,
+    params: ListParams,
+    longest_delay: Duration,
+) -> BoxStream<'static, Result<Event<Raw<K>>, Error>> {
     let watcher = Watcher {
         api,
+        listed,
         params,
         state: State::Unlisted,
         version: String::new(),
@@ -84,6 +97,7 @@ enum State {
 
 struct Watcher<K> {
     api: Api<K>,
+    listed: ListParams,
     params: ListParams,
     state: State,
     /// The version to resume from.
@@ -109,7 +123,7 @@ impl<K: Resource + Clone> Watcher<K> {
     async fn step(&mut self) -> Result<Option<Event<Raw<K>>>, Error> {
         match &mut self.state {
             State::Unlisted => {
-                self.state = State::Listing(Box::new(Listing::new(&self.api, &self.params)));
+                self.state = State::Listing(Box::new(Listing::new(&self.api, &self.listed)));
                 Ok(Some(Event::Init))
             }
             State::Listing(listing) => match listing.next().await {

@@ -161,6 +161,13 @@ pub fn revision_name(config: &str, revision: i64) -> String {
     format!("{config}.quorate-r{revision}")
 }
 
+/// The config and the revision of a log entry of this name.
+#[must_use]
+pub fn parse_revision_name(name: &str) -> Option<(&str, i64)> {
+    let (config, revision) = name.rsplit_once(".quorate-r")?;
+    Some((config, revision.parse().ok()?))
+}
+
 /// The name of the Secret with the content of this hash (`sha256:…`) that a ClusterQuorum agreed
 /// on.
 #[must_use]

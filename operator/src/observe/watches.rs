@@ -105,22 +105,23 @@ impl<'a> Watch<'a> {
         }
     }
 
-    fn events<K>(&self, params: ListParams) -> Events<Raw<K>>
+    /// Lists the objects that `listed` selects, and watches all.
+    fn events<K>(&self, listed: ListParams) -> Events<Raw<K>>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + 'static,
     {
         let api = in_scope(client_for_watch(self.operator, &self.name), self.namespace);
-        quorate_client::watch(api, params, LONGEST_DELAY)
+        quorate_client::watch_more(api, listed, ListParams::default(), LONGEST_DELAY)
     }
 
     /// The events with names and versions only. The other metadata may be large or unreadable.
-    fn identities<K>(&self, params: ListParams) -> Events<PartialObjectMeta<K>>
+    fn identities<K>(&self, listed: ListParams) -> Events<PartialObjectMeta<K>>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + 'static,
     {
         let identity =
             |raw: Raw<PartialObjectMeta<K>>| raw.identity().clone().into_response_partial();
-        let events = self.events(params).map_ok(move |event| match event {
+        let events = self.events(listed).map_ok(move |event| match event {
             Event::Init => Event::Init,
             Event::InitApply(raw) => Event::InitApply(identity(raw)),
             Event::InitDone => Event::InitDone,
@@ -341,7 +342,7 @@ async fn config_maps(operator: &Arc<Operator>, namespace: Option<&str>, on_first
 
 async fn secrets(operator: &Arc<Operator>, namespace: Option<&str>, on_first_list: &impl Fn()) {
     let store = &operator.store;
-    // Log entries are read directly, and never change.
+    // Log entries are many and never change, so only their deletion is of interest.
     let params = ListParams::default().fields(&format!("type!={}", names::REVISION_TYPE));
     let watch = Watch::new(operator, "Secrets", namespace);
     let events = watch.identities(params);
@@ -362,7 +363,10 @@ async fn secrets(operator: &Arc<Operator>, namespace: Option<&str>, on_first_lis
             }
             Event::InitDone => store.heads_listed(namespace, &std::mem::take(&mut heads)),
             Event::Apply(head) => store.head_changed(&head, false),
-            Event::Delete(head) => store.head_changed(&head, true),
+            Event::Delete(secret) => {
+                store.head_changed(&secret, true);
+                store.entry_vanished(&secret);
+            }
         }
     };
     consume(&watch, events, handle, on_first_list).await;

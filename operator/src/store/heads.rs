@@ -7,7 +7,7 @@ use std::{
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, core::PartialObjectMeta};
-use quorate_crds::{DistributedConfig, names};
+use quorate_crds::{DistributedConfig, head::Head, names};
 
 use super::{HeadSnapshot, Inner, Log, Store};
 use crate::Key;
@@ -28,6 +28,15 @@ impl HeadSlot {
             snapshot: None,
             log: None,
             writing: None,
+        }
+    }
+
+    /// Has the head read again, even if a write is in progress.
+    fn invalidate(&mut self, epoch: u64) {
+        match &mut self.writing {
+            // An empty version matches no write.
+            Some(versions) => versions.push(String::new()),
+            None => *self = Self::new(epoch),
         }
     }
 }
@@ -74,28 +83,24 @@ impl Store {
     }
 
     /// Invalidates the heads and candidates that are missing from a complete list of Secrets
-    /// (namespace and name).
+    /// (namespace and name). The list lacks log entries, whose deletion may have gone unnoticed. So
+    /// all revisions have to be assessed again.
     pub fn heads_listed(&self, namespace: Option<&str>, listed: &HashSet<(String, String)>) {
         let mut inner = self.lock();
         let epoch = inner.tick();
-        let is_gone = |key: &Key, slot: &HeadSlot| {
-            namespace.is_none_or(|n| n == key.namespace)
-                && slot.snapshot.as_ref().is_some_and(|snapshot| {
-                    let mut known = snapshot.secrets(&key.name);
-                    known.any(|name| !listed.contains(&(key.namespace.clone(), name)))
-                })
-        };
         let mut gone = BTreeSet::new();
         for (key, entry) in &mut inner.entries {
-            let Some(slot) = entry.head.as_mut().filter(|slot| is_gone(key, slot)) else {
-                continue;
-            };
-            match &mut slot.writing {
-                // An empty version matches no write, so the head is read again.
-                Some(versions) => versions.push(String::new()),
-                None => *slot = HeadSlot::new(epoch),
+            if namespace.is_none_or(|n| n == key.namespace)
+                && let Some(slot) = &mut entry.head
+                && let Some(snapshot) = &mut slot.snapshot
+            {
+                snapshot.assessment = None;
+                let is_listed = |name| listed.contains(&(key.namespace.clone(), name));
+                if !snapshot.secrets(&key.name).all(is_listed) {
+                    slot.invalidate(epoch);
+                    gone.insert(key.clone());
+                }
             }
-            gone.insert(key.clone());
         }
         self.trigger(&mut inner, gone);
     }
@@ -188,6 +193,11 @@ impl Store {
         if let Some(entry) = inner.live_entry(key) {
             let slot = entry.head.get_or_insert_with(|| HeadSlot::new(epoch));
             slot.writing = Some(Vec::new());
+            // An event has dropped what the run has read. The write checks the head, but not the
+            // log.
+            if slot.snapshot.is_none() {
+                slot.invalidate(epoch);
+            }
         }
     }
 
@@ -232,6 +242,31 @@ impl Store {
         let epoch = inner.tick();
         if let Some(slot) = inner.head_slot(key) {
             *slot = HeadSlot::new(epoch);
+        }
+    }
+
+    /// Records the deletion of a Secret that may be a log entry. If a rollback relies on it, a run
+    /// reads the log again, and writes the entry of the published revision anew.
+    pub fn entry_vanished(&self, secret: &PartialObjectMeta<Secret>) {
+        let name = secret.name_any();
+        let Some((config, revision)) = names::parse_revision_name(&name) else {
+            return;
+        };
+        let key = Key {
+            namespace: secret.namespace().unwrap_or_default(),
+            name: config.to_owned(),
+        };
+        self.entry_deleted(&key, revision, &secret.uid().unwrap_or_default());
+        let mut inner = self.lock();
+        let epoch = inner.tick();
+        let is_relied_on =
+            |head: &Head| head.revision == revision || head.last_good == Some(revision);
+        if let Some(slot) = inner.head_slot(&key)
+            // Without a snapshot, a list of the log may be under way.
+            && slot.snapshot.as_ref().and_then(HeadSnapshot::head).is_none_or(is_relied_on)
+        {
+            slot.invalidate(epoch);
+            self.trigger(&mut inner, BTreeSet::from([key]));
         }
     }
 

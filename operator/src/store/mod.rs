@@ -178,6 +178,8 @@ impl Store {
                 // A restore of etcd may take only the status back.
                 if is_late || observed_generation(&config) < observed_generation(&known) {
                     self.queue.add(key);
+                } else if observed_generation(&config) == config.metadata.generation {
+                    self.queue.demote(&key);
                 }
                 return;
             }
@@ -318,9 +320,11 @@ impl Store {
         }
     }
 
-    /// Takes the time of the change that triggered this run; `None` for a periodic run.
+    /// Takes the time of the change that triggered this run; `None` for a periodic run. The time
+    /// as a standby does not count, since another operator was in charge.
     pub fn take_trigger(&self, key: &Key) -> Option<Instant> {
-        self.lock().entries.get_mut(key)?.triggered_at.take()
+        let triggered_at = self.lock().entries.get_mut(key)?.triggered_at.take()?;
+        self.queue.began().max(Some(triggered_at))
     }
 
     /// Puts the time back after a run that did not publish the change.

@@ -48,6 +48,54 @@ fn head_event(config: &str, resource_version: &str) -> PartialObjectMeta<Secret>
     .unwrap()
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_new_list_of_secrets_ends_all_assessments() {
+    let store = with_config().await;
+    let assessed = HeadSnapshot {
+        assessment: Some((1, Assessment::Good)),
+        ..snapshot("1")
+    };
+    store.cache_head(&key("a"), store.head(&key("a")).0, assessed);
+    store.heads_listed(None, &[("n".into(), names::head_name("a"))].into());
+    assert_eq!(store.head(&key("a")).1.unwrap().assessment(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_does_not_hide_the_deletion_of_an_entry() {
+    for is_before in [true, false] {
+        let (store, mut entry) = (with_config().await, head_event("a", "5"));
+        entry.metadata.name = Some(names::revision_name("a", 1));
+        store.cache_head(&key("a"), store.head(&key("a")).0, snapshot("1"));
+        if is_before {
+            store.entry_vanished(&entry);
+        }
+        store.begin_write(&key("a"));
+        if !is_before {
+            store.entry_vanished(&entry);
+        }
+        store.end_write(&key("a"), Some(snapshot("2")));
+        assert!(store.head(&key("a")).1.is_none() && is_due(&store).await);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_forgets_changes_that_the_leader_handled() {
+    let store = store();
+    for name in ["a", "b", "c"] {
+        store.config_applied(config(name, "1"));
+    }
+    for name in ["a", "b"] {
+        let mut handled = config(name, "2");
+        handled.status.get_or_insert_default().observed_generation = Some(1);
+        store.config_applied(handled);
+    }
+    tokio::time::sleep(Duration::from_secs(3600)).await;
+    for name in ["c", "a", "b"] {
+        assert_eq!(store.queue.next().await, key(name));
+        assert_eq!(store.take_trigger(&key(name)), Some(Instant::now()));
+    }
+}
+
 /// A store with one config, whose first run is over.
 async fn with_config() -> Store {
     let store = store();
@@ -152,6 +200,7 @@ async fn unreferenced_sources_are_dropped() {
 #[tokio::test(start_paused = true)]
 async fn own_writes_trigger_nothing_but_a_deletion_does() {
     let store = with_config().await;
+    store.cache_head(&key("a"), store.head(&key("a")).0, snapshot("4"));
     store.begin_write(&key("a"));
     store.head_changed(&head_event("a", "5"), false);
     store.end_write(&key("a"), Some(snapshot("5")));

@@ -33,14 +33,14 @@ pub const MAX_RUNS_OF_NAMESPACE: usize = 4;
 const CROWDED: usize = 16;
 /// The most runs at a time. Each holds its inputs in memory.
 const MAX_RUNS: usize = 64;
-/// After this many changes in a row, routine work has a turn.
+/// After this many changes in a row, of all namespaces or of one, its routine work has a turn.
 const MAX_CHANGES_IN_A_ROW: usize = 16;
 /// The longest time for which first runs hold background work back. One namespace with thousands of
 /// slow configs must not do that to all others.
 const FIRST_RUNS_TIME: Duration = Duration::from_secs(60);
 
 /// Why a config is due.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Priority {
     /// Somebody changed something, and waits for the result.
     Change,
@@ -80,6 +80,7 @@ struct Lane {
     running: HashMap<String, (Instant, Priority)>,
     /// The number of the namespace's last run among all runs.
     last_run: u64,
+    changes_in_a_row: usize,
 }
 
 /// When a config is due, and its arrival among those of the same time.
@@ -166,6 +167,12 @@ impl WorkQueue {
         }
     }
 
+    /// Returns when the operator began to lead, or a namespace opened.
+    #[must_use]
+    pub fn began(&self) -> Option<Instant> {
+        self.inner.lock().began
+    }
+
     /// Returns how many configs are due and wait for a run.
     #[must_use]
     pub fn depth(&self) -> usize {
@@ -212,6 +219,16 @@ impl WorkQueue {
     pub fn cancel(&self, key: &Key) {
         if !self.inner.lock().is_served {
             self.release(key, |lane| lane.unschedule(&key.name));
+        }
+    }
+
+    /// Forgets on a standby that a config has changed, since the leader has handled that. Its first
+    /// run is then routine, and does not delay real changes after a fail-over.
+    pub fn demote(&self, key: &Key) {
+        if !self.inner.lock().is_served {
+            self.release(key, |lane| {
+                lane.timetables[Priority::Change as usize].remove(&key.name);
+            });
         }
     }
 
@@ -264,15 +281,27 @@ impl Inner {
                 continue;
             }
             let due = self.lanes.iter().filter_map(|(namespace, lane)| {
-                if !lane.has_room(priority, runs_of_namespace) || !self.is_open(namespace) {
-                    return None;
-                }
-                let mut by_time = lane.timetables[priority as usize].by_time.iter();
-                let ((at, _), name) = by_time.find(|(_, name)| !lane.running.contains_key(name))?;
-                retry_at = retry_at.min(*at);
-                (*at <= now).then_some((lane.running.len(), lane.last_run, at, namespace, name))
+                // This run takes the slot of a change. Routine slots may always go to others.
+                let yields = priority == Priority::Change
+                    && lane.changes_in_a_row >= MAX_CHANGES_IN_A_ROW
+                    && lane
+                        .first(Priority::Routine, runs_of_namespace)
+                        .is_some_and(|(at, _)| at <= now);
+                let priority = if yields { Priority::Routine } else { priority };
+                let (at, name) = lane
+                    .first(priority, runs_of_namespace)
+                    .filter(|_| self.is_open(namespace))?;
+                retry_at = retry_at.min(at);
+                (at <= now).then_some((
+                    lane.running.len(),
+                    lane.last_run,
+                    at,
+                    namespace,
+                    name,
+                    priority,
+                ))
             });
-            if let Some((.., namespace, name)) = due.min() {
+            if let Some((.., namespace, name, priority)) = due.min() {
                 let (namespace, name) = (namespace.clone(), name.clone());
                 return Ok((Key { namespace, name }, priority));
             }
@@ -282,11 +311,13 @@ impl Inner {
 
     fn start(&mut self, key: &Key, priority: Priority, now: Instant) {
         self.started_runs += 1;
-        self.changes_in_a_row = match priority {
-            Priority::Change => self.changes_in_a_row + 1,
-            Priority::Routine => 0,
-        };
         let lane = self.lanes.entry(key.namespace.clone()).or_default();
+        for in_a_row in [&mut self.changes_in_a_row, &mut lane.changes_in_a_row] {
+            *in_a_row = match priority {
+                Priority::Change => *in_a_row + 1,
+                Priority::Routine => 0,
+            };
+        }
         let due = lane.timetables[priority as usize].by_name.get(&key.name);
         if let (Some((due, _)), Some(began)) = (due, self.began)
             && *due <= began
@@ -311,6 +342,16 @@ fn full_until(
 }
 
 impl Lane {
+    /// Returns the next config of this priority and its time, if there is room for its run.
+    fn first(&self, priority: Priority, most: usize) -> Option<(Instant, &String)> {
+        if !self.has_room(priority, most) {
+            return None;
+        }
+        let mut by_time = self.timetables[priority as usize].by_time.iter();
+        let ((at, _), name) = by_time.find(|(_, name)| !self.running.contains_key(name))?;
+        Some((*at, name))
+    }
+
     fn has_room(&self, priority: Priority, most: usize) -> bool {
         let is_routine = |(_, why): &(Instant, Priority)| *why == Priority::Routine;
         let joins = priority == Priority::Change && most == MAX_RUNS_OF_NAMESPACE;
@@ -404,6 +445,34 @@ mod tests {
             order += &next.name;
         }
         assert_eq!(order, "azzzzzzzzzzzzzzzzbzz");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_busy_namespace_has_its_own_routine_turns() {
+        let queue = WorkQueue::default();
+        queue.open(None);
+        for number in 0..100 {
+            queue.schedule(key(&number.to_string()), Duration::ZERO, Priority::Change);
+        }
+        queue.schedule(key("retry"), Duration::ZERO, Priority::Routine);
+        let other = Key {
+            namespace: "m".into(),
+            ..key("a")
+        };
+        for _ in 1..MAX_RUNS_OF_NAMESPACE {
+            queue.next().await;
+        }
+        for _ in 0..MAX_CHANGES_IN_A_ROW {
+            let next = queue.next().await;
+            if next == key("retry") {
+                return;
+            }
+            queue.schedule(other.clone(), Duration::ZERO, Priority::Routine);
+            assert_eq!(queue.next().await, other);
+            queue.done(&other);
+            queue.done(&next);
+        }
+        unreachable!("the retry has starved");
     }
 
     #[tokio::test(start_paused = true)]

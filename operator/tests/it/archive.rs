@@ -86,6 +86,18 @@ async fn the_only_copy_of_good_content_is_not_replaced() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_deleted_entry_of_good_content_is_written_again() {
+    let shop = Shop::new();
+    let _operator = shop.operator().await;
+    shop.report("a", 1, "Applied").await;
+    shop.api.remove(&format!("{SECRETS}/web.quorate-r1"));
+    pass(1).await;
+    shop.set(2).await;
+    shop.report("a", 1, "Rejected").await;
+    assert_eq!(shop.published(), "r3 x: 1");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_pin_works_over_an_unarchived_revision() {
     let shop = Shop::new();
     limit_log(&shop, 1, 403);
