@@ -270,6 +270,22 @@ async fn clusters_apply_agreed_revisions_in_one_order() {
         "{message}"
     );
     assert_eq!(members[0].file(), "eu-4");
+    // Meanwhile, the cluster still follows a pin.
+    let eu = &members[0];
+    let pin = |pin: Value| {
+        let patch = json!({"spec": {"pin": pin}}).to_string();
+        eu.cluster
+            .kubectl(&["patch", "dcfg", "web", "--type=merge", "-p", &patch])
+            .unwrap();
+    };
+    pin(json!({"revision": 1}));
+    let is_pinned = |head: &Value| head["metadata"]["annotations"][names::RESTORED] == "1";
+    let head = ("secret", "default", "web.quorate");
+    eu.cluster
+        .until(head, "the pin to apply", is_pinned)
+        .await
+        .unwrap();
+    pin(Value::Null);
     let lost = reason(&members[0], "world", "QuorumAvailable", "QuorumLost").await;
     assert!(
         lost.contains("1 of 3 members are ready (needed: 2)"),
@@ -398,12 +414,43 @@ async fn a_change_of_members_spares_other_cluster_quorums() {
         .map(|name| format!("register {name}: members are eu, us, epoch 1"));
     assert_eq!(run("change world").lines().collect::<Vec<_>>(), expected);
     let list = run("list world");
-    assert_eq!(list.matches("  eu (created for home)").count(), 2, "{list}");
+    assert_eq!(list.matches("(created for home)").count(), 2, "{list}");
     assert_eq!(members[1].get("acceptor", "counter.taxes"), Value::Null);
     assert_eq!(
         run("change world counter.taxes"),
         "register counter.taxes: members are eu, us, epoch 2"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_counter_does_not_create_its_register() {
+    let eu = Member::start("eu").await.unwrap();
+    members::set_members(&eu, &["eu"]).unwrap();
+    let create = |annotations: Value, initial: i64| {
+        eu.cluster.kubectl(&["delete", "dctr", "--all"]).unwrap();
+        eu.apply(&json!({
+            "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedCounter",
+            "metadata": {"name": "orders", "annotations": annotations},
+            "spec": {"initial": initial, "clusterQuorumRef": {"name": "world"}}
+        }))
+        .unwrap();
+    };
+    let add = || plugin(&eu, &["counter", "add", "orders"]);
+    create(json!({}), 0);
+    assert_eq!(add().unwrap(), "1");
+    create(json!({names::RECORDED_UID: "of-the-backup"}), 0);
+    assert_eq!(add().unwrap(), "2", "the register has survived");
+
+    eu.cluster
+        .kubectl(&["delete", "acceptors", "--all"])
+        .unwrap();
+    let error = add().unwrap_err();
+    assert!(
+        error.contains("restored from a backup") && error.contains("spec.initial"),
+        "{error}"
+    );
+    create(json!({}), 100);
+    assert_eq!(add().unwrap(), "101");
 }
 
 #[tokio::test(flavor = "multi_thread")]

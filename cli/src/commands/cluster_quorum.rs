@@ -173,17 +173,21 @@ fn table(registers: &[RegisterView], set: &str) -> String {
         created_for,
     } in registers
     {
-        let mark = match created_for {
-            _ if *epoch == 0 => " (half-created)".to_owned(),
-            Some(other) => format!(" (created for {other})"),
-            None if *matches_spec => String::new(),
-            None => " (differs from the spec)".to_owned(),
+        let mark = if *epoch == 0 {
+            " (half-created)"
+        } else if *matches_spec {
+            ""
+        } else {
+            " (differs from the spec)"
         };
+        let origin = created_for
+            .as_ref()
+            .map(|other| format!(" (created for {other})"));
         let lost: Vec<String> = lost
             .iter()
             .map(|lost| format!("{}: {}", lost.member, lost.why))
             .collect();
-        let members = members.join(",") + &mark;
+        let members = members.join(",") + mark + &origin.unwrap_or_default();
         lines.push(
             format!("{name:<32} {epoch:>5}  {members:<32} {}", lost.join("; "))
                 .trim_end()

@@ -276,7 +276,7 @@ impl Counter {
     /// the same key, from any process, is not applied again and returns the first result. Results
     /// are kept for at least [`KEY_LIFETIME`].
     ///
-    /// Dropping the future cancels the operation unless it was already sent.
+    /// If the future is dropped, the operation may still be applied. Repeat it only with a key.
     ///
     /// # Errors
     /// See [`CounterError`].

@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use jiff::Timestamp;
-use quorate_crds::{DistributedCounter, DistributedCounterSpec, names};
+use quorate_crds::{
+    DistributedCounter, DistributedCounterSpec,
+    names::{self, RECORDED_UID},
+};
 
 use super::{Counter, CounterError, CounterState, KeyStore};
 use crate::{
@@ -14,6 +17,7 @@ use crate::{
     kube_register::timed_call,
     lock::object_name,
     quorum::{OpenError, QuorumClient},
+    restore,
     server_time::server_time,
 };
 
@@ -37,6 +41,16 @@ pub enum CounterOpenError {
     /// Its register cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
+    /// It was restored from a backup, and its register may be lost.
+    #[error(
+        "DistributedCounter {counter} was restored from a backup or copied (annotation {RECORDED_UID} is not its uid), and its register was not found: {why}. If that is lost, create the counter again without this annotation, and with a spec.initial above all numbers that were used"
+    )]
+    Restored {
+        /// Namespace and name.
+        counter: String,
+        /// The problem in each cluster.
+        why: String,
+    },
 }
 
 impl Counter {
@@ -79,7 +93,18 @@ impl Counter {
             limit: CALL_TIMEOUT,
         };
         let register = names::counter_register(name);
-        let register = quorum.open(&register, initial).await?;
+        let register = if restore::check::<CounterState>(&object.metadata).is_ok() {
+            quorum.open(&register, initial).await?
+        } else {
+            // What destroyed the object may have destroyed both the register and its record.
+            match quorum.open_existing(&register, initial).await {
+                Err(OpenError::Unknown { known: 0, why, .. }) => {
+                    let counter = format!("{namespace}/{name}");
+                    return Err(CounterOpenError::Restored { counter, why });
+                }
+                opened => opened?,
+            }
+        };
         let keys = KeyStore::new(move || time_of_any(members.clone()));
         Ok(Self::with_keys(register, keys, session, limit))
     }

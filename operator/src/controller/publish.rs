@@ -75,7 +75,15 @@ pub(super) async fn publish(
         _ => None,
     };
     attempt.step("agreeing with the other clusters");
-    let desired = agreement::agree(operator, config, desired, published).await?;
+    let desired = match agreement::agree(operator, config, desired, published).await {
+        // A pin needs no decision, and is the way back for a cluster that is cut off.
+        Err(error) if config.spec.pin.is_some() => {
+            tracing::debug!(config = %Key::of(&**config), %error, "the pin applies without a decision");
+            operator.metrics.error(Category::Quorum);
+            Err(Problems(Vec::new()))
+        }
+        agreed => agreed?,
+    };
     attempt.step("listing pods and their reports");
     let (decision, inputs) = decide_run(operator, config, &mut snapshot, &desired).await?;
     let publishes = matches!(
