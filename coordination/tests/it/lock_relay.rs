@@ -107,13 +107,14 @@ async fn far_waiters_read_on_time_after_a_release() {
 async fn only_deputies_try_to_replace_a_late_relay() {
     let lease = SimLease::new();
     let crowd = crowd(&lease, 128, Mode::Shared).await;
+    let renewed = lease.state().renewed;
+    lease.until(|state| state.renewed != renewed).await;
     let before = lease.lists.load(Relaxed);
     lease.lists_hang.store(true, Relaxed);
-    sleep(TTL / 6).await;
-    lease.lists_hang.store(false, Relaxed);
-    sleep(TTL / 3).await;
+    sleep(TTL * 28 / 100).await;
     let lists = lease.lists.load(Relaxed) - before;
-    assert!(lists < 32, "{lists}");
+    assert!((2..16).contains(&lists), "{lists}");
+    lease.lists_hang.store(false, Relaxed);
     sleep(TTL).await;
     assert!(crowd.iter().all(|(_, held)| !held.valid_for().is_zero()));
 }
