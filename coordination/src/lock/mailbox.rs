@@ -25,9 +25,7 @@ use sha2::{Digest, Sha256};
 use tokio::time::sleep;
 
 use super::{MOST_PERMITS, Mailboxes, RenewalRequest};
-use crate::{
-    KubeNamespace, KubeRegister, KubeState, ObjectVersion, OperationError, Session, Step, Versioned,
-};
+use crate::{KubeNamespace, KubeRegister, KubeState, ObjectVersion, Session, Step, Versioned};
 
 /// The mailboxes of one lock.
 pub struct LeaseMailboxes {
@@ -43,7 +41,7 @@ pub struct LeaseMailboxes {
 }
 
 impl LeaseMailboxes {
-    /// Returns the mailboxes of this lock. Each operation has the time limit `limit`.
+    /// Returns the mailboxes of this lock. Each call has the time limit `limit`.
     pub fn new(namespace: &KubeNamespace, lock: &str, session: &Session, limit: Duration) -> Self {
         Self {
             namespace: namespace.with_one_throttle(),
@@ -62,29 +60,24 @@ impl LeaseMailboxes {
         let name = format!("quorate-renewal-{}-{slot}", self.key);
         let register =
             KubeRegister::new(&self.namespace, &name, self.limit).with_writer(&self.session);
-        let driver = self.session.driver(self.limit);
-        loop {
-            let known = self.written.lock().remove(&slot);
-            let written = driver.run(&register, known, |at| {
-                if at.state == next {
-                    Step::Answer(())
-                } else {
-                    Step::Write(next.clone(), ())
-                }
-            });
-            match written.await {
-                Ok(done) => {
-                    self.written.lock().insert(slot, done.at);
-                    return true;
-                }
-                // A write of the lock would cost a slow API server far more.
-                Err(OperationError::TimedOut { .. } | OperationError::Unknown { .. }) => {
-                    sleep(self.limit / 10).await;
-                }
-                Err(error) => {
-                    tracing::debug!("posting a renewal: {error}");
-                    return false;
-                }
+        let known = self.written.lock().remove(&slot);
+        // The caller ends the wait. Its write of the lock would cost a slow API server far more.
+        let driver = self.session.driver(Duration::MAX);
+        let written = driver.run(&register, known, |at| {
+            if at.state == next {
+                Step::Answer(())
+            } else {
+                Step::Write(next.clone(), ())
+            }
+        });
+        match written.await {
+            Ok(done) => {
+                self.written.lock().insert(slot, done.at);
+                true
+            }
+            Err(error) => {
+                tracing::debug!("posting a renewal: {error}");
+                false
             }
         }
     }
