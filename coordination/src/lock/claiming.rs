@@ -284,6 +284,8 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
                     .next_renewal(holder.renewals, &inner.session.random),
             };
             let limit = self.deadline.write_limit(inner.ttl);
+            let posted = inner.await_relay(&at.state, &request, limit / 4).await;
+            let limit = self.deadline.write_limit(inner.ttl);
             let renewed = inner.run(limit, RetryPolicy::urgent(), |state, now| {
                 state.renew(guard.id(), request.number, now)
             });
@@ -295,7 +297,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
                 }
                 renewed => renewed?,
             };
-            (at, since) = (renewed.at, renewed.sent);
+            (at, since) = (renewed.at, posted.unwrap_or(renewed.sent));
             // The heartbeat is a forged one, of unknown age. The guard withdraws the claim.
             if at.state.holds(guard.id()) && !at.state.shows(&request) {
                 return Ok(Progress::Lost);

@@ -181,16 +181,18 @@ impl<R: Register<State = LockState>> Renewable for HeldLease<R> {
             .await
     }
 
-    /// Removes waiters that have expired. There may be no live waiter to do it.
+    /// Removes waiters that have expired. There may be no live waiter to do it. A relay also
+    /// removes holders, since dead ones would count as a crowd for which the live ones wait.
     async fn maintain(&self) {
         let inner = &self.inner;
-        let probed = (inner.cache.latest.borrow().as_ref())
-            .filter(|at| !at.state.probes.is_empty())
+        let is_relay = inner.is_relay(&self.claim);
+        let latest = (inner.cache.latest.borrow().as_ref())
+            .filter(|at| is_relay || !at.state.probes.is_empty())
             .cloned();
-        let Some(at) = probed else { return };
+        let Some(at) = latest else { return };
         let now = inner.session.clock.now();
         let mut expired = inner.cache.observer.lock().expired(&at.state, now);
-        expired.retain(|heartbeat| matches!(heartbeat, Heartbeat::Probed(..)));
+        expired.retain(|heartbeat| is_relay || matches!(heartbeat, Heartbeat::Probed(..)));
         if !expired.is_empty() {
             let repair = Repair::Expire(expired);
             let remove = |state: &LockState, now| state.repair(&repair, &self.claim, now);

@@ -87,7 +87,7 @@ impl LeaseMailboxes {
         let params = ListParams::default().labels(&selector).limit(MOST_PERMITS);
         let listed = loop {
             match timed(self.limit, self.namespace.api::<Lease>().list(&params)).await {
-                Err(cause) if cause.is_outage() => sleep(self.limit / 10).await,
+                Err(cause) if !cause.is_rejection() => sleep(self.limit / 10).await,
                 listed => break listed,
             }
         };
@@ -190,13 +190,11 @@ mod tests {
     use kube::{Client, client::Body};
     use serde_json::json;
 
-    #[tokio::test(start_paused = true)]
-    async fn nothing_is_posted_while_lists_are_forbidden() {
-        let of_lists = Arc::new(AtomicU16::new(0));
-        let code = Arc::clone(&of_lists);
+    /// Returns mailboxes whose lists get this status once, and succeed after that.
+    fn mailboxes(code: Arc<AtomicU16>) -> LeaseMailboxes {
         let server = tower::service_fn(move |request: Request<Body>| {
             let (code, body) = if request.uri().path().ends_with("/leases") {
-                let code = code.load(Ordering::SeqCst);
+                let code = code.swap(200, Ordering::SeqCst);
                 (code, json!({"code": code, "metadata": {}, "items": []}))
             } else {
                 let version = if request.method() == Method::GET {
@@ -211,8 +209,22 @@ mod tests {
         });
         let namespace = KubeNamespace::default_of(Client::new(server, "default"));
         let session = Session::new("a").unwrap();
-        let mailboxes = LeaseMailboxes::new(&namespace, "l", &session, Duration::from_secs(1));
-        for (code, posts) in [(500, true), (403, false), (200, true)] {
+        LeaseMailboxes::new(&namespace, "l", &session, Duration::from_secs(1))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_list_outlasts_an_overload() {
+        for (code, succeeds) in [(429, true), (503, true), (403, false)] {
+            let listed = mailboxes(Arc::new(code.into())).collect().await;
+            assert_eq!(listed.is_some(), succeeds, "{code}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn nothing_is_posted_while_lists_are_forbidden() {
+        let of_lists = Arc::new(AtomicU16::new(0));
+        let mailboxes = mailboxes(Arc::clone(&of_lists));
+        for (code, posts) in [(400, true), (403, false), (200, true)] {
             of_lists.store(code, Ordering::SeqCst);
             mailboxes.collect().await;
             let posted = mailboxes.post(&ObjectVersion::default(), 0, RenewalRequest::default());

@@ -99,6 +99,11 @@ impl LockState {
     }
 }
 
+/// Returns how often the number of deputies must double to reach this larger number, from 1 to 5.
+fn doublings(holders: u64) -> u32 {
+    (((holders - 1) / DEPUTIES).ilog2() + 1).min(5)
+}
+
 impl<R: Register<State = LockState>> Inner<R> {
     /// Returns the mailboxes, if there are enough holders to use them.
     fn mailboxes_in_use(&self) -> Option<&dyn Mailboxes<R::Version>> {
@@ -108,7 +113,7 @@ impl<R: Register<State = LockState>> Inner<R> {
     }
 
     /// Returns whether this claim writes the renewals of the others.
-    fn is_relay(&self, claim: &str) -> bool {
+    pub(super) fn is_relay(&self, claim: &str) -> bool {
         self.mailboxes_in_use().is_some()
             && (self.cache.latest.borrow().as_ref())
                 .is_some_and(|at| at.state.relay.as_deref() == Some(claim))
@@ -124,15 +129,11 @@ impl<R: Register<State = LockState>> Inner<R> {
         let least = before(30).min(self.ttl * 3 / 20).saturating_sub(jitter / 3);
         // A deputy has half of the TTL left for its own write, or 40 % after a late grant. The
         // others wait 5 % longer for each doubling of the holders.
-        let doublings = match self.crowd() {
-            Some(holders) if random.bits() % holders >= DEPUTIES => {
-                ((holders - 1) / DEPUTIES).ilog2() + 1
-            }
+        let later = match self.crowd() {
+            Some(holders) if random.bits() % holders >= DEPUTIES => doublings(holders),
             _ => 0,
         };
-        before(40 - 5 * doublings.min(5))
-            .saturating_sub(jitter)
-            .max(least)
+        before(40 - 5 * later).saturating_sub(jitter).max(least)
     }
 
     /// Returns the number of holders, if they are more than the deputies.
@@ -171,8 +172,11 @@ impl<R: Register<State = LockState>> Inner<R> {
         let left = || (began + limit).saturating_sub(clock.now());
         let by_itself = async {
             // In a crowd, a write without the list is the last resort: it serves one holder, and
-            // costs as much as one that serves all.
-            let spare = self.crowd().map(|_| left().saturating_sub(self.ttl / 8));
+            // costs as much as one that serves all. The smaller the crowd, the sooner it comes.
+            let spare = self.crowd().map(|holders| {
+                let reserve = self.ttl * (35 - 5 * doublings(holders)) / 100;
+                left().saturating_sub(reserve.max(self.ttl / 8))
+            });
             let time = (self.ttl / 15)
                 .min(limit / 2)
                 .max(spare.unwrap_or_default());
@@ -202,6 +206,29 @@ impl<R: Register<State = LockState>> Inner<R> {
             Ok(()) = shown.map_ok(drop) => Renewal::Done(began),
             renewal = unserved => renewal,
         }
+    }
+
+    /// Gives the relay this much time to write the first renewal of a late grant, if `state` has
+    /// many new holders. Hundreds of readers can be granted in one write, and their own writes
+    /// would conflict. If it has tried, it returns the time from which the renewal counts.
+    pub(super) async fn await_relay(
+        &self,
+        state: &LockState,
+        request: &RenewalRequest,
+        limit: Duration,
+    ) -> Option<Duration> {
+        let new = state.holders.iter().filter(|holder| holder.provisional);
+        let is_crowd = state.relay.is_some() && new.count() > FEW_HOLDERS;
+        let mailboxes = self.mailboxes_in_use().filter(|_| is_crowd)?;
+        let (began, mut updates) = (self.session.clock.now(), self.subscribe());
+        let relayed = async {
+            self.post(mailboxes, request).await?;
+            let shown =
+                updates.wait_for(|at| at.as_ref().is_some_and(|at| at.state.shows(request)));
+            shown.await.ok().map(drop)
+        };
+        let _ = timeout(limit, relayed).await;
+        Some(began)
     }
 
     /// Writes a renewal into the lock. With those of the others, the writer becomes the relay.

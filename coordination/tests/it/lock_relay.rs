@@ -2,6 +2,7 @@
 
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
+use futures::future::join_all;
 use quorate_coordination::{
     Held, LockState, Mode,
     lock::{FEW_HOLDERS, FEW_WAITERS, holder_ttl, observer_ttl},
@@ -165,6 +166,51 @@ async fn a_hanging_list_leaves_time_to_renew() {
     let crowd = crowd(&lease, 12, Mode::Shared).await;
     lease.lists_hang.store(true, Relaxed);
     keep(&lease, &crowd).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_small_crowd_does_not_wait_long_for_a_list() {
+    let lease = SimLease::new();
+    let crowd = crowd(&lease, 24, Mode::Shared).await;
+    lease.lists_hang.store(true, Relaxed);
+    for _ in 0..200 {
+        sleep(TTL / 100).await;
+        let valid = crowd.iter().map(|(_, held)| held.valid_for()).min();
+        // `lock run` ends its command at this time.
+        assert!(valid > Some(TTL * 30 / 100), "{valid:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_relay_removes_dead_holders_without_a_waiter() {
+    let lease = SimLease::new();
+    let crowd = crowd(&lease, 12, Mode::Shared).await;
+    lease.add_dead(40, Mode::Shared).await;
+    sleep(TTL * 2 / 3).await;
+    assert_eq!(lease.state().holders.len(), 52);
+    keep(&lease, &crowd).await;
+    assert_eq!(lease.state().holders.len(), 12);
+}
+
+#[tokio::test(start_paused = true)]
+async fn readers_granted_late_renew_by_the_relay() {
+    let lease = SimLease::new();
+    let _crowd = crowd(&lease, 12, Mode::Shared).await;
+    let writer = lease.client("writer");
+    let writing = lease.enqueue(&writer, Mode::Exclusive).await;
+    let mut readers = Vec::new();
+    for number in 0..128 {
+        let reader = lease.client(&format!("reader-{number}"));
+        readers.push(lease.enqueue(&reader, Mode::Shared).await);
+    }
+    sleep(TTL).await;
+    let (before, granted) = (lease.conflicts.load(Relaxed), Instant::now());
+    writing.abort();
+    let readers = join_all(readers).await;
+    assert!(granted.elapsed() < TTL / 4);
+    let conflicts = lease.conflicts.load(Relaxed) - before;
+    assert!(conflicts < 128, "{conflicts}");
+    assert_eq!(lease.state().holders.len(), 12 + readers.len());
 }
 
 #[tokio::test(start_paused = true)]
