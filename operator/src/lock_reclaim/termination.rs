@@ -28,9 +28,12 @@ pub fn has_ended(process: &Process, pod: &Pod) -> bool {
     // Kubelet starts no container in a pod of these phases. Others may set the phase too (garbage
     // collector, eviction), but not the state of containers.
     let terminal = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
+    // The collector's phase may stand beside the state of an instance that kubelet has replaced.
+    let is_collected = (status.conditions.iter().flatten())
+        .any(|condition| condition.reason.as_deref() == Some("DeletionByPodGC"));
     let containers = pod.spec.as_ref().map_or(0, |spec| spec.containers.len());
     let reported = status.container_statuses.as_ref().map_or(0, Vec::len);
-    terminal && reported == containers && statuses().all(is_terminated)
+    terminal && !is_collected && reported == containers && statuses().all(is_terminated)
 }
 
 fn is_terminated(container: &ContainerStatus) -> bool {
@@ -161,6 +164,17 @@ mod tests {
             !has_ended(&process, &pod("another", "Failed", &[terminal("a")])),
             "another pod of this name"
         );
+    }
+
+    #[test]
+    fn a_phase_of_the_garbage_collector_is_no_proof() {
+        let collected = |instance| {
+            let mut pod = pod("u", "Failed", &[("app", terminated(instance), json!({}))]);
+            let conditions = json!([{"type": "DisruptionTarget", "status": "True", "reason": "DeletionByPodGC"}]);
+            pod.status.as_mut().unwrap().conditions = serde_json::from_value(conditions).unwrap();
+            has_ended(&process(Some(OWN)), &pod)
+        };
+        assert!(!collected(OTHER) && collected(OWN));
     }
 
     #[test]
