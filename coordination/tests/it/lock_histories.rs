@@ -325,6 +325,28 @@ fn swapped_tokens_of_two_waiters_are_detected() {
     assert!(history::token_order(&pair, &simulation.versions()).is_err());
 }
 
+#[test]
+fn a_rejection_of_the_last_write_is_detected() {
+    let (simulation, _) = play(&Plan {
+        faults: 0,
+        crashes: false,
+        ..Plan::of_seed(0)
+    });
+    let mut events = simulation.events();
+    let grants = history::grants(&events);
+    let last = events.iter_mut().find_map(|event| match event {
+        Event::Wrote {
+            claim,
+            accepted,
+            at,
+            ..
+        } if grants.iter().any(|g| g.claim == *claim && g.until == *at) => Some(accepted),
+        _ => None,
+    });
+    *last.unwrap() = false;
+    assert!(history::no_valid_holder_rejected(&grants, &events).is_err());
+}
+
 /// A plan with so many holders that they combine their renewals.
 fn crowd(seed: u64) -> Plan {
     let modes = vec![Mode::Permits { take: 1, of: 12 }];

@@ -221,7 +221,8 @@ pub fn no_valid_holder_rejected(grants: &[Grant], events: &[Event]) -> Result<()
             ..
         } => grants
             .iter()
-            .any(|grant| grant.claim == *claim && *at < grant.until),
+            // In virtual time, a client stops at the instant of its last write.
+            .any(|grant| grant.claim == *claim && *at <= grant.until),
         _ => false,
     };
     let wrong: Vec<_> = events.iter().filter(is_wrong).collect();

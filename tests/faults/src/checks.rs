@@ -158,7 +158,13 @@ fn fenced_writes(history: &[Entry]) -> Result<(), String> {
     let claims: Vec<_> = stored(history, "Secret")
         .filter_map(|(secret, _)| annotation(secret, client::WRITTEN_BY))
         .collect();
-    lock::history::no_stale_writes(&claims, &lease_versions(history, client::MUTEX)?)
+    lock::history::no_stale_writes(&claims, &lease_versions(history, client::MUTEX)?)?;
+    let of_mutex = history.iter().filter_map(|entry| match &entry.event {
+        Event::Lock(name, event) if name == client::MUTEX => Some(event.clone()),
+        _ => None,
+    });
+    let events: Vec<_> = of_mutex.collect();
+    lock::history::no_valid_holder_rejected(&lock::history::grants(&events), &events)
 }
 
 fn no_crash(history: &[Entry]) -> Result<(), String> {
