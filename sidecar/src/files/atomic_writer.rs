@@ -165,9 +165,13 @@ impl<D: Disk> AtomicWriter<D> {
         let digest = head.hash.trim_start_matches("sha256:");
         let name = format!("..r{}.{}", head.revision, digest.get(..8).unwrap_or(digest));
         let active = self.active_folder();
-        // An active folder of this name is damaged, or the set would not be written again.
-        let name = if active.as_deref() == Some(Path::new(&name)) {
-            name + ".again"
+        let is_active = |name: &str| active.as_deref() == Some(Path::new(name));
+        // A folder of this name is a damaged active one, or the previous one after a canary, which
+        // a reader may still use.
+        let is_taken = is_active(&name) || self.directory.join(&name).exists();
+        let again = format!("{name}.again");
+        let name = if is_taken && !is_active(&again) {
+            again
         } else {
             name
         };
@@ -346,6 +350,8 @@ impl<D: Disk> AtomicWriter<D> {
     /// # Errors
     /// [`WriteError`]; the set stays active, and cleaning can be repeated.
     pub fn clean(&self, set: &FileSet, kept: Option<&Path>) -> Result<(), WriteError> {
+        // A power failure must not keep a removal, but undo the switch before it.
+        self.sync_folder(&self.directory)?;
         let names = top_level_names(&set.files);
         let active = fs::read_link(self.directory.join(DATA))
             .map_err(io_error("readlink", &self.directory.join(DATA)))?;
@@ -361,7 +367,7 @@ impl<D: Disk> AtomicWriter<D> {
                 self.remove_tree(&path)?;
             }
         }
-        self.sync_folder(&self.directory)
+        Ok(())
     }
 
     fn remove_tree(&self, folder: &Path) -> Result<(), WriteError> {

@@ -346,6 +346,36 @@ fn a_full_disk_at_any_step_keeps_the_old_set() {
 }
 
 #[test]
+fn nothing_is_removed_before_the_switch_is_synced() {
+    let directory = tempfile::tempdir().unwrap();
+    let writer = AtomicWriter::new(RealDisk, directory.path().into());
+    publish(&writer, &head(1, &old())).unwrap();
+    let previous = directory.path().join(writer.active_folder().unwrap());
+    let staged = writer.stage(&head(2, &new()), None).unwrap();
+    let set = writer.activate(staged).unwrap();
+    let cannot_sync = Faulty {
+        steps: Cell::new(0),
+        kills: false,
+    };
+    let faulty = AtomicWriter::new(cannot_sync, directory.path().into());
+    faulty.clean(&set, None).unwrap_err();
+    assert_eq!(read(&previous), old());
+}
+
+#[test]
+fn a_return_to_the_previous_set_spares_its_readers() {
+    let directory = tempfile::tempdir().unwrap();
+    let writer = AtomicWriter::new(RealDisk, directory.path().into());
+    let heads = [head(1, &old()), head(2, &new())];
+    let mut folders = Vec::new();
+    for head in heads.iter().cycle().take(6) {
+        publish(&writer, head).unwrap();
+        folders.push(writer.active_folder().unwrap());
+    }
+    assert!(folders.windows(3).all(|f| f[0] != f[2]), "{folders:?}");
+}
+
+#[test]
 fn a_changed_file_is_detected_at_start() {
     let directory = tempfile::tempdir().unwrap();
     let writer = AtomicWriter::new(RealDisk, directory.path().into());
