@@ -5,7 +5,7 @@ use std::{fmt::Debug, future::Future, sync::OnceLock, time::Duration};
 
 use k8s_openapi::{NamespaceResourceScope, api::core::v1::Secret};
 use kube::{Api, Client, Resource, api::ListParams};
-use quorate_client::ApiError;
+use quorate_client::{ApiError, Raw, list_patiently};
 use quorate_crds::{ConfigReplica, DistributedConfig};
 use serde::de::DeserializeOwned;
 
@@ -66,7 +66,7 @@ impl Cluster {
             .namespace
             .clone()
             .unwrap_or_else(|| config.default_namespace.clone());
-        let has_pod_token = kubeconfig::has_pod_token(&config.auth_info);
+        let has_pod_token = quorate_client::has_pod_token(&config.auth_info);
         let client = quorate_client::client(config).map_err(|error| unusable(&error))?;
         let client = match target.dry_run {
             DryRun::None => client,
@@ -165,10 +165,18 @@ pub async fn list_readable<K>(
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned,
 {
-    list_views(api, params, Some).await
+    Ok(list_views(api, params, Some).await?.readable)
 }
 
-/// Does the same, but keeps only a view of each object.
+/// The views of listed objects.
+pub struct Views<V> {
+    /// Those of the readable objects.
+    pub readable: Vec<V>,
+    /// Whether others were left out.
+    pub has_unreadable: bool,
+}
+
+/// Lists like [`list_readable`], but keeps only a view of each object.
 ///
 /// # Errors
 /// Returns an [`ApiError`] that names the call.
@@ -176,15 +184,25 @@ pub async fn list_views<K, V>(
     api: &Api<K>,
     params: &ListParams,
     view: impl Fn(K) -> Option<V>,
-) -> std::result::Result<Vec<V>, ApiError>
+) -> std::result::Result<Views<V>, ApiError>
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned,
 {
-    let (kind, mut readable) = (K::kind(&()), Vec::new());
-    let listed = quorate_client::list(api, params, |raw| match raw.parse() {
+    let (kind, mut readable, mut has_unreadable) = (K::kind(&()), Vec::new(), false);
+    let each = |raw: Raw<K>| match raw.parse() {
         Ok(object) => readable.extend(view(object)),
-        Err(error) => note(&format!("not listed: {kind} {error}")),
-    });
-    call(&format!("list {kind}s"), listed).await?;
-    Ok(readable)
+        Err(error) => {
+            has_unreadable = true;
+            note(&format!("not listed: {kind} {error}"));
+        }
+    };
+    let listed = list_patiently(api, params, request_timeout(), each).await;
+    listed.map_err(|cause| ApiError {
+        call: format!("list {kind}s"),
+        cause,
+    })?;
+    Ok(Views {
+        readable,
+        has_unreadable,
+    })
 }

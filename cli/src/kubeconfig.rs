@@ -3,14 +3,11 @@
 
 use kube::{
     Config,
-    config::{AuthInfo, Context, Kubeconfig, KubeconfigError, NamedContext},
+    config::{Context, Kubeconfig, KubeconfigError, NamedContext},
 };
 use quorate_client::{ConnectError, config_of, infer_config};
 
 use crate::options::Target;
-
-/// Where kubelet puts the token of a pod.
-const POD_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
 
 /// Why the options select no API server.
 #[derive(Debug, thiserror::Error)]
@@ -46,15 +43,6 @@ pub fn config(target: &Target) -> Result<Config, TargetError> {
         user.impersonate_groups = Some(target.as_group.clone());
     }
     Ok(config)
-}
-
-/// Returns whether these are the credentials of the pod itself. The pod of a CI job often has those
-/// of another account or cluster.
-#[must_use]
-pub fn has_pod_token(user: &AuthInfo) -> bool {
-    user.token_file.as_deref() == Some(POD_TOKEN)
-        && user.token.is_none()
-        && user.impersonate.is_none()
 }
 
 fn select(mut kubeconfig: Kubeconfig, target: &Target) -> Result<Config, TargetError> {

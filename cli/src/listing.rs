@@ -13,7 +13,7 @@ use quorate_client::error_chain;
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
-    cluster::{Cluster, call, list_views},
+    cluster::{Cluster, Views, call, list_views},
     exit::{CliError, Result},
     format::Style,
     options::ListArgs,
@@ -56,7 +56,7 @@ where
     ///
     /// # Errors
     /// Fails when the API server fails or rejects the request.
-    pub async fn list<V>(&self, view: impl Fn(&K) -> Option<V>) -> Result<Vec<V>> {
+    pub async fn list<V>(&self, view: impl Fn(&K) -> Option<V>) -> Result<Views<V>> {
         Ok(list_views(&self.api, &self.params, |object| view(&object)).await?)
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kube::{
     Client, Config,
     client::ClientBuilder,
-    config::{InClusterError, Kubeconfig, KubeconfigError},
+    config::{AuthInfo, InClusterError, Kubeconfig, KubeconfigError},
 };
 use tower::util::MapResponseLayer;
 
@@ -18,6 +18,9 @@ pub const WATCH_SILENCE: Duration = Duration::from_secs(90);
 
 /// A response that is silent for this long fails. So does a watch that is not renewed before.
 pub const MAX_SILENCE: Duration = Duration::from_secs(100);
+
+/// Where kubelet puts the token of a pod.
+const POD_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
 
 /// Why there is no client.
 #[derive(Debug, thiserror::Error)]
@@ -68,6 +71,21 @@ pub fn infer_config() -> Result<Config, ConnectError> {
         }
         config => config,
     }
+}
+
+/// Returns whether these are the credentials of the pod itself. The pod of a CI job often has those
+/// of another account or cluster.
+#[must_use]
+pub fn has_pod_token(user: &AuthInfo) -> bool {
+    user.token_file.as_deref() == Some(POD_TOKEN)
+        && user.token.is_none()
+        && user.impersonate.is_none()
+}
+
+/// Returns whether [`connect`] uses the credentials of the pod itself.
+#[must_use]
+pub fn connects_as_pod() -> bool {
+    infer_config().is_ok_and(|config| has_pod_token(&config.auth_info))
 }
 
 /// Returns a client with this configuration, without hidden retries, and with a limit for silent

@@ -40,11 +40,13 @@ mod wrap;
 pub use backoff::{Backoff, Jitter, random_seed};
 pub use bounded::bounded;
 pub use call::{call, found, timed};
-pub use connect::{ConnectError, WATCH_SILENCE, client, connect, infer_config};
+pub use connect::{
+    ConnectError, WATCH_SILENCE, client, connect, connects_as_pod, has_pod_token, infer_config,
+};
 pub use error::{ApiError, Cause, describe, error_chain};
 pub use get::get;
 pub use kubeconfig::config_of;
-pub use list::list;
+pub use list::{list, list_patiently};
 pub use proxy::InvalidProxy;
 pub use raw::{MAX_OBJECT_WEIGHT, Raw, Unreadable};
 pub use scanner::Scanner;

@@ -1,17 +1,22 @@
 //! Lists in pages, and one object at a time. The memory depends on neither the number of objects
 //! nor the size of a page.
 
+use std::time::Duration;
+
 use kube::{
     Api, Client, Resource,
     api::ListParams,
     core::{ListMeta, Request},
 };
 use serde::Deserialize;
+use tokio::time::Instant;
 
-use crate::{Raw, splitter::Splitter};
+use crate::{Cause, Raw, splitter::Splitter, timed};
 
 /// The most objects of a page.
 const PAGE: u32 = 250;
+/// How often a page is requested again. It is the number of client-go.
+const RETRIES: u32 = 10;
 
 /// Lists objects, and passes each one on when it arrives. Returns the version to watch from. Use it
 /// within [`crate::call`], which ends an endless list.
@@ -30,6 +35,34 @@ pub async fn list<K: Resource + Clone>(
             Listed::End { version } => return Ok(version),
         }
     }
+}
+
+/// Lists like [`list`], for a caller that does not try again. `limit` is the time limit of each
+/// step, and the whole list may take 100 times as long. A page is requested again if the API server
+/// asks for that (`Retry-After`), as kubectl does.
+///
+/// # Errors
+/// Those of [`list`], or a time limit has passed.
+pub async fn list_patiently<K: Resource + Clone>(
+    api: &Api<K>,
+    params: &ListParams,
+    limit: Duration,
+    mut each: impl FnMut(Raw<K>),
+) -> Result<(), Cause> {
+    let (mut listing, mut retries) = (Listing::new(api, params), 0);
+    let (began, whole) = (Instant::now(), limit.saturating_mul(100));
+    while began.elapsed() < whole {
+        match timed(limit, listing.next()).await {
+            Ok(Listed::Object(object)) => {
+                retries = 0;
+                each(object);
+            }
+            Ok(Listed::End { .. }) => return Ok(()),
+            Err(cause) if cause.retry_after().is_some() && retries < RETRIES => retries += 1,
+            Err(cause) => return Err(cause),
+        }
+    }
+    Err(Cause::TimeOut(whole))
 }
 
 /// A step of a list.

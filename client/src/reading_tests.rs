@@ -24,7 +24,7 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::{Raw, Unreadable, bounded, describe, list, watch};
+use crate::{Raw, Unreadable, bounded, describe, list, list_patiently, watch};
 
 const LONGEST: Duration = Duration::from_secs(30);
 
@@ -120,6 +120,24 @@ async fn pages_are_split_wherever_their_parts_end() {
         assert_eq!(texts, TEXTS.repeat(2));
         let second = queries.lock().unwrap()[1].clone();
         assert!(second.contains("limit=250&continue=more"), "{second}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_patient_list_has_a_limit_for_each_page() {
+    // Each of five pages is throttled first, so that all together take longer than the limit.
+    for (throttled, listed) in [(1, Some(5)), (11, None)] {
+        let (api, _) = server(move |number| {
+            if number % (throttled + 1) < throttled {
+                let status = json!({"code": 429, "details": {"retryAfterSeconds": 1}});
+                return (429, [status.to_string()]);
+            }
+            let next = if number < 9 { "more" } else { "" };
+            (200, [page(&[map("a", "x")], next)])
+        });
+        let (all, limit, mut count) = (ListParams::default(), Duration::from_secs(2), 0);
+        let result = list_patiently(&api, &all, limit, |_| count += 1).await;
+        assert_eq!(result.ok().map(|()| count), listed);
     }
 }
 

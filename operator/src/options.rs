@@ -144,6 +144,7 @@ impl Options {
             ttl: self.leader_elect_lease_duration.into(),
             identity,
             process,
+            signs: quorate_client::connects_as_pod(),
         })
     }
 

@@ -14,7 +14,7 @@ fn main() -> anyhow::Result<()> {
     // the sidecar's token through /proc.
     #[cfg(target_os = "linux")]
     rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
-    let options = Options::of_process();
+    let mut options = Options::of_process();
     if let Some(file) = options
         .started_file
         .as_ref()
@@ -23,6 +23,7 @@ fn main() -> anyhow::Result<()> {
         quorate_sidecar::startup::wait(file);
         return Ok(());
     }
+    options.has_other_credentials = !quorate_client::connects_as_pod();
     start_log(options.log_format);
     // The sidecar runs in every pod: one thread and another for the disk are enough.
     let runtime = tokio::runtime::Builder::new_current_thread()

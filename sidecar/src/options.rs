@@ -119,6 +119,10 @@ pub struct Options {
     #[arg(long, env = "POD_UID", default_value = "")]
     pub pod_uid: String,
 
+    /// Whether the client has other credentials than the pod's token, and so must not sign writes.
+    #[arg(skip)]
+    pub has_other_credentials: bool,
+
     /// Name of the pod's node, for the ConfigReplica.
     #[arg(long, env = "NODE_NAME", default_value = "")]
     pub node_name: String,

@@ -105,7 +105,8 @@ async fn unreadable_metadata_stops_no_other_object() {
             .env("KUBECONFIG", cluster.kubeconfig(0))
             .args(arguments);
         let output = plugin.args(["-n", &env.namespace]).output().unwrap();
-        [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap())
+        let texts = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
+        (texts, output.status.code())
     };
     plugin(&["queue", "send", "web", "hello"]);
     // No rule of a CRD can see this field.
@@ -135,7 +136,8 @@ async fn unreadable_metadata_stops_no_other_object() {
             .unwrap();
     };
     until("dcfg/odd", "{.status.conditions[0].reason}=Unreadable");
-    let [table, notes] = plugin(&["status"]);
+    let ([table, notes], code) = plugin(&["status", "--exit-code"]);
+    assert_eq!(code, Some(3));
     assert!(
         table.contains("web") && notes.contains("/odd has a value"),
         "{table}{notes}"

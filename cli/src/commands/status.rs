@@ -277,10 +277,11 @@ async fn watch(cluster: &Cluster, printer: Printer, options: &options::StatusArg
 
 async fn list(cluster: &Cluster, printer: Printer, options: &options::ListArgs) -> Result {
     let namespaces = options.all_namespaces;
-    let statuses = Listing::of(cluster, options, None)
+    let listed = Listing::of(cluster, options, None)
         .list(|config| Some(StatusView::of(config)))
         .await?;
-    if statuses.is_empty() {
+    let statuses = listed.readable;
+    if statuses.is_empty() && !listed.has_unreadable {
         let scope = if namespaces {
             "any namespace"
         } else {
@@ -292,9 +293,10 @@ async fn list(cluster: &Cluster, printer: Printer, options: &options::ListArgs) 
     printer.print(&List { configs: &statuses }, |style| {
         list_text(style, &statuses, namespaces)
     })?;
-    Ok(ConfigOutcome::worst_exit(
-        statuses.iter().map(|status| status.outcome),
-    ))
+    // The operator cannot read such a config either.
+    let unreadable = listed.has_unreadable.then_some(ConfigOutcome::Failed);
+    let outcomes = statuses.iter().map(|status| status.outcome);
+    Ok(ConfigOutcome::worst_exit(outcomes.chain(unreadable)))
 }
 
 /// Reads the annotations of the head. Without permission they stay empty, and a note says so.

@@ -48,6 +48,8 @@ pub struct Election {
     pub identity: String,
     /// The container of this operator, if it runs in a pod.
     pub process: Option<Process>,
+    /// Whether the client has the token of that pod, and so may sign its writes.
+    pub signs: bool,
 }
 
 /// This operator's part in the leader election.
@@ -74,8 +76,10 @@ impl Leader {
             ttl,
             identity,
             process,
+            signs,
         } = election;
         let mut session = Session::new(identity)?;
+        session.signs = *signs;
         if let Some(mut process) = process.clone() {
             if let Err(error) = process.mark_instance(quorate_coordination::TERMINATION_LOG) {
                 tracing::warn!(%error, "the termination log cannot be written: after a crash, standbys wait until the Lease expires");

@@ -120,6 +120,7 @@ pub fn session(shared: &Shared) -> std::io::Result<Session> {
     Ok(Session {
         lamport: Arc::clone(&shared.lamport),
         hlc: Arc::clone(&shared.hlc),
+        signs: !shared.options.has_other_credentials,
         ..session
     })
 }

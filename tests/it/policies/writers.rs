@@ -9,11 +9,15 @@ use quorate_coordination::{
 use quorate_crds::names::{RECORDED_UID, WRITER};
 use quorate_harness::{
     cluster::client,
-    programs::path_of,
+    programs::{self, path_of},
     test_env::TestEnv,
     wait::{DEADLINE, wait_for},
 };
 use serde_json::json;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
 
 use super::{UNSERVED, assert_denied, create, grant_in, pod_of, shared, token};
 
@@ -151,6 +155,42 @@ async fn the_plugin_in_a_pod_can_use_a_kubeconfig() {
         let output = plugin.output().await.unwrap();
         assert!(output.status.success(), "{output:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn operator_and_sidecar_can_use_a_kubeconfig() {
+    let cluster = &shared().await.cluster;
+    let env = TestEnv::new(cluster);
+    let (kubeconfig, namespace) = (cluster.kubeconfig(0), &env.namespace);
+    let in_pod = |more: &str| format!("--pod-name=p --pod-uid=u --namespace={namespace} {more}");
+
+    let line = in_pod(&format!(
+        "--leader-elect --leader-elect-namespace={namespace}"
+    ));
+    let (arguments, log): (Vec<_>, _) = (line.split(' ').collect(), env.path("operator.log"));
+    let operator = programs::operator(&kubeconfig, &arguments, &log).await;
+    let _operator = operator.unwrap();
+    let elected = wait_for("its Lease", || async {
+        env.kubectl(&["get", "lease", "quorate-operator"])
+            .map_err(|_| fs::read_to_string(&log).unwrap())
+    });
+    elected.await.unwrap();
+
+    let files = env.path("files").display().to_string();
+    let line = in_pod(&format!(
+        "--config=web --directory={files} --api=127.0.0.1:0"
+    ));
+    let (arguments, log): (Vec<_>, _) = (line.split(' ').collect(), env.path("sidecar.log"));
+    let sidecar = programs::sidecar(&kubeconfig, &arguments, &log).await;
+    let sidecar = sidecar.unwrap();
+    let address = sidecar.api_address().await.unwrap();
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    let request = "POST /v1/locks/signed HTTP/1.0\r\nhost: localhost\r\n\
+        content-type: application/json\r\ncontent-length: 2\r\n\r\n{}";
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    assert!(response.contains("validFor"), "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -51,6 +51,7 @@ impl World {
                 ttl: Duration::from_secs(15),
                 identity: name.to_owned(),
                 process: None,
+                signs: false,
             };
             let settings = Settings {
                 election: Some(election),

@@ -118,7 +118,7 @@ pub async fn list(cluster: &Cluster, printer: Printer, options: &LockListArgs) -
     if options.list.watch {
         return listing.watch(printer, view, text).await;
     }
-    let locks: Vec<LockView> = listing.list(view).await?;
+    let locks: Vec<LockView> = listing.list(view).await?.readable;
     printer.print(&List { locks: &locks }, |style| text(style, &locks))?;
     Ok(Exit::Ok)
 }
