@@ -59,6 +59,12 @@ podDisruptionBudget:
   # Keeps one replica of two. While no replica runs, pods keep their files.
   maxUnavailable: 1
 
+# Gives the operator's requests another priority level of the API server than those of sidecars,
+# which have workload-low. For thousands of pods.
+flowSchema:
+  enabled: false
+  priorityLevel: workload-high
+
 podAnnotations: {}
 podLabels: {}
 priorityClassName: ""

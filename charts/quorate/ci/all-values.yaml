@@ -7,6 +7,7 @@ workloads: {enabled: true, kinds: [Deployment, StatefulSet, DaemonSet, Rollout]}
 resources: {requests: {cpu: 1, memory: 1Gi}, limits: {cpu: 2, memory: 1Gi}}
 podSecurityContext: {fsGroup: 65532}
 podDisruptionBudget: {maxUnavailable: 50%}
+flowSchema: {enabled: true}
 podAnnotations: {example.com/note: operator}
 podLabels: {example.com/tier: control}
 priorityClassName: system-cluster-critical
