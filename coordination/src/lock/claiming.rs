@@ -286,8 +286,11 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
             let limit = self.deadline.write_limit(inner.ttl);
             let posted = inner.await_relay(&at.state, &request, limit / 4).await;
             let limit = self.deadline.write_limit(inner.ttl);
+            let mut is_own_write = false;
             let renewed = inner.run(limit, RetryPolicy::urgent(), |state, now| {
-                state.renew(guard.id(), request.number, now)
+                let step = state.renew(guard.id(), request.number, now);
+                is_own_write = matches!(step, Step::Write(..));
+                step
             });
             let renewed = match renewed.await {
                 // The permission may be missing only for a moment. Otherwise the next claim fails.
@@ -297,7 +300,9 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
                 }
                 renewed => renewed?,
             };
-            (at, since) = (renewed.at, posted.unwrap_or(renewed.sent));
+            // The relay may have written it long before this call.
+            since = posted.filter(|_| !is_own_write).unwrap_or(renewed.sent);
+            at = renewed.at;
             // The heartbeat is a forged one, of unknown age. The guard withdraws the claim.
             if at.state.holds(guard.id()) && !at.state.shows(&request) {
                 return Ok(Progress::Lost);

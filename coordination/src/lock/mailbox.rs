@@ -87,7 +87,7 @@ impl LeaseMailboxes {
         let params = ListParams::default().labels(&selector).limit(MOST_PERMITS);
         let listed = loop {
             match timed(self.limit, self.namespace.api::<Lease>().list(&params)).await {
-                Err(cause) if !cause.is_rejection() => sleep(self.limit / 10).await,
+                Err(cause) if may_pass(&cause) => sleep(self.limit / 10).await,
                 listed => break listed,
             }
         };
@@ -177,6 +177,11 @@ impl KubeState for Mailbox {
     }
 }
 
+/// Returns whether the API server is away or overloaded. An unreadable response would come again.
+fn may_pass(cause: &Cause) -> bool {
+    cause.is_outage() || (cause.code().is_some() && !cause.is_rejection())
+}
+
 fn request_in(lease: &Lease) -> Option<RenewalRequest> {
     serde_json::from_str(lease.annotations().get(names::RENEWAL)?).ok()
 }
@@ -190,12 +195,19 @@ mod tests {
     use kube::{Client, client::Body};
     use serde_json::json;
 
+    const UNREADABLE: u16 = 203;
+
     /// Returns mailboxes whose lists get this status once, and succeed after that.
     fn mailboxes(code: Arc<AtomicU16>) -> LeaseMailboxes {
         let server = tower::service_fn(move |request: Request<Body>| {
             let (code, body) = if request.uri().path().ends_with("/leases") {
                 let code = code.swap(200, Ordering::SeqCst);
-                (code, json!({"code": code, "metadata": {}, "items": []}))
+                let items = if code == UNREADABLE {
+                    json!(1)
+                } else {
+                    json!([])
+                };
+                (code, json!({"code": code, "metadata": {}, "items": items}))
             } else {
                 let version = if request.method() == Method::GET {
                     "1"
@@ -214,7 +226,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_list_outlasts_an_overload() {
-        for (code, succeeds) in [(429, true), (503, true), (403, false)] {
+        for (code, succeeds) in [(429, true), (503, true), (403, false), (UNREADABLE, false)] {
             let listed = mailboxes(Arc::new(code.into())).collect().await;
             assert_eq!(listed.is_some(), succeeds, "{code}");
         }
