@@ -2,6 +2,8 @@
 //! no name, and the object stores all such entries in one short string, `status.anonymousWriters`.
 //! In memory they are among the others, and the state machine treats them alike.
 
+use std::fmt::Write;
+
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_crds::{CounterWriter, DistributedCounterStatus, MAX_COUNTER_WRITERS};
@@ -41,18 +43,27 @@ impl CounterState {
 }
 
 /// Returns the status as the object stores it.
-pub(super) fn packed(mut status: DistributedCounterStatus) -> DistributedCounterStatus {
+pub(super) fn packed(status: &DistributedCounterStatus) -> DistributedCounterStatus {
     let fits = |id: &str| id.bytes().all(|byte| byte.is_ascii_alphanumeric());
-    let anonymous = (status.writers).extract_if(.., |id, one| one.by.is_empty() && fits(id));
-    let mut anonymous: Vec<_> = anonymous.collect();
+    let (mut anonymous, named): (Vec<_>, Vec<_>) =
+        (status.writers.iter()).partition(|(id, one)| one.by.is_empty() && fits(id));
     // In the order of their writes, neighbours differ least.
     anonymous.sort_by_key(|(_, writer)| writer.lamport);
-    let previous = std::iter::once(&ORIGIN).chain(anonymous.iter().map(|(_, writer)| writer));
-    let entries: Vec<_> = (anonymous.iter().zip(previous))
-        .map(|((id, writer), previous)| entry(id, writer, previous))
-        .collect();
-    status.anonymous_writers = entries.join(" ");
-    status
+    let (mut text, mut previous) = (String::new(), &ORIGIN);
+    for (id, writer) in anonymous {
+        append_entry(&mut text, id, writer, previous);
+        previous = writer;
+    }
+    let named = named.into_iter().map(|(id, one)| (id.clone(), one.clone()));
+    DistributedCounterStatus {
+        writers: named.collect(),
+        anonymous_writers: text,
+        keys: status.keys.clone(),
+        hlc: status.hlc.clone(),
+        next: status.next.clone(),
+        last_write: status.last_write.clone(),
+        ..*status
+    }
 }
 
 /// Returns a stored status with all writers in `writers`.
@@ -79,9 +90,14 @@ pub(super) fn unpacked(
     Ok(status)
 }
 
-/// Returns an entry in the form that [`DistributedCounterStatus::anonymous_writers`] describes.
-fn entry(id: &str, writer: &CounterWriter, previous: &CounterWriter) -> String {
-    let text = format!(
+/// Appends an entry in the form that [`DistributedCounterStatus::anonymous_writers`] describes.
+fn append_entry(text: &mut String, id: &str, writer: &CounterWriter, previous: &CounterWriter) {
+    if !text.is_empty() {
+        text.push(' ');
+    }
+    // Writing to a string cannot fail.
+    let _ = write!(
+        text,
         "{id}:{}:{}:{}:{}",
         writer.sequence,
         writer.before.wrapping_sub(previous.before),
@@ -89,13 +105,12 @@ fn entry(id: &str, writer: &CounterWriter, previous: &CounterWriter) -> String {
         writer.at.0.as_second() - previous.at.0.as_second()
     );
     let rest = |one: &CounterWriter| (one.awaited, one.min, one.max);
-    if rest(writer) == rest(previous) {
-        return text;
+    if rest(writer) != rest(previous) {
+        let turn = if writer.awaited { "awaited" } else { "late" };
+        let [min, max] = [writer.min, writer.max].map(|one| one.map(|bound| bound.to_string()));
+        let (min, max) = (min.unwrap_or_default(), max.unwrap_or_default());
+        let _ = write!(text, ":{turn}:{min}:{max}");
     }
-    let turn = if writer.awaited { "awaited" } else { "late" };
-    let [min, max] = [writer.min, writer.max].map(|one| one.map(|bound| bound.to_string()));
-    let (min, max) = (min.unwrap_or_default(), max.unwrap_or_default());
-    format!("{text}:{turn}:{min}:{max}")
 }
 
 fn parse<'a>(text: &'a str, previous: &CounterWriter) -> Option<(&'a str, CounterWriter)> {

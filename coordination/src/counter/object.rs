@@ -73,7 +73,7 @@ impl KubeState for CounterState {
         DistributedCounter {
             metadata,
             spec: self.spec.clone(),
-            status: Some(anonymous::packed(self.status.clone())),
+            status: Some(anonymous::packed(&self.status)),
         }
     }
 }

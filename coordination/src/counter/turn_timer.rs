@@ -17,8 +17,8 @@ const GRACE: Duration = Duration::from_millis(20);
 /// A caller's time limit has room for this many reads. If many writers have died and writes are
 /// slow, waiting for all of them would exceed it. With more reads, a crowd would slow the writes.
 const READS_PER_LIMIT: u32 = 4;
-/// The longest wait between two reads.
-const LONGEST: Duration = Duration::from_secs(5);
+/// The longest wait between two reads. In this time 512 writers have their turns, so none reads.
+const LONGEST: Duration = Duration::from_secs(10);
 
 /// The measured write rates.
 #[derive(Clone, Debug, Default)]
