@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use super::{
-    Claim, DEFAULT_TTL, Inner, LockError, Mode, RenewalRequest, Repair,
+    Claim, DEFAULT_TTL, Holder, Inner, LockError, Mode, Renewal, RenewalRequest, Repair,
     anonymous::claim_id,
     claim_guard::ClaimGuard,
     expiry::{holder_ttl, poll_interval},
@@ -88,6 +88,8 @@ pub struct Claiming<'a, R: Register<State = LockState>> {
     deadline: Deadline,
     /// The held claim that the first write replaces.
     replaces: Option<ClaimGuard<R>>,
+    /// Whether the client claims the lock right after its own release.
+    follows_release: bool,
 }
 
 /// The progress of a claim.
@@ -117,12 +119,13 @@ struct PendingClaim<R: Register<State = LockState>> {
 }
 
 impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
-    pub const fn new(inner: &'a Arc<Inner<R>>, mode: Mode, deadline: Deadline) -> Self {
+    pub fn new(inner: &'a Arc<Inner<R>>, mode: Mode, deadline: Deadline) -> Self {
         Self {
             inner,
             mode,
             deadline,
             replaces: None,
+            follows_release: inner.has_just_released(),
         }
     }
 
@@ -262,6 +265,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
     /// Takes the lock if the claim holds it. A grant that was noticed late, or has no token yet, is
     /// renewed first.
     async fn take(&self, claim: PendingClaim<R>) -> Result<Progress<R>, LockError> {
+        let has_waited = claim.updates.is_some();
         let PendingClaim {
             guard,
             mut at,
@@ -277,44 +281,62 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
         if let Some(holder) = at.state.holder(guard.id())
             && (since + holder_ttl(holder.ttl()) < needed_until || token(&at).is_none())
         {
-            let request = RenewalRequest {
-                claim: guard.id().to_owned(),
-                number: self
-                    .mode
-                    .next_renewal(holder.renewals, &inner.session.random),
-            };
-            let limit = self.deadline.write_limit(inner.ttl);
-            let posted = inner.await_relay(&at.state, &request, limit / 4).await;
-            let limit = self.deadline.write_limit(inner.ttl);
-            let mut is_own_write = false;
-            let renewed = inner.run(limit, RetryPolicy::urgent(), |state, now| {
-                let step = state.renew(guard.id(), request.number, now);
-                is_own_write = matches!(step, Step::Write(..));
-                step
-            });
-            let renewed = match renewed.await {
-                // The permission may be missing only for a moment. Otherwise the next claim fails.
-                Err(OperationError::Refused { .. }) if self.deadline.until.is_none() => {
-                    sleep(RETRY).await;
-                    return Ok(Progress::Lost);
-                }
-                renewed => renewed?,
-            };
-            // The relay may have written it long before this call.
-            since = posted.filter(|_| !is_own_write).unwrap_or(renewed.sent);
-            at = renewed.at;
-            // The heartbeat is a forged one, of unknown age. The guard withdraws the claim.
-            if at.state.holds(guard.id()) && !at.state.shows(&request) {
-                return Ok(Progress::Lost);
+            match self.renew_grant(&at.state, holder).await? {
+                Some(renewed) => (at, since) = renewed,
+                // The guard withdraws the claim.
+                None => return Ok(Progress::Lost),
             }
         }
         let Some(holder) = at.state.holder(guard.id()) else {
             guard.disarm();
             return Ok(Progress::Lost);
         };
-        Ok(token(&at).map_or(Progress::Lost, |token| {
-            Progress::Held(Held::new(guard, holder, token, since))
-        }))
+        let Some(token) = token(&at) else {
+            return Ok(Progress::Lost);
+        };
+        let mut held = Held::new(guard, holder, token, since);
+        // The previous holder probably runs the same loop.
+        if self.follows_release && has_waited && at.state.holders.len() == 1 {
+            held.expect_claim_after(at.version.token());
+        }
+        Ok(Progress::Held(held))
+    }
+
+    /// Renews a grant before its use. Returns a later state, and the time from which a grant in it
+    /// counts; `None` if the claim is to be replaced.
+    async fn renew_grant(
+        &self,
+        state: &LockState,
+        holder: &Holder,
+    ) -> Result<Option<(Versioned<LockState, R::Version>, Duration)>, LockError> {
+        let inner = self.inner;
+        let after = |last| RenewalRequest {
+            claim: holder.claim.id.to_string(),
+            number: self.mode.next_renewal(last, &inner.session.random),
+        };
+        let mut request = after(holder.renewals);
+        let limit = self.deadline.write_limit(inner.ttl) / 2;
+        match inner.renew_late_grant(state, &request, limit).await {
+            Some(Renewal::Done(sent)) => return Ok(inner.latest().map(|at| (at, sent))),
+            // That attempt may still land, so the next one needs its own number.
+            Some(Renewal::Failed(_) | Renewal::Lost(_)) => request = after(request.number),
+            None => {}
+        }
+        let limit = self.deadline.write_limit(inner.ttl);
+        let renewed = inner.run(limit, RetryPolicy::urgent(), |state, now| {
+            state.renew(&request.claim, request.number, now)
+        });
+        let Completed { at, sent, .. } = match renewed.await {
+            // The permission may be missing only for a moment. Otherwise the next claim fails.
+            Err(OperationError::Refused { .. }) if self.deadline.until.is_none() => {
+                sleep(RETRY).await;
+                return Ok(None);
+            }
+            renewed => renewed?,
+        };
+        // Another heartbeat is a forged one, of unknown age.
+        let is_forged = at.state.holds(&request.claim) && !at.state.shows(&request);
+        Ok((!is_forged).then_some((at, sent)))
     }
 
     /// Waits until the state of the lock changes or a repair is due, or writes a due repair.
@@ -323,7 +345,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
         let updates = claim.updates.get_or_insert_with(|| {
             let mut updates = inner.subscribe();
             // The watch may have reported the grant before the reply to the claim arrived.
-            if inner.latest().is_some_and(|at| at.version.token() > known) {
+            if inner.latest_is(|at| at.version.token() > known) {
                 updates.mark_changed();
             }
             updates

@@ -60,7 +60,7 @@ pub(super) fn stagger(longest: Duration, rank: usize) -> Duration {
     share(longest, rank, rank + 3)
 }
 
-fn share(time: Duration, part: usize, of: usize) -> Duration {
+pub(super) fn share(time: Duration, part: usize, of: usize) -> Duration {
     let small = |number| u32::try_from(number).unwrap_or(u32::MAX);
     time * small(part) / small(of)
 }

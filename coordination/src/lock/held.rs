@@ -5,13 +5,14 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::{
     Claim, Heartbeat, Holder, Inner, LockError, Mode, RenewalRequest, Repair,
     claim_guard::ClaimGuard,
     renewer::{LeaseRenewer, Renewable, Renewal},
     state::LockState,
+    watcher::Latest,
 };
 use crate::{Register, RetryPolicy, Session, Version};
 
@@ -19,7 +20,9 @@ use crate::{Register, RetryPolicy, Session, Version};
 /// releases the lock in a single write.
 const WATCH_AFTER: Duration = Duration::from_millis(50);
 /// The longest wait for other clients before a release.
-const MAX_YIELD: Duration = Duration::from_millis(20);
+const MAX_YIELD: Duration = Duration::from_millis(40);
+/// The previous holder's claim and its event rarely take longer than this many writes.
+const WRITES_PER_YIELD: u32 = 4;
 
 /// A held lock. Dropping it releases the lock in the background.
 pub struct Held<R: Register<State = LockState>> {
@@ -28,6 +31,8 @@ pub struct Held<R: Register<State = LockState>> {
     token: u64,
     slots: Vec<u32>,
     since: Instant,
+    /// The version of the grant, if the previous holder's next claim probably follows it.
+    claim_expected_after: Option<u64>,
 }
 
 impl<R: Register<State = LockState>> Held<R> {
@@ -46,7 +51,13 @@ impl<R: Register<State = LockState>> Held<R> {
             guard,
             token,
             since: Instant::now(),
+            claim_expected_after: None,
         }
+    }
+
+    /// Lets its release wait briefly for a claim after this version.
+    pub(super) const fn expect_claim_after(&mut self, version: u64) {
+        self.claim_expected_after = Some(version);
     }
 
     /// Returns the fencing token. A resource is safe from slow holders if it rejects tokens lower
@@ -108,6 +119,7 @@ impl<R: Register<State = LockState>> Held<R> {
         let guard = self.into_claim();
         let inner = Arc::clone(&guard.inner);
         let released = inner.release_in_turn(guard.id(), since, valid_for).await?;
+        *inner.released_at.lock() = Some(Instant::now());
         let claim = guard.disarm();
         if released {
             return Ok(());
@@ -130,20 +142,23 @@ impl<R: Register<State = LockState>> Held<R> {
         self.guard
     }
 
-    /// Waits briefly for a new claim of the previous holder. It often claims the lock again right
-    /// after its release. If the lock is released at that moment, one of the two writes conflicts
-    /// and must be repeated, which takes longer than this wait. The wait is skipped once no such
-    /// claim came, until a release conflicts again.
+    /// Waits briefly for a new claim of the previous holder. If the lock is released at that
+    /// moment, one of the two writes conflicts and must be repeated, which takes longer than this.
     async fn yield_to_waiters(&self) {
+        let Some(granted) = self.claim_expected_after else {
+            return;
+        };
         let inner = &self.guard.inner;
-        // The duration of a write and of the event that reports it.
-        let time =
-            Duration::from_nanos(inner.write_nanos.load(Ordering::Relaxed)).min(MAX_YIELD) * 2;
-        let left = time.saturating_sub(self.since.elapsed());
-        if !left.is_zero() && inner.is_watched() && inner.waiters_expected.load(Ordering::Relaxed) {
-            let came = timeout(left, inner.subscribe().changed()).await.is_ok();
-            inner.waiters_expected.store(came, Ordering::Relaxed);
+        let time = MAX_YIELD.min(inner.usual_write.lock().saturating_mul(WRITES_PER_YIELD));
+        // A conflict of its own claim shows that more than one may be on the way.
+        if inner.contended.load(Ordering::Relaxed) {
+            return sleep_until(self.since + time).await;
         }
+        let is_later = |at: &Latest<R>| {
+            inner.cache.has_moved_on.load(Ordering::Relaxed)
+                || (at.as_ref()).is_some_and(|at| at.version.token() > granted)
+        };
+        let _ = timeout_at(self.since + time, inner.subscribe().wait_for(is_later)).await;
     }
 }
 

@@ -37,7 +37,7 @@ mod watcher;
 use std::{
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
@@ -146,12 +146,12 @@ struct Inner<R: Register<State = LockState>> {
     /// Whether others wrote during the last operation. The cached state is then probably outdated.
     contended: AtomicBool,
     congestion: Congestion,
-    /// Whether others tend to claim the lock as soon as it is granted.
-    waiters_expected: AtomicBool,
+    /// When its last release ended.
+    released_at: Mutex<Option<Instant>>,
     /// When its last release beside other holders ended, if that was in its turn.
     last_turn: Mutex<Option<Instant>>,
-    /// The duration of the last write, in nanoseconds.
-    write_nanos: AtomicU64,
+    /// The duration of the last write, or more if those before it were slower.
+    usual_write: Mutex<Duration>,
     /// The number of claims being withdrawn in the background.
     withdrawals: watch::Sender<usize>,
 }
@@ -224,9 +224,9 @@ impl<R: Register<State = LockState>> Lock<R> {
             mailboxes: OnceLock::new(),
             contended: AtomicBool::new(false),
             congestion: Congestion::default(),
-            waiters_expected: AtomicBool::new(true),
+            released_at: Mutex::default(),
             last_turn: Mutex::default(),
-            write_nanos: AtomicU64::new(0),
+            usual_write: Mutex::default(),
             withdrawals: watch::Sender::new(0),
         })))
     }
@@ -347,14 +347,11 @@ impl<R: Register<State = LockState>> Inner<R> {
             })
             .await?;
         self.contended.store(done.conflicts > 0, Ordering::Relaxed);
-        let took = self
-            .session
-            .clock
-            .now()
-            .saturating_sub(done.sent)
-            .as_nanos();
-        self.write_nanos
-            .store(u64::try_from(took).unwrap_or(u64::MAX), Ordering::Relaxed);
+        let took = self.session.clock.now().saturating_sub(done.sent);
+        {
+            let mut usual = self.usual_write.lock();
+            *usual = took.max((*usual + took) / 2);
+        }
         self.cache.record(&done.at);
         Ok(done)
     }
@@ -364,7 +361,7 @@ impl<R: Register<State = LockState>> Inner<R> {
         &self,
         limit: Duration,
     ) -> Result<Versioned<LockState, R::Version>, OperationError> {
-        let before = self.latest().map_or(0, |at| at.version.token());
+        let before = (self.cache.latest.borrow().as_ref()).map_or(0, |at| at.version.token());
         let at = self.session.driver(limit).read(&*self.register).await?;
         if at.version.token() < before {
             self.cache.reset(&at);
@@ -386,23 +383,32 @@ impl<R: Register<State = LockState>> Inner<R> {
             was_there |= matches!(step, Step::Write(..));
             step
         });
-        if done.await?.conflicts > 0 {
-            self.waiters_expected.store(true, Ordering::Relaxed);
-        }
+        done.await?;
         Ok(was_there)
+    }
+
+    /// Returns whether this handle has released the lock within the time of a write.
+    fn has_just_released(&self) -> bool {
+        let write = *self.usual_write.lock();
+        self.released_at
+            .lock()
+            .is_some_and(|at| at.elapsed() <= write)
     }
 
     /// Returns whether others held the lock when it was last seen. Then this claim is not what all
     /// wait for.
     fn has_other_holders(&self, claim: &str) -> bool {
-        let latest = self.cache.latest.borrow();
-        let mut holders = latest.iter().flat_map(|at| &at.state.holders);
-        holders.any(|holder| holder.claim.id != claim)
+        self.latest_is(|at| at.state.holders.iter().any(|one| one.claim.id != claim))
     }
 
     /// Returns the newest state seen in this process.
     fn latest(&self) -> Latest<R> {
         self.cache.latest.borrow().clone()
+    }
+
+    /// Returns whether the newest state meets a condition. It spares a copy of hundreds of claims.
+    fn latest_is(&self, condition: impl FnOnce(&Versioned<LockState, R::Version>) -> bool) -> bool {
+        self.cache.latest.borrow().as_ref().is_some_and(condition)
     }
 
     /// Returns whether the watch reports changes of this state, so that the cached state is

@@ -14,9 +14,12 @@ use std::{sync::atomic::Ordering, time::Duration};
 use futures::{TryFutureExt, future::BoxFuture};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-use super::{FEW_WAITERS, Inner, Lock, LockState, Renewal, held::loss_reason, poll_interval};
+use super::{
+    FEW_WAITERS, Inner, Lock, LockState, MAX_HOLDERS, Renewal, expiry::share, held::loss_reason,
+    poll_interval,
+};
 use crate::{Register, RetryPolicy, Step};
 
 /// Up to this many holders write their renewals by themselves.
@@ -34,6 +37,17 @@ pub struct RenewalRequest {
     pub claim: String,
     /// The number of the renewal.
     pub number: u64,
+}
+
+/// The times of a renewal by mailbox.
+#[derive(Clone, Copy)]
+struct Times {
+    /// The longest wait for a relay, including the post.
+    patience: Duration,
+    /// The longest wait for a relay after the post.
+    after_post: Duration,
+    /// The time limit of the whole renewal.
+    limit: Duration,
 }
 
 /// A mailbox for each slot of a lock whose register has versions of type `V`.
@@ -115,8 +129,7 @@ impl<R: Register<State = LockState>> Inner<R> {
     /// Returns whether this claim writes the renewals of the others.
     pub(super) fn is_relay(&self, claim: &str) -> bool {
         self.mailboxes_in_use().is_some()
-            && (self.cache.latest.borrow().as_ref())
-                .is_some_and(|at| at.state.relay.as_deref() == Some(claim))
+            && self.latest_is(|at| at.state.relay.as_deref() == Some(claim))
     }
 
     /// Returns how long a holder waits for the relay, if its renewal has the time `limit`.
@@ -167,6 +180,50 @@ impl<R: Register<State = LockState>> Inner<R> {
         let Some(mailboxes) = self.mailboxes_in_use() else {
             return self.write_renewal(request, None, limit).await;
         };
+        let times = Times {
+            patience: self.patience(limit),
+            after_post: limit,
+            limit,
+        };
+        self.renew_together(mailboxes, request, times).await
+    }
+
+    /// Renews a late grant together with the other new holders of `state`, if they are many.
+    /// Hundreds of readers can be granted in one write, and their own writes would conflict.
+    pub(super) async fn renew_late_grant(
+        &self,
+        state: &LockState,
+        request: &RenewalRequest,
+        limit: Duration,
+    ) -> Option<Renewal> {
+        let new = state.holders.iter().filter(|one| one.provisional).count();
+        // In a busy semaphore most holders are new, but each grant notifies only one.
+        let is_crowd = new > FEW_HOLDERS && (state.relay.is_some() || state.notifies_all());
+        let mailboxes = self.mailboxes_in_use().filter(|_| is_crowd)?;
+        // Whoever draws the shortest wait becomes the relay, and serves all that have posted.
+        let random = &self.session.random;
+        let times = Times {
+            patience: limit / 3 + random.up_to(limit / 3),
+            after_post: match state.relay {
+                Some(_) => limit,
+                None => random.up_to(share(limit / 2, new, MAX_HOLDERS)),
+            },
+            limit,
+        };
+        Some(self.renew_together(mailboxes, request, times).await)
+    }
+
+    /// Posts a renewal. If no relay writes it in time, writes it with those of the others.
+    async fn renew_together(
+        &self,
+        mailboxes: &dyn Mailboxes<R::Version>,
+        request: &RenewalRequest,
+        Times {
+            patience,
+            after_post,
+            limit,
+        }: Times,
+    ) -> Renewal {
         let clock = &self.session.clock;
         let began = clock.now();
         let left = || (began + limit).saturating_sub(clock.now());
@@ -195,10 +252,10 @@ impl<R: Register<State = LockState>> Inner<R> {
         let unserved = async {
             let posted = async {
                 if self.post(mailboxes, request).await.is_some() {
-                    std::future::pending::<()>().await;
+                    sleep(after_post).await;
                 }
             };
-            let _ = timeout(self.patience(limit), posted).await;
+            let _ = timeout(patience, posted).await;
             by_itself.await
         };
         tokio::select! {
@@ -206,29 +263,6 @@ impl<R: Register<State = LockState>> Inner<R> {
             Ok(()) = shown.map_ok(drop) => Renewal::Done(began),
             renewal = unserved => renewal,
         }
-    }
-
-    /// Gives the relay this much time to write the first renewal of a late grant, if `state` has
-    /// many new holders. Hundreds of readers can be granted in one write, and their own writes
-    /// would conflict. If it has tried, it returns the time from which the renewal counts.
-    pub(super) async fn await_relay(
-        &self,
-        state: &LockState,
-        request: &RenewalRequest,
-        limit: Duration,
-    ) -> Option<Duration> {
-        let new = state.holders.iter().filter(|holder| holder.provisional);
-        let is_crowd = state.relay.is_some() && new.count() > FEW_HOLDERS;
-        let mailboxes = self.mailboxes_in_use().filter(|_| is_crowd)?;
-        let (began, mut updates) = (self.session.clock.now(), self.subscribe());
-        let relayed = async {
-            self.post(mailboxes, request).await?;
-            let shown =
-                updates.wait_for(|at| at.as_ref().is_some_and(|at| at.state.shows(request)));
-            shown.await.ok().map(drop)
-        };
-        let _ = timeout(limit, relayed).await;
-        Some(began)
     }
 
     /// Writes a renewal into the lock. With those of the others, the writer becomes the relay.

@@ -53,11 +53,11 @@ impl<R: Register<State = LockState>> Inner<R> {
         // Conflicts of the claim show a crowd too, and so does a long queue.
         let mut waits = self.had_turn_within(CROWD_LASTS)
             || self.contended.load(Ordering::Relaxed)
-            || (self.latest()).is_some_and(|at| at.state.waiters.len() >= FEW_WAITERS);
+            || self.latest_is(|at| at.state.waiters.len() >= FEW_WAITERS);
         let (mut since, mut slowness, mut was_seen) = (since, 1, false);
         while Instant::now() < until
             && self.has_other_holders(claim)
-            && self.latest().is_some_and(|at| is_brief(&at.state))
+            && self.latest_is(|at| is_brief(&at.state))
         {
             let mut has_turn = false;
             if waits {
@@ -116,7 +116,7 @@ impl<R: Register<State = LockState>> Inner<R> {
     /// whether all of them have.
     async fn wait_for_turn(&self, claim: &str, slowness: u32, time: Range<Instant>) -> bool {
         let (mut since, until) = (time.start, time.end);
-        let write = Duration::from_nanos(self.write_nanos.load(Ordering::Relaxed));
+        let write = *self.usual_write.lock();
         // A release and a claim.
         let turn = write.min(self.congestion.fastest_write() * 4) * 2;
         let mut updates = self.subscribe();

@@ -1,7 +1,8 @@
 //! Tests locks with more than a few waiters: their size, their order and their cost.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
+use futures::future::join_all;
 use jiff::Timestamp;
 use kube::api::ObjectMeta;
 use quorate_coordination::{
@@ -13,7 +14,7 @@ use quorate_coordination::{
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use crate::support::lease::{SimLease, TTL};
+use crate::support::lease::{Client, SimLease, TTL};
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
@@ -174,4 +175,25 @@ async fn readers_granted_at_once_all_get_their_names() {
     for reader in readers {
         assert!(reader.await.unwrap().valid_for() > TTL * 2 / 5);
     }
+}
+
+/// The previous holder claims again at once. Its write must not meet the next release, whether that
+/// begins before or after its event.
+#[tokio::test(start_paused = true)]
+async fn brief_holders_in_a_loop_rarely_conflict() {
+    let mut conflicts = Vec::new();
+    for work in [0, 2, 4, 6].map(Duration::from_millis) {
+        let lease = SimLease::new();
+        let clients = (0..4).map(|number| lease.client(&format!("c{number}")));
+        let repeat = async |client: Client| {
+            for _ in 0..100 {
+                let held = client.hold(Exclusive).await;
+                sleep(work).await;
+                held.release().await.unwrap();
+            }
+        };
+        join_all(clients.map(repeat)).await;
+        conflicts.push(lease.conflicts.load(Relaxed));
+    }
+    assert!(conflicts.iter().all(|count| *count < 60), "{conflicts:?}");
 }

@@ -214,6 +214,32 @@ async fn readers_granted_late_renew_by_the_relay() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn late_readers_without_a_relay_choose_one() {
+    let lease = SimLease::new();
+    let crowd = crowd(&lease, 12, Mode::Shared).await;
+    let writer = lease.client("writer");
+    let writing = lease.enqueue(&writer, Mode::Exclusive).await;
+    let mut readers = Vec::new();
+    for number in 0..128 {
+        let reader = lease.client(&format!("reader-{number}"));
+        readers.push(lease.enqueue(&reader, Mode::Shared).await);
+    }
+    sleep(TTL).await;
+    for (_, held) in crowd {
+        held.release().await.unwrap();
+    }
+    let held = writing.await.unwrap();
+    let (before, granted) = (lease.conflicts.load(Relaxed), Instant::now());
+    held.release().await.unwrap();
+    let readers = join_all(readers).await;
+    assert!(granted.elapsed() < TTL / 4);
+    let conflicts = lease.conflicts.load(Relaxed) - before;
+    assert!(conflicts < 128, "{conflicts}");
+    let state = lease.state();
+    assert!(state.relay.is_some() && state.holders.len() == readers.len());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_forged_renewal_does_not_extend_a_validity() {
     for step in [1, 1 << 32] {
         let lease = SimLease::new();
