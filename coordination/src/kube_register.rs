@@ -75,17 +75,18 @@ pub trait KubeState: Clone + Send + Sync + 'static {
 pub struct ObjectVersion(Option<Arc<ObjectMeta>>, ForeignFields);
 
 impl ObjectVersion {
-    pub(crate) fn of(metadata: &ObjectMeta) -> Self {
+    pub(crate) fn of(mut metadata: ObjectMeta) -> Self {
         // Managed fields are large, and only the API server needs them.
-        let metadata = ObjectMeta {
-            managed_fields: None,
-            ..metadata.clone()
-        };
+        metadata.managed_fields = None;
         Self(Some(Arc::new(metadata)), None)
     }
 
-    fn of_object<K: Resource>(read: &Lossless<K>) -> Self {
-        Self(Self::of(read.object.meta()).0, read.foreign.clone())
+    fn of_object<K: Resource<DynamicType = ()>>(mut read: Lossless<K>) -> Self {
+        let metadata = ObjectMeta {
+            managed_fields: read.next_managed_fields(),
+            ..std::mem::take(read.object.meta_mut())
+        };
+        Self(Some(Arc::new(metadata)), read.foreign)
     }
 
     /// Returns the object's metadata; `None` if the object does not exist.
@@ -206,11 +207,11 @@ impl<S: KubeState> KubeRegister<S> {
             .filter_map(move |event| {
                 future::ready(match event {
                     Ok(WatchEvent::Added(object) | WatchEvent::Modified(object)) => {
-                        Some(Self::versioned(&object).ok())
+                        Some(Self::versioned(object).ok())
                     }
                     // The object was deleted at this version, or no longer matches the selector.
                     Ok(WatchEvent::Deleted(object)) => {
-                        let since = ObjectVersion::of(object.meta()).token();
+                        let since = ObjectVersion::of_object(object).token();
                         (since > newest.load(Ordering::Relaxed)).then_some(None)
                     }
                     _ => None,
@@ -219,7 +220,7 @@ impl<S: KubeState> KubeRegister<S> {
             .boxed()
     }
 
-    fn versioned(read: &Lossless<S::Object>) -> Result<Versioned<S, ObjectVersion>, RegisterError> {
+    fn versioned(read: Lossless<S::Object>) -> Result<Versioned<S, ObjectVersion>, RegisterError> {
         let state = S::from_object(&read.object)
             .map_err(|invalid| RegisterError::Refused(invalid.to_string()))?;
         Ok(Versioned {
@@ -237,7 +238,7 @@ impl<S: KubeState> Register for KubeRegister<S> {
         // A request without a resourceVersion is a quorum read.
         match self.call("get", self.api.get_opt(&self.name)).await? {
             Some(object) => {
-                let at = Self::versioned(&object)?;
+                let at = Self::versioned(object)?;
                 self.newest.store(at.version.token(), Ordering::Relaxed);
                 Ok(at)
             }
@@ -286,7 +287,7 @@ impl<S: KubeState> Register for KubeRegister<S> {
             self.call("update", self.api.replace(&self.name, &params, &object))
                 .await?
         };
-        let version = ObjectVersion::of_object(&written);
+        let version = ObjectVersion::of_object(written);
         if version == *base {
             // The API server ignores an update that changes nothing, and watches do not report it.
             return Err(RegisterError::Refused(

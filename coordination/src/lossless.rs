@@ -3,8 +3,10 @@
 
 use std::{borrow::Cow, sync::Arc};
 
-use k8s_openapi::api::coordination::v1::Lease;
-use kube::{Resource, api::ObjectMeta};
+use k8s_openapi::{
+    api::coordination::v1::Lease, apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry,
+};
+use kube::{Resource, ResourceExt, api::ObjectMeta};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use serde_json::{Map, Value};
 
@@ -27,9 +29,26 @@ pub struct Lossless<K> {
     pub foreign: ForeignFields,
 }
 
+impl<K: Resource<DynamicType = ()>> Lossless<K> {
+    /// Returns the `managedFields` of the next update. With none, the API server keeps its own.
+    ///
+    /// Tracking the owners of a Lease's fields takes a tenth of each write, and one empty entry
+    /// ends it. Only server-side apply needs the owners, and it starts the tracking again.
+    pub fn next_managed_fields(&self) -> Option<Vec<ManagedFieldsEntry>> {
+        let owners = self.managed_fields();
+        let is_update = |owner: &ManagedFieldsEntry| owner.operation.as_deref() == Some("Update");
+        (is_lease::<K>() && !owners.is_empty() && owners.iter().all(is_update))
+            .then(|| vec![ManagedFieldsEntry::default()])
+    }
+}
+
+fn is_lease<K: Resource<DynamicType = ()>>() -> bool {
+    K::kind(&()) == Lease::kind(&())
+}
+
 impl<'de, K: Resource<DynamicType = ()> + Deserialize<'de>> Deserialize<'de> for Lossless<K> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        if K::kind(&()) != Lease::kind(&()) {
+        if !is_lease::<K>() {
             let (object, foreign) = (K::deserialize(from)?, None);
             return Ok(Self { object, foreign });
         }

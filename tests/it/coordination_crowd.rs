@@ -6,7 +6,10 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
-use kube::{Api, ResourceExt, api::ListParams};
+use kube::{
+    Api, ResourceExt,
+    api::{ListParams, Patch, PatchParams},
+};
 use quorate_coordination::{
     KubeNamespace, KubeRegister, KubeState, Lock, LockState, Mode, Register, Session, Step,
     lock::{Claim, DEFAULT_TTL, FEW_HOLDERS, MAX_WAITERS},
@@ -17,6 +20,7 @@ use quorate_harness::{
     version_recorder::VersionRecorder,
     wait::{DEADLINE, wait_for},
 };
+use serde_json::json;
 
 fn lock(namespace: &KubeNamespace, name: &str) -> Lock<KubeRegister<LockState>> {
     Lock::on_lease(namespace, name, Session::new("live").unwrap(), DEFAULT_TTL).unwrap()
@@ -89,4 +93,31 @@ async fn many_holders_renew_by_small_leases() {
         assert_eq!(mailbox.owner_references()[0].uid, owner);
         assert!(serde_json::to_vec(&mailbox).unwrap().len() < 1500);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn field_owners_are_tracked_only_for_an_apply() {
+    let client = shared::cluster().await.client().await.unwrap();
+    let leases = Api::<Lease>::default_namespaced(client.clone());
+    let lock = lock(&KubeNamespace::default_of(client), "owners");
+    let owners_after_use = async || {
+        let held = lock.try_acquire(Mode::Exclusive).await.unwrap();
+        held.release().await.unwrap();
+        let owners = leases.get("owners").await.unwrap().metadata.managed_fields;
+        let managers = owners.into_iter().flatten().map(|owner| owner.manager);
+        managers.flatten().collect::<Vec<_>>()
+    };
+    assert_eq!(owners_after_use().await, [""; 0]);
+    let label = json!({
+        "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
+        "metadata": {"name": "owners", "labels": {"team": "shop"}},
+    });
+    (leases.patch(
+        "owners",
+        &PatchParams::apply("gitops"),
+        &Patch::Apply(label),
+    ))
+    .await
+    .unwrap();
+    assert!(owners_after_use().await.contains(&"gitops".to_owned()));
 }

@@ -336,7 +336,7 @@ impl Collector<'_> {
         };
         let seen = SeenItem {
             name: item.name_any(),
-            queue_uid: queue_uid(&item.metadata),
+            queue_uid: queue_uid(item.owner_references()),
             resource_version: item.resource_version(),
             summary,
             present: true,
@@ -428,7 +428,7 @@ impl Collector<'_> {
         let register = store.item(&item.name);
         let why = match task {
             CleanupTask::Delete => {
-                let version = ObjectVersion::of(&ObjectMeta {
+                let version = ObjectVersion::of(ObjectMeta {
                     uid: Some(uid),
                     resource_version: item.resource_version.clone(),
                     ..ObjectMeta::default()

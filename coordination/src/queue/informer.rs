@@ -21,7 +21,7 @@ use super::{
     error::QueueError,
     item::Item,
     item_cache::{ItemCache, Pick},
-    line::{Caller, Choice, Line},
+    line::{Caller, Choice, Line, Race},
     state::QueueState,
     store::{Event, MessageFilter, Store, VersionOf},
 };
@@ -227,9 +227,9 @@ impl<S: Store> QueueInformer<S> {
     }
 
     /// See [`Line::claimed`].
-    pub fn claimed(&self, took: Duration, lost: bool) {
+    pub fn claimed(&self, took: Duration, race: Race) {
         let now = self.session.clock.now();
-        self.shared.cache.lock().line.claimed(took, lost, now);
+        self.shared.cache.lock().line.claimed(took, race, now);
     }
 
     /// See [`ItemCache::finish_pick`].

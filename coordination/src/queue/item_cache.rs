@@ -100,10 +100,9 @@ impl<V: Version> ItemCache<V> {
         self.remove(name);
         self.order.insert((at.state.spec.sequence, name.to_owned()));
         let size = Payload::of(&at.state.spec).as_bytes().len();
-        // A claimed item's payload is not needed here, and items released by this handle come
-        // without one.
+        // Items that this handle has released come without a payload.
         let present = at.state.spec.payload.is_some() || at.state.spec.binary_payload.is_some();
-        let whole = present && at.state.is_ready() && self.payloads + size <= PAYLOADS;
+        let whole = present && at.state.is_live() && self.payloads + size <= PAYLOADS;
         let mut at = at;
         if whole {
             self.payloads += size;
@@ -213,9 +212,11 @@ impl<V: Version> ItemCache<V> {
         }
     }
 
-    /// Returns the last known state of an item, possibly without its payload.
+    /// Returns the last known state of an item without its payload, which a write need not send.
     pub fn known(&self, name: &str) -> Option<Versioned<Item, V>> {
-        self.entries.get(name).map(|entry| entry.at.clone())
+        let mut at = self.entries.get(name)?.at.clone();
+        (at.state.spec.payload, at.state.spec.binary_payload) = (None, None);
+        Some(at)
     }
 
     /// Returns when the next claim expires unless a heartbeat changes.
@@ -364,8 +365,8 @@ mod tests {
         let pick = pick(&mut cache, seconds(111), 0).unwrap();
         assert_eq!(
             (pick.expired, pick.known),
-            (first.heartbeat(), None),
-            "its payload was not kept"
+            (first.heartbeat(), Some(at(first.clone(), 6))),
+            "a redelivery needs no read"
         );
         cache.finish_pick("a");
         let Step::Write(extended, _) = first.extend("1-r", 1, 20) else {

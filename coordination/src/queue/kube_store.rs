@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, future, stream, stream::BoxStream};
 use kube::{
-    Api, ResourceExt,
+    Api,
     api::{DeleteParams, ListParams, Preconditions, WatchEvent, WatchParams},
     core::{ObjectList, Request},
 };
@@ -14,11 +14,12 @@ use tokio::time::sleep;
 
 use super::{
     item::Item,
+    listed_item::ListedItem,
     state::QueueState,
     store::{Event, MessageFilter, Store},
 };
 use crate::{
-    KubeNamespace, KubeRegister, KubeState, ObjectVersion, RegisterError, Version, Versioned,
+    KubeNamespace, KubeRegister, ObjectVersion, RegisterError, Version, Versioned,
     kube_register::watch_seconds, restore::RecordingRegister,
 };
 
@@ -48,7 +49,7 @@ impl KubeStore {
     }
 
     /// Reads a page of items without parsing them, so that an unreadable one hides no other.
-    async fn page(&self, params: &ListParams) -> kube::Result<ObjectList<Raw<QueueItem>>> {
+    async fn page(&self, params: &ListParams) -> kube::Result<ObjectList<Raw<ListedItem>>> {
         let request = Request::new(self.items.resource_url()).list(params);
         let client = self.items.clone().into_client();
         client
@@ -64,14 +65,6 @@ impl KubeStore {
             MessageFilter::Dead => ",status.state=Dead",
         };
         format!("spec.queue={}{state}", self.name)
-    }
-}
-
-fn versioned(object: &QueueItem) -> Versioned<Item, ObjectVersion> {
-    let Ok(state) = Item::from_object(object);
-    Versioned {
-        state,
-        version: ObjectVersion::of(&object.metadata),
     }
 }
 
@@ -108,7 +101,8 @@ impl Store for KubeStore {
                     failure => failure,
                 })?;
             for object in page.items.iter().flat_map(Raw::parse) {
-                each(object.name_any(), versioned(&object));
+                let (name, at) = object.into_parts();
+                each(name, at);
             }
             params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
             if params.continue_token.is_none() {
@@ -122,19 +116,23 @@ impl Store for KubeStore {
     }
 
     fn watch(&self, from: u64) -> BoxStream<'static, Event<ObjectVersion>> {
+        // The API server encodes an event once for all watches, unless the object leaves their
+        // selection. So this also selects the items that have ended.
         let params = WatchParams::default()
-            .fields(&self.selector(MessageFilter::Live))
+            .fields(&self.selector(MessageFilter::All))
             .timeout(watch_seconds());
         let (api, limit, throttle) = (self.items.clone(), self.limit, self.namespace.throttle());
         let events = async move {
             let broken = |why: String| stream::once(future::ready(Event::Interrupted(why))).boxed();
             // An error would cost a list.
             sleep(throttle.remaining().unwrap_or_default()).await;
-            let from = from.to_string();
-            match throttle
-                .call(limit, "watch", api.watch(&params, &from))
-                .await
-            {
+            let request = Request::new(api.resource_url()).watch(&params, &from.to_string());
+            let client = api.into_client();
+            let started = async {
+                let request = request.map_err(kube::Error::BuildRequest)?;
+                client.request_events::<ListedItem>(request).await
+            };
+            match throttle.call(limit, "watch", started).await {
                 Ok(events) => events.map(event).boxed(),
                 Err(cause) => broken(cause.to_string()),
             }
@@ -165,15 +163,20 @@ impl Store for KubeStore {
     }
 }
 
-fn event(event: kube::Result<WatchEvent<QueueItem>>) -> Event<ObjectVersion> {
+fn event(event: kube::Result<WatchEvent<ListedItem>>) -> Event<ObjectVersion> {
     match event {
         Ok(WatchEvent::Added(object) | WatchEvent::Modified(object)) => {
-            Event::Updated(object.name_any(), Box::new(versioned(&object)))
+            let (name, at) = object.into_parts();
+            if at.state.is_live() {
+                Event::Updated(name, Box::new(at))
+            } else {
+                Event::Removed(name, at.version.token())
+            }
         }
-        Ok(WatchEvent::Deleted(object)) => Event::Removed(
-            object.name_any(),
-            ObjectVersion::of(&object.metadata).token(),
-        ),
+        Ok(WatchEvent::Deleted(object)) => {
+            let (name, at) = object.into_parts();
+            Event::Removed(name, at.version.token())
+        }
         Ok(WatchEvent::Bookmark(mark)) => mark
             .metadata
             .resource_version

@@ -81,16 +81,27 @@ pub(super) struct Caller {
     pub replied: u64,
 }
 
-/// What a claim tells the other consumers.
-pub(super) struct Turn {
+/// Who claims an item, and at whose expense.
+pub(super) struct Claimant {
     pub consumer: String,
     pub out_of_turn: bool,
+    /// The consumer whose turn it is with this item, if that is another one.
+    pub rival: Option<String>,
+}
+
+/// How a claim ended.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Race {
+    Won,
+    /// The consumer whose turn it was came first.
+    LostToRival,
+    Lost,
 }
 
 /// What a caller does next. Times are by the session's clock.
 pub(super) enum Choice<T> {
     /// Claims this item.
-    Claim(T, Turn),
+    Claim(T, Claimant),
     /// Leaves the available items to other consumers, until a change or this time.
     Yield(Duration),
     /// Waits for an item, or for the claim that expires at this time.
@@ -150,19 +161,20 @@ impl Line {
         self.watched.join(consumer);
     }
 
-    /// Records a claim of this handle, and whether another consumer was first.
-    pub fn claimed(&mut self, took: Duration, lost: bool, now: Duration) {
+    /// Records a claim of this handle.
+    pub fn claimed(&mut self, took: Duration, race: Race, now: Duration) {
         self.claim_time = took.max((self.claim_time(now) * 7 + took) / 8);
         self.claimed_at = now;
-        self.in_a_row = if lost {
-            0
-        } else {
-            self.in_a_row.saturating_add(1)
+        self.in_a_row = match race {
+            Race::Won => self.in_a_row.saturating_add(1),
+            Race::LostToRival | Race::Lost => 0,
         };
-        self.spread = match self.spread {
-            spread if lost => (spread * 2).clamp(2, MAX_SPREAD),
-            _ if self.in_a_row >= ALONE_AFTER => 0,
-            spread => spread.div_ceil(2),
+        self.spread = match race {
+            Race::Lost => (self.spread * 2).clamp(2, MAX_SPREAD),
+            // A crowd of newcomers mostly loses to each other. Doubling would starve a lone one.
+            Race::LostToRival => (self.spread + 1).clamp(2, MAX_SPREAD),
+            Race::Won if self.in_a_row >= ALONE_AFTER => 0,
+            Race::Won => self.spread.div_ceil(2),
         };
     }
 
@@ -235,11 +247,15 @@ impl Line {
     fn claim(&mut self, own: usize, name: String, out_of_turn: bool) -> Choice<String> {
         self.busy.insert(own, name.clone());
         let consumer = format!("{}-{own}", self.own);
+        let mut pairs = self.watched.places.iter().zip(self.watched.ready.values());
+        let rival = pairs.find(|(id, item)| **item == name && **id != consumer);
+        let rival = rival.map(|(id, _)| id.clone());
         Choice::Claim(
             name,
-            Turn {
+            Claimant {
                 consumer,
                 out_of_turn,
+                rival,
             },
         )
     }
@@ -308,7 +324,7 @@ mod tests {
     #[test]
     fn a_claim_that_met_an_outage_is_forgotten() {
         let (mut line, stall) = (Line::new("a"), Duration::from_secs(30));
-        line.claimed(stall, true, stall);
+        line.claimed(stall, Race::Lost, stall);
         assert_eq!(line.time_for(1, stall), LONGEST_TURN);
         assert_eq!(line.time_for(1, stall + CLAIM_TIME_LASTS), SHORTEST_TURN);
     }

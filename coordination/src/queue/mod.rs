@@ -36,6 +36,7 @@ mod item_cache;
 mod kube_store;
 mod limits;
 mod line;
+mod listed_item;
 mod name;
 mod object;
 mod payload;

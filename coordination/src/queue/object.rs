@@ -4,8 +4,11 @@
 use std::convert::Infallible;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use kube::{Resource, api::ObjectMeta};
-use quorate_crds::{DistributedQueue, MAX_VISIBILITY_SECONDS, QueueCounts, QueueItem, names};
+use kube::{Resource, ResourceExt, api::ObjectMeta};
+use quorate_crds::{
+    DistributedQueue, MAX_VISIBILITY_SECONDS, QueueCounts, QueueItem, QueueItemSpec,
+    QueueItemStatus, names,
+};
 
 use super::{item::Item, limits, state::QueueState};
 use crate::{
@@ -74,10 +77,29 @@ impl Numbered for QueueState {
 }
 
 /// Returns the uid of the queue that owns an item; an empty text if there is none.
-pub(super) fn queue_uid(item: &ObjectMeta) -> String {
-    let mut owners = item.owner_references.iter().flatten();
-    let queue = owners.find(|owner| owner.kind == DistributedQueue::kind(&()));
+pub(super) fn queue_uid(owners: &[OwnerReference]) -> String {
+    let queue = (owners.iter()).find(|owner| owner.kind == DistributedQueue::kind(&()));
     queue.map(|queue| queue.uid.clone()).unwrap_or_default()
+}
+
+impl Item {
+    /// Returns the state of an object with these parts.
+    pub(super) fn stored(
+        queue_uid: String,
+        spec: QueueItemSpec,
+        status: Option<QueueItemStatus>,
+    ) -> Self {
+        // One invalid message must not stop the queue, so its numbers are cut to their limits. The
+        // API server rejects an extension that counts on from a cut number.
+        let mut status = status.unwrap_or_default();
+        status.extensions = status.extensions.min(MAX_COUNT);
+        status.visibility_seconds = status.visibility_seconds.min(Some(MAX_VISIBILITY_SECONDS));
+        Self {
+            queue_uid,
+            spec,
+            status,
+        }
+    }
 }
 
 impl KubeState for Item {
@@ -91,16 +113,12 @@ impl KubeState for Item {
     }
 
     fn from_object(object: &QueueItem) -> Result<Self, Infallible> {
-        // One invalid message must not stop the queue, so its numbers are cut to their limits. The
-        // API server rejects an extension that counts on from a cut number.
-        let mut status = object.status.clone().unwrap_or_default();
-        status.extensions = status.extensions.min(MAX_COUNT);
-        status.visibility_seconds = status.visibility_seconds.min(Some(MAX_VISIBILITY_SECONDS));
-        Ok(Self {
-            queue_uid: queue_uid(&object.metadata),
-            spec: object.spec.clone(),
-            status,
-        })
+        let queue_uid = queue_uid(object.owner_references());
+        Ok(Self::stored(
+            queue_uid,
+            object.spec.clone(),
+            object.status.clone(),
+        ))
     }
 
     fn to_object(&self, mut metadata: ObjectMeta) -> QueueItem {

@@ -11,7 +11,7 @@ use super::{
     item::{Claim, Claimed, Item, StaleReason},
     item_cache::Pick,
     limits,
-    line::{Choice, Turn},
+    line::{Choice, Claimant, Race},
     name::check_id,
     store::{Store, VersionOf},
 };
@@ -88,10 +88,11 @@ impl<S: Store> Queue<S> {
         &self,
         picked: Pick<VersionOf<S>>,
         seconds: Option<i64>,
-        Turn {
+        Claimant {
             consumer,
             out_of_turn,
-        }: Turn,
+            rival,
+        }: Claimant,
     ) -> Result<Option<Delivery<S>>, QueueError> {
         let informer = &self.0.informer;
         let guard = PickGuard(informer, picked.name);
@@ -116,10 +117,14 @@ impl<S: Store> Queue<S> {
             .driver()
             .run(&register, picked.known, operation)
             .await?;
-        informer.claimed(
-            self.clock().now().saturating_sub(began),
-            outcome == Claimed::Taken,
-        );
+        let race = match outcome {
+            Claimed::Acquired | Claimed::DeadLettered => Race::Won,
+            Claimed::Taken if rival.is_some() && rival == at.state.status.consumer => {
+                Race::LostToRival
+            }
+            Claimed::Taken => Race::Lost,
+        };
+        informer.claimed(self.clock().now().saturating_sub(began), race);
         informer.record(&guard.1, &at);
         if outcome != Claimed::Acquired {
             return Ok(None);

@@ -33,29 +33,32 @@ impl Crowd {
             ..DistributedQueueSpec::default()
         };
         let store = SimStore::new(queue_state("u", spec));
-        let (done, mut tasks) = (Arc::new(Semaphore::new(0)), Vec::new());
-        for name in (0..consumers).map(|number| format!("c{number}")) {
-            let random = Arc::new(Random::from_seed(&format!("lag {name}")));
-            let queue = handle(store.clone().far(random, lag), &name);
-            for _ in 0..callers {
-                let (queue, done) = (queue.clone(), Arc::clone(&done));
-                tasks.push(tokio::spawn(async move {
-                    while let Some(got) = queue.receive(None, LIMIT).await.unwrap() {
-                        // This consumer is lost, as far as this message knows.
-                        if got.name() != Some("abandoned") || got.attempts() > 1 {
-                            got.acknowledge().await.unwrap();
-                            done.add_permits(1);
-                        }
-                    }
-                }));
-            }
-        }
-        let producer = handle(store.clone(), "p");
-        Self {
+        let mut crowd = Self {
+            producer: handle(store.clone(), "p"),
             store,
-            producer,
-            done,
-            tasks,
+            done: Arc::new(Semaphore::new(0)),
+            tasks: Vec::new(),
+        };
+        for number in 0..consumers {
+            crowd.add(&format!("c{number}"), callers, lag);
+        }
+        crowd
+    }
+
+    fn add(&mut self, name: &str, callers: u32, lag: Duration) {
+        let random = Arc::new(Random::from_seed(&format!("lag {name}")));
+        let queue = handle(self.store.clone().far(random, lag), name);
+        for _ in 0..callers {
+            let (queue, done) = (queue.clone(), Arc::clone(&self.done));
+            self.tasks.push(tokio::spawn(async move {
+                while let Some(got) = queue.receive(None, LIMIT).await.unwrap() {
+                    // This consumer is lost, as far as this message knows.
+                    if got.name() != Some("abandoned") || got.attempts() > 1 {
+                        got.acknowledge().await.unwrap();
+                        done.add_permits(1);
+                    }
+                }
+            }));
         }
     }
 
@@ -165,4 +168,19 @@ async fn on_a_slow_server_every_consumer_gets_a_place() {
     let ((), writes) = tokio::join!(crowd.pass(1_800, 64), warm_up);
     let (least, most) = crowd.shares(64, writes);
     assert!(least * 2 >= most, "{least} to {most}");
+}
+
+/// The others keep up, so there is no spare message, and they win most races.
+#[tokio::test(start_paused = true)]
+async fn a_slower_newcomer_gets_a_place() {
+    for name in (0..24).map(|seed| format!("new-{seed}")) {
+        let mut crowd = Crowd::new(3, 1);
+        crowd.pass(50, 1).await;
+        crowd.add(&name, 1, Duration::from_millis(18));
+        crowd.pass(400, 1).await;
+        let items = crowd.store.items().into_values();
+        let mut consumers = items.filter_map(|item| item.status.claimed_by);
+        assert!(consumers.any(|consumer| consumer == name), "{name}");
+        crowd.tasks.iter().for_each(JoinHandle::abort);
+    }
 }
