@@ -4,6 +4,7 @@
 
 mod cost;
 mod failover;
+mod floor;
 mod rival;
 pub mod steady;
 
@@ -51,7 +52,7 @@ const LONGEST_WARM_UP: Duration = Duration::from_secs(120);
 #[derive(Clone)]
 struct Crowd {
     primitive: Primitive,
-    /// `quorate`, `naive`, or another system.
+    /// `quorate`, `floor`, `naive`, or another system.
     peer: &'static str,
     size: u32,
     /// The name of its object.
@@ -89,7 +90,7 @@ const PRIMITIVES: [(&str, Primitive, &[&str]); 3] = [
     (
         "lock",
         Primitive::Lock { permits: 1 },
-        &["quorate", "etcd", "zookeeper", "naive"],
+        &["quorate", "floor", "etcd", "zookeeper", "naive"],
     ),
     (
         "semaphore",
@@ -132,7 +133,7 @@ pub async fn measure() -> Result<Vec<Value>> {
             if let Primitive::Counter = primitive {
                 cluster.install_crds().await?;
             }
-            if !matches!(peer, "quorate" | "naive") {
+            if !matches!(peer, "quorate" | "floor" | "naive") {
                 let measured = rival::measure(&cluster, peer, &sizes).await?;
                 rows.extend(measured.into_iter().inspect(print));
                 continue;
@@ -202,6 +203,9 @@ fn row(crowd: &Crowd, round: Round, cost: Option<&Cost>) -> Result<Value> {
 
 /// Measures one crowd. Each client has its own connections.
 async fn run(cluster: &Cluster, crowd: &Crowd) -> Result<Value> {
+    if crowd.peer == "floor" {
+        return floor::run(cluster, crowd).await;
+    }
     create(cluster, crowd).await?;
     let mut contenders = Vec::new();
     for number in 0..usize::try_from(crowd.size)? {

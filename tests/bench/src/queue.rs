@@ -1,5 +1,6 @@
 //! Queues: the rate of messages that are sent, received and acknowledged, beside the minimal writes
-//! for this, and the time until a message of a lost consumer is redelivered.
+//! for this, and the time until a message of a lost consumer is redelivered. `SIZES=16,64` selects
+//! the numbers of consumers.
 
 use std::{
     sync::{
@@ -10,10 +11,14 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use futures::future::{join_all, try_join_all};
+use futures::{
+    future::{join_all, try_join_all},
+    io,
+};
 use kube::{
-    Api, Client,
-    api::{ListParams, PostParams},
+    Api, Client, Resource,
+    api::{ListParams, PostParams, WatchParams},
+    core::Request,
 };
 use quorate_coordination::{
     KubeNamespace, KubeState, Queue, Session, Step,
@@ -32,12 +37,15 @@ use quorate_harness::{
 use serde_json::{Value, json};
 use tokio::{
     sync::{Mutex, Semaphore},
+    task::JoinSet,
     time::{Instant, timeout},
 };
 
 use crate::{
     objects::named,
     results::{Round, percentile, rounded, throughput},
+    settings,
+    span::Span,
 };
 
 /// The numbers of clients for the minimum, and of producers and consumers for the queue.
@@ -69,11 +77,14 @@ pub async fn measure() -> Result<Vec<Value>> {
     .await?;
     cluster.install_crds().await?;
     let mut rows = Vec::new();
-    for size in SIZES {
+    for size in settings::numbers("SIZES", &SIZES)? {
         let (mut floor, mut serial, mut ours) = (Vec::new(), Vec::new(), Vec::new());
-        let mut consumers = Vec::new();
+        let (mut watched, mut consumers) = (Vec::new(), Vec::new());
         for round in 0..ROUNDS {
-            floor.push(bare(&cluster, size, round).await?);
+            floor.push(bare(&cluster, size, Floor::Writes, round).await?);
+            if size > 1 {
+                watched.push(bare(&cluster, size, Floor::Watched, round).await?);
+            }
             if size == 1 {
                 serial.push(one_after_the_other(&cluster, round).await?);
             }
@@ -85,6 +96,8 @@ pub async fn measure() -> Result<Vec<Value>> {
         rows.push(row(&format!("floor-{size}"), &floor));
         if size == 1 {
             rows.push(row("quorate-serial", &serial));
+        } else {
+            rows.push(row(&format!("watched-{size}"), &watched));
         }
         if size <= MOST_APART {
             rows.push(row(&format!("quorate-{size}"), &ours));
@@ -125,13 +138,34 @@ fn handle(client: Client, name: &str, who: &str) -> Result<Queue<KubeStore>> {
     )?)
 }
 
+/// What the clients of a minimum do.
+#[derive(Clone, Copy, PartialEq)]
+enum Floor {
+    Writes,
+    /// Each also receives all events, and discards them unparsed.
+    Watched,
+}
+
 /// Measures the minimum for a message: creating, claiming and acknowledging an object, by clients
 /// that know its content and do not compete.
-async fn bare(cluster: &Cluster, size: usize, round: usize) -> Result<Round> {
+async fn bare(cluster: &Cluster, size: usize, floor: Floor, round: usize) -> Result<Round> {
     let kubeconfig = cluster.kubeconfig(0);
     let clients = try_join_all((0..size).map(|_| client(&kubeconfig))).await?;
-    let name = format!("floor-{size}-{round}");
+    let row = match floor {
+        Floor::Writes => "floor",
+        Floor::Watched => "watched",
+    };
+    let name = format!("{row}-{size}-{round}");
     let uid = made(&clients[0], &name).await?;
+    // The watches end when this is dropped.
+    let mut watches = JoinSet::new();
+    for client in clients.iter().filter(|_| floor == Floor::Watched) {
+        let params = WatchParams::default().fields(&format!("spec.queue={name}"));
+        let request =
+            Request::new(QueueItem::url_path(&(), Some("default"))).watch(&params, "0")?;
+        let events = client.request_stream(request).await?;
+        watches.spawn(async move { io::copy_buf(events, &mut io::sink()).await });
+    }
     let begin = Instant::now() + WARM_UP;
     let per_client = try_join_all(clients.into_iter().enumerate().map(|(number, client)| {
         let (name, uid) = (name.clone(), uid.clone());
@@ -156,10 +190,18 @@ async fn bare(cluster: &Cluster, size: usize, round: usize) -> Result<Round> {
         }
     }))
     .await?;
-    let clients = per_client.iter().map(Vec::len).collect();
+    ensure!(watches.try_join_next().is_none(), "a watch has ended");
+    round_of(&per_client, begin, size, row)
+}
+
+/// Returns the round in which each client had these latencies, and adds it to the profile.
+fn round_of(per_client: &[Vec<f64>], begin: Instant, size: usize, name: &str) -> Result<Round> {
+    let latencies = per_client.concat();
+    let bench = format!("queue-{size}");
+    Span::between(begin, begin + TIME).keep_operations(&bench, name, latencies.len())?;
     Ok(Round {
-        latencies: per_client.concat(),
-        clients,
+        latencies,
+        clients: per_client.iter().map(Vec::len).collect(),
         ..Round::default()
     })
 }
@@ -250,9 +292,9 @@ enum Producers {
 /// Runs producers, and consumers with their own clients. A message's latency is from the start of
 /// sending to its acknowledgement.
 async fn flow(cluster: &Cluster, size: usize, producers: Producers, round: usize) -> Result<Round> {
-    let (handles, callers) = match producers {
-        Producers::Apart => (size, size),
-        Producers::Together => (1, AHEAD * size),
+    let (handles, callers, row) = match producers {
+        Producers::Apart => (size, size, "quorate"),
+        Producers::Together => (1, AHEAD * size, "consumers"),
     };
     let kubeconfig = cluster.kubeconfig(0);
     let clients = try_join_all((0..handles + size).map(|_| client(&kubeconfig))).await?;
@@ -325,12 +367,7 @@ async fn flow(cluster: &Cluster, size: usize, producers: Producers, round: usize
         acknowledged == done && sent >= done,
         "{sent} were sent, {done} were done, and the store has {acknowledged}"
     );
-    let clients = per_client.iter().map(Vec::len).collect();
-    Ok(Round {
-        latencies: per_client.concat(),
-        clients,
-        ..Round::default()
-    })
+    round_of(&per_client, begin, size, row)
 }
 
 /// Returns the seconds since the measurement began. `elapsed` is zero for a time in the future.
