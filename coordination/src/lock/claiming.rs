@@ -125,7 +125,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
             mode,
             deadline,
             replaces: None,
-            follows_release: inner.has_just_released(),
+            follows_release: inner.has_released_within(1),
         }
     }
 

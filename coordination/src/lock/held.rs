@@ -23,6 +23,8 @@ const WATCH_AFTER: Duration = Duration::from_millis(50);
 const MAX_YIELD: Duration = Duration::from_millis(40);
 /// The previous holder's claim and its event rarely take longer than this many writes.
 const WRITES_PER_YIELD: u32 = 4;
+/// After the time of this many writes, a conflict says nothing about current claims.
+const RECENT_WRITES: u32 = 25;
 
 /// A held lock. Dropping it releases the lock in the background.
 pub struct Held<R: Register<State = LockState>> {
@@ -150,8 +152,8 @@ impl<R: Register<State = LockState>> Held<R> {
         };
         let inner = &self.guard.inner;
         let time = MAX_YIELD.min(inner.usual_write.lock().saturating_mul(WRITES_PER_YIELD));
-        // A conflict of its own claim shows that more than one may be on the way.
-        if inner.contended.load(Ordering::Relaxed) {
+        // A recent conflict of its own claim shows that more than one may be on the way.
+        if inner.contended.load(Ordering::Relaxed) && inner.has_released_within(RECENT_WRITES) {
             return sleep_until(self.since + time).await;
         }
         let is_later = |at: &Latest<R>| {

@@ -387,12 +387,12 @@ impl<R: Register<State = LockState>> Inner<R> {
         Ok(was_there)
     }
 
-    /// Returns whether this handle has released the lock within the time of a write.
-    fn has_just_released(&self) -> bool {
-        let write = *self.usual_write.lock();
+    /// Returns whether this handle has released the lock within the time of this many writes.
+    fn has_released_within(&self, writes: u32) -> bool {
+        let time = self.usual_write.lock().saturating_mul(writes);
         self.released_at
             .lock()
-            .is_some_and(|at| at.elapsed() <= write)
+            .is_some_and(|at| at.elapsed() <= time)
     }
 
     /// Returns whether others held the lock when it was last seen. Then this claim is not what all

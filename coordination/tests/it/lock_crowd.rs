@@ -1,6 +1,9 @@
 //! Tests locks with more than a few waiters: their size, their order and their cost.
 
-use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    sync::{Mutex, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use futures::future::join_all;
 use jiff::Timestamp;
@@ -196,4 +199,31 @@ async fn brief_holders_in_a_loop_rarely_conflict() {
         conflicts.push(lease.conflicts.load(Relaxed));
     }
     assert!(conflicts.iter().all(|count| *count < 60), "{conflicts:?}");
+}
+
+/// Clients do not know in their first turn that the others repeat, so their second claims conflict.
+/// A whole round later, that says nothing about the claims that are on the way.
+#[tokio::test(start_paused = true)]
+async fn old_conflicts_do_not_slow_a_long_queue() {
+    const CLIENTS: usize = 100;
+    let lease = SimLease::new();
+    let gate = lease.client("gate").hold(Exclusive).await;
+    let ends = Mutex::new(Vec::new());
+    let repeat = async |number: usize| {
+        let client = lease.client(&format!("c{number}"));
+        lease.until(|state| state.waiters.len() >= number).await;
+        for _ in 0..5 {
+            client.hold(Exclusive).await.release().await.unwrap();
+            ends.lock().unwrap().push(Instant::now());
+        }
+    };
+    let open = async {
+        lease.until(|state| state.waiters.len() == CLIENTS).await;
+        gate.release().await.unwrap();
+    };
+    tokio::join!(join_all((0..CLIENTS).map(repeat)), open);
+    let ends = ends.into_inner().unwrap();
+    let round = |number: usize| ends[number * CLIENTS] - ends[(number - 1) * CLIENTS];
+    let rounds = [1, 2, 3, 4].map(round);
+    assert!(rounds[1] < rounds[3].mul_f64(1.3), "{rounds:?}");
 }
