@@ -28,7 +28,7 @@ pub struct Process {
     pub pod: String,
     /// The pod's uid.
     pub uid: String,
-    /// The container's name, for people.
+    /// The container's name. With it, the termination messages of other containers prove nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<String>,
     /// The random id in the termination log of the container's instance. Without one, only the end

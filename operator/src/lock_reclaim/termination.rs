@@ -47,10 +47,13 @@ fn is_terminated(container: &ContainerStatus) -> bool {
 /// Whether a terminated instance of the container is the one that ran the process. Its times prove
 /// nothing, since the node's clock may have been set back.
 fn instance_terminated(process: &Process, container: &ContainerStatus) -> bool {
-    [&container.state, &container.last_state]
-        .into_iter()
-        .filter_map(|state| state.as_ref()?.terminated.as_ref()?.message.as_ref())
-        .any(|message| process.is_marked_in(message))
+    // Another container may have copied the id.
+    let is_own = (process.container.as_ref()).is_none_or(|name| *name == container.name);
+    is_own
+        && [&container.state, &container.last_state]
+            .into_iter()
+            .filter_map(|state| state.as_ref()?.terminated.as_ref()?.message.as_ref())
+            .any(|message| process.is_marked_in(message))
 }
 
 /// Whether the node's kubelet reports, so that the pod statuses it wrote are current.
@@ -132,6 +135,23 @@ mod tests {
             for unknown in [None, Some(""), Some(&OWN[..16])] {
                 assert!(!has_ended(&process(unknown), &pod), "{what}: {unknown:?}");
             }
+        }
+    }
+
+    #[test]
+    fn a_sibling_with_the_same_id_is_no_proof() {
+        let containers = [
+            ("app", running(), json!({})),
+            ("job", terminated(OWN), json!({})),
+        ];
+        for (name, ended) in [(Some("app"), false), (Some("job"), true), (None, true)] {
+            let mut process = process(Some(OWN));
+            process.container = name.map(str::to_owned);
+            assert_eq!(
+                has_ended(&process, &pod("u", "Running", &containers)),
+                ended,
+                "{name:?}"
+            );
         }
     }
 

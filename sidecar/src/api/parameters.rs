@@ -36,13 +36,13 @@ pub fn in_header(name: &str) -> Value {
     let any = json!({"type": "string"});
     let (description, schema) = match name {
         CONTAINER => (
-            "The name of the container that sends the request",
+            "The name of the container that sends the request, as in the pod's spec",
             text(LABEL, 63),
         ),
         INSTANCE => (
             "The random id that the container wrote to its termination log at its start, in a \
              line \"quorate-instance ID\". Its locks are released as soon as the kubelet reports \
-             its end",
+             its end, unless the request counts as one of another container",
             text("[-A-Za-z0-9]{16,64}", 64),
         ),
         IDEMPOTENCY_KEY => (
