@@ -74,6 +74,14 @@ impl Random {
     pub fn id(&self) -> String {
         hex(&self.block()[..10])
     }
+
+    /// Returns a 64-bit id as 11 letters and digits, for objects that list hundreds in each write.
+    pub(crate) fn short_id(&self) -> String {
+        const DIGITS: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+        let bits = self.bits();
+        let digit = |place| DIGITS[(bits / 62_u64.pow(place) % 62) as usize];
+        (0..11).map(digit).map(char::from).collect()
+    }
 }
 
 #[cfg(target_os = "linux")]

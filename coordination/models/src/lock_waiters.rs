@@ -8,7 +8,7 @@
 //! **The fairness that can be lost:** a waiter that stalls while the lock is vacant is overtaken
 //! ([`OVERTAKEN`]). No other waiter is ([`IN_ORDER`]), and it keeps its place ([`KEEPS_PLACE`]).
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use quorate_coordination::{
@@ -183,9 +183,7 @@ impl Variant {
             }
             if self == Self::Impatient {
                 let probes = std::mem::take(&mut system.lock.probes);
-                system
-                    .lock
-                    .waiters
+                Arc::make_mut(&mut system.lock.waiters)
                     .retain(|claim| !probes.contains_key(claim.id.as_str()));
             }
             system.waiters[client].as_mut()?.since = now;

@@ -1,11 +1,11 @@
 //! Keeps a crowded lock small. Behind the first few waiters, a claim is **anonymous**: the lock has
 //! its id, mode and TTL, and only its client knows its identity and process. Neighbours with the
-//! same mode and TTL are stored together, so each takes 21 bytes instead of about 300.
+//! same mode and TTL are stored together, so each takes 16 bytes instead of about 300.
 //!
 //! Grants, expiry and repairs need nothing else, and treat it like any other claim. If it holds the
 //! lock for more than a moment, its client **introduces** it by one more write.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smol_str::{SmolStr, format_smolstr};
@@ -39,7 +39,7 @@ pub fn address(id: &str) -> &str {
 
 /// Returns a new id for a claim of this session.
 pub(super) fn claim_id(session: &Session) -> SmolStr {
-    format_smolstr!("{}{:016x}", address(&session.id), session.random.bits())
+    format_smolstr!("{}{}", address(&session.id), session.random.short_id())
 }
 
 impl Claim {
@@ -115,7 +115,10 @@ impl LockState {
     }
 
     fn claims(&self) -> impl Iterator<Item = &Claim> {
-        self.holders.iter().map(|h| &h.claim).chain(&self.waiters)
+        self.holders
+            .iter()
+            .map(|h| &h.claim)
+            .chain(self.waiters.iter())
     }
 }
 
@@ -187,18 +190,24 @@ pub(super) fn serialize<S: Serializer>(all: &[Claim], to: S) -> Result<S::Ok, S:
     Stored { waiters, anonymous }.serialize(to)
 }
 
-pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Claim>, D::Error> {
+pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<Vec<Claim>>, D::Error> {
     let Stored {
         mut waiters,
         anonymous,
     } = Stored::deserialize(from)?;
     let ids = anonymous.iter().flat_map(|run| run.ids.split(' '));
-    limits::at_most(MAX_WAITERS, waiters.len() + ids.count(), "waiters")?;
+    let more = ids.count();
+    limits::at_most(MAX_WAITERS, waiters.len() + more, "waiters")?;
+    waiters.iter().try_for_each(limits::claim)?;
+    waiters.reserve_exact(more);
     for run in anonymous {
         let at = run.at.min(waiters.len());
         let claim = |id| Claim::anonymous(id, run.mode, run.ttl_millis);
-        waiters.splice(at..at, run.ids.split(' ').map(claim));
+        let ids: Vec<_> = run.ids.split(' ').collect();
+        // Only the length of its id can set one claim apart from the others.
+        let longest = ids.iter().copied().max_by_key(|id| id.len());
+        limits::claim(&claim(longest.unwrap_or_default()))?;
+        waiters.splice(at..at, ids.into_iter().map(claim));
     }
-    waiters.iter().try_for_each(limits::claim)?;
-    Ok(waiters)
+    Ok(Arc::new(waiters))
 }

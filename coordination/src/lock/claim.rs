@@ -63,7 +63,7 @@ pub struct Claim {
     // Earlier builds fail on this form under the key `process`, and ignore other keys.
     #[serde(rename = "runsIn", alias = "process")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub process: Option<Process>,
+    pub process: Option<Box<Process>>,
 }
 
 impl Claim {

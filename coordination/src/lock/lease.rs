@@ -2,7 +2,7 @@
 //! leases` shows it and client-go's leader election respects it. Claims and waiters are in an
 //! annotation.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use k8s_openapi::{
@@ -35,7 +35,7 @@ struct LockAnnotation {
     #[serde(deserialize_with = "limits::holders")]
     holders: Vec<Holder>,
     #[serde(flatten, with = "super::anonymous")]
-    waiters: Vec<Claim>,
+    waiters: Arc<Vec<Claim>>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(deserialize_with = "limits::probes")]
     probes: BTreeMap<String, Probe>,
@@ -287,6 +287,10 @@ mod tests {
         }
     }
 
+    fn waiter(state: &mut LockState) -> &mut Claim {
+        &mut Arc::make_mut(&mut state.waiters)[0]
+    }
+
     #[test]
     fn a_state_beyond_the_limits_is_not_read() {
         let now = Timestamp::UNIX_EPOCH;
@@ -301,18 +305,18 @@ mod tests {
             let value = serde_json::to_value(&state).unwrap();
             assert!(serde_json::from_value::<LockState>(value).is_err());
         };
-        refused(|s| s.waiters = vec![claim("c"); 513], "513 waiters");
+        refused(|s| s.waiters = vec![claim("c"); 513].into(), "513 waiters");
         refused(
             |s| s.holders = vec![s.holders[0].clone(); 513],
             "513 holders",
         );
         refused(|s| s.holders[0].slots = vec![0; 513], "513 slots");
         refused(|s| s.holders[0].claim.ttl_millis = u64::MAX, "to 1 h");
-        refused(|s| s.waiters[0].ttl_millis = 0, "from 1 s");
-        refused(|s| s.waiters[0].client = "c".repeat(64).into(), "64 bytes");
-        refused(|s| s.waiters[0].identity = "a\n".into(), "an identity");
+        refused(|s| waiter(s).ttl_millis = 0, "from 1 s");
+        refused(|s| waiter(s).client = "c".repeat(64).into(), "64 bytes");
+        refused(|s| waiter(s).identity = "a\n".into(), "an identity");
         refused(
-            |s| s.waiters[0].mode = Mode::Permits { take: 2, of: 1 },
+            |s| waiter(s).mode = Mode::Permits { take: 2, of: 1 },
             "2 of 1",
         );
     }

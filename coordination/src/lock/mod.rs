@@ -311,7 +311,7 @@ impl<R: Register<State = LockState>> Inner<R> {
             identity: identity.into(),
             mode,
             ttl_millis,
-            process: self.session.process.clone(),
+            process: self.session.process.clone().map(Box::new),
         }
     }
 

@@ -8,6 +8,7 @@
 
 use std::{
     collections::{BTreeMap, HashSet},
+    sync::Arc,
     time::Duration,
 };
 
@@ -36,9 +37,10 @@ pub struct LockState {
     /// The holders, in the order of their grants.
     #[serde(deserialize_with = "limits::holders")]
     pub holders: Vec<Holder>,
-    /// The waiters, in the order of their arrival.
+    /// The waiters, in the order of their arrival. Copies of the state share them: a hand-over
+    /// makes a dozen copies, and changes two.
     #[serde(flatten, with = "super::anonymous")]
-    pub waiters: Vec<Claim>,
+    pub waiters: Arc<Vec<Claim>>,
     /// The unanswered probes, by the id of the waiter's claim.
     #[serde(deserialize_with = "limits::probes")]
     pub probes: BTreeMap<String, Probe>,
@@ -238,7 +240,7 @@ impl LockState {
     /// Removes a claim, whether it holds or waits.
     pub(super) fn remove(&mut self, id: &str) {
         self.holders.retain(|holder| holder.claim.id != id);
-        self.waiters.retain(|claim| claim.id != id);
+        Arc::make_mut(&mut self.waiters).retain(|claim| claim.id != id);
         self.probes.remove(id);
         self.relay.take_if(|relay| relay == id);
         if self.holders.is_empty() {
@@ -251,7 +253,7 @@ impl LockState {
         if self.is_full_for(&entry) {
             return Step::Answer(Claimed::Full);
         }
-        self.waiters.push(entry);
+        Arc::make_mut(&mut self.waiters).push(entry);
         self.hand_over(before, now);
         if let Some(own) = self.holders.last_mut().filter(|h| h.claim.id == claim.id) {
             own.provisional = false;
@@ -323,7 +325,7 @@ impl LockState {
         while let Some(first) = (self.waiters.iter()).position(|c| !self.is_passed_over(&c.id))
             && self.fits(self.waiters[first].mode)
         {
-            let claim = self.waiters.remove(first);
+            let claim = Arc::make_mut(&mut self.waiters).remove(first);
             self.probes.remove(claim.id.as_str());
             granted.push(claim.client.clone());
             self.holders.push(Holder {

@@ -1,7 +1,7 @@
 //! Tests locks with more than a few waiters: their size, their order and their cost.
 
 use std::{
-    sync::{Mutex, atomic::Ordering::Relaxed},
+    sync::{Arc, Mutex, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
@@ -30,12 +30,12 @@ fn of_pod(number: usize, mode: Mode) -> Claim {
         identity: pod.clone().into(),
         mode,
         ttl_millis: 15_000,
-        process: Some(Process {
+        process: Some(Box::new(Process {
             pod,
             uid: "u".repeat(36),
             container: Some("quorate-sidecar".to_owned()),
             instance: Some("i".repeat(20)),
-        }),
+        })),
     }
 }
 
@@ -79,7 +79,7 @@ fn a_lease_has_room_for_1024_pods() {
         if (520..1020).contains(&number) {
             let Claim { id, .. } = claim(number);
             let (client, last) = (address(&id).to_owned(), state.waiters[7].clone());
-            state.waiters.push(Claim {
+            Arc::make_mut(&mut state.waiters).push(Claim {
                 id,
                 client: client.into(),
                 ..last
@@ -96,15 +96,17 @@ fn a_lease_has_room_for_1024_pods() {
     assert!(stored_bytes(&state) < 250 * 1024);
 }
 
-#[test]
-fn a_far_waiter_takes_21_bytes() {
-    let (mut state, mut sizes) = (LockState::default(), Vec::new());
-    for number in 0..FEW_WAITERS + 4 {
-        state = written(state.acquire(&of_pod(number, Exclusive), true, NOW));
-        sizes.push(stored_bytes(&state));
+#[tokio::test(start_paused = true)]
+async fn a_far_waiter_takes_16_bytes() {
+    let (lease, mut sizes) = (SimLease::new(), Vec::new());
+    let _held = lease.client("holder").hold(Exclusive).await;
+    for number in 0..FEW_WAITERS + 2 {
+        let client = lease.client(&format!("w{number}"));
+        drop(lease.enqueue(&client, Exclusive).await);
+        sizes.push(stored_bytes(&lease.state()));
     }
-    assert!(sizes[FEW_WAITERS] - sizes[FEW_WAITERS - 1] > 300);
-    assert_eq!(sizes[FEW_WAITERS + 3] - sizes[FEW_WAITERS + 2], 21);
+    assert!(sizes[FEW_WAITERS - 1] - sizes[FEW_WAITERS - 2] > 100);
+    assert_eq!(sizes[FEW_WAITERS + 1] - sizes[FEW_WAITERS], 16);
 }
 
 #[test]
@@ -117,7 +119,7 @@ fn named_and_anonymous_waiters_keep_their_order() {
         };
         state = written(state.acquire(&claim, true, NOW));
         if state.waiters.len() == FEW_WAITERS + 4 {
-            state.waiters.drain(..6);
+            Arc::make_mut(&mut state.waiters).drain(..6);
         }
         stored_bytes(&state);
     }
@@ -126,12 +128,13 @@ fn named_and_anonymous_waiters_keep_their_order() {
 
 #[test]
 fn anonymous_waiters_are_checked_when_read() {
-    let read = |count: usize, ttl: u64| {
-        let ids = vec!["a"; count].join(" ");
+    let read = |ids: &[&str], ttl: u64| {
+        let ids = ids.join(" ");
         let run = json!({"at": 9999, "mode": "shared", "ttlMillis": ttl, "ids": ids});
         serde_json::from_value::<LockState>(json!({"anonymous": [run]})).is_ok()
     };
-    assert!(read(MAX_WAITERS, 1000) && !read(MAX_WAITERS + 1, 1000) && !read(1, 0));
+    assert!(read(&["a"; MAX_WAITERS], 1000) && !read(&["a"; MAX_WAITERS + 1], 1000));
+    assert!(!read(&["a"], 0) && !read(&["a", &"b".repeat(64), "c"], 1000));
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,7 +9,7 @@ use quorate_coordination::{
     lock::{Claim, Claimed, Foreign, Heartbeat, MAX_WAITERS, Observer, Probe, Repair},
 };
 use quorate_testing::lock::history::{LeaseSeen, versions};
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use crate::support::cases;
 
@@ -291,7 +291,7 @@ fn grants_and_probes_fit_into_a_full_lease() {
         };
         // Only the last claims can be rejected, and each check measures all others.
         if number < 990 {
-            state.waiters.push(claim);
+            Arc::make_mut(&mut state.waiters).push(claim);
         } else {
             if let Some(front) = state.front().filter(|_| state.is_vacant()) {
                 let first = &state.waiters[0].id;
@@ -329,7 +329,7 @@ fn a_grant_out_of_order_is_detected() {
     }
     assert_eq!(versions(&history), Ok(()));
     // The last claim moves to the front.
-    state.waiters.swap(0, 1);
+    Arc::make_mut(&mut state.waiters).swap(0, 1);
     let passed = next(&state, state.release("id-0", now));
     history.push(LeaseSeen {
         token: 9,

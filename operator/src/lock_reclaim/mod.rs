@@ -185,7 +185,7 @@ impl LeaseReclaimer<'_> {
             .holders
             .into_iter()
             .map(|holder| holder.claim)
-            .chain(state.waiters);
+            .chain(state.waiters.iter().cloned());
         let claims: Vec<Claim> = claims.filter(|claim| claim.process.is_some()).collect();
         if claims.is_empty() {
             self.claims.remove(&key);

@@ -321,7 +321,7 @@ async fn an_ending_sidecar_withdraws_waiting_claims() {
     });
     local.waiters("job", 1).await;
     local.api.close().await;
-    assert_eq!(local.lock_state("job").waiters, []);
+    assert_eq!(*local.lock_state("job").waiters, []);
     waiting.await.unwrap().is(503);
 }
 

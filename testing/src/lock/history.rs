@@ -348,7 +348,7 @@ fn claims(state: &LockState) -> impl Iterator<Item = &Claim> {
         .holders
         .iter()
         .map(|holder| &holder.claim)
-        .chain(&state.waiters)
+        .chain(state.waiters.iter())
 }
 
 /// Returns whether these modes may hold the lock together. It deliberately does not use the lock's

@@ -96,7 +96,7 @@ fn target(name: &str, state: &LockState, claim: Option<&str>) -> Result<ReleaseT
             .holders
             .iter()
             .map(|holder| &holder.claim)
-            .chain(&state.waiters);
+            .chain(state.waiters.iter());
         return claims.find(|claim| claim.id == id).map(holder).ok_or_else(|| {
             let hint = "it was released or has expired; `kubectl quorate lock show` lists the current ones";
             CliError::not_found(format!("lock {name}: there is no claim {}: {hint}", printable(id)))

@@ -145,7 +145,7 @@ impl LockView {
             mode: claim.mode,
             ttl_millis: claim.ttl_millis,
             renewals,
-            process: claim.process.clone(),
+            process: claim.process.as_deref().cloned(),
         };
         let foreign = state
             .foreign
@@ -378,7 +378,7 @@ mod tests {
             identity: format!("web-{id}").into(),
             mode,
             ttl_millis: 15_000,
-            process: Some(process),
+            process: Some(Box::new(process)),
         };
         let Step::Write(next, _) = state.acquire(&claim, true, at(0)) else {
             panic!("not claimed")
