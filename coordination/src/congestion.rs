@@ -28,8 +28,10 @@ const GROWTH: u32 = 6;
 const DECAY: f64 = 0.8;
 /// An operation's time limit has room for this many windows.
 const WINDOWS_PER_LIMIT: u32 = 5;
-/// The widest window under any time limit. It is enough for 512 writers.
+/// The widest window under any time limit.
 const WIDEST_WINDOW: Duration = Duration::from_secs(12);
+/// The number of writers for which the widest window is enough.
+const LARGEST_CROWD: u32 = 512;
 /// After this many windows without a write, the crowd may be gone.
 const IDLE_WINDOWS: u32 = 4;
 
@@ -45,6 +47,8 @@ struct Estimate {
     /// The duration of the last write, if that was a conflict and not slow.
     fast_conflict: Option<Duration>,
     last_write: Instant,
+    /// The longest wait that the number of rivals justifies.
+    enough: Duration,
 }
 
 /// A write that got a definite reply.
@@ -61,8 +65,19 @@ impl Congestion {
     /// if it had none before. A writer without a turn loses most attempts, and would starve with a
     /// whole window for each.
     pub fn longest_wait(&self) -> Duration {
-        let fast_conflict = self.0.lock().and_then(|known| known.fast_conflict);
-        fast_conflict.unwrap_or_else(|| self.window())
+        let Some(known) = *self.0.lock() else {
+            return Duration::ZERO;
+        };
+        (known.fast_conflict).unwrap_or_else(|| self.window().min(known.enough))
+    }
+
+    /// Records how many writers compete like this one, if the object shows that. Slow writes then
+    /// have another cause than a larger crowd, and longer waits would only starve this writer.
+    pub fn expect_rivals(&self, rivals: Option<usize>) {
+        let rivals = rivals.and_then(|count| u32::try_from(count).ok());
+        if let Some(known) = &mut *self.0.lock() {
+            known.enough = WIDEST_WINDOW * rivals.unwrap_or(LARGEST_CROWD) / LARGEST_CROWD;
+        }
     }
 
     fn window(&self) -> Duration {
@@ -97,6 +112,7 @@ impl Congestion {
             window: window.min(WIDEST_WINDOW.min(attempt.limit / WINDOWS_PER_LIMIT)),
             fast_conflict: (attempt.conflicted && excess <= 0.0).then_some(took),
             last_write: Instant::now(),
+            enough: estimate.map_or(WIDEST_WINDOW, |known| known.enough),
         });
     }
 }

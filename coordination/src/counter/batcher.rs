@@ -373,7 +373,7 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
 
     /// Registers this writer under a new id.
     async fn register(&mut self) -> Result<String, CounterError> {
-        let id = self.session.random.id();
+        let id = self.session.random.short_id();
         let register = if self.may_be_anonymous {
             CounterState::join
         } else {
@@ -433,7 +433,11 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
     ) -> Result<Completed<T, O>, OperationError> {
         let known = self.known.take().map(|(at, _)| at);
         let session = &self.session;
-        let signed = |at: &At<R>| operation(&at.state, &info(session, &at.state));
+        let (writer, congestion) = (self.writer.as_ref(), &self.congestion);
+        let signed = |at: &At<R>| {
+            congestion.expect_rivals(writer.and_then(|own| at.state.rivals(&own.id)));
+            operation(&at.state, &info(session, &at.state))
+        };
         let mut driver = session.driver(self.limit).crowded(&self.congestion);
         driver.retry = driver.retry.in_turn(std::mem::take(&mut self.has_turn));
         let done = driver.run(register, known, signed).await?;

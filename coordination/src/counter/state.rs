@@ -305,6 +305,15 @@ impl CounterState {
         Some(self.status.writers.values().filter(sooner).count())
     }
 
+    /// Returns how many writers may compete like this one, which is among them. A writer that was
+    /// skipped meets the others that were. Nothing shows how many try to register.
+    pub(super) fn rivals(&self, id: &str) -> Option<usize> {
+        let writers = &self.status.writers;
+        let is_in_line = writers.get(id)?.awaited;
+        let rivals = writers.values().filter(|one| is_in_line || !one.awaited);
+        Some(rivals.count())
+    }
+
     /// Returns whether the next writer leaves a gap for those without a turn: now and then, and
     /// always if one has just registered, since more may be trying to.
     pub(super) fn is_gap_due(&self) -> bool {

@@ -10,7 +10,7 @@ use quorate_crds::DistributedCounterSpec;
 use tokio::{
     sync::Semaphore,
     task::JoinSet,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 use crate::support::{
@@ -122,6 +122,32 @@ async fn a_counter_does_not_collapse_in_a_crowd() {
     assert!(many.rate >= 100 && many.is_fair(), "{many:?}");
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_crowd_of_skipped_writers_returns_at_once() {
+    let server = BusyServer::new(CounterState::new(DistributedCounterSpec::default()));
+    let [pause, resume] = [7, 14].map(|seconds| Instant::now() + Duration::from_secs(seconds));
+    let client = |session: Session| {
+        // One writer goes on, and skips the others.
+        let pauses = session.identity != "c0";
+        let counter = Counter::new(
+            Connection(Arc::clone(&server), String::new()),
+            session,
+            TTL * 4,
+        );
+        move || {
+            let counter = counter.clone();
+            async move {
+                if pauses && Instant::now() > pause {
+                    sleep_until(resume).await;
+                }
+                counter.add(1).await.is_ok()
+            }
+        }
+    };
+    let many = measure(CROWD, client).await;
+    assert!(many.rate >= 100 && many.is_fair(), "{many:?}");
+}
+
 /// With a whole window for each attempt of a newcomer, this takes over 30 s.
 #[tokio::test(start_paused = true)]
 async fn busy_writers_let_a_burst_of_newcomers_in() {
@@ -142,6 +168,35 @@ async fn busy_writers_let_a_burst_of_newcomers_in() {
     }
     let all = timeout(Duration::from_secs(25), served.acquire_many(256)).await;
     assert!(all.is_ok() && writers.try_join_next().is_none());
+}
+
+/// A writer that has missed its turn loses most attempts. If the server is slow for a moment, these
+/// conflicts look like those of a crowd.
+#[tokio::test(start_paused = true)]
+async fn a_skipped_writer_soon_has_a_turn_again() {
+    let server = BusyServer::new(CounterState::new(DistributedCounterSpec::default()));
+    let handle = |name: &str| {
+        let random = Arc::new(Random::from_seed(name));
+        let session = Session::with(name, Arc::new(Virtual::default()), random);
+        let connection = Connection(Arc::clone(&server), String::new());
+        Counter::new(connection, session, TTL * 4)
+    };
+    let (pausing, mut writers) = (handle("pausing"), JoinSet::new());
+    pausing.add(1).await.unwrap();
+    for number in 1..32 {
+        let counter = handle(&format!("c{number}"));
+        writers.spawn(async move { while counter.add(1).await.is_ok() {} });
+    }
+    let mut waits = Vec::new();
+    for _ in 0..20 {
+        sleep(Duration::from_secs(1)).await;
+        let began = Instant::now();
+        let load = timeout(Duration::from_millis(700), server.load(8));
+        let add = async { pausing.add(1).await.map(|_| began.elapsed()) };
+        waits.push(tokio::join!(load, add).1.unwrap());
+    }
+    assert!(waits.iter().all(|wait| wait.as_secs() < 2), "{waits:?}");
+    assert!(writers.try_join_next().is_none());
 }
 
 /// Holders that work for a while are not about to release, although they have not renewed yet.

@@ -4,7 +4,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::{StreamExt, stream::BoxStream};
+use futures::{StreamExt, future::join_all, stream::BoxStream};
 use quorate_coordination::{
     LockState, Random, Register, RegisterError, Versioned,
     counter::CounterState,
@@ -65,6 +65,11 @@ impl<S: Served> BusyServer<S> {
             processors: Semaphore::new(2),
             random: Random::from_seed("latency"),
         })
+    }
+
+    /// Keeps the processors busy with this many requests of other programs.
+    pub async fn load(&self, requests: usize) {
+        join_all((0..requests).map(|_| self.serve(usize::MAX, || ()))).await;
     }
 
     async fn serve<T>(&self, millis: usize, effect: impl FnOnce() -> T) -> T {
