@@ -109,6 +109,7 @@ spec:
             - queue
             - sequence
             type: object
+            x-kubernetes-map-type: atomic
             x-kubernetes-validations:
             - message: a message has either spec.payload or spec.binaryPayload
               rule: has(self.payload) != has(self.binaryPayload)
@@ -188,6 +189,7 @@ spec:
             - attempts
             - state
             type: object
+            x-kubernetes-map-type: atomic
             x-kubernetes-validations:
             - message: a message has a receipt exactly when it is Claimed or Acknowledged
               rule: (self.state in ['Claimed', 'Acknowledged']) == has(self.receipt)

@@ -212,6 +212,9 @@ pub struct QueueCounts {
 #[x_kube(
     validation = Rule::new("has(self.payload) != has(self.binaryPayload)").message("a message has either spec.payload or spec.binaryPayload")
 )]
+// Spec and status are written as a whole. Tracking an owner for each of their fields would slow
+// each write, and enlarge the events that all consumers receive.
+#[schemars(extend("x-kubernetes-map-type" = "atomic"))]
 pub struct QueueItemSpec {
     /// The name of the queue.
     #[schemars(
@@ -297,6 +300,7 @@ pub enum QueueItemState {
     validation = Rule::new("self.state != 'Claimed' || self.attempts > oldSelf.attempts || self == oldSelf || (oldSelf.state == 'Claimed' && self.receipt == oldSelf.receipt && self.extensions > oldSelf.extensions)").message("a claim needs a receipt with a new attempt number, and an extension must raise status.extensions"),
     validation = Rule::new("self.state != 'Acknowledged' || self == oldSelf || (oldSelf.state == 'Claimed' && self.receipt == oldSelf.receipt)").message("only the latest receipt can acknowledge a message: this one is outdated")
 )]
+#[schemars(extend("x-kubernetes-map-type" = "atomic"))]
 pub struct QueueItemStatus {
     /// The current state.
     pub state: QueueItemState,

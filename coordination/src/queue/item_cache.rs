@@ -5,16 +5,14 @@
 //! margin, by the local clock. Wall clocks play no part.
 
 use std::{
-    collections::{BTreeSet, HashMap, HashSet},
+    collections::{BTreeMap, HashMap, HashSet},
+    sync::Arc,
     time::Duration,
 };
 
 use quorate_crds::{MAX_QUEUE_LENGTH, QueueItemState};
 
-use super::{
-    item::{Heartbeat, Item},
-    payload::Payload,
-};
+use super::item::{Heartbeat, Item};
 use crate::{Version, Versioned, lock::observer_ttl};
 
 /// The most bytes of cached payloads. Claiming an item beyond them begins with a read.
@@ -24,9 +22,10 @@ pub(super) const MAX_ITEMS: usize = 2 * MAX_QUEUE_LENGTH as usize;
 
 /// The live items of a queue.
 pub(super) struct ItemCache<V> {
-    entries: HashMap<String, Entry<V>>,
-    /// The same items by sequence number.
-    order: BTreeSet<(i64, String)>,
+    entries: HashMap<Arc<str>, Entry<V>>,
+    /// The same items by sequence number, each with its [`Entry::due`]. The first ones are usually
+    /// claimed, and each consumer passes over them after each event.
+    order: BTreeMap<(i64, Arc<str>), Option<Duration>>,
     payloads: usize,
     /// The version up to which the list and the watch have reported all changes.
     pub watched: u64,
@@ -38,8 +37,6 @@ pub(super) struct ItemCache<V> {
 
 struct Entry<V> {
     at: Versioned<Item, V>,
-    /// Whether the payload is cached.
-    whole: bool,
     /// Since when its heartbeat has not changed.
     since: Duration,
     /// Whether a consumer of this handle is claiming it.
@@ -60,7 +57,7 @@ impl<V: Version> ItemCache<V> {
     pub fn new() -> Self {
         Self {
             entries: HashMap::new(),
-            order: BTreeSet::new(),
+            order: BTreeMap::new(),
             payloads: 0,
             watched: 0,
             replied: 0,
@@ -84,42 +81,38 @@ impl<V: Version> ItemCache<V> {
     }
 
     /// Records an item, unless a newer version is known.
-    pub fn upsert(&mut self, name: &str, at: Versioned<Item, V>, now: Duration) {
-        let old = self.entries.get(name);
-        if old.is_some_and(|old| old.at.version.token() >= at.version.token()) {
-            return;
+    pub fn upsert(&mut self, name: &str, mut at: Versioned<Item, V>, now: Duration) {
+        let (name, since, claiming) = match self.entries.get_key_value(name) {
+            Some((_, old)) if old.at.version.token() >= at.version.token() => return,
+            Some((name, old)) => {
+                let (before, after) = (&old.at.state, &at.state);
+                if before.spec.sequence != after.spec.sequence {
+                    self.order.remove(&(before.spec.sequence, Arc::clone(name)));
+                }
+                self.payloads -= payload_bytes(before).unwrap_or_default();
+                let is_same =
+                    before.state() == after.state() && before.heartbeat() == after.heartbeat();
+                let since = if is_same { old.since } else { now };
+                (Arc::clone(name), since, old.claiming)
+            }
+            None => (name.into(), now, false),
+        };
+        match payload_bytes(&at.state) {
+            Some(size) if at.state.is_live() && self.payloads + size <= PAYLOADS => {
+                self.payloads += size;
+            }
+            _ => (at.state.spec.payload, at.state.spec.binary_payload) = (None, None),
         }
-        let same = old.filter(|old| {
-            old.at.state.heartbeat() == at.state.heartbeat()
-                && old.at.state.state() == at.state.state()
-        });
-        let (since, claiming) = (
-            same.map_or(now, |old| old.since),
-            old.is_some_and(|old| old.claiming),
-        );
-        self.remove(name);
-        self.order.insert((at.state.spec.sequence, name.to_owned()));
-        let size = Payload::of(&at.state.spec).as_bytes().len();
-        // Items that this handle has released come without a payload.
-        let present = at.state.spec.payload.is_some() || at.state.spec.binary_payload.is_some();
-        let whole = present && at.state.is_live() && self.payloads + size <= PAYLOADS;
-        let mut at = at;
-        if whole {
-            self.payloads += size;
-        } else {
-            (at.state.spec.payload, at.state.spec.binary_payload) = (None, None);
-        }
-        self.entries.insert(
-            name.to_owned(),
-            Entry {
-                at,
-                whole,
-                since,
-                claiming,
-            },
-        );
+        let place = (at.state.spec.sequence, Arc::clone(&name));
+        let entry = Entry {
+            at,
+            since,
+            claiming,
+        };
+        self.order.insert(place, entry.due());
+        self.entries.insert(name, entry);
         if self.entries.len() > MAX_ITEMS
-            && let Some((_, last)) = self.order.last().cloned()
+            && let Some(((_, last), _)) = self.order.pop_last()
         {
             self.remove(&last);
             self.overflowed = true;
@@ -140,10 +133,10 @@ impl<V: Version> ItemCache<V> {
     /// Removes all items that a list of this version does not have.
     pub fn retain_listed(&mut self, names: &HashSet<String>, token: u64) {
         (self.watched, self.replied) = (token, token);
-        let old: Vec<String> = self
+        let old: Vec<Arc<str>> = self
             .entries
             .keys()
-            .filter(|name| !names.contains(*name))
+            .filter(|name| !names.contains(&name[..]))
             .cloned()
             .collect();
         for name in old {
@@ -153,21 +146,17 @@ impl<V: Version> ItemCache<V> {
 
     /// Removes an item.
     pub fn remove(&mut self, name: &str) {
-        let Some(entry) = self.entries.remove(name) else {
-            return;
-        };
-        self.order
-            .remove(&(entry.at.state.spec.sequence, name.to_owned()));
-        if entry.whole {
-            self.payloads -= Payload::of(&entry.at.state.spec).as_bytes().len();
+        if let Some((name, Entry { at, .. })) = self.entries.remove_entry(name) {
+            self.order.remove(&(at.state.spec.sequence, name));
+            self.payloads -= payload_bytes(&at.state).unwrap_or_default();
         }
     }
 
     /// Returns an item to claim. It is not available again until [`ItemCache::finish_pick`].
     pub fn pick(&mut self, name: String) -> Option<Pick<V>> {
-        let entry = self.entries.get_mut(&name)?;
+        let entry = self.entries.get_mut(name.as_str())?;
         entry.claiming = true;
-        let known = entry.whole.then(|| entry.at.clone());
+        let known = payload_bytes(&entry.at.state).map(|_| entry.at.clone());
         Some(Pick {
             expired: entry.at.state.heartbeat(),
             known,
@@ -176,9 +165,11 @@ impl<V: Version> ItemCache<V> {
     }
 
     /// Returns the items that can be claimed.
-    pub fn available(&self, now: Duration) -> impl Iterator<Item = &String> {
-        let names = self.order.iter().map(|(_, name)| name);
-        names.filter(move |name| self.is_available(name, now))
+    pub fn available(&self, now: Duration) -> impl Iterator<Item = &str> {
+        (self.order.iter())
+            .filter(move |(_, due)| due.is_some_and(|due| due <= now))
+            .map(|((_, name), _)| &**name)
+            .filter(|name| !self.is_picked(name))
     }
 
     /// Returns whether an item can be claimed.
@@ -235,6 +226,13 @@ impl<V: Version> ItemCache<V> {
             .filter(|entry| entry.at.state.is_live())
             .count()
     }
+}
+
+/// Returns the size of an item's payload. It has none if the cache had no room for it, or after
+/// this handle has released the item.
+fn payload_bytes(Item { spec, .. }: &Item) -> Option<usize> {
+    let binary = spec.binary_payload.as_ref().map(|bytes| bytes.0.len());
+    spec.payload.as_ref().map(String::len).or(binary)
 }
 
 impl<V> Entry<V> {
@@ -309,7 +307,7 @@ mod tests {
     }
 
     fn pick(cache: &mut ItemCache<u64>, now: Duration, skip: usize) -> Option<Pick<u64>> {
-        let name = cache.available(now).nth(skip)?.clone();
+        let name = cache.available(now).nth(skip)?.to_owned();
         cache.pick(name)
     }
 

@@ -197,19 +197,20 @@ impl Line {
             .find(|own| !self.busy.contains_key(own))
             .unwrap_or_default();
         if self.spread == 0 {
-            return self.claim(idle, lowest.clone(), false);
+            return self.claim(idle, lowest.to_owned(), false);
         }
         let Watched { places, ready, .. } = &self.watched;
-        let is_available = |name: &&String| cache.is_available(name, now);
+        let ready = || ready.values().map(String::as_str);
+        let is_available = |name: &&str| cache.is_available(name, now);
         // An expired claim comes before all ready items.
         let expired = Some(lowest).filter(|name| cache.is_claimed(name));
         let first = expired
-            .or_else(|| ready.values().find(is_available))
+            .or_else(|| ready().find(is_available))
             .unwrap_or(lowest);
         self.first.take_if(|(name, _)| name != first);
-        let since = self.first.get_or_insert_with(|| (first.clone(), now)).1;
+        let since = self.first.get_or_insert_with(|| (first.to_owned(), now)).1;
 
-        let mut items = ready.values();
+        let mut items = ready();
         let own = places.iter().enumerate().find_map(|(before, id)| {
             let item = items.next();
             let own = number(&self.own, id).filter(|own| !self.busy.contains_key(own))?;
@@ -223,8 +224,8 @@ impl Line {
             // ones. The claims of older ones are already on their way.
             None => {
                 let before = places.len() + caller.lot % self.spread;
-                let spare = ready.values().nth(before).filter(is_available);
-                let newest = ready.values().rfind(is_available).unwrap_or(first);
+                let spare = ready().nth(before).filter(is_available);
+                let newest = ready().rfind(is_available).unwrap_or(first);
                 let lot = newest
                     .bytes()
                     .map(usize::from)
@@ -238,9 +239,9 @@ impl Line {
         let own = own.map_or(idle, |(own, ..)| own);
         let until = since + self.time_for(before, now);
         match item {
-            Some(item) if item == first || now < until => self.claim(own, item.clone(), false),
+            Some(item) if item == first || now < until => self.claim(own, item.to_owned(), false),
             _ if now < until => Choice::Yield(until),
-            _ => self.claim(own, first.clone(), true),
+            _ => self.claim(own, first.to_owned(), true),
         }
     }
 
