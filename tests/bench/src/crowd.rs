@@ -45,7 +45,10 @@ const TTL: Duration = Duration::from_secs(15);
 const ARRIVAL: Duration = Duration::from_millis(8);
 /// About the time of one operation.
 const TURN: Duration = Duration::from_millis(10);
-/// The warm-up lasts until each client has had a turn, but no longer than this.
+/// The warm-up lasts until each client has had this many turns. The wait for the second one begins
+/// while others still arrive.
+const WARM_UP_TURNS: u32 = 2;
+/// The longest wait for those turns.
 const LONGEST_WARM_UP: Duration = Duration::from_secs(120);
 
 /// One measurement.
@@ -288,7 +291,7 @@ async fn create(cluster: &Cluster, crowd: &Crowd) -> Result<()> {
     Ok(())
 }
 
-/// Counts the clients that hold the lock, and those that have completed an operation.
+/// Counts the clients that hold the lock, and those that have completed their warm-up.
 #[derive(Default)]
 struct Holders {
     served: watch::Sender<u32>,
@@ -355,7 +358,7 @@ impl Contender {
             sleep_until(until.unwrap_or_else(Instant::now)).await;
         };
         let repeat = async {
-            let mut is_served = false;
+            let mut turns = 0;
             loop {
                 began = Instant::now();
                 if self.operate(&holders).await.is_err() {
@@ -363,8 +366,11 @@ impl Contender {
                     sleep(Duration::from_secs(1)).await;
                 } else if window.borrow().is_some() {
                     round.latencies.push(began.elapsed().as_secs_f64() * 1e3);
-                } else if !std::mem::replace(&mut is_served, true) {
-                    holders.served.send_modify(|served| *served += 1);
+                } else {
+                    turns += 1;
+                    if turns == WARM_UP_TURNS {
+                        holders.served.send_modify(|served| *served += 1);
+                    }
                 }
             }
         };

@@ -16,7 +16,7 @@ use futures::{
     io,
 };
 use kube::{
-    Api, Client, Resource,
+    Api, Client,
     api::{ListParams, PostParams, WatchParams},
     core::Request,
 };
@@ -160,11 +160,7 @@ async fn bare(cluster: &Cluster, size: usize, floor: Floor, round: usize) -> Res
     // The watches end when this is dropped.
     let mut watches = JoinSet::new();
     for client in clients.iter().filter(|_| floor == Floor::Watched) {
-        let params = WatchParams::default().fields(&format!("spec.queue={name}"));
-        let request =
-            Request::new(QueueItem::url_path(&(), Some("default"))).watch(&params, "0")?;
-        let events = client.request_stream(request).await?;
-        watches.spawn(async move { io::copy_buf(events, &mut io::sink()).await });
+        watches.spawn(discard_events(client.clone(), name.clone()));
     }
     let begin = Instant::now() + WARM_UP;
     let per_client = try_join_all(clients.into_iter().enumerate().map(|(number, client)| {
@@ -190,8 +186,22 @@ async fn bare(cluster: &Cluster, size: usize, floor: Floor, round: usize) -> Res
         }
     }))
     .await?;
-    ensure!(watches.try_join_next().is_none(), "a watch has ended");
+    if let Some(ended) = watches.try_join_next() {
+        ended?.context("a watch has failed")?;
+    }
     round_of(&per_client, begin, size, row)
+}
+
+/// Receives the events of a queue's messages. A busy API server ends watches that fall behind.
+async fn discard_events(client: Client, queue: String) -> Result<()> {
+    let items: Api<QueueItem> = Api::default_namespaced(client.clone());
+    let params = WatchParams::default().fields(&format!("spec.queue={queue}"));
+    loop {
+        let now = items.list(&ListParams::default().limit(1)).await?.metadata;
+        let from = now.resource_version.context("a list has a version")?;
+        let request = Request::new(items.resource_url()).watch(&params, &from)?;
+        io::copy_buf(client.request_stream(request).await?, &mut io::sink()).await?;
+    }
 }
 
 /// Returns the round in which each client had these latencies, and adds it to the profile.
