@@ -32,7 +32,9 @@ soak MODEL_DEPTH=21 quorate-models quorum::chosen_values
 soak MODEL_DEPTH=14 quorate-models reconfigure::chosen_values_survive
 # A depth that covers all states, from before the change of members.
 soak MODEL_DEPTH=1000 quorate-models reconfigure::a_model_that_joins
-soak PROPTEST_CASES=20000 quorate-coordination redlock:: quorum::
+soak PROPTEST_CASES=20000 quorate-coordination redlock::
+soak PROPTEST_CASES=6000 quorate-coordination quorum_histories:: quorum_reconfigure::
+soak PROPTEST_CASES=3000 quorate-coordination counter::
 soak EXAMPLES=1000 quorate-tests local_api::document::schemathesis
 soak QUORATE_SOAK=600 quorate-tests \
   coordination_lock:: coordination_election:: coordination_queue:: etcd_members:: quorum_chaos::

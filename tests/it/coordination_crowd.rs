@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::{select_all, try_join_all};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{
@@ -11,16 +11,18 @@ use kube::{
     api::{ListParams, Patch, PatchParams},
 };
 use quorate_coordination::{
-    KubeNamespace, KubeRegister, KubeState, Lock, LockState, Mode, Register, Session, Step,
+    Held, KubeNamespace, KubeRegister, KubeState, Lock, LockState, Mode, Register, Session, Step,
     lock::{Claim, DEFAULT_TTL, FEW_HOLDERS, MAX_WAITERS},
 };
 use quorate_crds::names;
 use quorate_harness::{
+    process::Process,
     shared,
     version_recorder::VersionRecorder,
     wait::{DEADLINE, wait_for},
 };
 use serde_json::json;
+use tokio::time::timeout;
 
 fn lock(namespace: &KubeNamespace, name: &str) -> Lock<KubeRegister<LockState>> {
     Lock::on_lease(namespace, name, Session::new("live").unwrap(), DEFAULT_TTL).unwrap()
@@ -87,12 +89,52 @@ async fn many_holders_renew_by_small_leases() {
     .unwrap();
     let owner = leases.get("crowd").await.unwrap().uid().unwrap();
     let selector = ListParams::default().labels(names::RENEWAL_OF);
-    let mailboxes = leases.list(&selector).await.unwrap().items;
+    let mut mailboxes = leases.list(&selector).await.unwrap().items;
+    mailboxes.retain(|mailbox| mailbox.owner_references()[0].name == "crowd");
     assert!((1..=held.len()).contains(&mailboxes.len()));
     for mailbox in mailboxes {
         assert_eq!(mailbox.owner_references()[0].uid, owner);
         assert!(serde_json::to_vec(&mailbox).unwrap().len() < 1500);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn client_go_waits_for_all_relayed_holders() {
+    let cluster = shared::cluster().await;
+    let client_go = crate::coordination_election::built();
+    let namespace = KubeNamespace::default_of(cluster.client().await.unwrap());
+    let locks: Vec<_> = (0..FEW_HOLDERS * 2)
+        .map(|_| lock(&namespace, "relayed"))
+        .collect();
+    let held = try_join_all(locks.iter().map(|lock| lock.acquire(Mode::Shared, None)));
+    let mut held = held.await.unwrap();
+    let candidate = Process::start(
+        &client_go,
+        &["candidate", "-lease=relayed", "-identity=go"].map(str::to_owned),
+        &[("KUBECONFIG", cluster.kubeconfig(0).display().to_string())],
+        &cluster.folder().join("go-beside-relay.log"),
+    );
+    let _candidate = candidate.unwrap();
+    let state = async || locks[0].state().await.unwrap().state;
+    let relay = wait_for("a relay", || async {
+        state().await.relay.ok_or(String::new())
+    });
+    let relay = relay.await.unwrap();
+    let relay = held.iter().position(|one| one.claim() == relay).unwrap();
+    held.remove(relay).release().await.unwrap();
+    // Only renewals change the Lease now, for longer than client-go waits.
+    let losses = select_all(held.iter().map(|one| Box::pin(one.lost())));
+    let lost = timeout(DEFAULT_TTL * 3 / 2, losses)
+        .await
+        .ok()
+        .map(|(reason, ..)| reason);
+    assert_eq!((lost, state().await.holders.len()), (None, held.len()));
+    // The control: without renewals, client-go takes the Lease.
+    held.into_iter().for_each(Held::abandon);
+    let taken = wait_for("client-go to lead", || async {
+        state().await.foreign.ok_or(String::new())
+    });
+    assert_eq!(taken.await.unwrap().identity, "go");
 }
 
 #[tokio::test(flavor = "multi_thread")]

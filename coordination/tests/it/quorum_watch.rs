@@ -160,5 +160,5 @@ async fn waiters_learn_of_grants_without_reads() {
         reads_per_hand_over(true).await,
     );
     println!("reads per hand-over: {learning}; if every event is a hint: {hinted}");
-    assert!(learning <= 6 && hinted > 60, "{learning}, {hinted}");
+    assert!(learning <= 2 && hinted > 60, "{learning}, {hinted}");
 }
