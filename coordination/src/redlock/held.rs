@@ -83,6 +83,9 @@ impl<R: Register<State = MemberState>> RedHeld<R> {
 
     /// Returns the fencing token, which is higher than that of every earlier grant. A resource is
     /// safe from slow holders if it rejects tokens lower than the highest one it has seen.
+    ///
+    /// If a member's Lease was restored from a backup, that order rests on the clients' wall
+    /// clocks.
     #[must_use]
     pub const fn token(&self) -> u64 {
         self.token
