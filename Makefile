@@ -38,7 +38,7 @@ TOGETHER := tests/together.sh
 # These packages have no tests, and what they run is built for them separately.
 UNTESTED := --exclude quorate-demo --exclude quorate-bench
 # Builds the measured programs, linked as in a release, and the one that measures.
-BUILD_MEASURED := QUORATE_LINK=static RUSTC_WRAPPER="$(CURDIR)/tests/cluster/static-rustc.sh" \
+BUILD_MEASURED := QUORATE_LINK=static RUSTC_WRAPPER="$(CURDIR)/release/static-rustc.sh" \
   $(CARGO) build --release --workspace --bin quorate-operator --bin quorate-sidecar \
   --bin kubectl-quorate --bin bench
 # With PERF=1, a profile says what the processors did during the samples.
@@ -71,7 +71,7 @@ demo-stop: ## ends the demo that KEEP=1 left running
 # linked last, since tests run those that they replace.
 build-test: tools restored
 	@$(TOGETHER) '$(CARGO) build --workspace $(UNTESTED) --bins --tests --examples $(NOTED)' '$(KUBE) && $(HELM_PROGRAM) && $(NODE) && $(STATE_METRICS)' '$(FOR_FEW)'
-	@[ "$$(id -u)" != 0 ] || tests/cluster/static.sh >/dev/null
+	@[ "$$(id -u)" != 0 ] || release/static.sh >/dev/null
 	@tests/cache.sh save-rust || echo "The libraries of Rust are not saved for other clones" >&2
 	@tests/skew.sh >/dev/null || true # after the libraries are saved; its test reports a failure
 

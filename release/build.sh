@@ -34,7 +34,7 @@ plugin() {
   : "${os:?a release has no plugin for $host}" "${arch:?a release has no plugin for $host}"
   if [ "$os" = linux ]; then
     # Static, so that it runs on every distribution.
-    folder=$(tests/cluster/static.sh "$program")
+    folder=$(release/static.sh "$program")
   else
     cargo build --locked --profile "$PROFILE" -p quorate-cli
   fi

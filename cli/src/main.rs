@@ -10,7 +10,7 @@ use quorate_cli::{
     run,
 };
 
-/// How the program is linked. Cargo links it again when this changes: tests/cluster/static.sh.
+/// How the program is linked. Cargo links it again when this changes: release/static.sh.
 const _: Option<&str> = option_env!("QUORATE_LINK");
 
 fn main() -> ExitCode {

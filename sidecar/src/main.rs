@@ -5,7 +5,7 @@ use quorate_sidecar::options::Options;
 use quorate_telemetry::start_log;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// How the program is linked. Cargo links it again when these change: tests/cluster/static.sh.
+/// How the program is linked. Cargo links it again when these change: release/static.sh.
 const _: Option<&str> = option_env!("QUORATE_LINK");
 const _: &str = include_str!("../cold-code.ld");
 

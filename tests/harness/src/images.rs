@@ -63,7 +63,7 @@ pub fn ours(profile: &str) -> Result<Vec<Archive>> {
 }
 
 fn build(profile: &str) -> Result<Vec<Archive>> {
-    let script = root().join("tests/cluster/static.sh");
+    let script = root().join("release/static.sh");
     let build = Command::new(script)
         .env("PROFILE", profile)
         .stderr(Stdio::inherit())

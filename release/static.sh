@@ -4,7 +4,7 @@
 # differs, which they read. They stay in cargo's target folder until the next build.
 # PROFILE=release builds a release. Arguments name other programs, such as kubectl-quorate.
 set -euo pipefail
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$0")/.."
 programs=${*:-quorate-operator quorate-sidecar}
 out=$PWD/target/images/programs
 mkdir -p "$out"
@@ -12,7 +12,7 @@ mkdir -p "$out"
 # In tests, these variables would make cargo rebuild its libraries. tests/suite sets the last one,
 # for libtest only.
 for name in "${!CARGO_MANIFEST@}" "${!CARGO_PKG@}" RUSTC_BOOTSTRAP; do unset "$name"; done
-export QUORATE_LINK=static RUSTC_WRAPPER=$PWD/tests/cluster/static-rustc.sh
+export QUORATE_LINK=static RUSTC_WRAPPER=$PWD/release/static-rustc.sh
 
 # Selects the whole workspace, so that the features of libraries equal those of its other builds.
 built=$(cargo build --locked --quiet --workspace $(printf -- '--bin %s ' $programs) --profile "${PROFILE:-dev}" \
