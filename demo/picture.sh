@@ -1,7 +1,7 @@
 #!/bin/bash
 # Draws docs/canary.svg, the picture in the README, with the times that the demo measured:
 #
-#   make demo | tests/demo/picture.sh
+#   make demo | demo/picture.sh
 set -euo pipefail
 svg=$(awk '
   { print >"/dev/stderr" }
@@ -55,4 +55,4 @@ svg=$(awk '
     print "<style>\n" styles "@media (prefers-reduced-motion){g{animation:none!important}}\n</style>"
     print "<rect width=\"806\" height=\"214\" rx=\"10\" fill=\"#0d1117\"/>\n" body "</svg>"
   }')
-echo "$svg" >"$(dirname "$0")/../../docs/canary.svg"
+echo "$svg" >"$(dirname "$0")/../docs/canary.svg"

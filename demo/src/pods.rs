@@ -95,7 +95,7 @@ async fn ready(client: &Client, name: &str) -> Result<String> {
 /// Returns the path of the application's check, relative to the current directory. Commands are
 /// split at spaces, and the path of the checkout may contain some.
 fn check() -> Result<String> {
-    let path = root().join("tests/demo/src/check.sh").canonicalize()?;
+    let path = root().join("demo/src/check.sh").canonicalize()?;
     Ok(path
         .strip_prefix(env::current_dir()?)
         .unwrap_or(&path)
