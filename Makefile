@@ -28,13 +28,13 @@ KUBE := tests/cluster/build.sh control-plane >/dev/null
 NODE := tests/cluster/build.sh node >/dev/null
 # After it too. Its test reports a failure.
 STATE_METRICS := (tests/kube-state-metrics/build.sh >/dev/null || true)
-HELM_PROGRAM := tests/helm.sh >/dev/null
+HELM_PROGRAM := hack/helm.sh >/dev/null
 # For a few tests, which would run these scripts themselves, and slow down others. Without what they
 # make, these tests fail or are skipped.
-FOR_FEW := for script in tests/{readers,openapi,elect,watchers,dashboard}/build.sh tests/faketime.sh \
-  "tests/debian.sh prometheus promtool docker-registry skopeo lua5.1" \
+FOR_FEW := for script in tests/{readers,openapi,elect,watchers,dashboard}/build.sh hack/faketime.sh \
+  "hack/debian.sh prometheus promtool docker-registry skopeo lua5.1" \
   "tests/cluster/node.sh check"; do $$script >/dev/null; done; true
-TOGETHER := tests/together.sh
+TOGETHER := hack/together.sh
 # These packages have no tests, and what they run is built for them separately.
 UNTESTED := --exclude quorate-demo --exclude quorate-bench
 # Builds the measured programs, linked as in a release, and the one that measures.
@@ -52,10 +52,10 @@ help: ## lists the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 tools: # prints missing tools before anything is built
-	@tests/prerequisites.sh $(MAKECMDGOALS)
+	@hack/prerequisites.sh $(MAKECMDGOALS)
 
 restored: # restores libraries that this machine has built before, if this clone has none
-	@tests/cache.sh restore-rust
+	@hack/cache.sh restore-rust
 	@mkdir -p target/suite
 
 demo: tools restored ## a config becomes files, a canary, a quorum; ACT=quorum uses three clusters, KUBECONFIG=… an existing one, KEEP=1 leaves it running
@@ -65,15 +65,15 @@ demo: tools restored ## a config becomes files, a canary, a quorum; ACT=quorum u
 	@KEEP=$(KEEP) ACT=$(ACT) target/debug/demo
 
 demo-stop: ## ends the demo that KEEP=1 left running
-	@tests/demo-stop.sh
+	@hack/demo-stop.sh
 
 # Builds programs and tests once, and the Go programs at the same time. The static programs are
 # linked last, since tests run those that they replace.
 build-test: tools restored
 	@$(TOGETHER) '$(CARGO) build --workspace $(UNTESTED) --bins --tests --examples $(NOTED)' '$(KUBE) && $(HELM_PROGRAM) && $(NODE) && $(STATE_METRICS)' '$(FOR_FEW)'
 	@[ "$$(id -u)" != 0 ] || release/static.sh >/dev/null
-	@tests/cache.sh save-rust || echo "The libraries of Rust are not saved for other clones" >&2
-	@tests/skew.sh >/dev/null || true # after the libraries are saved; its test reports a failure
+	@hack/cache.sh save-rust || echo "The libraries of Rust are not saved for other clones" >&2
+	@hack/skew.sh >/dev/null || true # after the libraries are saved; its test reports a failure
 
 test: build-test ## runs all tests; TEST=NAME selects those whose names contain it
 	@$(call DOC,--workspace)
@@ -97,7 +97,7 @@ test-node: build-test ## runs the tests with real pods on a real node; as root, 
 .PHONY: test-versions
 test-versions: tools restored ## runs tests of chart, injection, policies, rollouts and locks on other API servers, and prints a table; K8S="1.31.14 1.37.2" selects versions
 	@$(TOGETHER) '$(CARGO) build --workspace $(UNTESTED) --bins --test it $(NOTED)' '$(KUBE) && $(HELM_PROGRAM) && $(NODE)'
-	@tests/versions.py $(MESSAGES) $(or $(K8S),1.31.14 1.33.13 1.35.4 1.37.2)
+	@hack/versions.py $(MESSAGES) $(or $(K8S),1.31.14 1.33.13 1.35.4 1.37.2)
 
 .PHONY: dashboard dashboard-trace dashboard-pictures with-operator
 DASHBOARD := target/debug/with-operator tests/dashboard/run.sh
@@ -119,7 +119,7 @@ readers: restored ## writes hostile values in all formats, and prints how many e
 	@$(CARGO) test --quiet -p quorate-resolve --test it readers:: -- --nocapture --test-threads 1
 
 repeat: build-test ## repeats the end-to-end tests on a busy machine; TIMES=10, TEST=NAME selects some
-	@$(GO_TUNING) tests/repeat.sh $(or $(TIMES),10) $(TEST)
+	@$(GO_TUNING) hack/repeat.sh $(or $(TIMES),10) $(TEST)
 
 images: tools restored ## builds the images of operator and sidecar as OCI archives in target/images; PROFILE=dev is faster
 	@PROFILE=$(or $(PROFILE),release) $(CARGO) run --quiet -p quorate-harness --bin images
@@ -141,7 +141,7 @@ bench-resolve: ## measures resolving 10, 1,000 and 100,000 keys
 	$(CARGO) bench -p quorate-resolve
 
 soak: $(if $(PART),soak-$(PART),build-test) ## runs property tests and tests with faults a hundred times as long; QUORATE_SEED= repeats a run; PART=tenant runs a hostile tenant beside a good one instead, for QUORATE_SOAK=600 seconds
-	@$(if $(PART),:,tests/soak.sh)
+	@$(if $(PART),:,hack/soak.sh)
 
 soak-tenant: tools restored
 	@$(TOGETHER) '$(KUBE) && $(HELM_PROGRAM)' '$(BUILD_MEASURED)'
@@ -198,22 +198,22 @@ cluster: ## builds the control plane
 
 lint: ## checks formatting, the width of texts, and clippy
 	$(CARGO) fmt --all --check
-	tests/docs.py width
+	hack/docs.py width
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 
 docs: ## checks links, and builds the documentation of the crates in target/doc without warnings
-	tests/docs.py links
+	hack/docs.py links
 	tests/figures.py check
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --keep-going
 
 book: ## builds the documentation as a book in target/book
-	@mdbook=$$(tests/mdbook.sh) && $$mdbook build && tests/docs.py book
+	@mdbook=$$(hack/mdbook.sh) && $$mdbook build && hack/docs.py book
 
 package: ## packages quorate-coordination and the crates that it needs, and builds the packages
-	@tests/package.sh
+	@hack/package.sh
 
 deny: ## checks the licences and sources of all dependencies
-	@deny=$$(tests/deny.sh) && $$deny --locked --log-level error check bans licenses sources
+	@deny=$$(hack/deny.sh) && $$deny --locked --log-level error check bans licenses sources
 
 advisories: ## checks all dependencies for known vulnerabilities; needs the network
-	@deny=$$(tests/deny.sh) && $$deny --locked check advisories
+	@deny=$$(hack/deny.sh) && $$deny --locked check advisories

@@ -4,7 +4,7 @@
 # template`, such as --set operator.namespaces='{shop}'.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
-helm=$("$root/tests/helm.sh")
+helm=$("$root/hack/helm.sh")
 cat <<'M'
 # Quorate, for `kubectl apply -f`. Generated from the chart, whose values.yaml lists the settings.
 apiVersion: v1

@@ -7,7 +7,7 @@ out=target/dist/files
 # As the node of the tests reaches its own registry.
 registry=localhost:5000
 why=$(tests/cluster/node.sh check) || { echo "No node can run here: $why" >&2; exit 1; }
-tests/debian.sh jq skopeo docker-registry >/dev/null
+hack/debian.sh jq skopeo docker-registry >/dev/null
 rm -rf target/dist
 
 release/release.sh check "$(sed -n 's/^version: //p' charts/quorate/Chart.yaml)"

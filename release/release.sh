@@ -95,7 +95,7 @@ package() {
   # Artifact Hub would not find the sidecar's image, which no Deployment names.
   sed -i "/^annotations:/a\\  artifacthub.io/images: '[{name: operator, image: \"$operator\"}, {name: sidecar, image: \"$sidecar\"}]'" \
     "$work/quorate/Chart.yaml"
-  "$("$root/tests/helm.sh")" package "$work/quorate" --destination "$out"
+  "$("$root/hack/helm.sh")" package "$work/quorate" --destination "$out"
   CHART=$out/quorate-$version.tgz "$root/charts/manifest.sh" >"$out/quorate.yaml"
   CHART=$out/quorate-$version.tgz "$root/charts/manifest.sh" --set injection.mode=webhook >"$out/quorate-webhook.yaml"
   krew "$out" >"$out/krew.yaml"
@@ -107,7 +107,7 @@ push() {
   for name in operator sidecar; do
     skopeo copy --all --preserve-digests "oci-archive:$1/quorate-$name.tar" "docker://$2/quorate/quorate-$name:$version"
   done
-  "$("$root/tests/helm.sh")" push "$1/quorate-$version.tgz" "oci://$2/charts" "${@:3}"
+  "$("$root/hack/helm.sh")" push "$1/quorate-$version.tgz" "oci://$2/charts" "${@:3}"
 }
 
 case ${1:-}:$# in

@@ -9,7 +9,7 @@ programs=${*:-quorate-operator quorate-sidecar}
 out=$PWD/target/images/programs
 mkdir -p "$out"
 [ -e "$(cc -print-file-name=libc.a)" ] || { echo "missing: libc.a, for static programs (Debian: libc6-dev, Fedora: glibc-static)" >&2; exit 1; }
-# In tests, these variables would make cargo rebuild its libraries. tests/suite sets the last one,
+# In tests, these variables would make cargo rebuild its libraries. hack/suite sets the last one,
 # for libtest only.
 for name in "${!CARGO_MANIFEST@}" "${!CARGO_PKG@}" RUSTC_BOOTSTRAP; do unset "$name"; done
 export QUORATE_LINK=static RUSTC_WRAPPER=$PWD/release/static-rustc.sh

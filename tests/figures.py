@@ -18,6 +18,7 @@ from html import escape
 from pathlib import Path
 
 sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "hack"))
 from docs import ROOT, kinds, text_of, tracked
 
 MEASURED = ROOT / "target/bench/results.json"

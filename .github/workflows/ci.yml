@@ -11,7 +11,7 @@ jobs:
     timeout-minutes: 90
     steps:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
-      with: {persist-credentials: false, fetch-depth: 0} # for the commit in tests/skew-base
+      with: {persist-credentials: false, fetch-depth: 0} # for the commit in hack/skew-base
     - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
       with: {go-version: "1.26", cache-dependency-path: tests/cluster/go.sum}
     # rust-toolchain.toml names the version; rustup comes with the runner.
@@ -64,7 +64,7 @@ jobs:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       with: {persist-credentials: false}
     - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
-      with: {path: ~/.cache/quorate, key: "docs-${{ runner.os }}-${{ hashFiles('tests/mdbook.sh', 'rust-toolchain.toml') }}"}
+      with: {path: ~/.cache/quorate, key: "docs-${{ runner.os }}-${{ hashFiles('hack/mdbook.sh', 'rust-toolchain.toml') }}"}
     - run: make docs book
     - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
       with: {name: book, path: target/book}

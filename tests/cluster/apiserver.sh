@@ -25,7 +25,7 @@ case ${2:-} in
       -e "s|=> \./staging/src/(.*)|=> \1 v0.${version#1.}|" "$source/go.mod" >go.mod
     cat "$source/go.sum" >go.sum
     # Without inlining, the compiler has less to do. The tests measure no speed.
-    GOGC=800 "$here/../go.sh" "the API server of Kubernetes $version" "three minutes" build \
+    GOGC=800 "$here/../../hack/go.sh" "the API server of Kubernetes $version" "three minutes" build \
       -mod=mod -trimpath -gcflags='all=-dwarf=false -l' -gcflags=std=-dwarf=false \
       -ldflags="$flags" -o kube-apiserver k8s.io/kubernetes/cmd/kube-apiserver
     exit
@@ -39,7 +39,7 @@ esac
 if grep -q "k8s.io/kubernetes v$version$" "$here/go.mod"; then
   folder=$(KUBEBUILDER_ASSETS='' "$here/build.sh" control-plane)
 else
-  key=$({ echo "$flags"; go env GOVERSION GOOS GOARCH; } | "$here/../cache.sh" key)
-  folder=$("$here/../cache.sh" tool "apiserver-$version" "$key" "$here/apiserver.sh" "$version")
+  key=$({ echo "$flags"; go env GOVERSION GOOS GOARCH; } | "$here/../../hack/cache.sh" key)
+  folder=$("$here/../../hack/cache.sh" tool "apiserver-$version" "$key" "$here/apiserver.sh" "$version")
 fi
 echo "$folder/kube-apiserver"

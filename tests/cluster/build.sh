@@ -27,7 +27,7 @@ esac
 case ${2:-} in
   build) # FOLDER, for cache.sh
     cd "$here"
-    "$root/tests/go.sh" "$what" "$time" build -trimpath -gcflags=all=-dwarf=false \
+    "$root/hack/go.sh" "$what" "$time" build -trimpath -gcflags=all=-dwarf=false \
       -ldflags="$flags" -o "$3/kube" ./$source
     for name in $names; do ln -s kube "$3/$name"; done
     exit
@@ -57,7 +57,7 @@ The embedded control plane is built with Go, which is not on the PATH. Either
 M
   exit 1
 }
-cache=$root/tests/cache.sh
+cache=$root/hack/cache.sh
 key=$(cd "$here" && { cat $source/*.go go.mod go.sum; go env GOVERSION GOOS GOARCH; echo "$flags $names"; } |
   "$cache" key)
 folder=$("$cache" tool $link "$key" "$here/build.sh" $part)

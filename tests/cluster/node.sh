@@ -31,7 +31,7 @@ install() { # PACKAGE…
   command -v apt-get >/dev/null || no "missing (names as in Debian): $*"
   echo "Installing for the node of the tests: $*" >&2
   local log; log=$(mktemp)
-  "$(dirname "$0")/../apt.sh" install "$@" >"$log" 2>&1 ||
+  "$(dirname "$0")/../../hack/apt.sh" install "$@" >"$log" 2>&1 ||
     no "apt-get cannot install $*: $(tail -1 "$log")"
   rm "$log"
 }

@@ -25,11 +25,11 @@ command -v chromium >/dev/null || command -v google-chrome >/dev/null ||
 if [ ${#missing[@]} != 0 ]; then
   echo "Missing for the dashboard's tests (names as in Debian): ${missing[*]}" >&2
   [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || exit 1
-  "$here/../apt.sh" install "${missing[@]}" >/dev/null
+  "$here/../../hack/apt.sh" install "${missing[@]}" >/dev/null
 fi
 if [ "$(node -p 'parseInt(process.versions.node)')" -lt 20 ]; then
   echo "The dashboard's tests need Node 20 or newer, not $(node --version): put one first in PATH" >&2
   exit 1
 fi
-key=$(cat "$here"/{package-lock.json,no-netlink.c} | "$here/../cache.sh" key)
-"$here/../cache.sh" tool dashboard "$key" "$here/build.sh"
+key=$(cat "$here"/{package-lock.json,no-netlink.c} | "$here/../../hack/cache.sh" key)
+"$here/../../hack/cache.sh" tool dashboard "$key" "$here/build.sh"

@@ -10,7 +10,7 @@ shift
 RUSTC_WORKSPACE_WRAPPER=$PWD/rustc.sh cargo build --workspace --bin fuzz --features quorate-fuzz/libfuzzer-sys
 status=0
 for target in ${*:-$(ls corpus)}; do
-  grown=$(../cache.sh folder)/fuzz/$target log=../../target/fuzz-$target.log
+  grown=$(../../hack/cache.sh folder)/fuzz/$target log=../../target/fuzz-$target.log
   mkdir -p "$grown"
   if FUZZ_TARGET=$target ../../target/debug/fuzz -max_total_time="$seconds" -timeout=30 -max_len=4096 \
     -dict=dictionary -artifact_prefix="corpus/$target/" "$grown" "corpus/$target" >"$log" 2>&1; then

@@ -1,4 +1,4 @@
-//! Mixed versions: the programs of the commit in `tests/skew-base` beside the current ones, and the
+//! Mixed versions: the programs of the commit in `hack/skew-base` beside the current ones, and the
 //! current ones with what a later version may write.
 
 use std::{
@@ -48,7 +48,7 @@ async fn cluster() -> Arc<Cluster> {
 
 /// The folder of the older programs, unless this clone lacks their commit.
 fn old_build() -> Option<PathBuf> {
-    let output = Command::new(root().join("tests/skew.sh")).output().unwrap();
+    let output = Command::new(root().join("hack/skew.sh")).output().unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);
     if output.status.code() == Some(77) {
         node::skip(errors.trim());

@@ -18,7 +18,7 @@ conda() { # PACKAGE…
 
 # With the flags and the library versions of tests/cluster, most packages are compiled already.
 go_build() { # NAME PACKAGE
-  (cd go && ../../go.sh "$rival" "a minute" build -trimpath -buildvcs=false \
+  (cd go && ../../../hack/go.sh "$rival" "a minute" build -trimpath -buildvcs=false \
     -gcflags=all=-dwarf=false -ldflags="-s -w" -o "$out/$1" "$2")
 }
 
@@ -67,5 +67,5 @@ install() { # prints the version
 case ${2:-} in # build and check are for cache.sh
   build) install >"$out/version" ;;
   check) [ -s "$out/version" ] ;;
-  *) ../cache.sh tool "rival-$rival" "$(cat build.sh go/* zookeeper/* | ../cache.sh key)" "$PWD/build.sh" "$rival" ;;
+  *) ../../hack/cache.sh tool "rival-$rival" "$(cat build.sh go/* zookeeper/* | ../../hack/cache.sh key)" "$PWD/build.sh" "$rival" ;;
 esac

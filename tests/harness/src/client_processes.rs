@@ -222,7 +222,7 @@ fn lines(log: &Path) -> Vec<String> {
 /// # Errors
 /// When the script that installs it cannot be run.
 pub fn faketime() -> Result<Option<PathBuf>> {
-    let output = Command::new(root().join("tests/faketime.sh")).output()?;
+    let output = Command::new(root().join("hack/faketime.sh")).output()?;
     let printed = String::from_utf8_lossy(&output.stdout).trim().to_owned();
     if output.status.success() {
         return Ok(Some(printed.into()));

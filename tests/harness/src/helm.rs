@@ -29,7 +29,7 @@ impl Helm {
     /// When it cannot be built.
     pub fn new(kubeconfig: Option<&Path>) -> Result<Self> {
         Ok(Self {
-            program: tools::built("tests/helm.sh", &[])?,
+            program: tools::built("hack/helm.sh", &[])?,
             kubeconfig: kubeconfig.map(Path::to_owned),
         })
     }

@@ -50,5 +50,5 @@ pub fn built(name: &str, arguments: &[&str]) -> Result<PathBuf> {
 /// # Errors
 /// When the program is not available.
 pub fn debian(program: &str) -> Result<PathBuf> {
-    script("tests/debian.sh", &[program])
+    script("hack/debian.sh", &[program])
 }

@@ -15,7 +15,11 @@ pub const REPORT_FILE: &str = "report.json";
 
 /// Returns the path of libfaketime, and installs it if necessary.
 pub fn libfaketime() -> io::Result<PathBuf> {
-    let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../faketime.sh")).output()?;
+    let output = Command::new(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../hack/faketime.sh"
+    ))
+    .output()?;
     let printed = String::from_utf8_lossy(&output.stdout);
     if output.status.success() {
         Ok(printed.trim().into())

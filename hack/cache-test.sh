@@ -100,8 +100,8 @@ holds "other tools are kept" test -x "$QUORATE_CACHE/toy-$two/toy"
 
 # A clone with the versions of the real Cargo.lock, which are downloaded anyway.
 clone() { # NAME PRINTED
-  mkdir -p "$temporary/$1/tests" "$temporary/$1/toy/src"
-  cp "$here/cache.sh" "$temporary/$1/tests"
+  mkdir -p "$temporary/$1/hack" "$temporary/$1/toy/src"
+  cp "$here/cache.sh" "$temporary/$1/hack"
   cp "$here/../Cargo.lock" "$here/../rust-toolchain.toml" "$temporary/$1"
   printf '[workspace]\nmembers = ["toy"]\nresolver = "3"\n' >"$temporary/$1/Cargo.toml"
   cat >"$temporary/$1/toy/Cargo.toml" <<'T'
@@ -135,10 +135,10 @@ saved() {
 }
 
 clone first first
-"$temporary/first/tests/cache.sh" restore-rust
+"$temporary/first/hack/cache.sh" restore-rust
 holds "without a snapshot, no target folder is created" absent "$temporary/first/target/debug"
 holds "without a snapshot, everything is built" equal "$(build first)" first
-for _ in 1 2; do "$temporary/first/tests/cache.sh" save-rust 2>/dev/null & done
+for _ in 1 2; do "$temporary/first/hack/cache.sh" save-rust 2>/dev/null & done
 wait
 holds "two runs at once save one snapshot" equal "$(saved)" 1
 snapshot=$(echo "$QUORATE_CACHE"/rust-*)
@@ -150,7 +150,7 @@ holds "the workspace's own packages are not saved" equal \
 clone other other
 cp "$temporary/first/Cargo.lock" "$temporary/other"
 find "$temporary/other" -exec touch -d '2 days ago' {} +
-for _ in 1 2; do "$temporary/other/tests/cache.sh" restore-rust 2>/dev/null & done
+for _ in 1 2; do "$temporary/other/hack/cache.sh" restore-rust 2>/dev/null & done
 wait
 holds "two runs at once restore complete libraries" equal "$(compiled other)" "toy "
 holds "an older file is compiled nevertheless" equal "$(build other)" other
@@ -162,15 +162,15 @@ cp "$temporary/first/Cargo.lock" "$temporary/stale"
 echo '# another key' >>"$temporary/stale/Cargo.toml"
 mkdir "$QUORATE_CACHE/.rust-abcdef.unfinished"
 rm "$snapshot"/debug/deps/liblibc-*.rlib
-"$temporary/stale/tests/cache.sh" restore-rust 2>/dev/null
+"$temporary/stale/hack/cache.sh" restore-rust 2>/dev/null
 holds "cargo repairs an outdated and damaged snapshot" equal "$(compiled stale)" "libc toy "
 holds "the repaired build is correct" equal "$(build stale)" stale
-"$temporary/stale/tests/cache.sh" save-rust 2>/dev/null
+"$temporary/stale/hack/cache.sh" save-rust 2>/dev/null
 holds "another key has its own snapshot" equal "$(saved)" 2
 holds "unfinished snapshots are removed" absent "$QUORATE_CACHE/.rust-*.unfinished"
 touch -d '1 hour ago' "$snapshot/.used"
 echo '# a third key' >>"$temporary/stale/Cargo.toml"
-"$temporary/stale/tests/cache.sh" save-rust 2>/dev/null
+"$temporary/stale/hack/cache.sh" save-rust 2>/dev/null
 holds "two snapshots are kept" equal "$(saved)" 2
 holds "the least recently used snapshot is removed" absent "$snapshot"
 
@@ -178,7 +178,7 @@ holds "the least recently used snapshot is removed" absent "$snapshot"
 
 QUORATE_CACHE=/dev/null/no
 holds "without a writable folder, the clone has its own" equal \
-  "$("$temporary/first/tests/cache.sh" folder)" "$temporary/first/target/cache"
+  "$("$temporary/first/hack/cache.sh" folder)" "$temporary/first/target/cache"
 
 echo "cache-test: $passed checks hold, $failed do not"
 [ $failed = 0 ]

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Builds the operator and the sidecar of the commit in tests/skew-base once per machine, with the
+# Builds the operator and the sidecar of the commit in hack/skew-base once per machine, with the
 # machine's cached libraries. Prints their folder. Exits with 77 if this clone lacks the commit.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -13,7 +13,8 @@ case ${1:-} in
     mkdir "$2/source"
     git -C "$here/.." archive "$commit" | tar -x -C "$2/source"
     cd "$2/source"
-    QUORATE_CACHE=$(dirname "$2") tests/cache.sh restore-rust
+    # Older commits have the script in tests/.
+    QUORATE_CACHE=$(dirname "$2") ./*/cache.sh restore-rust
     CARGO_INCREMENTAL=0 cargo build --locked --target-dir target "${programs[@]/#/--package=}"
     mv "${programs[@]/#/target/debug/}" "$2"
     rm -rf "$2/source"
@@ -25,7 +26,7 @@ case ${1:-} in
     ;;
 esac
 git -C "$here" cat-file -e "$commit^{commit}" 2>/dev/null || {
-  echo "this clone lacks commit $commit of tests/skew-base: git fetch --unshallow" >&2
+  echo "this clone lacks commit $commit of hack/skew-base: git fetch --unshallow" >&2
   exit 77
 }
 "$here/cache.sh" tool skew "$({ echo "$commit"; uname -m; } | "$here/cache.sh" key)" "$here/skew.sh"

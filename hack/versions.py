@@ -2,7 +2,7 @@
 """Runs a selection of the end-to-end tests on the API servers of other Kubernetes versions, and
 prints the table of docs/install.md. `make test-versions` builds the tests first.
 
-    versions.py MESSAGES VERSION…     MESSAGES is cargo's list of test programs, for tests/suite
+    versions.py MESSAGES VERSION…     MESSAGES is cargo's list of test programs, for hack/suite
 """
 
 import json

@@ -289,7 +289,7 @@ def main(arguments):
         problems, what = book(), "broken links"
     elif task == ["width"]:
         problems = width(names, wrap)
-        what = f"lines over {WIDTH} columns; tests/docs.py width --wrap wraps them"
+        what = f"lines over {WIDTH} columns; hack/docs.py width --wrap wraps them"
     else:
         sys.exit(__doc__)
     print("\n".join([*problems, f"{len(problems)} {what}"]) if problems else f"{task[0]}: ok")

@@ -22,8 +22,8 @@ for name; do options+=(--filter "$name"); done
 programs=$($suite --list "${options[@]}" $messages)
 [ -n "$programs" ] || { echo "The last build has no end-to-end tests: make repeat" >&2; exit 1; }
 # Runs of other programs or tests are counted separately.
-key=$({ xargs -d '\n' sha256sum <<<"$programs"; cat tests/repeat.sh; printf '%s\n' "$@"; } |
-  tests/cache.sh key)
+key=$({ xargs -d '\n' sha256sum <<<"$programs"; cat hack/repeat.sh; printf '%s\n' "$@"; } |
+  hack/cache.sh key)
 runs=target/repeat/$key
 mkdir -p "$runs"
 
