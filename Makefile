@@ -42,7 +42,7 @@ BUILD_MEASURED := QUORATE_LINK=static RUSTC_WRAPPER="$(CURDIR)/release/static-ru
   $(CARGO) build --release --workspace --bin quorate-operator --bin quorate-sidecar \
   --bin kubectl-quorate --bin bench
 # With PERF=1, a profile says what the processors did during the samples.
-BENCH := ulimit -Sn hard; BESIDE=$(BESIDE) $(if $(PERF),tests/profiler.py) target/release/bench
+BENCH := ulimit -Sn hard; BESIDE=$(BESIDE) $(if $(PERF),bench/profiler.py) target/release/bench
 
 .PHONY: help tools restored demo demo-stop test test-pure test-cluster test-node readers images bench \
   bench-resolve scale soak repeat chart-check manifest crds cluster lint docs book deny \
@@ -131,7 +131,7 @@ release-dry-run: tools restored ## builds a release in target/dist/files, and in
 bench: tools restored $(if $(PART)$(RIVALS),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: propagation, memory, sidecar-memory, rollout, scale, pods or pod-start (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); RIVALS=1 measures other systems beside Quorate instead; BESIDE=FOLDER also measures the programs of another build; PERF=1 adds a profile
 	@$(TOGETHER) '$(KUBE) && $(NODE)' '$(BUILD_MEASURED)'
 	@$(BENCH) $(if $(RIVALS),rivals,$(PART))
-	@tests/figures.py report
+	@bench/figures.py report
 
 scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs, with pictures in target/bench; PART= selects one: sidecars, configs, hot or one-namespace; SIZES=100,1000, SAMPLES= and REST=0 shorten it; PERF=1 adds a profile
 	@$(TOGETHER) '$(KUBE)' '$(BUILD_MEASURED)'
@@ -203,7 +203,7 @@ lint: ## checks formatting, the width of texts, and clippy
 
 docs: ## checks links, and builds the documentation of the crates in target/doc without warnings
 	hack/docs.py links
-	tests/figures.py check
+	bench/figures.py check
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --keep-going
 
 book: ## builds the documentation as a book in target/book

@@ -1,4 +1,4 @@
-module quorate.io/tests/rivals
+module quorate.io/bench/rivals
 
 go 1.26.8
 

@@ -1,4 +1,4 @@
-//! When a sample was taken, so that tests/profiler.py can say what the processors did meanwhile.
+//! When a sample was taken, so that bench/profiler.py can say what the processors did meanwhile.
 
 use std::{
     fs::OpenOptions,

@@ -90,7 +90,7 @@ pub fn install(name: &str) -> Result<PathBuf> {
     if name == "kubelet" {
         return quorate_harness::cluster::binaries("node");
     }
-    let script = root().join("tests/rivals/build.sh");
+    let script = root().join("bench/rivals/build.sh");
     let built = Command::new(script)
         .arg(name)
         .stderr(Stdio::inherit())

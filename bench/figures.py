@@ -134,7 +134,7 @@ def generated(benches):
 
 def is_command(goal, part):
     rule = re.search(rf"^{goal}:.*", text_of("Makefile"), re.M)
-    return rule and re.search(rf"\b{part}\b", rule[0] + text_of("tests/bench/src/main.rs"))
+    return rule and re.search(rf"\b{part}\b", rule[0] + text_of("bench/src/main.rs"))
 
 
 def unsourced(page):
@@ -168,7 +168,7 @@ def unsourced(page):
 def check():
     problems = [f"{name}:{line}: name the command that measures this, such as `make bench PART=pods`"
                 for name in tracked() if name.endswith(".md") for line in unsourced(text_of(name))]
-    problems += [f"{path.relative_to(ROOT)} differs from the results: run tests/figures.py publish"
+    problems += [f"{path.relative_to(ROOT)} differs from the results: run bench/figures.py publish"
                  for path, text in generated(read(PUBLISHED)).items()
                  if not path.exists() or path.read_text(encoding="utf-8") != text]
     print("\n".join(problems) or "figures: ok")
