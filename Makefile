@@ -27,11 +27,11 @@ KUBE := tests/cluster/build.sh control-plane >/dev/null
 # After the control plane, because both share packages that are compiled once.
 NODE := tests/cluster/build.sh node >/dev/null
 # After it too. Its test reports a failure.
-STATE_METRICS := (tests/kube-state-metrics/build.sh >/dev/null || true)
+STATE_METRICS := (tests/interop/kube-state-metrics/build.sh >/dev/null || true)
 HELM_PROGRAM := hack/helm.sh >/dev/null
 # For a few tests, which would run these scripts themselves, and slow down others. Without what they
 # make, these tests fail or are skipped.
-FOR_FEW := for script in tests/{readers,openapi,elect,watchers,dashboard}/build.sh hack/faketime.sh \
+FOR_FEW := for script in tests/{interop/{readers,openapi,elect,watchers},dashboard}/build.sh hack/faketime.sh \
   "hack/debian.sh prometheus promtool docker-registry skopeo lua5.1" \
   "tests/cluster/node.sh check"; do $$script >/dev/null; done; true
 TOGETHER := hack/together.sh

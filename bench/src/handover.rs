@@ -413,7 +413,7 @@ async fn floor(cluster: &Cluster, name: &str) -> Result<Vec<f64>> {
 /// Measures client-go's election: the time from a leader's resignation until another one leads, in
 /// milliseconds.
 pub async fn elections(cluster: &Cluster, candidates: usize, number: usize) -> Result<Vec<f64>> {
-    let script = root().join("tests/elect/build.sh");
+    let script = root().join("tests/interop/elect/build.sh");
     let built = Command::new(script)
         .stderr(Stdio::inherit())
         .output()

@@ -214,7 +214,7 @@ fn kind(who: &str) -> Kind {
 }
 
 pub fn built() -> PathBuf {
-    let output = Command::new(root().join("tests/elect/build.sh"))
+    let output = Command::new(root().join("tests/interop/elect/build.sh"))
         .output()
         .unwrap();
     assert!(

@@ -47,7 +47,7 @@ async fn cluster() -> Option<Turn> {
 
 /// Returns a folder with the files of each image, or the reason why they cannot be built here.
 fn files_of_images() -> Result<PathBuf, String> {
-    let script = root().join("tests/watchers/build.sh");
+    let script = root().join("tests/interop/watchers/build.sh");
     let run = Command::new(script)
         .stderr(Stdio::inherit())
         .output()
@@ -55,7 +55,7 @@ fn files_of_images() -> Result<PathBuf, String> {
     let printed = String::from_utf8_lossy(&run.stdout).trim().to_owned();
     assert!(
         run.status.success() || !printed.is_empty(),
-        "tests/watchers/build.sh failed; the reason is above"
+        "tests/interop/watchers/build.sh failed; the reason is above"
     );
     if run.status.success() {
         Ok(PathBuf::from(printed))

@@ -8,7 +8,7 @@ use tokio::process::Command;
 
 use super::{make, new_env, pod, shared};
 
-/// Runs a task of `tests/openapi/run.sh` against a new sidecar.
+/// Runs a task of `tests/interop/openapi/run.sh` against a new sidecar.
 async fn run(task: &str) {
     let cluster = &shared().await.cluster;
     let env = new_env(cluster);
@@ -21,7 +21,7 @@ async fn run(task: &str) {
     );
     let pod = pod(&env, "web-1").await;
     pod.sidecar.ready().await.unwrap();
-    let mut command = Command::new(root().join("tests/openapi/run.sh"));
+    let mut command = Command::new(root().join("tests/interop/openapi/run.sh"));
     command.args([task, &format!("http://{}", pod.address)]);
     command.env("SEED", seed::random(task).bits().to_string());
     let Output {

@@ -112,7 +112,7 @@ fn kube_state_metrics(env: &TestEnv<'_>) -> Program {
         format!("--port={}", ports[0]),
         format!("--telemetry-port={}", ports[1]),
     ];
-    let program = tools::script("tests/kube-state-metrics/build.sh", &[]).unwrap();
+    let program = tools::script("tests/interop/kube-state-metrics/build.sh", &[]).unwrap();
     Program {
         process: Process::start(&program, &arguments, &[], &env.path("state.log")).unwrap(),
         address: format!("127.0.0.1:{}", ports[0]),

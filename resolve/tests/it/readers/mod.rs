@@ -1,6 +1,6 @@
 //! The law of files: a value is written so that every reader of the format reads exactly it, or
 //! there is an error that names the pointer and the format. The judges are readers that
-//! applications use, such as `PyYAML`, `SnakeYAML` and kubelet (`tests/readers`).
+//! applications use, such as `PyYAML`, `SnakeYAML` and kubelet (`tests/interop/readers`).
 //!
 //! `make readers` prints how many values each reader reads right.
 

@@ -189,14 +189,14 @@ impl Reader {
 
 /// The folder with the readers' programs, which are built once per machine.
 static PROGRAMS: LazyLock<PathBuf> = LazyLock::new(|| {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/readers/build.sh");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/interop/readers/build.sh");
     let output = Command::new(script)
         .stderr(Stdio::inherit())
         .output()
         .unwrap();
     assert!(
         output.status.success(),
-        "tests/readers/build.sh cannot install the readers; its output says why"
+        "tests/interop/readers/build.sh cannot install the readers; its output says why"
     );
     PathBuf::from(String::from_utf8(output.stdout).unwrap().trim_end())
 });

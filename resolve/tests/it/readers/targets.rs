@@ -8,7 +8,7 @@ use quorate_resolve::Value;
 /// A program or library that reads files.
 #[derive(Debug)]
 pub struct Reader {
-    /// The language of the program that starts it, in `tests/readers`.
+    /// The language of the program that starts it, in `tests/interop/readers`.
     pub language: &'static str,
     /// Its name in that program.
     pub name: &'static str,

@@ -1,4 +1,4 @@
-module quorate.io/tests/kube-state-metrics
+module quorate.io/tests/interop/kube-state-metrics
 
 go 1.26.0
 

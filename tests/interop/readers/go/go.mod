@@ -1,4 +1,4 @@
-module quorate.io/tests/readers
+module quorate.io/tests/interop/readers
 
 go 1.26.0
 

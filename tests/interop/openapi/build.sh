@@ -15,5 +15,5 @@ case ${1:-} in
     ;;
 esac
 
-key=$({ cat "$here"/{build.sh,requirements.txt}; python3 --version; } | "$here/../../hack/cache.sh" key)
-"$here/../../hack/cache.sh" tool openapi "$key" "$here/build.sh"
+key=$({ cat "$here"/{build.sh,requirements.txt}; python3 --version; } | "$here/../../../hack/cache.sh" key)
+"$here/../../../hack/cache.sh" tool openapi "$key" "$here/build.sh"

@@ -4,7 +4,7 @@
 # cannot build them.
 set -euo pipefail
 cd "$(dirname "$0")"
-out=$(cd ../.. && pwd)/target/watchers
+out=$(cd ../../.. && pwd)/target/watchers
 mkdir -p "$out"
 exec 9>"$out/.lock"; flock 9 # one build at a time
 want=$(find . -type f | LC_ALL=C sort | xargs sha256sum | sha256sum)
@@ -16,7 +16,7 @@ no() { # REASON…
 }
 
 apt() { # ARGUMENT… of apt-get
-  ../../hack/apt.sh "$@" >"$out/apt.log" 2>&1 || no "apt-get cannot $*: $(tail -1 "$out/apt.log")"
+  ../../../hack/apt.sh "$@" >"$out/apt.log" 2>&1 || no "apt-get cannot $*: $(tail -1 "$out/apt.log")"
 }
 
 debian() { # FOLDER PACKAGE: the package with all that it needs, whatever is installed on this machine
@@ -36,7 +36,7 @@ command -v apt-get >/dev/null && command -v dpkg-deb >/dev/null || no "the image
 echo "Making the images of viper, watchdog and nginx in target/watchers, once: half a minute" >&2
 rm -rf "$out"/{.built,viper,watchdog,nginx,debs}
 
-(cd viper && ../../../hack/go.sh viper "half a minute" build -trimpath -buildvcs=false -ldflags="-s -w" \
+(cd viper && ../../../../hack/go.sh viper "half a minute" build -trimpath -buildvcs=false -ldflags="-s -w" \
   -o "$out/viper/viper" .)
 
 debian "$out/watchdog" python3

@@ -1,4 +1,4 @@
-module quorate.io/tests/watchers/viper
+module quorate.io/tests/interop/watchers/viper
 
 go 1.26
 

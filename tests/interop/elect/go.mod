@@ -1,4 +1,4 @@
-module quorate.io/tests/elect
+module quorate.io/tests/interop/elect
 
 go 1.26.0
 

@@ -29,7 +29,7 @@ case ${1:-} in
       "-Dartifact=$snakeyaml" "-DoutputDirectory=$2/java"
     quiet javac -encoding UTF-8 -cp "$2/java/*" -d "$2/java" "$here/java/Read.java"
     cd "$here/go"
-    ../../../hack/go.sh "the readers' program in Go" "half a minute" build -trimpath -ldflags="-s -w" \
+    ../../../../hack/go.sh "the readers' program in Go" "half a minute" build -trimpath -ldflags="-s -w" \
       -o "$2/go/read" .
     exit
     ;;
@@ -56,7 +56,7 @@ need go golang
 if [ ${#missing[@]} != 0 ]; then
   echo "Missing for the readers of files (names as in Debian): ${missing[*]}" >&2
   [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || exit 1
-  quiet "$here/../../hack/apt.sh" install "${missing[@]}"
+  quiet "$here/../../../hack/apt.sh" install "${missing[@]}"
 fi
 key=$({
   find "$here" -type f | LC_ALL=C sort | xargs cat
@@ -64,5 +64,5 @@ key=$({
   node --version
   javac -version
   go env GOVERSION GOOS GOARCH
-} 2>&1 | "$here/../../hack/cache.sh" key)
-"$here/../../hack/cache.sh" tool readers "$key" "$here/build.sh"
+} 2>&1 | "$here/../../../hack/cache.sh" key)
+"$here/../../../hack/cache.sh" tool readers "$key" "$here/build.sh"
