@@ -9,7 +9,7 @@ use kube::{Api, Client, Config, ResourceExt, client::Body, config::Kubeconfig};
 use quorate_client::{ConnectError, config_of};
 use quorate_crds::{ClusterQuorum, KubeconfigRef};
 
-use crate::kube_register::timed_call;
+use crate::register::kube_register::timed_call;
 
 /// Time limit of a call to a cluster. A cluster that takes longer counts as unreachable.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(2);

@@ -4,7 +4,7 @@ use std::{fmt, sync::Arc};
 
 use kube::{Api, Client, Resource, core::NamespaceResourceScope};
 
-use crate::throttle::Throttle;
+use crate::register::throttle::Throttle;
 
 /// A namespace on a cluster. Clones share the connection.
 ///

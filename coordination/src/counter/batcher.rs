@@ -20,7 +20,8 @@ use super::{
     turn_timer::TurnTimer,
 };
 use crate::{
-    Completed, OperationError, Register, Session, Step, Version, Versioned, congestion::Congestion,
+    Completed, OperationError, Register, Session, Step, Version, Versioned,
+    register::congestion::Congestion,
 };
 
 /// The most operations in one write.

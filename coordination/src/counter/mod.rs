@@ -42,10 +42,10 @@ use tokio::{
 
 use crate::{
     KubeNamespace, KubeRegister, OperationError, Register, Session, Stamp,
-    clock::LONGEST_LIMIT,
     lock::{Invalid, object_name},
     restore::RecordingRegister,
-    server_time::server_time,
+    time::clock::LONGEST_LIMIT,
+    time::server_time::server_time,
 };
 pub use anonymous::FEW_WRITERS;
 use batcher::{Batcher, Call};

@@ -14,11 +14,11 @@ use super::{Counter, CounterError, CounterState, KeyStore};
 use crate::{
     KubeNamespace, RegisterError, Session,
     clusters::{CALL_TIMEOUT, ClusterQuorumError, NamedClient, members},
-    kube_register::timed_call,
     lock::object_name,
     quorum::{OpenError, QuorumClient},
+    register::kube_register::timed_call,
     restore,
-    server_time::server_time,
+    time::server_time::server_time,
 };
 
 /// Reasons why a counter cannot be opened.

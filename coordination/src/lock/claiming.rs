@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     Completed, OperationError, Register, RetryPolicy, Step, Version, Versioned,
-    clock::LONGEST_LIMIT,
+    time::clock::LONGEST_LIMIT,
 };
 
 /// How long a write may delay the result after the time to wait has passed.

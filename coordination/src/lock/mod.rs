@@ -48,7 +48,7 @@ use tokio::{sync::watch, task::JoinHandle, time::Instant};
 
 use crate::{
     Completed, Driver, KubeNamespace, KubeRegister, OperationError, Register, RetryPolicy, Session,
-    Step, Version, Versioned, congestion::Congestion,
+    Step, Version, Versioned, register::congestion::Congestion,
 };
 pub use anonymous::{FEW_WAITERS, address};
 pub use claim::{Claim, Foreign, Heartbeat, Holder, Mode};

@@ -32,7 +32,7 @@ use super::{
 };
 use crate::{
     KubeNamespace, KubeRegister, KubeState, ObjectVersion, RegisterError, Session, Versioned,
-    lock::observer_ttl, server_time::server_time,
+    lock::observer_ttl, time::server_time::server_time,
 };
 
 /// The longest delay before a broken watch is retried.

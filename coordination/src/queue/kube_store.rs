@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     KubeNamespace, KubeRegister, ObjectVersion, RegisterError, Version, Versioned,
-    kube_register::watch_seconds, restore::RecordingRegister,
+    register::kube_register::watch_seconds, restore::RecordingRegister,
 };
 
 /// The number of items per page of a list. Payloads may be large.

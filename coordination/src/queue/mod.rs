@@ -67,7 +67,7 @@ pub use sim_store::{SimItem, SimQueue, SimStore, Written};
 pub use state::{QueueState, SequenceRange};
 pub use store::{Event, MessageFilter, Store, VersionOf};
 
-use crate::{Clock, Driver, KubeNamespace, Session, clock::LONGEST_LIMIT};
+use crate::{Clock, Driver, KubeNamespace, Session, time::clock::LONGEST_LIMIT};
 use informer::QueueInformer;
 use sequencer::{SequenceRequest, Sequencer};
 

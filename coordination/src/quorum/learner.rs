@@ -13,7 +13,7 @@ use futures::{
 use tokio::time::{Instant, timeout_at};
 
 use super::{Accepted, AcceptorReply, Ballot, Value, majority_of};
-use crate::{Versioned, kube_register::watch_seconds};
+use crate::{Versioned, register::kube_register::watch_seconds};
 
 /// How long a ballot may lack a majority before a read must decide on it: a watch may be broken, or
 /// its proposer may have crashed.

@@ -14,7 +14,7 @@ use super::{
     object::{half_created, joined_membership, why_no_member},
     registry::RegistryEntries,
 };
-use crate::{KubeState, kube_register::timed_call};
+use crate::{KubeState, register::kube_register::timed_call};
 
 /// The status of a register.
 #[derive(Clone, Debug, PartialEq, Eq)]

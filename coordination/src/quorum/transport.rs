@@ -13,7 +13,8 @@ use super::{
     object::{membership_of, name_in, to_uids},
 };
 use crate::{
-    KubeNamespace, KubeRegister, RegisterError, clusters::failing_client, kube_register::timed_call,
+    KubeNamespace, KubeRegister, RegisterError, clusters::failing_client,
+    register::kube_register::timed_call,
 };
 
 /// The acceptor found in each cluster, or why it cannot be read.

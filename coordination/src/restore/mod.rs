@@ -21,7 +21,7 @@ use serde_json::json;
 
 use crate::{
     KubeNamespace, KubeRegister, KubeState, ObjectVersion, Register, RegisterError, Versioned,
-    kube_register::timed_call,
+    register::kube_register::timed_call,
 };
 
 pub use recorder::record_uids;

@@ -25,8 +25,8 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     KubeNamespace, Register, RegisterError, Session, Version, Versioned,
-    lossless::{ForeignFields, Lossless},
-    throttle::Throttle,
+    register::lossless::{ForeignFields, Lossless},
+    register::throttle::Throttle,
 };
 
 /// Returns the seconds after which the API server is to end a watch.

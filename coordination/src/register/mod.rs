@@ -5,6 +5,13 @@
 //! object, [`crate::QuorumRegister`] spans several clusters, and `SimRegister` is in memory,
 //! for models and tests (feature `simulation`).
 
+pub(crate) mod congestion;
+pub(crate) mod driver;
+pub(crate) mod kube_register;
+pub(crate) mod lossless;
+pub(crate) mod retry;
+pub(crate) mod throttle;
+
 use std::{fmt::Debug, future::Future, time::Duration};
 
 use futures::stream::BoxStream;

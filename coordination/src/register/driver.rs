@@ -19,9 +19,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
     Clock, Random, Register, RegisterError, RetryPolicy, Version as _, Versioned,
-    clock::LONGEST_LIMIT,
-    congestion::{Attempt, Congestion},
-    throttle::OVERLOADED,
+    register::congestion::{Attempt, Congestion},
+    register::throttle::OVERLOADED,
+    time::clock::LONGEST_LIMIT,
 };
 
 /// A wait after a conflict that is longer than this leaves half of the remaining time for retries.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::{Timestamp, fmt::rfc2822};
 use kube::{Client, client::Body};
 
-use crate::{RegisterError, kube_register::timed_call};
+use crate::{RegisterError, register::kube_register::timed_call};
 
 /// Returns the time by the API server's clock, in whole seconds. It needs no permission.
 pub(crate) async fn server_time(

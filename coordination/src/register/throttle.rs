@@ -8,7 +8,7 @@ use futures::TryFutureExt;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::{RegisterError, kube_register::timed_call};
+use crate::{RegisterError, register::kube_register::timed_call};
 
 /// The longest wait that is honoured. API servers ask for 32 s at most.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);

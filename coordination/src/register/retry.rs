@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::{
     Random,
-    congestion::{Attempt, Congestion},
+    register::congestion::{Attempt, Congestion},
 };
 
 /// Upper bound of the wait after the second conflict, about the duration of a write. It doubles
