@@ -112,7 +112,7 @@ dashboard: with-operator ## serves the dashboard with sample objects; a reload s
 dashboard-trace: with-operator ## measures the dashboard's updates with 500 pods, by Chromium's trace
 	@$(DASHBOARD) trace.js
 
-dashboard-pictures: with-operator ## takes the pictures of docs/dashboard.md
+dashboard-pictures: with-operator ## takes the pictures of docs/reference/dashboard.md
 	@$(DASHBOARD) pictures.js
 
 readers: restored ## writes hostile values in all formats, and prints how many each reader gets right: PyYAML, SnakeYAML, kubelet …
@@ -190,8 +190,8 @@ manifest: ## writes the one-file install manifest to target/quorate.yaml
 	@charts/manifest.sh $(HELM_ARGS) >target/quorate.yaml.new && mv target/quorate.yaml.new target/quorate.yaml
 	@echo target/quorate.yaml
 
-crds: ## generates crds/*.yaml and docs/api.md from the types
-	$(CARGO) run -q -p quorate-crds --example crdgen crds docs/api.md
+crds: ## generates crds/*.yaml and docs/reference/api.md from the types
+	$(CARGO) run -q -p quorate-crds --example crdgen crds docs/reference/api.md
 
 cluster: ## builds the control plane
 	@tests/cluster/build.sh control-plane

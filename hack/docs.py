@@ -2,8 +2,8 @@
 """Checks the project's texts. It needs no network and no packages.
 
   docs.py links          Checks links between the project's own files, with their #anchors, names of
-                         pages in other files (docs/quorum.md), that docs/SUMMARY.md lists every
-                         page, that the functions in docs/architecture.md exist, and that the
+                         pages in other files (docs/coordination/multi-cluster.md), that docs/SUMMARY.md lists every
+                         page, that the functions in docs/design/architecture.md exist, and that the
                          operator's imports run down the list of its modules there.
   docs.py book           Checks links between the pages of the built book, in target/book.
   docs.py width          Finds lines over 100 columns in comments of Rust files and in Markdown.
@@ -21,7 +21,7 @@ from urllib.parse import unquote
 
 ROOT = Path(__file__).resolve().parent.parent
 WIDTH = 100
-GENERATED = {"docs/api.md"}
+GENERATED = {"docs/reference/api.md"}
 REPOSITORY = re.compile(r"https://github\.com/quorate/quorate/(?:blob|tree)/[^/]+/")
 
 FENCE = re.compile(r"\s*(```+|~~~+)")
@@ -140,41 +140,41 @@ def links(names):
         page = name.removeprefix("docs/")
         if page != name and name.endswith(".md") and page != "SUMMARY.md" and page not in listed:
             problems.append(f"{name}: docs/SUMMARY.md does not list it")
-    if "docs/architecture.md" in names:
+    if "docs/design/architecture.md" in names:
         problems += renamed_functions() + missing_tests() + upward_imports()
     return problems
 
 
 def renamed_functions():
-    """Returns the paths in docs/architecture.md, such as `Type::method`, that the code lacks."""
+    """Returns the paths in docs/design/architecture.md, such as `Type::method`, that the code lacks."""
     code = "\n".join(text_of(name) for name in tracked() if name.endswith(".rs"))
     defined = set(re.findall(r"\b(?:fn|mod|struct|enum|trait|type|const) (\w+)", code))
-    paths = re.findall(r"`(\w+(?:::\w+)+)`", text_of("docs/architecture.md"))
-    return [f"docs/architecture.md: the code has no {path}" for path in paths
+    paths = re.findall(r"`(\w+(?:::\w+)+)`", text_of("docs/design/architecture.md"))
+    return [f"docs/design/architecture.md: the code has no {path}" for path in paths
             if any(part not in defined and not part.startswith("quorate_")
                    for part in path.split("::"))]
 
 
 def missing_tests():
-    """Returns the tests that docs/threat-model.md names, and the code lacks."""
+    """Returns the tests that docs/design/threat-model.md names, and the code lacks."""
     code = "\n".join(text_of(name) for name in tracked() if name.endswith(".rs"))
-    named = re.findall(r"`([a-z]+(?:_[a-z]+){2,})`", text_of("docs/threat-model.md"))
-    return [f"docs/threat-model.md: there is no test {test}" for test in named
+    named = re.findall(r"`([a-z]+(?:_[a-z]+){2,})`", text_of("docs/design/threat-model.md"))
+    return [f"docs/design/threat-model.md: there is no test {test}" for test in named
             if f"fn {test}(" not in code]
 
 
 def upward_imports():
-    """Returns the imports that run up the operator's list of modules in docs/architecture.md."""
-    table = text_of("docs/architecture.md").partition("| Module | Task |\n")[2].partition("\n\n")[0]
+    """Returns the imports that run up the operator's list of modules in docs/design/architecture.md."""
+    table = text_of("docs/design/architecture.md").partition("| Module | Task |\n")[2].partition("\n\n")[0]
     order = re.findall(r"`(\w+)`", "".join(row.split("|")[1] for row in table.split("\n")))
     modules = re.findall(r"^pub mod (\w+);", text_of("operator/src/lib.rs"), re.M)
-    problems = [f"docs/architecture.md: the list of the operator's modules lacks {module}"
+    problems = [f"docs/design/architecture.md: the list of the operator's modules lacks {module}"
                 for module in modules if module not in order]
     for name in tracked():
         module = re.match(r"operator/src/(\w+)", name)
         if module and module[1] in order:
             above = order[:order.index(module[1])]
-            problems += [f"{name}: uses {used}, which docs/architecture.md lists above {module[1]}"
+            problems += [f"{name}: uses {used}, which docs/design/architecture.md lists above {module[1]}"
                          for used in sorted(imports(text_of(name)).intersection(above))]
     return problems
 

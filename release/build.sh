@@ -1,5 +1,5 @@
 #!/bin/bash
-# Builds the parts of a release for this machine's platform: docs/releases.md. PROFILE=dev is
+# Builds the parts of a release for this machine's platform: docs/reference/releases.md. PROFILE=dev is
 # quicker. `plugin` also runs in the bash of macOS and of Git for Windows.
 #
 #   build.sh images FOLDER            the images of operator and sidecar

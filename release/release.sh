@@ -1,5 +1,5 @@
 #!/bin/bash
-# Assembles and pushes a release from what build.sh made: docs/releases.md. Runs no build script of
+# Assembles and pushes a release from what build.sh made: docs/reference/releases.md. Runs no build script of
 # a dependency, so a job with credentials may call it. REGISTRY is a host, and may have a path.
 #
 #   release.sh check VERSION                   fails unless crates and chart have this version

@@ -3,7 +3,7 @@
 # (host and path); GITHUB_TOKEN, or the secret REGISTRY_TOKEN, opens it.
 #
 # Cargo runs the build scripts of dependencies. So a job that runs it can neither push nor sign, and
-# no job uses a cache. docs/security.md says how users verify a release.
+# no job uses a cache. docs/reference/security.md says how users verify a release.
 # `make release-dry-run` runs the same scripts.
 name: release
 on:

@@ -95,7 +95,7 @@ pub async fn run() -> Result<()> {
     println!("p99: {ratio:.2} times the undisturbed one; of the floor: {of_floor:.2} times");
     ensure!(
         ratio <= 2.0 || of_floor <= 2.0,
-        "inconclusive: the API server alone took more than twice as long: see docs/limits.md"
+        "inconclusive: the API server alone took more than twice as long: see docs/reference/limits.md"
     );
     ensure!(ratio <= 2.0, "the changes took more than twice as long");
     Ok(())

@@ -145,7 +145,7 @@ rbac:
   # applications.
   applicationRoles: true
 
-# Locks, counters and queues: docs/coordination.md.
+# Locks, counters and queues: docs/coordination/README.md.
 coordination:
   # Creates the roles for locks, counters and queues, and lets the operator clean up queues and
   # release the locks of ended pods.
@@ -214,7 +214,7 @@ metrics:
     labels: {grafana_dashboard: "1"}
     annotations: {}
 
-# Injects sidecars into pods with the label quorate.io/inject: "true": docs/injection.md.
+# Injects sidecars into pods with the label quorate.io/inject: "true": docs/config/injection.md.
 injection:
   # policy: a MutatingAdmissionPolicy in the API server (Kubernetes 1.36). webhook: the operator's
   # replicas. auto: the policy if the cluster serves that kind, else the webhook. none: only
@@ -254,7 +254,7 @@ injection:
     # Size limit of the volume with the files, which is in memory.
     volumeSize: 32Mi
 
-# ValidatingAdmissionPolicies, by which the API server rejects requests: docs/security.md.
+# ValidatingAdmissionPolicies, by which the API server rejects requests: docs/reference/security.md.
 policies:
   # Members of these groups may repair what the policies protect. The groups need no permanent
   # members: administrators impersonate one for a single command (kubectl --as ME --as-group
@@ -307,16 +307,16 @@ policies:
 
 volumeRefresh:
   # Annotates selected pods without a sidecar after each publication, so that kubelet updates their
-  # volumes at once: docs/plain-volumes.md. Gives the operator the right to patch pods.
+  # volumes at once: docs/config/plain-volumes.md. Gives the operator the right to patch pods.
   enabled: false
 
 outputs:
-  # Allows spec.outputs: docs/workloads.md. Gives the operator the right to write ConfigMaps and
+  # Allows spec.outputs: docs/config/workloads.md. Gives the operator the right to write ConfigMaps and
   # ordinary Secrets that a config owns.
   enabled: false
 
 workloads:
-  # Restarts workloads, and keeps the revisions that they pin: docs/workloads.md. Gives the operator
+  # Restarts workloads, and keeps the revisions that they pin: docs/config/workloads.md. Gives the operator
   # the right to read workloads, and to change the pins of their pod templates.
   enabled: false
   # Add Rollout if Argo Rollouts is installed.

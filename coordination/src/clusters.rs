@@ -76,8 +76,9 @@ pub async fn members(
     let found = timed_call(CALL_TIMEOUT, "get", sets.get_opt(name))
         .await
         .map_err(|failure| unread(failure.to_string()))?;
-    let found =
-        found.ok_or_else(|| unread("it does not exist: create it (docs/quorum.md)".to_owned()))?;
+    let found = found.ok_or_else(|| {
+        unread("it does not exist: create it (docs/coordination/multi-cluster.md)".to_owned())
+    })?;
     let (members, _) = clients(own, namespace, &found, &quorate_client::client).await;
     let uids = cluster_uids(&members).await;
     check_distinct(uids.iter().map(|(name, uid)| (*name, uid.as_str())))

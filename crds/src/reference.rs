@@ -4,7 +4,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     JSON, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
 
-/// The text of docs/api.md.
+/// The text of docs/reference/api.md.
 #[must_use]
 pub fn api_reference() -> String {
     let mut text = String::from(

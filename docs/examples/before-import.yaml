@@ -1,4 +1,4 @@
-# An application that mounts a ConfigMap. docs/plugin.md moves it to a DistributedConfig.
+# An application that mounts a ConfigMap. docs/reference/plugin.md moves it to a DistributedConfig.
 apiVersion: v1
 kind: ConfigMap
 metadata:

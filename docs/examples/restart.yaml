@@ -1,4 +1,4 @@
-# An application that reads its file and its variables only when it starts: docs/workloads.md.
+# An application that reads its file and its variables only when it starts: docs/config/workloads.md.
 # Needs the chart's values workloads.enabled and outputs.enabled.
 apiVersion: quorate.io/v1alpha1
 kind: DistributedConfig

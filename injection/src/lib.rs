@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn the_manual_example_equals_the_injected_one() {
-        let docs = include_str!("../../docs/injection.md");
+        let docs = include_str!("../../docs/config/injection.md");
         let block = |text: &str| yaml::parse(text.split("```").next().unwrap()).0[0].value();
         let mut example = block(docs.split_once("```yaml\n").unwrap().1);
         let by_hand = block(

@@ -1,4 +1,4 @@
-// `make dashboard-pictures`: takes the pictures of docs/dashboard.md.
+// `make dashboard-pictures`: takes the pictures of docs/reference/dashboard.md.
 
 import { WIDE, browser, go, open, shows } from "./browser.js";
 import { Namespace } from "./cluster.js";

@@ -1,5 +1,5 @@
 //! Configs, counters and locks of a ClusterQuorum: three real control planes. Operators have the
-//! chart's permissions, and members connect as docs/quorum.md describes.
+//! chart's permissions, and members connect as docs/coordination/multi-cluster.md describes.
 
 use std::{collections::BTreeMap, fs, process::Command};
 

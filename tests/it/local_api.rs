@@ -676,12 +676,12 @@ async fn the_local_api_examples_run() {
 
 #[test]
 fn the_documentation_shows_the_tested_examples() {
-    let text = fs::read_to_string(root().join("docs/local-api.md")).unwrap();
+    let text = fs::read_to_string(root().join("docs/reference/local-api.md")).unwrap();
     for entry in fs::read_dir(root().join("docs/examples/local-api")).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
         assert!(
             text.contains(&format!("examples/local-api/{name}")),
-            "docs/local-api.md does not name {name}"
+            "docs/reference/local-api.md does not name {name}"
         );
     }
 }

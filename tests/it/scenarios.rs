@@ -454,7 +454,7 @@ async fn the_schema_rejects_invalid_specs() {
 async fn the_api_server_accepts_all_documented_examples() {
     let cluster = &shared().await.cluster;
     let env = TestEnv::new(cluster);
-    let text = fs::read_to_string(root().join("docs/rollouts.md")).unwrap();
+    let text = fs::read_to_string(root().join("docs/config/rollouts.md")).unwrap();
     let blocks = text
         .split("```yaml\n")
         .skip(1)
@@ -472,7 +472,7 @@ async fn the_api_server_accepts_all_documented_examples() {
     }
     assert!(
         tried >= 4,
-        "docs/rollouts.md has {tried} examples of a spec"
+        "docs/config/rollouts.md has {tried} examples of a spec"
     );
 }
 

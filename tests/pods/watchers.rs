@@ -258,7 +258,7 @@ impl Watcher<'_> {
         if self.sees_folders {
             test_app.until_logged(self.name, "in-folder", &last).await;
         } else {
-            // docs/watchers.md documents this.
+            // docs/config/watchers.md documents this.
             let log = test_app.log(self.name, "in-folder").unwrap();
             assert!(!log.contains(&last), "{log:?}");
         }

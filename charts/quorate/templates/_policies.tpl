@@ -34,7 +34,7 @@ request.userInfo.?groups.orValue([]).exists(group, group in {{ toJson .Values.po
 
 {{/* How to repair manually, for messages in CEL strings. */}}
 {{- define "quorate.recoveryHint" -}}
-{{- with .Values.policies.recoveryGroups }} (for a manual repair, impersonate the group {{ first . }}: docs/security.md){{ end }}
+{{- with .Values.policies.recoveryGroups }} (for a manual repair, impersonate the group {{ first . }}: docs/reference/security.md){{ end }}
 {{- end }}
 
 {{/* Whether the user may decide on the configs of ClusterQuorums. The verb is Quorate's own. */}}

@@ -66,7 +66,7 @@
   verbs: [update]
 {{- if not .Values.operator.namespaces }}
 # Identifies a cluster by the uid of kube-system, so that no cluster is a member twice. With
-# operator.namespaces, grant this right yourself: docs/quorum.md.
+# operator.namespaces, grant this right yourself: docs/coordination/multi-cluster.md.
 - apiGroups: [""]
   resources: [namespaces]
   resourceNames: [kube-system]

@@ -1,6 +1,6 @@
 {{- if and .Values.coordination.enabled .Values.rbac.applicationRoles }}
 # Bind these to the service accounts of applications, by a RoleBinding in their namespace.
-# docs/coordination.md explains how far users in one namespace are isolated from each other.
+# docs/coordination/README.md explains how far users in one namespace are isolated from each other.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

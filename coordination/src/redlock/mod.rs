@@ -9,7 +9,7 @@
 //!
 //! Mutual exclusion depends on these clock rates. A lock over a [`crate::quorum::QuorumRegister`]
 //! depends on them in the same way, grants claims in the order of their arrival, and needs
-//! consensus. `docs/quorum.md` compares the two.
+//! consensus. `docs/coordination/multi-cluster.md` compares the two.
 //!
 //! A missing Lease is not a free one: the member may have lost its data while somebody held it. It
 //! gets a placeholder, and rejoins with the majority's token once that has stayed for the longest

@@ -28,11 +28,11 @@ fn generated_yaml_is_up_to_date() {
 
 #[test]
 fn the_api_reference_is_up_to_date() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/api.md");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/api.md");
     let stored = fs::read_to_string(file).unwrap_or_default();
     assert!(
         stored == quorate_crds::api_reference(),
-        "docs/api.md is not what the types say: run `make crds`"
+        "docs/reference/api.md is not what the types say: run `make crds`"
     );
     for said in [
         "| `spec.layers[].secretRef.name` |",

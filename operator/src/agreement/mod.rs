@@ -306,8 +306,12 @@ async fn usable_clients(
     cluster_quorum: &Key,
 ) -> Result<Arc<QuorumClients>, AgreementError> {
     let clients = operator.clusters.get(operator, cluster_quorum).await?;
-    let clients = clients
-        .ok_or_else(|| unusable(cluster_quorum, "does not exist: create it (docs/quorum.md)"))?;
+    let clients = clients.ok_or_else(|| {
+        unusable(
+            cluster_quorum,
+            "does not exist: create it (docs/coordination/multi-cluster.md)",
+        )
+    })?;
     match &clients.unusable_reason {
         Some(reason) => Err(unusable(
             cluster_quorum,

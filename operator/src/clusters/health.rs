@@ -56,7 +56,7 @@ pub fn describe_error(error: &kube::Error, namespace: &str) -> String {
                 .to_owned()
         }
         kube::Error::Api(status) if status.code == 403 => format!(
-            "access is forbidden: in that cluster, bind the ClusterRole quorate-members in namespace {namespace}, and quorate-cluster-identity in kube-system (docs/quorum.md)"
+            "access is forbidden: in that cluster, bind the ClusterRole quorate-members in namespace {namespace}, and quorate-cluster-identity in kube-system (docs/coordination/multi-cluster.md)"
         ),
         kube::Error::Api(status) if status.code == 404 => format!(
             "it does not know the kind Acceptor: install the CustomResourceDefinitions of this version in that cluster ({} in namespace {namespace})",

@@ -9,7 +9,7 @@ use quorate_coordination::Random;
 /// The number of rounds in which each fault occurs once.
 pub const CYCLE: usize = 13;
 
-/// A fault. docs/faults.md describes each. They are sorted by [`Layer`].
+/// A fault. docs/development/faults.md describes each. They are sorted by [`Layer`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Fault {
     LeaderKilled,

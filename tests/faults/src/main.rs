@@ -1,4 +1,4 @@
-//! Runs the real programs under faults, and checks their histories: docs/faults.md.
+//! Runs the real programs under faults, and checks their histories: docs/development/faults.md.
 
 mod author;
 mod checks;

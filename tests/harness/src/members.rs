@@ -43,7 +43,7 @@ impl Member {
     }
 
     /// Starts a member with the chart's policies. Its operator has the permissions of the chart,
-    /// and the other members have those that docs/quorum.md describes.
+    /// and the other members have those that docs/coordination/multi-cluster.md describes.
     ///
     /// # Errors
     /// When a component does not start.

@@ -1,4 +1,5 @@
-//! The deterministic simulator: one seed, one history. docs/reliability.md describes it.
+//! The deterministic simulator: one seed, one history. docs/development/reliability.md describes
+//! it.
 //!
 //! For tests only: a failed expectation panics, which counts as a violation.
 #![allow(clippy::expect_used, clippy::panic, clippy::unwrap_used)]

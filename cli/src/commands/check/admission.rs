@@ -16,7 +16,7 @@ use crate::{
     installation::{Operator, injects, is_of_the_chart},
 };
 
-/// The ends of the names of the policies that docs/security.md relies on.
+/// The ends of the names of the policies that docs/reference/security.md relies on.
 const POLICIES: &[&str] = &[
     "acceptors",
     "clusterquorums",
@@ -93,7 +93,7 @@ pub(super) async fn policies(cluster: &Cluster, operators: &[Operator]) -> Check
         ))
     } else if !missing.is_empty() {
         Finding::Warning(format!(
-            "not installed: {}; docs/security.md says what they prevent",
+            "not installed: {}; docs/reference/security.md says what they prevent",
             missing.join(", ")
         ))
     } else {

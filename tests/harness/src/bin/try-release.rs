@@ -1,6 +1,6 @@
 //! The end of `make release-dry-run`: pushes the release in a folder to an empty registry, and
-//! follows docs/releases.md on a node that has no image of Quorate. Then tries the manifest with
-//! the webhook.
+//! follows docs/reference/releases.md on a node that has no image of Quorate. Then tries the
+//! manifest with the webhook.
 
 use std::fs;
 
@@ -37,7 +37,7 @@ async fn main() -> Result<()> {
         root().display(),
         env!("CARGO_PKG_VERSION"),
     ))?;
-    let page = fs::read_to_string(root().join("docs/releases.md"))?;
+    let page = fs::read_to_string(root().join("docs/reference/releases.md"))?;
     for heading in ["The plugin", "With Helm", "With kubectl"] {
         let outcomes = shell.follow(section(&page, heading).context(heading)?)?;
         ensure!(outcomes > 0, "{heading} shows no outcome");

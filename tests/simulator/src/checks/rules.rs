@@ -1,4 +1,4 @@
-//! The arithmetic of docs/rollouts.md, and what the operator can have known of pods.
+//! The arithmetic of docs/config/rollouts.md, and what the operator can have known of pods.
 
 use std::{sync::Arc, time::Duration};
 
