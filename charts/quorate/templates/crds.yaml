@@ -1,6 +1,10 @@
 {{- /* Included as text, since parsing and writing them as YAML would change large numbers. */}}
 {{- if .Values.crds.install }}
-{{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
+{{- $files := .Files.Glob "files/crds/*.yaml" }}
+{{- if not $files }}
+{{- fail "this copy of the chart has no files/crds/*.yaml: use a complete one, or apply the CRDs yourself and set crds.install=false" }}
+{{- end }}
+{{- range $path, $_ := $files }}
 ---
 {{- $own := ternary (dict "helm.sh/resource-policy" "keep") (dict) $.Values.crds.keep }}
 {{- $annotations := include "quorate.annotations" (list $ $own) }}
