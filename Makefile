@@ -190,13 +190,18 @@ manifest: ## writes the one-file install manifest to target/quorate.yaml
 	@charts/manifest.sh $(HELM_ARGS) >target/quorate.yaml.new && mv target/quorate.yaml.new target/quorate.yaml
 	@echo target/quorate.yaml
 
-crds: ## generates crds/*.yaml and docs/reference/api.md from the types
+crds: ## generates crds/*.yaml, their copy in the chart, and docs/reference/api.md from the types
 	$(CARGO) run -q -p quorate-crds --example crdgen crds docs/reference/api.md
+	cp crds/*.yaml charts/quorate/files/crds
 
 cluster: ## builds the control plane
 	@tests/cluster/build.sh control-plane
 
-lint: ## checks formatting, the width of texts, and clippy
+.PHONY: lint-scripts
+lint-scripts: ## lints Python, shell, Go and JavaScript, and checks the types of Python
+	@hack/python.sh hack/lint/lint.py
+
+lint: lint-scripts ## checks formatting, the width of texts, clippy, and the other languages
 	$(CARGO) fmt --all --check
 	hack/docs.py width
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
