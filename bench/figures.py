@@ -16,6 +16,7 @@ import re
 import sys
 from html import escape
 from pathlib import Path
+from typing import Any
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "hack"))
@@ -25,7 +26,7 @@ MEASURED = ROOT / "target/bench/results.json"
 PUBLISHED = ROOT / "docs/benchmarks/results.json"
 PAGE = ROOT / "docs/benchmarks.md"
 # The marker has a regular expression for the names of the benchmarks.
-SLOT = re.compile(r"(<!-- (table|pictures): (\S+) -->\n).*?(<!-- end -->)", re.S)
+SLOT = re.compile(r"(<!-- (table|grid|pictures): (\S+) -->\n).*?(<!-- end -->)", re.S)
 
 UNIT = r"(?:[µm]?s|seconds|[KMG]i?B|%|×|times|(?:\w+ )?(?:a|per) second|\w*/s)(?!\w)"
 QUANTITY = re.compile(rf"\d ?{UNIT}|, {UNIT} \||per second")
@@ -69,12 +70,44 @@ COLUMNS = {
 }
 
 
+def markdown(header: list[str], lines: list[list[str]], runs: list[str]) -> str:
+    """A table, and below it the dates and machines of its runs. Their commits stay in the results.
+
+    >>> markdown(["a"], [["1"]], ["2026-01-02, 0123abc, 2 cores", "2026-01-02, 4567def, 2 cores"])
+    '| a |\\n| --- |\\n| 1 |\\n\\n2026-01-02, 2 cores\\n'
+    """
+    notes = sorted({re.sub(r", [0-9a-f]{7}[^,]*", "", run) for run in runs if run})
+    return ("".join(f"| {' | '.join(line)} |\n" for line in [header, ["---"] * len(header), *lines])
+            + "".join(f"\n{note:.100}\n" for note in notes))
+
+
 def table(rows):
+    """A line for each result. A system's guarantees stand only in its first line."""
+    first = {row["name"]: row for row in reversed(rows)}
+    rows = [row if first[row["name"]] is row else row | {"guarantees": ""} for row in rows]
     columns = {name: cell for name, cell in COLUMNS.items() if any(map(cell, rows))}
-    lines = [columns, ["---"] * len(columns), *([of(row) for of in columns.values()] for row in rows)]
-    runs = sorted({row["run"] for row in rows if "run" in row})
-    return ("".join(f"| {' | '.join(line)} |\n" for line in lines)
-            + "".join(f"\n{run:.100}\n" for run in runs))
+    lines = [[of(row) for of in columns.values()] for row in rows]
+    return markdown([*columns], lines, [row.get("run", "") for row in rows])
+
+
+def grid(rows: list[dict[str, Any]]) -> str:
+    """A line for each benchmark, by rising size, and a column for each system.
+
+    >>> print(grid([{"bench": "b-10", "name": "x", "unit": "ms", "p50": 2, "p99": 3},
+    ...             {"bench": "b-9", "name": "y", "unit": "ms", "value": 1}]), end="")
+    | Result (p99, ms) | x | y |
+    | --- | --- | --- |
+    | b-9, ms |  | **1** |
+    | b-10, ms | **2** (3) |  |
+    """
+    systems = [*dict.fromkeys(row["name"] for row in rows)]
+    cells: dict[str, dict[str, str]] = {}
+    for row in sorted(rows, key=lambda row: re.sub(r"\d+", lambda n: n[0].zfill(9), row["bench"])):
+        p99 = COLUMNS["p99, ms"](row)
+        line = cells.setdefault(f"{row['bench']}, {row['unit']}", {})
+        line[row["name"]] = f"**{number(figure(row))}**" + (p99 and f" ({p99})")
+    lines = [[bench, *(line.get(name, "") for name in systems)] for bench, line in cells.items()]
+    return markdown(["Result (p99, ms)", *systems], lines, [row.get("run", "") for row in rows])
 
 
 def picture(bench, rows):
@@ -122,7 +155,8 @@ def generated(benches):
 
     def fill(slot):
         chosen = {name: rows for name, rows in benches.items() if re.fullmatch(slot[3], name)}
-        body = table(sum(chosen.values(), [])) if chosen else "No run is published.\n"
+        layout = grid if slot[2] == "grid" else table
+        body = layout(sum(chosen.values(), [])) if chosen else "No run is published.\n"
         for name, rows in chosen.items() if slot[2] == "pictures" else ():
             files[PUBLISHED.with_name(f"{name}.svg")] = picture(name, rows)
             body += f"\n![{name}](benchmarks/{name}.svg)\n"
