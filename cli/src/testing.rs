@@ -91,6 +91,9 @@ pub fn replica(pod: &str, state: ReplicaState, message: Option<&str>) -> ConfigR
         message: message.map(Into::into),
         lamport: 1,
         since: k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime(at(30)),
+        applied_at: None,
+        reloading_revision: None,
+        reload_error: None,
     };
     ConfigReplica::of_pod("shop", spec)
 }

@@ -54,7 +54,7 @@ pub struct ConfigReplicaSpec {
     pub running_revision: Option<i64>,
 
     /// The state of `revision` in this pod. Staged: checked, a vote for it. Applied: the pod has
-    /// its files. Rejected: the pre-publish check rejected it. Stale: the pod cannot confirm, check
+    /// its files. Rejected: a check or reload hook refused it. Stale: the pod cannot confirm, check
     /// or write it. Orphaned: the published Secret is gone.
     pub state: ReplicaState,
 
@@ -84,6 +84,19 @@ pub struct ConfigReplicaSpec {
 
     /// The time when the state began, by the pod's clock.
     pub since: MicroTime,
+
+    /// When the pod switched to the files that it has, by the pod's clock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub applied_at: Option<MicroTime>,
+
+    /// The revision whose reload hooks are still due. Until they succeed, it is only Staged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reloading_revision: Option<i64>,
+
+    /// Why reloads fail, if the hook is to blame and not the content.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1024))]
+    pub reload_error: Option<String>,
 }
 
 /// The state of a revision in a pod.

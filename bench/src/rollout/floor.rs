@@ -120,6 +120,9 @@ impl ReplicaWriter {
             message: None,
             lamport: sample,
             since: MicroTime(Timestamp::now()),
+            applied_at: None,
+            reloading_revision: None,
+            reload_error: None,
         };
         let put = PostParams::default();
         let mut written = match self.stored.take() {

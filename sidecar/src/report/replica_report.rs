@@ -161,6 +161,9 @@ impl ReplicaReport {
             message: self.message.clone(),
             lamport,
             since,
+            applied_at: None,
+            reloading_revision: None,
+            reload_error: None,
         }
     }
 }
