@@ -2,6 +2,7 @@
 //! -> publish -> notify -> report`.
 
 pub mod api;
+pub mod companion;
 pub mod events;
 pub mod files;
 pub mod head;
@@ -27,6 +28,7 @@ use api::{
     backend::KubeBackend,
     listen::{self, Address},
 };
+use companion::client::Companion;
 use files::{
     atomic_writer::AtomicWriter,
     content::ContentManager,
@@ -34,7 +36,7 @@ use files::{
 };
 use head::{strong_reads::StrongReads, watcher::HeadWatcher};
 use hooks::notify::{LimitedHook, Notifier};
-use options::Options;
+use options::{NotifyFailure, Options};
 use report::reporter::Reporter;
 
 /// State that all parts of a running sidecar share.
@@ -57,6 +59,8 @@ pub struct Shared {
     pub strong_reads: StrongReads,
     /// A pre-publish check within this process. The simulator has neither programs nor sockets.
     pub check: Option<hooks::Check>,
+    reloads: watch::Sender<hooks::reloads::Reloads>,
+    companion: Option<Companion>,
 }
 
 impl Shared {
@@ -67,11 +71,9 @@ impl Shared {
         let strong_reads = StrongReads::new(&options.config);
         let (metrics, events) = (metrics::Metrics::default(), events::Events::default());
         Self {
-            reload_hooks: options
-                .reload_hooks()
-                .cloned()
-                .map(LimitedHook::new)
-                .collect(),
+            reload_hooks: LimitedHook::all(&options),
+            reloads: watch::Sender::default(),
+            companion: Companion::of(&options),
             options,
             metrics,
             health,
@@ -81,6 +83,15 @@ impl Shared {
             strong_reads,
             check: None,
         }
+    }
+
+    /// The indexes of the reload hooks that can refuse files.
+    fn judges(&self) -> BTreeSet<usize> {
+        let may_refuse = self.options.notify_failure == NotifyFailure::Reject && !self.options.once;
+        let hooks = self.reload_hooks.iter().enumerate();
+        hooks
+            .filter_map(|(index, hook)| (may_refuse && hook.answers()).then_some(index))
+            .collect()
     }
 
     /// Returns the text that Prometheus scrapes.

@@ -1,7 +1,9 @@
 //! The program `quorate-sidecar`.
 
+use std::{fs::File, io};
+
 use anyhow::Context;
-use quorate_sidecar::options::Options;
+use quorate_sidecar::{companion, hooks, options::Options};
 use quorate_telemetry::start_log;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -14,7 +16,16 @@ fn main() -> anyhow::Result<()> {
     // the sidecar's token through /proc.
     #[cfg(target_os = "linux")]
     rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
+    if let Some(arguments) = companion::Arguments::of_process() {
+        return arguments.run();
+    }
     let mut options = Options::of_process();
+    if let Some(config) = &options.check_output {
+        let mut output = File::open(hooks::output_file(&options.directory, config))
+            .with_context(|| format!("no check has left output about config {config}"))?;
+        io::copy(&mut output, &mut io::stdout())?;
+        return Ok(());
+    }
     if let Some(file) = options
         .started_file
         .as_ref()

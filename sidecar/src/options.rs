@@ -18,6 +18,7 @@ use crate::{
 /// server of KUBECONFIG, or to that of its own cluster.
 #[derive(clap::Parser, Clone, Debug)]
 #[command(name = "quorate-sidecar", version, args_override_self = true)]
+#[allow(clippy::struct_excessive_bools, reason = "they are flags")]
 pub struct Options {
     /// Name of a config to mirror; repeatable. Its files are written to DIRECTORY/CONFIG.
     #[arg(long, env = "QUORATE_CONFIG", value_delimiter = ',', required = true, value_parser = config_name)]
@@ -64,9 +65,23 @@ pub struct Options {
 
     /// Pre-publish check: a program, with arguments separated by spaces, that must exit with 0
     /// before files are published. Its environment has QUORATE_CONFIG, QUORATE_REVISION and
-    /// QUORATE_STAGED, the folder of the new files. Its output is dropped, as it may hold secrets.
+    /// QUORATE_STAGED, the folder of the new files, which arguments can name as $QUORATE_STAGED.
     #[arg(long, env = "QUORATE_CHECK_EXEC")]
     pub check_exec: Option<String>,
+
+    /// Print what --check-exec wrote when it last rejected this config, and exit. The output is not
+    /// logged, as it may hold secrets.
+    #[arg(long, value_name = "CONFIG", value_parser = config_name)]
+    pub check_output: Option<String>,
+
+    /// Socket of the companion, which runs commands and sends signals from the application's image:
+    /// see "quorate-sidecar companion --help".
+    #[arg(long, value_name = "SOCKET")]
+    pub companion: Option<PathBuf>,
+
+    /// Pre-publish check: the companion's --check-command.
+    #[arg(long, requires = "companion")]
+    pub companion_checks: bool,
 
     /// Pre-publish check: an HTTP(S) address that must answer a POST with 2xx before files are
     /// published.
@@ -97,6 +112,15 @@ pub struct Options {
     /// QUORATE_REVISION.
     #[arg(long, env = "QUORATE_NOTIFY_EXEC", value_parser = ReloadHooks::parser(Action::Exec))]
     pub notify_exec: Vec<ReloadHooks>,
+
+    /// Reload hook: a command that the companion runs after each change. The companion needs the
+    /// same option.
+    #[arg(long, requires = "companion", value_parser = ReloadHooks::parser(Action::Exec))]
+    pub notify_command: Vec<ReloadHooks>,
+
+    /// What happens when a reload hook answers with a failure.
+    #[arg(long, env = "QUORATE_NOTIFY_FAILURE", default_value = "reject")]
+    pub notify_failure: NotifyFailure,
 
     /// Time from a change to its reload hooks. Changes of the config in that time join the call.
     #[arg(long, env = "QUORATE_NOTIFY_DELAY", default_value = "0s")]
@@ -173,7 +197,12 @@ impl Options {
 
     /// Returns all reload hooks.
     pub fn reload_hooks(&self) -> impl Iterator<Item = &ReloadHook> {
-        let lists = [&self.notify_http, &self.notify_signal, &self.notify_exec];
+        let lists = [
+            &self.notify_http,
+            &self.notify_signal,
+            &self.notify_exec,
+            &self.notify_command,
+        ];
         lists.into_iter().flatten().flat_map(|hooks| &hooks.0)
     }
 
@@ -200,6 +229,15 @@ impl Options {
             "a reload hook is for the config {unknown}, which --config does not name"
         ))
     }
+}
+
+/// What a failed reload hook means for a revision.
+#[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NotifyFailure {
+    /// The pod rejects the revision, if the hook succeeds with the previous files.
+    Reject,
+    /// The revision counts as applied at once, and the hook is repeated.
+    Retry,
 }
 
 /// A signal and the program that gets it.

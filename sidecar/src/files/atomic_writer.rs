@@ -117,18 +117,31 @@ impl<D: Disk> AtomicWriter<D> {
     /// # Errors
     /// [`WriteError`] when the links cannot be created: readers do not see a complete set then.
     pub fn recover(&self) -> Result<Option<FileSet>, WriteError> {
+        self.recover_keeping(None)
+    }
+
+    /// Like [`Self::recover`], but the folder `kept` stays.
+    pub(crate) fn recover_keeping(
+        &self,
+        kept: Option<&Path>,
+    ) -> Result<Option<FileSet>, WriteError> {
         let Some(set) = self.verified() else {
             return Ok(None);
         };
         self.link(&set)?;
         // The next publication removes what cannot be removed now.
-        let _ = self.clean(&set, None);
+        let _ = self.clean(&set, kept);
         Ok(Some(set))
     }
 
     /// Returns the active set if every byte and mode matches its manifest.
     pub fn verified(&self) -> Option<FileSet> {
-        let folder = self.directory.join(DATA);
+        self.verified_in(Path::new(DATA))
+    }
+
+    /// Like [`Self::verified`], for the set in the folder with this name.
+    pub(crate) fn verified_in(&self, name: &Path) -> Option<FileSet> {
+        let folder = self.directory.join(name);
         let set: FileSet = serde_json::from_slice(&fs::read(folder.join(MANIFEST)).ok()?).ok()?;
         let is_good = |file: &ManifestFile| {
             let path = folder.join(&file.path);
@@ -304,26 +317,32 @@ impl<D: Disk> AtomicWriter<D> {
     /// [`WriteError`]; either the previous set stays active, or the new one lacks links.
     /// [`Self::recover`] finds out which.
     pub fn activate(&self, staged: StagedSet) -> Result<FileSet, WriteError> {
-        let (next, data) = (self.directory.join(DATA_NEXT), self.directory.join(DATA));
         let name = Path::new(staged.folder.file_name().unwrap_or_else(|| OsStr::new("")));
-        if fs::symlink_metadata(&next).is_ok() {
-            self.disk.remove(&next).map_err(io_error("unlink", &next))?;
-        }
-        let switched = self
-            .disk
-            .link(name, &next)
-            .map_err(io_error("symlink", &next))
-            .and_then(|()| {
-                self.disk
-                    .rename(&next, &data)
-                    .map_err(io_error("rename", &data))
-            });
-        if let Err(error) = switched {
+        if let Err(error) = self.switch(name) {
             self.discard(&staged);
             return Err(error);
         }
         self.link(&staged.set)?;
         Ok(staged.set)
+    }
+
+    /// Makes the set in the folder with this name active once more. The folder outlasts an error.
+    pub(crate) fn reactivate(&self, name: &Path, set: &FileSet) -> Result<(), WriteError> {
+        self.switch(name)?;
+        self.link(set)
+    }
+
+    fn switch(&self, name: &Path) -> Result<(), WriteError> {
+        let (next, data) = (self.directory.join(DATA_NEXT), self.directory.join(DATA));
+        if fs::symlink_metadata(&next).is_ok() {
+            self.disk.remove(&next).map_err(io_error("unlink", &next))?;
+        }
+        self.disk
+            .link(name, &next)
+            .map_err(io_error("symlink", &next))?;
+        self.disk
+            .rename(&next, &data)
+            .map_err(io_error("rename", &data))
     }
 
     /// The name of the active set's folder.
@@ -350,12 +369,17 @@ impl<D: Disk> AtomicWriter<D> {
     /// # Errors
     /// [`WriteError`]; the set stays active, and cleaning can be repeated.
     pub fn clean(&self, set: &FileSet, kept: Option<&Path>) -> Result<(), WriteError> {
+        self.clean_keeping(set, kept.map(Path::to_owned).as_slice())
+    }
+
+    /// Like [`Self::clean`], but several folders stay.
+    pub(crate) fn clean_keeping(&self, set: &FileSet, kept: &[PathBuf]) -> Result<(), WriteError> {
         // A power failure must not keep a removal, but undo the switch before it.
         self.sync_folder(&self.directory)?;
         let names = top_level_names(&set.files);
         let active = fs::read_link(self.directory.join(DATA))
             .map_err(io_error("readlink", &self.directory.join(DATA)))?;
-        let is_kept = |name: &Path| name == active || Some(name) == kept;
+        let is_kept = |name: &Path| name == active || kept.iter().any(|kept| kept.ends_with(name));
         let entries = fs::read_dir(&self.directory).map_err(io_error("read", &self.directory))?;
         for entry in entries {
             let entry = entry.map_err(io_error("read", &self.directory))?;

@@ -1,6 +1,8 @@
 //! The content of one config's directory: it is staged, checked, and then made active. Check
 //! results are kept, so that the same content is not checked twice.
 
+mod trials;
+
 use std::{path::PathBuf, sync::Arc};
 
 use jiff::Timestamp;
@@ -8,6 +10,7 @@ use quorate_crds::{ContentRef, Freshness, head::Head};
 use quorate_telemetry::Category;
 use tokio::{sync::watch, task::spawn_blocking};
 
+use self::trials::{RECORD, Record, Stored};
 use crate::{
     Shared,
     events::{ConfigChanged, Event},
@@ -15,7 +18,7 @@ use crate::{
         atomic_writer::{AtomicWriter, FileSet, StagedSet, WriteError},
         disk::Disk,
     },
-    hooks::{self, HookError, HookPayload},
+    hooks::{self, HookError, HookPayload, reloads::Reloads, trial::Trial},
 };
 
 /// Where `spec.freshness` is saved for a start without an API server.
@@ -75,7 +78,15 @@ pub struct ContentManager<D> {
     config: String,
     writer: Arc<AtomicWriter<D>>,
     is_in_memory: bool,
+    /// During a trial this is the new set, even while the old one is on disk as the control.
     active: Option<FileSet>,
+    /// When this process switched to the active set.
+    applied_at: Option<Timestamp>,
+    trial: Option<(Trial, Stored)>,
+    record: Record,
+    reloads: watch::Receiver<Reloads>,
+    /// [`Reloads::accepted_by_others`] when rejections were last forgotten.
+    accepted_by_others: u64,
     staged: Option<StagedSet>,
     check_results: Vec<(ContentRef, CheckResult)>,
     /// How often the check gave no answer.
@@ -93,7 +104,16 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         writer: Arc<AtomicWriter<D>>,
         active_sender: watch::Sender<Option<FileSet>>,
     ) -> Self {
+        let mut record: Record = writer.load(RECORD).unwrap_or_default();
+        record
+            .fallback
+            .take_if(|old| writer.verified_in(&old.folder).is_none());
         Self {
+            applied_at: None,
+            trial: None,
+            record,
+            reloads: shared.reloads.subscribe(),
+            accepted_by_others: 0,
             shared,
             config,
             is_in_memory: writer.is_in_memory(),
@@ -110,8 +130,17 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
     /// Takes over what is on disk. A complete set counts as active at once.
     pub async fn recover(&mut self) {
         let writer = Arc::clone(&self.writer);
+        if self.trial.take().is_some() {
+            self.share(|_| {});
+        }
+        let kept = self.record.fallback.as_ref().map(|old| old.folder.clone());
         let recovered = self
-            .on_disk(move || Ok((writer.load(FRESHNESS), writer.recover()?)))
+            .on_disk(move || {
+                Ok((
+                    writer.load(FRESHNESS),
+                    writer.recover_keeping(kept.as_deref())?,
+                ))
+            })
             .await;
         if let Ok((Some(freshness), _)) = &recovered {
             self.freshness = Freshness::clone(freshness);
@@ -125,6 +154,7 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
                 tracing::info!(config, revision, "the files on disk are complete");
                 // The recovery has removed all other folders.
                 self.staged = None;
+                self.begin_trial(&set);
                 self.set_active(set);
             }
             Ok(None) => {}
@@ -174,6 +204,9 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
     pub async fn retain(&mut self, content: &[&ContentRef]) {
         self.check_results
             .retain(|(checked, _)| content.iter().any(|kept| is_same(checked, kept)));
+        self.record
+            .refused
+            .retain(|(refused, _)| content.iter().any(|kept| is_same(refused, kept)));
         self.unanswered
             .retain(|(checked, _)| content.iter().any(|kept| is_same(checked, kept)));
         if let Some(staged) = self
@@ -187,6 +220,9 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
     /// The result of an earlier check; `None` when the content must be prepared (again).
     #[must_use]
     pub fn check_result(&self, content: &ContentRef) -> Option<CheckResult> {
+        if let Some(reason) = self.refusal(content) {
+            return Some(CheckResult::Rejected(reason.to_owned()));
+        }
         let (_, result) = self
             .check_results
             .iter()
@@ -223,10 +259,12 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         } else {
             self.check(content, &staged).await
         };
+        // The first checks of other configs need these files, and one of those may be at fault.
+        let is_needed = self.shared.options.companion_checks && self.active.is_none();
         match result {
-            Ok(CheckResult::Rejected(_)) => self.discard(staged).await,
+            Ok(CheckResult::Rejected(_)) if !is_needed => self.discard(staged).await,
             // After an error, the next attempt uses the staged set.
-            Ok(CheckResult::Accepted) | Err(_) => self.staged = Some(staged),
+            Ok(_) | Err(_) => self.staged = Some(staged),
         }
         result
     }
@@ -268,6 +306,15 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             self.recover().await;
         }
         if self.is_active(content) {
+            return Ok(CheckResult::Accepted);
+        }
+        if let Some(old) = self
+            .record
+            .fallback
+            .clone()
+            .filter(|old| old.set.holds(content))
+        {
+            self.fall_back(old).await?;
             return Ok(CheckResult::Accepted);
         }
         let result = self.prepare(content, head, candidate).await?;
@@ -336,8 +383,14 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         if let Some(check) = &self.shared.check {
             check(&payload).await?;
         }
+        if let Some(companion) = &self.shared.companion
+            && options.companion_checks
+        {
+            Box::pin(companion.check(&payload)).await?;
+            self.shared.health.record_progress(&self.config);
+        }
         if let Some(command) = &options.check_exec {
-            hooks::exec(command, &payload, options.hook_timeout).await?;
+            hooks::program::check(command, &payload, options).await?;
         }
         if let Some(uri) = &options.check_http {
             let credentials = options.check_credentials.as_deref();
@@ -376,7 +429,8 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         let Some(staged) = self.staged.take() else {
             return Ok(());
         };
-        let writer = Arc::clone(&self.writer);
+        self.keep_fallback().await;
+        let (writer, now) = (Arc::clone(&self.writer), Timestamp::now());
         let activated = self.on_disk(move || {
             let previous = writer.active_folder();
             writer.activate(staged).map(|set| (previous, set))
@@ -387,20 +441,40 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
                 // Either set may be active, and the new one may lack links: read the disk.
                 self.active = None;
                 self.recover().await;
+                if self.is_active(content) {
+                    self.applied_at = Some(now);
+                }
                 return Err(unwritten(content)(error));
             }
         };
         self.shared.metrics.applied.inc();
-        self.set_active(set.clone());
-        self.clean(set, previous).await;
+        self.applied_at = Some(now);
+        self.begin_trial(&set);
+        if self.trial.is_some() {
+            // The application could refuse the dangling link of a removed file.
+            self.share(|_| {});
+            self.clean(set.clone(), previous).await;
+            self.set_active(set);
+        } else {
+            self.set_active(set.clone());
+            self.clean(set, previous).await;
+            self.share(|own| own.accepted += 1);
+        }
         Ok(())
     }
 
     async fn clean(&self, set: FileSet, previous: Option<PathBuf>) {
         let writer = Arc::clone(&self.writer);
+        let kept = [
+            previous,
+            self.record.fallback.as_ref().map(|old| old.folder.clone()),
+            self.trial.as_ref().map(|(_, new)| new.folder.clone()),
+            self.staged.as_ref().map(|staged| staged.folder.clone()),
+        ];
+        let kept: Vec<_> = kept.into_iter().flatten().collect();
         // The set is active all the same; the next one cleans again.
         if let Err(error) = self
-            .on_disk(move || writer.clean(&set, previous.as_deref()))
+            .on_disk(move || writer.clean_keeping(&set, &kept))
             .await
         {
             self.shared.metrics.error(Category::Disk);
@@ -437,6 +511,12 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
     }
 
     fn set_active(&mut self, set: FileSet) {
+        self.active = Some(set.clone());
+        self.announce(set);
+    }
+
+    /// Makes known which set is on disk.
+    fn announce(&self, set: FileSet) {
         self.shared.health.set_revision(&self.config, set.revision);
         self.shared.metrics.set_revision(&self.config, set.revision);
         self.shared.events.publish(Event::Config(ConfigChanged {
@@ -444,8 +524,15 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             revision: set.revision,
             hash: set.hash.clone(),
         }));
-        self.active = Some(set.clone());
-        self.active_sender.send_replace(Some(set));
+        if let Some(companion) = &self.shared.companion {
+            companion.activated(&self.config);
+        }
+        // Under one lock, so that no outcome is taken for that of another set.
+        self.shared.reloads.send_modify(|reloads| {
+            reloads.switched(&self.config);
+            self.active_sender.send_replace(Some(set));
+        });
+        self.share(|_| {});
     }
 }
 

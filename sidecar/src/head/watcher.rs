@@ -98,6 +98,8 @@ pub struct HeadWatcher<D> {
     secrets: Api<Secret>,
     content: ContentManager<D>,
     reports: watch::Sender<Option<ReplicaReport>>,
+    /// The last report, without what the reload hooks add to it.
+    last_report: Option<ReplicaReport>,
     replica_created_at: watch::Receiver<Option<Timestamp>>,
     /// The head's highest revision.
     highest_revision: Option<i64>,
@@ -138,6 +140,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             config,
             content,
             reports,
+            last_report: None,
             replica_created_at,
             highest_revision: None,
             newest_version: None,
@@ -180,11 +183,39 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             }
             let read_interval = self.shared.health.read_interval(&self.config);
             let delay = self.schedule.delay(end, began.elapsed(), read_interval);
-            tokio::select! {
-                () = sleep(delay) => {}
-                () = self.shared.strong_reads.requested(&self.config) => {}
-            }
+            self.pause(delay).await;
             self.shared.metrics.reconnects.inc();
+        }
+    }
+
+    /// Waits between two sessions. Refused files are taken back without an API server too.
+    async fn pause(&mut self, delay: Duration) {
+        let end = Instant::now() + delay;
+        loop {
+            tokio::select! {
+                () = sleep_until(end) => return,
+                () = self.shared.strong_reads.requested(&self.config) => return,
+                () = self.content.reloads_changed() => self.follow_reloads().await,
+            }
+        }
+    }
+
+    /// Acts on the answers of the reload hooks, and reports the result.
+    async fn follow_reloads(&mut self) {
+        match self.content.follow_reloads().await {
+            Ok(must_apply_again) => {
+                if must_apply_again {
+                    (self.settled, self.next_read_at) = (None, Duration::ZERO);
+                }
+                let report = self.last_report.clone().map(|last| self.with_reloads(last));
+                if report != *self.reports.borrow() {
+                    self.reports.send_replace(report);
+                }
+            }
+            Err(error) => {
+                self.settled = None;
+                self.handle_error(&error.into());
+            }
         }
     }
 
@@ -303,6 +334,10 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             let event = tokio::select! {
                 biased;
                 event = events.next() => event,
+                () = self.content.reloads_changed() => {
+                    self.follow_reloads().await;
+                    continue;
+                }
                 () = sleep_until(last_event + WATCH_SILENCE) => return Ok(SessionEnd::Other),
                 () = changed(&mut self.replica_created_at), if self.has_canary => {
                     self.next_read_at = Duration::ZERO;
@@ -477,7 +512,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         Ok(match self.content.apply(own, head, None).await? {
             CheckResult::Accepted => ReplicaReport::new(ReplicaState::Applied, own.clone()),
             CheckResult::Rejected(reason) => {
-                let report = rejection(own, &reason);
+                let report = self.rejection(own, &reason);
                 let message = report.message.clone().unwrap_or_default();
                 self.shared.health.set_problem(
                     &self.config,
@@ -509,7 +544,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                 .prepare(proposal, &candidate, Some(&proposal.uid))
                 .await?
         };
-        Ok(candidate_report(proposal, result, ReplicaState::Staged))
+        Ok(self.candidate_report(proposal, result, ReplicaState::Staged))
     }
 
     /// Takes part in a canary rollout: applies the proposal.
@@ -527,7 +562,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                     .await?
             }
         };
-        Ok(candidate_report(proposal, result, ReplicaState::Applied))
+        Ok(self.candidate_report(proposal, result, ReplicaState::Applied))
     }
 
     async fn read_candidate(
@@ -556,12 +591,49 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         self.expected = expected;
     }
 
-    fn report(&self, report: ReplicaReport) {
-        let running_revision = self.content.active().map(|set| set.revision);
-        self.reports.send_replace(Some(ReplicaReport {
-            running_revision,
+    fn report(&mut self, report: ReplicaReport) {
+        self.last_report = Some(report.clone());
+        self.reports.send_replace(Some(self.with_reloads(report)));
+    }
+
+    /// Completes a report. Files count as applied only when the application has taken them.
+    fn with_reloads(&self, mut report: ReplicaReport) -> ReplicaReport {
+        (report.running_revision, report.delivery) = self.content.delivery();
+        if let (ReplicaState::Applied, Some(content)) = (report.state, &report.content) {
+            if let Some(reason) = self.content.refusal(content) {
+                let rejection = self.rejection(content, reason);
+                (report.state, report.message) = (rejection.state, rejection.message);
+            } else if report.delivery.reloading.is_some() || !self.content.is_active(content) {
+                report.state = ReplicaState::Staged;
+            }
+        }
+        report
+    }
+
+    /// The report about a candidate: `accepted` if the checks accept it.
+    fn candidate_report(
+        &self,
+        proposal: &ContentRef,
+        result: CheckResult,
+        accepted: ReplicaState,
+    ) -> ReplicaReport {
+        let report = match result {
+            CheckResult::Accepted => ReplicaReport::new(accepted, proposal.clone()),
+            CheckResult::Rejected(reason) => self.rejection(proposal, &reason),
+        };
+        ReplicaReport {
+            is_candidate: true,
             ..report
-        }));
+        }
+    }
+
+    fn rejection(&self, content: &ContentRef, reason: &str) -> ReplicaReport {
+        let judge = match self.content.refusal(content) {
+            Some(_) => "a reload hook",
+            None => "the pre-publish check",
+        };
+        ReplicaReport::new(ReplicaState::Rejected, content.clone())
+            .with_message(&format!("rejected by {judge}: {reason}"))
     }
 
     async fn call<T>(
@@ -622,7 +694,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
     }
 
     /// Reports that a quorum read found no head.
-    fn handle_missing_head(&self) {
+    fn handle_missing_head(&mut self) {
         let name = self.with_namespace(&self.secret_name());
         let remedy = match self.pin() {
             Some(_) => "pin the pod to a revision of the config's history",
@@ -672,27 +744,6 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         ));
         None
     }
-}
-
-/// The report about a candidate: `accepted` if the checks accept it.
-fn candidate_report(
-    proposal: &ContentRef,
-    result: CheckResult,
-    accepted: ReplicaState,
-) -> ReplicaReport {
-    let report = match result {
-        CheckResult::Accepted => ReplicaReport::new(accepted, proposal.clone()),
-        CheckResult::Rejected(reason) => rejection(proposal, &reason),
-    };
-    ReplicaReport {
-        is_candidate: true,
-        ..report
-    }
-}
-
-fn rejection(content: &ContentRef, reason: &str) -> ReplicaReport {
-    ReplicaReport::new(ReplicaState::Rejected, content.clone())
-        .with_message(&format!("rejected by the pre-publish check: {reason}"))
 }
 
 /// The resource version as a number: the versions of one object rise.

@@ -4,16 +4,20 @@ mod credentials;
 pub mod notify;
 mod pattern;
 mod post;
+pub(crate) mod program;
 pub mod reload_hook;
+pub(crate) mod reloads;
 mod tls;
+pub(crate) mod trial;
 
 pub use post::post;
+pub use program::{exec, output_file};
 
-use std::{collections::BTreeSet, fs, path::Path, process::Stdio, time::Duration};
+use std::{collections::BTreeSet, fs, path::Path};
 
 use futures::future::BoxFuture;
 use rustix::process::{Pid, kill_process};
-use tokio::{process::Command, task::spawn_blocking, time::timeout};
+use tokio::task::spawn_blocking;
 
 use crate::{files::atomic_writer::FileSet, options::SignalTo};
 
@@ -48,61 +52,9 @@ pub enum HookError {
     Unavailable(String),
 }
 
-/// A pre-publish check that is a function.
+/// A pre-publish check or reload hook that is a function.
 pub type Check =
     Box<dyn Fn(&HookPayload<'_>) -> BoxFuture<'static, Result<(), HookError>> + Send + Sync>;
-
-/// Runs a program, which must exit with 0. Its output is dropped, as it may hold secrets.
-///
-/// # Errors
-/// How the program ended instead.
-pub async fn exec(
-    command: &str,
-    payload: &HookPayload<'_>,
-    time_limit: Duration,
-) -> Result<(), HookError> {
-    let mut arguments = command.split_whitespace();
-    let program = arguments
-        .next()
-        .ok_or_else(|| HookError::Unavailable("the command is empty".into()))?;
-    let mut child = Command::new(program);
-    child
-        .args(arguments)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .kill_on_drop(true);
-    child
-        .env("QUORATE_CONFIG", payload.config)
-        .env("QUORATE_REVISION", payload.revision.to_string());
-    if let Some(staged) = payload.staged {
-        child.env("QUORATE_STAGED", staged);
-    }
-    let mut child = child
-        .spawn()
-        .map_err(|error| HookError::Unavailable(format!("{program} cannot be run: {error}")))?;
-    let status = timeout(time_limit, child.wait())
-        .await
-        .map_err(|_| {
-            HookError::NoAnswer(format!(
-                "{program} did not end within {} s",
-                time_limit.as_secs()
-            ))
-        })?
-        .map_err(|error| {
-            HookError::NoAnswer(format!("how {program} ended is not known: {error}"))
-        })?;
-    match status.code() {
-        Some(0) => Ok(()),
-        Some(_) => Err(HookError::Rejected(format!(
-            "{program} ended with {status}"
-        ))),
-        // The program crashed, or was killed by a signal.
-        None => Err(HookError::NoAnswer(format!(
-            "{program} ended with {status}"
-        ))),
-    }
-}
 
 /// Sends a signal to every process with the program's name.
 ///

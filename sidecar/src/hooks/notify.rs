@@ -3,7 +3,7 @@
 //! Each hook follows the files by itself, so one that hangs or waits delays no other. The set that
 //! it was last called for is saved on disk. If the sidecar ends before the call, the call follows
 //! the next start. Changes that come during a call cause one more call afterwards. A failed call is
-//! repeated, with the newest set, until it succeeds.
+//! repeated, with the newest set, until it succeeds. The outcomes decide the trial of the set.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -23,30 +23,86 @@ use crate::{
         disk::Disk,
     },
     hooks::{
-        self, HookError, HookPayload,
+        self, Check, HookError, HookPayload,
         reload_hook::{Action, ReloadHook},
+        trial::{Outcome, Phase},
     },
+    options::{NotifyFailure, Options},
 };
 
 /// Where the set is saved that the first hook was last called for. Other hooks add their index.
 const NOTIFIED: &str = "..notified";
 /// The first and the longest delay after a failed hook.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+/// A hook that gives no answer for this long is broken.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(30);
 
 /// A reload hook with its rate limit, which all configs share.
 pub struct LimitedHook {
-    hook: ReloadHook,
+    hook: Hook,
     next_call: Mutex<Instant>,
+}
+
+enum Hook {
+    Own(ReloadHook),
+    /// With its index among the companion's hooks.
+    OfCompanion(ReloadHook, usize),
+    Function(Check),
 }
 
 impl LimitedHook {
     /// Wraps a hook that may be called at once.
     #[must_use]
     pub fn new(hook: ReloadHook) -> Self {
+        Self::wrap(Hook::Own(hook))
+    }
+
+    /// A hook for all files within this process. The simulator has neither programs nor sockets.
+    #[must_use]
+    pub fn function(hook: Check) -> Self {
+        Self::wrap(Hook::Function(hook))
+    }
+
+    /// Returns the hooks of a command line.
+    pub(crate) fn all(options: &Options) -> Vec<Self> {
+        let lists = [
+            (&options.notify_http, false),
+            (&options.notify_signal, options.companion.is_some()),
+            (&options.notify_exec, false),
+            (&options.notify_command, true),
+        ];
+        let (mut all, mut index) = (Vec::new(), 0);
+        for (list, is_of_companion) in lists {
+            for hook in list.iter().flat_map(|hooks| &hooks.0).cloned() {
+                if is_of_companion {
+                    all.push(Self::wrap(Hook::OfCompanion(hook, index)));
+                    index += 1;
+                } else {
+                    all.push(Self::new(hook));
+                }
+            }
+        }
+        all
+    }
+
+    fn wrap(hook: Hook) -> Self {
         Self {
             hook,
             next_call: Mutex::new(Instant::now()),
         }
+    }
+
+    const fn written(&self) -> Option<&ReloadHook> {
+        match &self.hook {
+            Hook::Own(hook) | Hook::OfCompanion(hook, _) => Some(hook),
+            Hook::Function(_) => None,
+        }
+    }
+
+    /// Whether the hook says what the application made of the files, which a signal does not.
+    pub(crate) fn answers(&self) -> bool {
+        self.written()
+            .is_none_or(|hook| !matches!(hook.action, Action::Signal(_)))
     }
 
     /// Waits until the hook may be called. The mutex is fair, so no config starves.
@@ -66,6 +122,10 @@ async fn wait_until(time: Instant) {
 
 /// The changes that a hook does not know of yet.
 struct Backlog {
+    /// The hook's index.
+    hook: usize,
+    /// Shows a change if files were switched since `newest`, even back to the same ones.
+    active: watch::Receiver<Option<FileSet>>,
     newest: FileSet,
     /// A path stays here if its content returns: the application may have read what was between.
     changed: BTreeSet<String>,
@@ -99,58 +159,122 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
         let mut active = self.active.clone();
         let first = active.wait_for(Option::is_some).await.ok()?.clone()?;
         let mut backlog = Backlog {
+            hook: index,
+            active,
             newest: self.load_or_save(&file, first).await,
             changed: BTreeSet::new(),
         };
         loop {
-            self.catch_up(&limited.hook, &mut backlog);
-            if !backlog.changed.is_empty() {
+            self.catch_up(limited, &mut backlog);
+            if backlog.changed.is_empty() {
+                self.record(&backlog, Outcome::Done, None);
+            } else {
                 // Later changes do not extend the delay, or a stream of them would never arrive.
-                wait_until(Instant::now() + self.shared.options.notify_delay.into()).await;
+                wait_until(Instant::now() + self.delay()).await;
                 self.deliver(limited, &mut backlog).await?;
                 backlog.changed.clear();
                 self.save(&file, backlog.newest.clone()).await;
+                self.record(&backlog, Outcome::Done, None);
             }
-            active.changed().await.ok()?;
+            backlog.active.changed().await.ok()?;
+        }
+    }
+
+    fn phase(&self) -> Option<Phase> {
+        self.shared.reloads.borrow().get(&self.config)?.phase
+    }
+
+    /// Files that were refused once stay on disk no longer than necessary.
+    fn delay(&self) -> Duration {
+        match self.phase() {
+            None | Some(Phase::First) => self.shared.options.notify_delay.into(),
+            Some(Phase::Control(_) | Phase::Second(_)) => Duration::ZERO,
         }
     }
 
     /// Adds the changes up to the active set.
-    fn catch_up(&self, hook: &ReloadHook, backlog: &mut Backlog) {
-        if let Some(active) = self.active.borrow().as_ref() {
+    fn catch_up(&self, limited: &LimitedHook, backlog: &mut Backlog) {
+        let selects = |path: &String| {
+            limited
+                .written()
+                .is_none_or(|hook| hook.selects(&self.config, path))
+        };
+        if let Some(active) = backlog.active.borrow_and_update().as_ref() {
             let changed = hooks::changed_paths(&backlog.newest, active).into_iter();
-            backlog
-                .changed
-                .extend(changed.filter(|path| hook.selects(&self.config, path)));
+            backlog.changed.extend(changed.filter(selects));
             backlog.newest.clone_from(active);
         }
+    }
+
+    /// Records what a hook made of the active set, and its error if the hook is broken.
+    fn record(&self, backlog: &Backlog, outcome: Outcome, error: Option<String>) {
+        if self.shared.options.notify_failure == NotifyFailure::Retry {
+            return;
+        }
+        self.shared.reloads.send_modify(|reloads| {
+            let own = reloads.of(&self.config);
+            if outcome == Outcome::Done {
+                own.errors.remove(&backlog.hook);
+            }
+            own.errors.extend(error.map(|error| (backlog.hook, error)));
+            if matches!(backlog.active.has_changed(), Ok(false)) {
+                own.outcomes.insert(backlog.hook, outcome);
+            }
+        });
     }
 
     /// Calls a hook until it succeeds. Returns `None` when the sidecar ends.
     async fn deliver(&self, limited: &LimitedHook, backlog: &mut Backlog) -> Option<()> {
         let new_backoff = || Backoff::new(BACKOFF.0, BACKOFF.1, &self.shared.seed(&self.config));
         let (mut backoff, mut active) = (new_backoff(), self.active.clone());
+        let switches = || self.shared.reloads.borrow().switches;
+        let mut silent_since = None;
         loop {
             limited
                 .turn(self.shared.options.notify_interval.into())
                 .await;
-            self.catch_up(&limited.hook, backlog);
-            let Err(error) = self.call(&limited.hook.action, backlog).await else {
+            self.catch_up(limited, backlog);
+            let (began, switches_before) = (Instant::now(), switches());
+            let Err(error) = self.call(&limited.hook, backlog).await else {
+                // If the files went back and forth meanwhile, the application may have read either.
+                let is_same = active.borrow().as_ref() == Some(&backlog.newest);
+                if is_same && matches!(backlog.active.has_changed(), Ok(true)) {
+                    continue;
+                }
                 return Some(());
             };
             self.shared.metrics.error(Category::ReloadHook);
-            let (config, FileSet { revision, hash, .. }) = (&self.config, &backlog.newest);
+            let (config, revision) = (&self.config, backlog.newest.revision);
             tracing::warn!(config, revision, "a reload hook failed; retrying: {error}");
+            let mut delay = backoff.next_delay();
+            if let HookError::Rejected(reason) = error {
+                silent_since = None;
+                if switches() == switches_before {
+                    // During a trial, it is still open whether the hook is to blame.
+                    let is_broken = self.phase().is_none()
+                        && !self.shared.reloads.borrow().others_are_tried(config);
+                    let error = is_broken.then(|| reason.clone());
+                    self.record(backlog, Outcome::Refused(reason), error);
+                }
+            } else {
+                let silence = silent_since.get_or_insert(began).elapsed();
+                match UNREACHABLE_AFTER.saturating_sub(silence) {
+                    Duration::ZERO => {
+                        self.record(backlog, Outcome::Unreachable, Some(error.to_string()));
+                    }
+                    left => delay = delay.min(left),
+                }
+            }
             // Other content may be the remedy, so it does not wait for the backoff.
-            let other = active.wait_for(|set| set.as_ref().is_some_and(|set| set.hash != *hash));
-            if let Ok(changed) = timeout(backoff.next_delay(), other).await {
+            let other = active.wait_for(|set| set.as_ref() != Some(&backlog.newest));
+            if let Ok(changed) = timeout(delay, other).await {
                 changed.ok()?;
                 backoff = new_backoff();
             }
         }
     }
 
-    async fn call(&self, action: &Action, backlog: &Backlog) -> Result<(), HookError> {
+    async fn call(&self, hook: &Hook, backlog: &Backlog) -> Result<(), HookError> {
         let (options, limit) = (&self.shared.options, self.shared.options.hook_timeout);
         let payload = HookPayload {
             config: &self.config,
@@ -161,8 +285,23 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
             staged: None,
         };
         let credentials = options.notify_credentials.as_deref();
+        let action = match hook {
+            Hook::Own(hook) => &hook.action,
+            Hook::Function(function) => return function(&payload).await,
+            Hook::OfCompanion(hook, index) => {
+                let missing = || HookError::Unavailable("--companion is missing".into());
+                let companion = self.shared.companion.as_ref().ok_or_else(missing)?;
+                return match (companion.reload(*index, &payload).await, &hook.action) {
+                    // The program of another container may have the sidecar's user.
+                    (Err(error), Action::Signal(to)) => {
+                        hooks::signal(to.clone()).await.or(Err(error))
+                    }
+                    (result, _) => result,
+                };
+            }
+        };
         match action {
-            Action::Http(uri) => hooks::post(uri, credentials, &payload, limit).await,
+            Action::Http(uri) => hooks::post::reload(uri, credentials, &payload, limit).await,
             Action::Signal(to) => hooks::signal(to.clone()).await,
             Action::Exec(command) => hooks::exec(command, &payload, limit).await,
         }

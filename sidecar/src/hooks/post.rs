@@ -34,10 +34,49 @@ pub async fn post(
     payload: &HookPayload<'_>,
     time_limit: Duration,
 ) -> Result<(), HookError> {
+    let status = status(uri, credentials, payload, time_limit).await?;
+    verdict(uri, status)
+}
+
+/// Like [`post`], but an application that is busy or forbids reloads does not refuse the files.
+pub async fn reload(
+    uri: &Uri,
+    credentials: Option<&Path>,
+    payload: &HookPayload<'_>,
+    time_limit: Duration,
+) -> Result<(), HookError> {
+    let status = status(uri, credentials, payload, time_limit).await?;
+    verdict(uri, status).map_err(|error| match status.as_u16() {
+        // 408 and 504 are time-outs, and 502 is a proxy's connection error.
+        403 | 408 | 429 | 502..=504 => HookError::Unavailable(error.to_string()),
+        _ => error,
+    })
+}
+
+fn verdict(uri: &Uri, status: StatusCode) -> Result<(), HookError> {
+    if status.is_success() {
+        return Ok(());
+    }
+    let uri = without_query(uri);
+    Err(HookError::Rejected(format!("{uri} answered {status}")))
+}
+
+/// Errors become part of reports, and some applications want a token in the query.
+fn without_query(uri: &Uri) -> String {
+    uri.to_string().chars().take_while(|c| *c != '?').collect()
+}
+
+async fn status(
+    address: &Uri,
+    credentials: Option<&Path>,
+    payload: &HookPayload<'_>,
+    time_limit: Duration,
+) -> Result<StatusCode, HookError> {
+    let uri = without_query(address);
     let (deadline, seconds) = (Instant::now() + time_limit, time_limit.as_secs());
     let unreachable =
         |why: &dyn Display| HookError::Unavailable(format!("{uri} cannot be reached: {why:#}"));
-    let connection = timeout_at(deadline, connect(uri, credentials))
+    let connection = timeout_at(deadline, connect(address, credentials))
         .await
         .map_err(|_| unreachable(&format!("no connection within {seconds} s")))?
         .map_err(|error| unreachable(&error))?;
@@ -45,16 +84,15 @@ pub async fn post(
     let is_denied = |status| {
         status == StatusCode::UNAUTHORIZED || has_credentials && status == StatusCode::FORBIDDEN
     };
-    let answer = timeout_at(deadline, exchange(connection, uri, payload))
+    let answer = timeout_at(deadline, exchange(connection, address, payload))
         .await
         .map_err(|_| HookError::NoAnswer(format!("{uri} did not answer within {seconds} s")))?;
     match answer {
-        Ok(status) if status.is_success() => Ok(()),
         // A wrong password must not roll a revision back.
         Ok(status) if is_denied(status) => Err(HookError::Unavailable(format!(
             "{uri} answered {status}: correct the hook's credentials"
         ))),
-        Ok(status) => Err(HookError::Rejected(format!("{uri} answered {status}"))),
+        Ok(status) => Ok(status),
         Err(error) => Err(HookError::NoAnswer(format!(
             "{uri} gave no answer: {error}"
         ))),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use quorate_crds::{ConfigReplicaSpec, ContentRef, ReplicaState};
 
@@ -25,6 +26,25 @@ pub struct ReplicaReport {
     pub in_rollout: bool,
     /// The time over which the pods of the head spread their routine reports.
     pub window: Duration,
+    /// How the pod's files have reached the application.
+    pub delivery: Delivery,
+}
+
+/// How the pod's files have reached the application.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Delivery {
+    /// When they were switched; `None` if an earlier container did that.
+    pub applied_at: Option<Timestamp>,
+    /// Their revision, while reload hooks that may refuse them are due.
+    pub reloading: Option<i64>,
+    /// The error of a broken reload hook.
+    pub error: Option<String>,
+}
+
+/// Shortens a text to what a `ConfigReplica` may hold.
+fn shortened(text: &str) -> Option<String> {
+    let mut ends = (0..=text.len().min(MAX_MESSAGE)).rev();
+    ends.find_map(|end| text.get(..end)).map(str::to_owned)
 }
 
 impl ReplicaReport {
@@ -39,18 +59,19 @@ impl ReplicaReport {
             is_candidate: false,
             in_rollout: false,
             window: Duration::ZERO,
+            delivery: Delivery {
+                applied_at: None,
+                reloading: None,
+                error: None,
+            },
         }
     }
 
     /// Adds a message, shortened to what a `ConfigReplica` may hold.
     #[must_use]
     pub fn with_message(self, message: &str) -> Self {
-        let mut end = message.len().min(MAX_MESSAGE);
-        while !message.is_char_boundary(end) {
-            end -= 1;
-        }
         Self {
-            message: message.get(..end).map(str::to_owned),
+            message: shortened(message),
             ..self
         }
     }
@@ -71,6 +92,11 @@ impl ReplicaReport {
             is_candidate: false,
             in_rollout: false,
             window: Duration::ZERO,
+            delivery: Delivery {
+                applied_at: spec.applied_at.as_ref().map(|time| time.0),
+                reloading: spec.reloading_revision,
+                error: spec.reload_error.clone(),
+            },
         }
     }
 
@@ -88,6 +114,7 @@ impl ReplicaReport {
             {
                 Self {
                     running_revision: self.running_revision,
+                    delivery: self.delivery,
                     ..last.clone()
                 }
             }
@@ -119,6 +146,8 @@ impl ReplicaReport {
         let uid = |report: &Self| report.content.as_ref().map(|content| content.uid.clone());
         (self.running_revision, self.state, &self.message)
             != (old.running_revision, old.state, &old.message)
+            || self.delivery.reloading != old.delivery.reloading
+            || self.delivery.error.as_deref().and_then(shortened) != old.delivery.error
             || content(self) != content(&old)
             || (is_vote && uid(self) != uid(&old))
     }
@@ -128,8 +157,15 @@ impl ReplicaReport {
     #[must_use]
     pub const fn is_routine(&self, written: &ConfigReplicaSpec) -> bool {
         !self.in_rollout
+            && self.delivery.error.is_none()
             && matches!(self.state, ReplicaState::Applied)
             && matches!(written.state, ReplicaState::Applied | ReplicaState::Staged)
+    }
+
+    /// Whether the report only says that reload hooks are due.
+    pub(crate) fn awaits_hooks(&self) -> bool {
+        let is_reloading = |content: &ContentRef| self.delivery.reloading == Some(content.revision);
+        self.state == ReplicaState::Staged && self.content.as_ref().is_some_and(is_reloading)
     }
 
     /// Whether state and content are those of `written`, so that the state's `since` stays.
@@ -161,9 +197,9 @@ impl ReplicaReport {
             message: self.message.clone(),
             lamport,
             since,
-            applied_at: None,
-            reloading_revision: None,
-            reload_error: None,
+            applied_at: self.delivery.applied_at.map(MicroTime),
+            reloading_revision: self.delivery.reloading,
+            reload_error: self.delivery.error.as_deref().and_then(shortened),
         }
     }
 }
@@ -183,8 +219,6 @@ pub struct PodIdentity<'a> {
 
 #[cfg(test)]
 mod tests {
-    use jiff::Timestamp;
-
     use super::*;
 
     const POD: PodIdentity<'_> = PodIdentity {

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, MicroTime};
 use kube::{Api, ResourceExt, api::PostParams};
 use quorate_client::{Backoff, Jitter, timed};
-use quorate_crds::{ConfigReplica, ReplicaState};
+use quorate_crds::{ConfigReplica, ConfigReplicaSpec, ReplicaState};
 use quorate_telemetry::Category;
 use tokio::{
     sync::watch,
@@ -36,6 +36,8 @@ const MAX_IDLE: Duration = Duration::from_secs(60);
 /// How long the stored report is trusted without a read. It is not watched, and a deletion, a
 /// restore of etcd, or a late write of an earlier container changes it.
 const REREAD_INTERVAL: Duration = Duration::from_secs(300);
+/// Reload hooks that answer within this time cause no write of their own.
+const QUICK_RELOAD: Duration = Duration::from_secs(1);
 
 /// Conflicts in a row before the reporter backs off. Reading again resolves one; more of them are
 /// caused by another writer.
@@ -77,6 +79,8 @@ pub struct Reporter {
     last: Option<ReplicaReport>,
     /// When the routine report that waits is written.
     routine_at: Option<Instant>,
+    /// When it is reported that reload hooks are due.
+    due_at: Option<Instant>,
 }
 
 impl Reporter {
@@ -104,6 +108,7 @@ impl Reporter {
             in_doubt: false,
             last: None,
             routine_at: None,
+            due_at: None,
             shared,
         }
     }
@@ -118,7 +123,9 @@ impl Reporter {
         loop {
             let delay = match self.sync(&mut jitter).await {
                 Ok(routine_at) => {
-                    self.routine_at = routine_at;
+                    if routine_at.is_none() || self.due_at.is_none() {
+                        self.routine_at = routine_at;
+                    }
                     backoff.reset();
                     warned = None;
                     let idle = self
@@ -185,6 +192,18 @@ impl Reporter {
             let Some(report) = self.current_report() else {
                 return Ok(None);
             };
+            self.due_at = report.awaits_hooks().then(|| {
+                let window = if report.in_rollout {
+                    Duration::ZERO
+                } else {
+                    report.window
+                };
+                self.due_at
+                    .unwrap_or_else(|| Instant::now() + QUICK_RELOAD + jitter.up_to(window))
+            });
+            if self.due_at.is_some_and(|at| at > Instant::now()) {
+                return Ok(self.due_at);
+            }
             if let StoredReplica::Present(replica) = &self.stored {
                 let is_stored = !report.differs_from(&replica.spec);
                 if is_stored && !self.in_doubt {
@@ -272,7 +291,15 @@ impl Reporter {
             StoredReplica::Present(old) => self.shared.lamport.tick_above(old.spec.lamport),
             _ => self.shared.lamport.tick(),
         };
-        let spec = report.to_spec(pod, stamp, since);
+        let mut spec = report.to_spec(pod, stamp, since);
+        let files = |spec: &ConfigReplicaSpec| spec.reloading_revision.or(spec.running_revision);
+        if let StoredReplica::Present(old) = &self.stored
+            && spec.applied_at.is_none()
+            && files(&old.spec) == files(&spec)
+        {
+            spec.applied_at.clone_from(&old.spec.applied_at);
+        }
+        let reloads = (spec.reloading_revision, spec.reload_error.clone());
         let (verb, params) = ("writing", PostParams::default());
         let written = match &self.stored {
             StoredReplica::Present(old) => {
@@ -296,7 +323,9 @@ impl Reporter {
             }
         };
         match written {
-            Ok(replica) => {
+            Ok(mut replica) => {
+                // An older CRD drops these fields, and writing them again would not help.
+                (replica.spec.reloading_revision, replica.spec.reload_error) = reloads;
                 self.set_stored(replica);
                 Ok(true)
             }

@@ -35,7 +35,10 @@ use tokio::{
     time::sleep,
 };
 
-use crate::support::{program, test_env::options};
+use crate::support::{
+    program,
+    test_env::{Pod, Server, content, options},
+};
 
 /// An application: the payloads that it received, and the status codes that it answers.
 #[derive(Clone, Default)]
@@ -73,7 +76,7 @@ impl Application {
     }
 }
 
-async fn wait_until(what: &str, condition: impl Fn() -> bool) {
+pub async fn wait_until(what: &str, condition: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(30);
     while !condition() {
         assert!(Instant::now() < deadline, "{what}: never");
@@ -475,4 +478,32 @@ fn an_empty_variable_counts_as_unset() {
     );
     let output = run("");
     assert!(output.contains("--config"), "{output}");
+}
+
+#[tokio::test]
+async fn only_some_statuses_refuse_a_reload() {
+    let calls_after = async |status: u16| {
+        let (application, server) = (Application::default(), Server::default());
+        let address = application.listen("127.0.0.1:0").await;
+        let pod = Pod::web(
+            &server,
+            &[&format!("--notify-http=http://{address}/hook?token=secret")],
+        );
+        server.publish(&content(1));
+        pod.wait_for_report("Applied 1").await;
+        application.answers(&[status, 204, status]);
+        server.publish(&content(2));
+        wait_until("a verdict", || {
+            ["Applied 2", "Rejected 2"].contains(&&*pod.report())
+        })
+        .await;
+        let message = server.replica().unwrap().spec.message.unwrap_or_default();
+        assert!(!message.contains("secret"), "{message}");
+        (pod.report(), application.revisions()[1])
+    };
+    let busy = futures::future::join_all([401, 403, 429, 503].map(calls_after)).await;
+    assert_eq!(busy, vec![("Applied 2".to_owned(), 2); 4]);
+    for status in [400, 500] {
+        assert_eq!(calls_after(status).await, ("Rejected 2".to_owned(), 1));
+    }
 }

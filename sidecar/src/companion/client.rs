@@ -1,0 +1,148 @@
+//! The sidecar's calls to the companion.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use tokio::{
+    net::UnixStream,
+    sync::{Mutex, watch},
+    time::{Instant, sleep, timeout},
+};
+
+use super::{Reply, Request, receive, send};
+use crate::{
+    files::atomic_writer::DATA,
+    hooks::{HookError, HookPayload},
+    options::Options,
+};
+
+/// How long a call waits for what starts together with the sidecar, and for a reply that is due.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// The way to the companion, which all configs share.
+pub struct Companion {
+    socket: PathBuf,
+    time_limit: Duration,
+    configs: Vec<String>,
+    /// The command that prints the companion's log.
+    log: String,
+    /// The set of each config that commands for other configs see.
+    sets: watch::Sender<BTreeMap<String, PathBuf>>,
+    /// The companion runs one command at a time, and waiting must not count as a hanging check.
+    turn: Mutex<()>,
+}
+
+impl Companion {
+    pub fn of(options: &Options) -> Option<Self> {
+        let (namespace, pod) = (&options.namespace, &options.pod_name);
+        Some(Self {
+            socket: options.companion.clone()?,
+            time_limit: options.hook_timeout,
+            configs: options.config.clone(),
+            log: format!("kubectl logs -n {namespace} {pod} -c quorate-check"),
+            sets: watch::Sender::default(),
+            turn: Mutex::default(),
+        })
+    }
+
+    /// Records that a config has an active set.
+    pub fn activated(&self, config: &str) {
+        self.sets.send_modify(|sets| {
+            sets.insert(config.to_owned(), DATA.into());
+        });
+    }
+
+    /// Checks a staged set. The first checks wait until all configs are staged, because the files
+    /// of one may refer to those of another.
+    pub async fn check(&self, payload: &HookPayload<'_>) -> Result<(), HookError> {
+        self.sets.send_modify(|sets| {
+            if sets
+                .get(payload.config)
+                .is_none_or(|set| set != Path::new(DATA))
+            {
+                sets.extend(staged(payload));
+            }
+        });
+        let missing =
+            |sets: &BTreeMap<_, _>| self.configs.iter().find(|name| !sets.contains_key(*name));
+        let mut sets = self.sets.subscribe();
+        let _ = timeout(PATIENCE, sets.wait_for(|sets| missing(sets).is_none())).await;
+        let missing = missing(&sets.borrow());
+        match missing {
+            None => self.call("the check command", None, payload).await,
+            Some(config) => Err(HookError::Unavailable(format!(
+                "the check command waits for the first files of config {config}"
+            ))),
+        }
+    }
+
+    /// Runs the companion's reload hook with this index.
+    pub async fn reload(&self, hook: usize, payload: &HookPayload<'_>) -> Result<(), HookError> {
+        self.call("the reload hook", Some(hook), payload).await
+    }
+
+    async fn call(
+        &self,
+        what: &str,
+        hook: Option<usize>,
+        payload: &HookPayload<'_>,
+    ) -> Result<(), HookError> {
+        use HookError::{NoAnswer, Rejected, Unavailable};
+        let says = |how: &str| format!("{what} {how}, see `{}`", self.log);
+        let limit = self.time_limit + PATIENCE;
+        let _turn = timeout(limit, self.turn.lock())
+            .await
+            .map_err(|_| Unavailable(says("waits for other commands")))?;
+        let connected = self.connect().await;
+        let mut stream =
+            connected.map_err(|error| Unavailable(says(&format!("cannot be reached: {error}"))))?;
+        let mut sets = self.sets.borrow().clone();
+        sets.extend(staged(payload));
+        let request = Request {
+            hook,
+            config: payload.config.to_owned(),
+            revision: payload.revision,
+            sets,
+            time_limit: self.time_limit,
+        };
+        let exchange = async {
+            send(&mut stream, &request).await?;
+            receive(&mut stream).await
+        };
+        Err(
+            match timeout(limit, exchange)
+                .await
+                .unwrap_or(Ok(Reply::TimedOut))
+            {
+                Ok(Reply::Exited(0)) => return Ok(()),
+                Ok(Reply::Exited(code)) => Rejected(says(&format!("exited with {code}"))),
+                Ok(Reply::Crashed) | Err(_) => NoAnswer(says("crashed")),
+                Ok(Reply::TimedOut) => NoAnswer(says("needs more than quorate.io/hook-timeout")),
+                Ok(Reply::OutOfMemory) => NoAnswer(says("needs more than quorate.io/check-memory")),
+                Ok(Reply::NotRun) => Unavailable(says("cannot be run")),
+            },
+        )
+    }
+
+    /// The companion has no startup probe, which would cost each pod a second.
+    async fn connect(&self) -> io::Result<UnixStream> {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            match UnixStream::connect(&self.socket).await {
+                Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(20)).await,
+                connected => return connected,
+            }
+        }
+    }
+}
+
+fn staged(payload: &HookPayload<'_>) -> Option<(String, PathBuf)> {
+    Some((
+        payload.config.to_owned(),
+        payload.staged?.file_name()?.into(),
+    ))
+}
