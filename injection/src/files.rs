@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::{
+    companion,
     hooks::CREDENTIALS_PATH,
     platform,
     problems::{matches, problem_if},
@@ -26,7 +27,7 @@ const RESERVED: [&str; 6] = [
     CREDENTIALS_PATH,
 ];
 
-/// A container of the pod, other than the sidecar.
+/// A container of the pod, other than those that injection adds.
 pub struct Container<'v> {
     /// Its list in the spec of the pod, and its index there.
     pub place: (&'static str, usize),
@@ -34,8 +35,8 @@ pub struct Container<'v> {
     pub user: i64,
     /// Whether it starts before the sidecar.
     pub is_earlier: bool,
-    is_selected: bool,
-    spec: &'v Value,
+    pub(super) is_selected: bool,
+    pub(super) spec: &'v Value,
 }
 
 impl Container<'_> {
@@ -76,7 +77,9 @@ fn containers<'v>(request: &Request<'v>) -> Vec<Container<'v>> {
     ] {
         for (index, spec) in list(&request.spec[key]).iter().enumerate() {
             let name = spec["name"].as_str().unwrap_or_default();
-            containers.extend((name != SIDECAR).then(|| Container {
+            let is_own =
+                name != SIDECAR && !(key == "initContainers" && companion::adds(request, name));
+            containers.extend(is_own.then(|| Container {
                 place: (key, index),
                 user: user_of(spec).or(user_of(request.spec)).unwrap_or_default(),
                 is_earlier,
@@ -289,6 +292,6 @@ fn variable_problem(
         })
 }
 
-fn is_at_or_below(path: &str, other: &str) -> bool {
+pub(super) fn is_at_or_below(path: &str, other: &str) -> bool {
     format!("{path}/").starts_with(&format!("{other}/"))
 }

@@ -1,7 +1,7 @@
 //! Pre-publish checks and reload hooks. In CEL: `_injection-hooks.tpl`.
 
 use super::{
-    files, platform,
+    companion, files, platform,
     problems::{matches, problem_if},
     request::{InjectionProblem, PREFIX, Request},
 };
@@ -17,12 +17,16 @@ const SIGNAL: &str = "^(SIG)?(HUP|INT|QUIT|TERM|USR1|USR2|WINCH):[!-+.-~-]+$";
 /// Returns the hooks of an annotation: patterns and action. Each line is a reload hook.
 fn hooks<'r>(request: &'r Request<'_>, name: &str) -> Vec<(&'r str, &'r str)> {
     let of_line = |line: &'r str| match line.split_once(" -> ") {
-        Some((patterns, action)) if !line.starts_with('/') => (patterns, action.trim()),
+        Some((patterns, action)) if !line.starts_with('/') && name != "check-command" => {
+            (patterns, action.trim())
+        }
         _ => ("*", line),
     };
     match request.annotation(name) {
         None => Vec::new(),
-        Some(text) if name.starts_with("check-") || text.trim().is_empty() => vec![("*", text)],
+        Some(text) if ["check-http", "check-exec"].contains(&name) || text.trim().is_empty() => {
+            vec![("*", text)]
+        }
         Some(text) => text
             .lines()
             .map(str::trim)
@@ -32,7 +36,7 @@ fn hooks<'r>(request: &'r Request<'_>, name: &str) -> Vec<(&'r str, &'r str)> {
     }
 }
 
-fn any_action(request: &Request<'_>, name: &str, is_so: impl Fn(&str) -> bool) -> bool {
+pub(super) fn any_action(request: &Request<'_>, name: &str, is_so: impl Fn(&str) -> bool) -> bool {
     hooks(request, name)
         .into_iter()
         .any(|(_, action)| is_so(action))
@@ -43,10 +47,16 @@ pub(super) fn problems(request: &Request<'_>) -> Vec<InjectionProblem> {
     problems.extend(["check", "notify"].map(|kind| http(request, kind)));
     problems.extend(request.exec_hooks().map(|name| program(request, name)));
     problems.extend(
-        ["notify-http", "notify-signal", "notify-exec"].map(|name| patterns(request, name)),
+        [
+            "notify-http",
+            "notify-signal",
+            "notify-exec",
+            "notify-command",
+        ]
+        .map(|name| patterns(request, name)),
     );
     problems.extend(["notify-delay", "notify-interval"].map(|name| duration(request, name)));
-    problems.extend([hook_timeout, check_target, signal, tools].map(|rule| rule(request)));
+    problems.extend([failure, hook_timeout, check_target, signal, tools].map(|rule| rule(request)));
     problems.into_iter().flatten().collect()
 }
 
@@ -128,6 +138,14 @@ fn duration(request: &Request<'_>, name: &str) -> Option<InjectionProblem> {
     )
 }
 
+fn failure(request: &Request<'_>) -> Option<InjectionProblem> {
+    problem_if(
+        !["reject", "retry"].contains(&request.annotation("notify-failure")?),
+        "notify-failure",
+        "must be reject or retry",
+    )
+}
+
 fn hook_timeout(request: &Request<'_>) -> Option<InjectionProblem> {
     let timeout = request.annotation("hook-timeout").unwrap_or("10s");
     problem_if(
@@ -157,6 +175,15 @@ fn signal(request: &Request<'_>) -> Option<InjectionProblem> {
     }
     if request.spec["shareProcessNamespace"] != true {
         return problem("needs shareProcessNamespace: true in the spec of the pod");
+    }
+    if companion::is_requested(request) {
+        return None;
+    }
+    if request.setting("user") == "0" {
+        return problem(
+            "reaches a program of root from its own image: name its container in \
+             quorate.io/check-container, and remove quorate.io/user",
+        );
     }
     // The user that a platform will assign is not known.
     let user = platform::user(request);

@@ -10,6 +10,7 @@
 //! `_injection*.tpl` and `injection-mutation.yaml` in `charts/quorate/templates`. The cases in
 //! `tests/injection` run through both. Change both together, and add a case.
 
+mod companion;
 pub mod files;
 pub mod hooks;
 pub mod parameters;

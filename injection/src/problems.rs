@@ -9,14 +9,20 @@ use quorate_crds::names::pinned_revision;
 use regex::Regex;
 
 use super::{
-    files, hooks,
+    companion, files, hooks,
     parameters::SETTINGS,
     platform,
     request::{InjectionProblem, PREFIX, Request},
 };
 
 /// The annotations without a default. The last two are for other parts of Quorate.
-const OTHERS: [&str; 16] = [
+const OTHERS: [&str; 22] = [
+    "check-container",
+    "check-command",
+    "check-writable",
+    "check-memory",
+    "notify-command",
+    "notify-failure",
     "config",
     "containers",
     "check-credentials",
@@ -51,6 +57,7 @@ pub fn of(request: &Request<'_>) -> Vec<InjectionProblem> {
     problems.extend(rules.into_iter().filter_map(|rule| rule(request)));
     problems.extend(files::problems(request));
     problems.extend(hooks::problems(request));
+    problems.extend(companion::problems(request));
     problems.extend(platform::problems(request));
     problems
 }

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::{
-    Parameters,
+    Parameters, companion,
     files::{self, Mount},
     hooks::CREDENTIALS_PATH,
     platform,
@@ -12,7 +12,7 @@ use super::{
 };
 
 /// The annotations that become environment variables unchanged.
-const OPTIONS: [&str; 9] = [
+const OPTIONS: [&str; 10] = [
     "check-exec",
     "check-http",
     "notify-exec",
@@ -20,6 +20,7 @@ const OPTIONS: [&str; 9] = [
     "notify-signal",
     "notify-delay",
     "notify-interval",
+    "notify-failure",
     "hook-timeout",
     "api",
 ];
@@ -53,6 +54,9 @@ pub fn patch(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
     }
     patch.insert("/volumes", 0, [files_volume(request), token_volume()]);
     withhold_token(request, &mut patch);
+    if let Some(volume) = companion::volume(request) {
+        patch.add("/volumes/2", &volume);
+    }
     let wanted = files::mounts(request);
     for peer in files::peers(request) {
         let (list, index) = peer.place;
@@ -72,7 +76,9 @@ pub fn patch(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
     } else {
         request.init_containers().len()
     };
-    patch.insert("/initContainers", place, [sidecar(request, parameters)]);
+    let mut added = companion::containers(request, parameters);
+    added.push(sidecar(request, parameters));
+    patch.insert("/initContainers", place, added);
     patch.operations
 }
 
@@ -144,7 +150,7 @@ fn files_mount(mount: &Mount<'_>, waits: bool) -> Value {
     }))
 }
 
-fn without_nulls(mut object: Value) -> Value {
+pub(super) fn without_nulls(mut object: Value) -> Value {
     if let Some(fields) = object.as_object_mut() {
         fields.retain(|_, value| !value.is_null());
     }
@@ -176,6 +182,7 @@ fn sidecar(request: &Request<'_>, parameters: &Parameters) -> Value {
         "image": parameters.get("image"),
         "imagePullPolicy": parameters.get("image-pull-policy"),
         "restartPolicy": "Always",
+        "args": companion::sidecar_arguments(request),
         "env": env(request, parameters),
         "ports": [{"name": "quorate", "containerPort": number("port")}],
         "resources": {"requests": quantities(request, "request"), "limits": quantities(request, "limit")},
@@ -183,17 +190,21 @@ fn sidecar(request: &Request<'_>, parameters: &Parameters) -> Value {
         "lifecycle": is_by_hook.then(startup::lifecycle),
         "livenessProbe": probe("/livez", 30, 3),
         "readinessProbe": probe("/readyz", 5, 2),
-        "securityContext": without_nulls(json!({
-            "runAsNonRoot": true,
-            "runAsUser": number("user"),
-            "runAsGroup": platform::group(request),
-            "readOnlyRootFilesystem": true,
-            "allowPrivilegeEscalation": false,
-            "capabilities": {"drop": ["ALL"]},
-            "seccompProfile": {"type": "RuntimeDefault"},
-        })),
+        "securityContext": security_context(request),
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": mounts(request),
+    }))
+}
+
+pub(super) fn security_context(request: &Request<'_>) -> Value {
+    without_nulls(json!({
+        "runAsNonRoot": true,
+        "runAsUser": request.setting("user").parse::<i64>().ok(),
+        "runAsGroup": platform::group(request),
+        "readOnlyRootFilesystem": true,
+        "allowPrivilegeEscalation": false,
+        "capabilities": {"drop": ["ALL"]},
+        "seccompProfile": {"type": "RuntimeDefault"},
     }))
 }
 
@@ -240,7 +251,7 @@ fn env(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
     of_pod.chain(settings).chain(options).collect()
 }
 
-fn quantities(request: &Request<'_>, bound: &str) -> Value {
+pub(super) fn quantities(request: &Request<'_>, bound: &str) -> Value {
     let quantities = ["cpu", "memory"]
         .into_iter()
         .map(|name| (name, request.setting(&format!("{name}-{bound}"))));
@@ -267,5 +278,6 @@ fn mounts(request: &Request<'_>) -> Vec<Value> {
         );
         Some(json!({"name": volume, "mountPath": path, "readOnly": true}))
     }));
+    mounts.extend(companion::sidecar_mount(request));
     mounts
 }

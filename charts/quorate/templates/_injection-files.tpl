@@ -1,7 +1,9 @@
 {{/* Which containers get the files, and where. In Rust: injection/src/files.rs. */}}
 {{- define "quorate.injection.files" -}}
 - name: ownInitContainers
-  expression: variables.initContainers.filter(container, container.name != 'quorate-sidecar')
+  expression: >-
+    variables.initContainers.filter(container, container.name != 'quorate-sidecar'
+    && !(variables.hasCompanion && container.name in ['quorate-check', 'quorate-install']))
 # The names of the init containers that start before the sidecar.
 - name: earlier
   expression: variables.ownInitContainers.filter(container, !variables.isFirst).map(container, string(container.name))

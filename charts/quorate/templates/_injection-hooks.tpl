@@ -4,10 +4,11 @@
 # The hooks of each annotation: patterns and action. Each line is a reload hook.
 - name: hooks
   expression: >-
-    ['check-http', 'check-exec', 'notify-http', 'notify-signal', 'notify-exec'].transformMapEntry(_, name, {name:
-    !(name in variables.annotations) ? [] : name.startsWith('check-') ? [['*', variables.annotations[name]]] :
+    ['check-http', 'check-exec', 'notify-http', 'notify-signal', 'notify-exec', 'check-command', 'notify-command']
+    .transformMapEntry(_, name, {name:
+    !(name in variables.annotations) ? [] : name in ['check-http', 'check-exec'] ? [['*', variables.annotations[name]]] :
     variables.annotations[name].trim().split('\n').transformList(index, line, index == 0 || line.trim() != '', line.trim())
-    .map(line, !line.startsWith('/') && line.contains(' -> ') ? line.split(' -> ', 2).map(part, part.trim()) : ['*', line])})
+    .map(line, !line.startsWith('/') && name != 'check-command' && line.contains(' -> ') ? line.split(' -> ', 2).map(part, part.trim()) : ['*', line])})
 - name: toolsVolumes
   expression: variables.volumes.filter(volume, volume.name == variables.annotations[?'tools-volume'].orValue(''))
 - name: hookProblems
@@ -31,7 +32,7 @@
     .map(name, 'quorate.io/' + name + ' must be a program below /tools, where quorate.io/tools-volume is mounted,'
     + ' and its arguments')
 
-    + ['notify-http', 'notify-signal', 'notify-exec'].filter(name, !variables.hooks[name].all(hook,
+    + ['notify-http', 'notify-signal', 'notify-exec', 'notify-command'].filter(name, !variables.hooks[name].all(hook,
     hook[0].split(',').map(pattern, pattern.trim()).all(pattern, pattern.matches('^[^/]+(/[^/ ?\\[{]+)*$')
     && pattern.split('/')[0] in variables.configs + ['*', '**'])))
     .map(name, 'quorate.io/' + name + ' must have configs of quorate.io/config or their files before ->, such as db, web/*.conf')
@@ -40,6 +41,9 @@
     .map(name, 'quorate.io/' + name + ' must be a duration such as 5s or 1m30s')
 
     + [
+    !(variables.annotations[?'notify-failure'].orValue('reject') in ['reject', 'retry']) ?
+    'quorate.io/notify-failure must be reject or retry' : '',
+
     !variables.annotations[?'hook-timeout'].orValue('10s').matches('^([1-9]|[123][0-9]|4[0-5])s$') ?
     'quorate.io/hook-timeout must be 1s to 45s' : '',
 
@@ -53,6 +57,9 @@
     'quorate.io/notify-signal must be a signal and a program such as HUP:nginx, one on each line' :
     !object.spec.?shareProcessNamespace.orValue(false) ?
     'quorate.io/notify-signal needs shareProcessNamespace: true in the spec of the pod' :
+    variables.hasCompanion ? '' : variables.settings['user'] == '0' ?
+    'quorate.io/notify-signal reaches a program of root from its own image: name its container in quorate.io/check-container,'
+    + ' and remove quorate.io/user' :
     variables.sidecarUser != '0' && !variables.users.exists(user, user[1] == variables.sidecarUser) ?
     'quorate.io/notify-signal reaches only processes of the same user, and no container has runAsUser '
     + variables.sidecarUser + ': give the UID of the program as quorate.io/user, and as runAsUser of its container' : '',

@@ -27,10 +27,13 @@
   expression: variables.settings['order'] == 'first'
 - name: startsByHook
   expression: variables.settings['startup'] == 'hook'
+- name: hasCompanion
+  expression: "'check-container' in variables.annotations"
 - name: execHooks
   expression: "['check-exec', 'notify-exec'].filter(name, name in variables.annotations)"
 {{ include "quorate.injection.files" . }}
 {{ include "quorate.injection.hooks" . }}
+{{ include "quorate.injection.companion" . }}
 {{ include "quorate.injection.platform" . }}
 - name: invalidQuantities
   expression: >-
@@ -44,6 +47,7 @@
   expression: >-
     variables.annotations.transformList(name, _, !(name in ['config', 'tools-volume', 'check-http', 'check-exec', 'notify-http',
     'check-credentials', 'notify-credentials', 'notify-delay', 'notify-interval', 'containers',
+    'check-container', 'check-command', 'check-writable', 'check-memory', 'notify-command', 'notify-failure',
     'notify-signal', 'notify-exec', 'hook-timeout', 'api', 'revision', 'fencing-token'] || name in variables.settings
     || name.startsWith('mount.') || name.startsWith('revision.')), name).sort()
     .map(name, 'quorate.io/' + name + ' is not an injection annotation')
@@ -79,7 +83,19 @@
     || variables.volumes.exists(volume, volume.name in ['quorate-token', 'quorate-no-token'] || volume.name == 'quorate' && !variables.hasPlaceholder)) ?
     'the names quorate-sidecar (of a container), quorate, quorate-token and quorate-no-token (of volumes) are those of injection: use others' : ''
     ].filter(problem, problem != '')
-    + variables.fileProblems + variables.hookProblems + variables.platformProblems
+    + variables.fileProblems + variables.hookProblems + variables.companionProblems + variables.platformProblems
+{{- end }}
+
+{{/* The security context of the containers with the sidecar's image. */}}
+{{- define "quorate.injection.securityContext" -}}
+Object.spec.initContainers.securityContext{
+runAsNonRoot: true,
+?runAsUser: optional.ofNonZeroValue(variables.settings['user']).optMap(id, int(id)),
+?runAsGroup: optional.ofNonZeroValue(variables.group).optMap(id, int(id)),
+readOnlyRootFilesystem: true,
+allowPrivilegeEscalation: false,
+capabilities: Object.spec.initContainers.securityContext.capabilities{drop: ['ALL']},
+seccompProfile: Object.spec.initContainers.securityContext.seccompProfile{type: 'RuntimeDefault'}}
 {{- end }}
 
 {{/* The parameters. Pods can override those from path on, by annotations of the same names. */}}

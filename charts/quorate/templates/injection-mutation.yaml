@@ -32,6 +32,7 @@ spec:
       && !(container.name in variables.readerNames) && container.?volumeMounts.orValue([]).all(mount,
       mount.mountPath != '/var/run/secrets/kubernetes.io/serviceaccount' || mount.name.startsWith('kube-api-access-')))
       .map(container, string(container.name))
+  {{- include "quorate.injection.companionVariables" . | nindent 2 }}
   mutations:
   - patchType: JSONPatch
     jsonPatch:
@@ -41,7 +42,11 @@ spec:
       expression: >-
         variables.problems.size() > 0 ? [] :
 
-        (variables.hasFsGroup || variables.group == '' ? [] :
+        (has(object.spec.initContainers) ? [] : [JSONPatch{op: 'add', path: '/spec/initContainers', value: []}])
+        + (!variables.hasCompanion ? [] :
+        {{- include "quorate.injection.companionPatch" . | nindent 8 }})
+
+        + (variables.hasFsGroup || variables.group == '' ? [] :
         (has(object.spec.securityContext) ? [] : [JSONPatch{op: 'add', path: '/spec/securityContext', value: Object.spec.securityContext{}}])
         + [variables.settings['group-as'] == 'fsGroup' ?
         JSONPatch{op: 'add', path: '/spec/securityContext/fsGroup', value: int(variables.group)} :
@@ -53,6 +58,8 @@ spec:
         + (has(object.spec.volumes) ? [] : [JSONPatch{op: 'add', path: '/spec/volumes', value: []}])
         + (variables.deniedTheToken.size() == 0 ? [] : [JSONPatch{op: 'add', path: '/spec/volumes/0',
         value: Object.spec.volumes{name: 'quorate-no-token', emptyDir: Object.spec.volumes.emptyDir{}}}])
+        + (!variables.hasCompanion ? [] : [JSONPatch{op: 'add', path: '/spec/volumes/0',
+        value: Object.spec.volumes{name: 'quorate-check', emptyDir: Object.spec.volumes.emptyDir{medium: 'Memory'}}}])
         + [JSONPatch{op: 'add', path: '/spec/volumes/0', value: Object.spec.volumes{
         name: 'quorate-token',
         projected: Object.spec.volumes.projected{defaultMode: 420, sources: [
@@ -92,13 +99,17 @@ spec:
         Object.spec.{{ $list }}.volumeMounts{name: 'quorate-no-token', mountPath: '/var/run/secrets/kubernetes.io/serviceaccount', readOnly: true}}]).flatten()
         {{- end }}
 
-        + (has(object.spec.initContainers) ? [] : [JSONPatch{op: 'add', path: '/spec/initContainers', value: []}])
-        + [JSONPatch{op: 'add', path: '/spec/initContainers/' + (variables.isFirst ? '0' : '-'),
+        + ['quorate-check', 'quorate-install'].filter(name, variables.hasCompanion && variables.isFirst)
+        .map(name, JSONPatch{op: 'move', from: variables.companionPath, path: '/spec/initContainers/0'})
+        + [JSONPatch{op: 'add', path: '/spec/initContainers/' + (!variables.isFirst ? '-' : variables.hasCompanion ? '2' : '0'),
         value: Object.spec.initContainers{
         name: 'quorate-sidecar',
         image: params.data['image'],
         imagePullPolicy: params.data['image-pull-policy'],
         restartPolicy: 'Always',
+        ?args: !variables.hasCompanion ? optional.none() : optional.of(['--companion=/.quorate/socket/companion']
+        + ('check-command' in variables.annotations ? ['--companion-checks'] : [])
+        + ('notify-command' in variables.annotations ? ['--notify-command=' + variables.annotations['notify-command']] : [])),
         env: [['POD_NAME', 'metadata.name'], ['POD_NAMESPACE', 'metadata.namespace'], ['POD_UID', 'metadata.uid'],
         ['NODE_NAME', 'spec.nodeName']].map(pair, Object.spec.initContainers.env{
         name: pair[0],
@@ -108,7 +119,7 @@ spec:
         ['LISTEN', string(params.data['listen']) + ':' + variables.settings['port']], ['LOG_FORMAT', string(params.data['log-format'])]]
         + (variables.startsByHook ? [['STARTED_FILE', variables.settings['path'] + '/.started']] : [])
         + variables.credentials.map(name, [name.upperAscii().replace('-', '_'), '/var/run/secrets/quorate.io/' + name])
-        + ['check-exec', 'check-http', 'notify-exec', 'notify-http', 'notify-signal', 'notify-delay', 'notify-interval', 'hook-timeout', 'api']
+        + ['check-exec', 'check-http', 'notify-exec', 'notify-http', 'notify-signal', 'notify-delay', 'notify-interval', 'notify-failure', 'hook-timeout', 'api']
         .filter(name, name in variables.annotations)
         .map(name, [name.upperAscii().replace('-', '_'), name == 'api' && variables.annotations[name] == 'unix' ?
         'unix:' + variables.settings['path'] + '/.api.sock' : variables.annotations[name]]))
@@ -129,14 +140,8 @@ spec:
         httpGet: Object.spec.initContainers.livenessProbe.httpGet{path: '/livez', port: 'quorate'}},
         readinessProbe: Object.spec.initContainers.readinessProbe{periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 2,
         httpGet: Object.spec.initContainers.readinessProbe.httpGet{path: '/readyz', port: 'quorate'}},
-        securityContext: Object.spec.initContainers.securityContext{
-        runAsNonRoot: true,
-        ?runAsUser: optional.ofNonZeroValue(variables.settings['user']).optMap(id, int(id)),
-        ?runAsGroup: optional.ofNonZeroValue(variables.group).optMap(id, int(id)),
-        readOnlyRootFilesystem: true,
-        allowPrivilegeEscalation: false,
-        capabilities: Object.spec.initContainers.securityContext.capabilities{drop: ['ALL']},
-        seccompProfile: Object.spec.initContainers.securityContext.seccompProfile{type: 'RuntimeDefault'}},
+        securityContext:
+        {{- include "quorate.injection.securityContext" . | nindent 8 }},
         terminationMessagePolicy: 'FallbackToLogsOnError',
         volumeMounts: [
         Object.spec.initContainers.volumeMounts{name: 'quorate', mountPath: variables.settings['path']},
@@ -146,6 +151,8 @@ spec:
         readOnly: true})
         + variables.credentials.map(name, Object.spec.initContainers.volumeMounts{name: variables.annotations[name],
         mountPath: '/var/run/secrets/quorate.io/' + name, readOnly: true})
+        + variables.applications.map(container, Object.spec.initContainers.volumeMounts{name: 'quorate-check', subPath: 'socket',
+        mountPath: '/.quorate/socket', readOnly: true})
         }}]
 ---
 apiVersion: admissionregistration.k8s.io/v1
