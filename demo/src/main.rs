@@ -155,6 +155,7 @@ async fn run_acts(kubeconfig: &Path, target: &Path) -> Result<Vec<Program>> {
     rollouts.canary_rolls_back().await?;
     rollouts.quorum_accepts().await?;
     rollouts.quorum_rejects().await?;
+    rollouts.reload_is_refused().await?;
     println!("\nAll steps succeeded.");
     Ok(programs)
 }

@@ -31,7 +31,8 @@ pub fn name(pod: usize) -> String {
 /// pod.
 pub async fn start(client: &Client, kubeconfig: &Path, target: &Path) -> Result<Vec<Program>> {
     admit(client).await?;
-    let check = check()?;
+    let check = relative(&root().join("demo/src/check.sh"))?;
+    let reload = relative(&root().join("demo/src/reload.sh"))?;
     let mut sidecars = Vec::new();
     for (pod, version) in VERSIONS.iter().enumerate() {
         let (pod, check) = (name(pod), format!("{check} {version}"));
@@ -39,6 +40,10 @@ pub async fn start(client: &Client, kubeconfig: &Path, target: &Path) -> Result<
         let folder = target.join(&pod);
         fs::create_dir_all(&folder)?;
         let directory = folder.display().to_string();
+        let reload = format!(
+            "--notify-exec={reload} {}/{CONFIG}/app.yaml",
+            relative(&folder)?
+        );
         let files = [
             "--config",
             CONFIG,
@@ -58,7 +63,7 @@ pub async fn start(client: &Client, kubeconfig: &Path, target: &Path) -> Result<
         sidecars.push(
             programs::sidecar(
                 kubeconfig,
-                &[files, whose].concat(),
+                &[&files[..], &whose, &[&reload]].concat(),
                 &folder.join("sidecar.log"),
             )
             .await?,
@@ -92,10 +97,10 @@ async fn ready(client: &Client, name: &str) -> Result<String> {
     pod.metadata.uid.context("a pod without a uid")
 }
 
-/// Returns the path of the application's check, relative to the current directory. Commands are
-/// split at spaces, and the path of the checkout may contain some.
-fn check() -> Result<String> {
-    let path = root().join("demo/src/check.sh").canonicalize()?;
+/// Returns a path relative to the current directory. Commands are split at spaces, and the path of
+/// the checkout may contain some.
+fn relative(path: &Path) -> Result<String> {
+    let path = path.canonicalize()?;
     Ok(path
         .strip_prefix(env::current_dir()?)
         .unwrap_or(&path)

@@ -238,6 +238,40 @@ impl Rollouts {
         Ok(())
     }
 
+    pub async fn reload_is_refused(&self) -> Result<()> {
+        println!("\n8. A canary again. The application refuses a reload, and the change goes back");
+        println!("   disk: missing, which no check notices:");
+        let steps = json!([{"pods": 1, "bakeTime": "2s"}]);
+        let rollout = json!({"strategy": "Canary", "quorum": null, "steps": steps});
+        let start = self
+            .change_with(json!({"format": 1, "disk": "missing"}), rollout)
+            .await?;
+        let outcome = self.outcome(6, start).await?;
+        ensure!(
+            outcome.reason.contains("rejected by a reload hook"),
+            "a reload hook should have rejected revision 6: {}",
+            outcome.reason
+        );
+        println!(
+            "{} RolledBack: {}",
+            ms(start, outcome.decided),
+            a_line_each(&outcome.reason)
+        );
+        wait_for("all pods to have their previous files", || async {
+            let pods = self.files.now("disk: mirrored").len();
+            (pods == VERSIONS.len())
+                .then_some(())
+                .ok_or_else(|| format!("{pods} have"))
+        })
+        .await?;
+        ensure!(
+            self.files.readers("disk: missing", start).len() <= 1,
+            "revision 6 got past the first pod"
+        );
+        println!("   that pod has its previous files again; no other pod read the new ones");
+        Ok(())
+    }
+
     /// Changes the values. Returns the time.
     async fn change(&self, values: Value) -> Result<Timestamp> {
         self.change_with(values, json!({})).await
