@@ -59,6 +59,11 @@ spec:
           spec:
             description: 'A pod''s report on a config: the revision it runs, and its vote on a new one.'
             properties:
+              appliedAt:
+                description: When the pod switched to the files that it has, by the pod's clock.
+                format: date-time
+                pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                type: string
               config:
                 description: The config's name.
                 maxLength: 63
@@ -97,6 +102,14 @@ spec:
                   (head).
                 maxLength: 64
                 type: string
+              reloadError:
+                description: Why reloads fail, if the hook is to blame and not the content.
+                maxLength: 1024
+                type: string
+              reloadingRevision:
+                description: The revision whose reload hooks are still due. Until they succeed, it is only Staged.
+                format: int64
+                type: integer
               revision:
                 description: The revision that `state` refers to.
                 format: int64
@@ -113,7 +126,7 @@ spec:
               state:
                 description: |-
                   The state of `revision` in this pod. Staged: checked, a vote for it. Applied: the pod has
-                  its files. Rejected: the pre-publish check rejected it. Stale: the pod cannot confirm, check
+                  its files. Rejected: a check or reload hook refused it. Stale: the pod cannot confirm, check
                   or write it. Orphaned: the published Secret is gone.
                 enum:
                 - Staged
