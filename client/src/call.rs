@@ -46,6 +46,26 @@ pub async fn timed<T>(
     Err(error)
 }
 
+/// Runs a call like [`timed`], but waits as long as the API server asks to, even beyond the limit.
+/// It is for lists and watches that are repeated until they succeed.
+///
+/// # Errors
+/// The call failed, or had no response in time.
+pub async fn timed_patiently<T>(
+    limit: Duration,
+    request: impl Future<Output = kube::Result<T>>,
+) -> Result<T, Cause> {
+    let error = match timeout(limit, request).await {
+        Ok(Ok(response)) => return Ok(response),
+        Ok(Err(error)) => Cause::from(error),
+        Err(_) => return Err(Cause::TimeOut(limit)),
+    };
+    if let Some(wait) = error.retry_after() {
+        sleep(wait).await;
+    }
+    Err(error)
+}
+
 /// Turns the error for a missing object into `None`.
 ///
 /// # Errors

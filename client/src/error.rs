@@ -76,8 +76,7 @@ impl Cause {
 
     /// How long an overloaded API server asks to wait before a retry.
     pub(crate) fn retry_after(&self) -> Option<Duration> {
-        let seconds = self.status()?.details.as_ref()?.retry_after_seconds;
-        (seconds > 0).then(|| Duration::from_secs(seconds.into()))
+        crate::retry_after::of(self.status()?)
     }
 }
 

@@ -39,7 +39,7 @@ mod wrap;
 
 pub use backoff::{Backoff, Jitter, random_seed};
 pub use bounded::bounded;
-pub use call::{call, found, timed};
+pub use call::{call, found, timed, timed_patiently};
 pub use connect::{
     ConnectError, WATCH_SILENCE, client, connect, connects_as_pod, has_pod_token, infer_config,
 };
@@ -49,6 +49,7 @@ pub use kubeconfig::config_of;
 pub use list::{list, list_patiently};
 pub use proxy::InvalidProxy;
 pub use raw::{MAX_OBJECT_WEIGHT, Raw, Unreadable};
+pub use retry_after::requested_delay;
 pub use scanner::Scanner;
 pub use watch::{is_watch, watch, watch_more};
 pub use wrap::wrap;

@@ -11,7 +11,7 @@ use kube::{
 use serde::Deserialize;
 use tokio::time::Instant;
 
-use crate::{Cause, Raw, splitter::Splitter, timed};
+use crate::{Cause, Raw, splitter::Splitter, timed_patiently};
 
 /// The most objects of a page.
 const PAGE: u32 = 250;
@@ -41,6 +41,9 @@ pub async fn list<K: Resource + Clone>(
 /// step, and the whole list may take 100 times as long. A page is requested again if the API server
 /// asks for that (`Retry-After`), as kubectl does.
 ///
+/// When the API server has dropped the snapshot of a slow list, the rest comes from a newer one.
+/// Each object is still passed on only once.
+///
 /// # Errors
 /// Those of [`list`], or a time limit has passed.
 pub async fn list_patiently<K: Resource + Clone>(
@@ -51,14 +54,30 @@ pub async fn list_patiently<K: Resource + Clone>(
 ) -> Result<(), Cause> {
     let (mut listing, mut retries) = (Listing::new(api, params), 0);
     let (began, whole) = (Instant::now(), limit.saturating_mul(100));
+    let (mut last, mut repeated_until) = (None, None);
     while began.elapsed() < whole {
-        match timed(limit, listing.next()).await {
+        match timed_patiently(limit, listing.next()).await {
             Ok(Listed::Object(object)) => {
-                retries = 0;
-                each(object);
+                // API servers list in the order of NAMESPACE/NAME.
+                let key = Some(object.to_string());
+                if key > repeated_until {
+                    (retries, last) = (0, key);
+                    each(object);
+                }
             }
             Ok(Listed::End { .. }) => return Ok(()),
             Err(cause) if cause.retry_after().is_some() && retries < RETRIES => retries += 1,
+            Err(cause) if cause.code() == Some(410) && retries < RETRIES => {
+                retries += 1;
+                // Without a new token in the response, the list begins again.
+                let token = cause
+                    .status()
+                    .and_then(|status| status.metadata.clone()?.continue_);
+                listing.params.continue_token = token.filter(|token| !token.is_empty());
+                if listing.params.continue_token.is_none() {
+                    repeated_until.clone_from(&last);
+                }
+            }
             Err(cause) => return Err(cause),
         }
     }

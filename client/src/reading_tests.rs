@@ -325,3 +325,74 @@ async fn an_outage_has_many_attempts_and_few_errors() {
     assert_eq!(events.iter().filter(|event| event.is_err()).count(), 2);
     assert!(*attempts.lock().unwrap() > 90);
 }
+
+fn overloaded(seconds: u32) -> Value {
+    json!({"code": 429, "details": {"retryAfterSeconds": seconds}})
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_waits_as_long_as_asked() {
+    for rejected in ["list", "watch", "event"] {
+        // Without a wait, as the control, the back-off alone decides.
+        for (seconds, expected) in [(40, 3..=3), (u32::MAX, 2..=2), (0, 50..=1000)] {
+            let lists = usize::from(rejected != "list");
+            let (api, queries) = server(move |number| match rejected {
+                _ if number < lists => (200, [page(&[], "")]),
+                "event" => (200, [event("ERROR", &overloaded(seconds))]),
+                _ => (429, [overloaded(seconds).to_string()]),
+            });
+            let events = watch(api, ListParams::default(), Duration::from_secs(1));
+            let _ = timeout(Duration::from_secs(100), events.count()).await;
+            let sent = queries.lock().unwrap().len() - lists;
+            assert!(expected.contains(&sent), "{rejected}, {seconds} s: {sent}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_patient_list_waits_beyond_its_limit() {
+    let (api, _) = server(|number| match number {
+        0 => (429, [overloaded(32).to_string()]),
+        _ => (200, [page(&[], "")]),
+    });
+    let (all, began) = (ListParams::default(), tokio::time::Instant::now());
+    list_patiently(&api, &all, Duration::from_secs(2), drop)
+        .await
+        .unwrap();
+    assert_eq!(began.elapsed().as_secs(), 32);
+}
+
+#[tokio::test]
+async fn a_patient_list_survives_an_expired_token() {
+    for (token, from) in [("newer", 2), ("", 0)] {
+        let maps = ["a", "b", "c"].map(|name| map(name, ""));
+        let (api, queries) = server(move |number| match number % 3 {
+            0 => (200, [page(&maps[..2], "old")]),
+            1 => (
+                410,
+                [json!({"code": 410, "metadata": {"continue": token}}).to_string()],
+            ),
+            _ => (200, [page(&maps[from..], "")]),
+        });
+        let (all, mut names) = (ListParams::default(), Vec::new());
+        let each = |map: Raw<ConfigMap>| names.push(map.to_string());
+        list_patiently(&api, &all, LONGEST, each).await.unwrap();
+        assert_eq!(names, ["a", "b", "c"]);
+        let third = queries.lock().unwrap()[2].clone();
+        assert_eq!(third.split("continue=").nth(1).unwrap_or_default(), token);
+        assert!(
+            texts(&api).await.is_err(),
+            "a list to watch from must be one snapshot"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_list_that_always_expires_ends() {
+    let (api, _) = server(|number| match number % 2 {
+        0 => (200, [page(&[map("a", "")], "old")]),
+        _ => (410, [json!({"code": 410}).to_string()]),
+    });
+    let listed = list_patiently(&api, &ListParams::default(), LONGEST, drop).await;
+    assert_eq!(listed.unwrap_err().code(), Some(410));
+}

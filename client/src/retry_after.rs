@@ -3,14 +3,43 @@
 //! kube drops the headers of errors. An error in JSON has the same delay in its details, but an
 //! API server that rejects a request before it handles it responds with a plain text.
 
+use std::time::Duration;
+
 use http::{
     HeaderMap, HeaderName, Response,
     header::{CONTENT_TYPE, RETRY_AFTER},
 };
 use http_body_util::BodyExt;
-use kube::client::{Body, DynBody};
+use kube::{
+    client::{Body, DynBody},
+    core::Status,
+    runtime::watcher,
+};
 use serde_json::json;
 use tower::BoxError;
+
+/// The longest wait that is honoured. API servers ask for 32 s at most.
+const LONGEST: Duration = Duration::from_secs(60);
+
+/// Returns the wait that a response asks for.
+pub fn of(status: &Status) -> Option<Duration> {
+    let seconds = status.details.as_ref()?.retry_after_seconds;
+    (seconds > 0).then(|| Duration::from_secs(seconds.into()).min(LONGEST))
+}
+
+/// Returns how long the API server has asked to wait after this error, or zero. [`crate::watch`]
+/// waits by itself, so this is for callers that replace a failed watch by a new one.
+#[must_use]
+pub fn requested_delay(error: &watcher::Error) -> Duration {
+    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
+    match error {
+        InitialListFailed(kube::Error::Api(status))
+        | WatchStartFailed(kube::Error::Api(status))
+        | WatchFailed(kube::Error::Api(status))
+        | WatchError(status) => of(status).unwrap_or_default(),
+        _ => Duration::ZERO,
+    }
+}
 
 /// Turns an error with the header into one in JSON, so that [`crate::Cause`] has the delay.
 pub fn keep(response: Response<Box<DynBody>>) -> Response<Box<DynBody>> {

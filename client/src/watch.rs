@@ -19,7 +19,7 @@ use crate::{
     Backoff, Jitter, Raw, WATCH_SILENCE,
     error::is_disconnected,
     list::{Listed, Listing},
-    random_seed,
+    random_seed, requested_delay,
     splitter::Splitter,
 };
 
@@ -29,8 +29,9 @@ const FIRST_DELAY: Duration = Duration::from_millis(200);
 const HEALTHY_AGE: Duration = Duration::from_secs(60);
 
 /// Watches the objects that the selectors of `params` select. The stream never ends. After an
-/// error, it waits for a growing time, up to `longest_delay`. Without a connection it waits
-/// briefly, and passes on one error in that time.
+/// error, it waits for a growing time, up to `longest_delay`, on top of what the API server asks
+/// for (`Retry-After`). Without a connection it waits briefly, and passes on one error in that
+/// time.
 #[must_use]
 pub fn watch<K: Resource + Clone + 'static>(
     api: Api<K>,
@@ -68,7 +69,7 @@ pub fn watch_more<K: Resource + Clone + 'static>(
             let event = watcher.step().await.transpose();
             if let Some(Err(error)) = &event {
                 let is_outage = is_disconnected(error);
-                delay = Some(watcher.backoff.after_error(is_outage));
+                delay = Some(requested_delay(error) + watcher.backoff.after_error(is_outage));
                 if !watcher.is_worth_reporting(is_outage) {
                     continue;
                 }

@@ -106,7 +106,7 @@ mod tests {
     use tower::{BoxError, retry::Retry, service_fn};
 
     use crate::{
-        KubeRegister, LockState, ObjectVersion, OperationError, Session, Step, Versioned,
+        KubeRegister, LockState, ObjectVersion, OperationError, Register, Session, Step, Versioned,
         queue::{Item, KubeStore, MessageFilter, Store},
     };
 
@@ -133,6 +133,19 @@ mod tests {
             );
             assert!(expected.contains(&sent.load(Ordering::SeqCst)), "{sent:?}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rejected_watch_waits_as_long_as_asked() {
+        let overloaded = service_fn(|_: Request<Body>| async {
+            let response = Response::builder().status(429).header("retry-after", "30");
+            response.body(Body::empty())
+        });
+        let namespace = KubeNamespace::default_of(Client::new(overloaded, "default"));
+        let register = KubeRegister::<LockState>::new(&namespace, "a", Duration::from_secs(1));
+        let began = tokio::time::Instant::now();
+        assert_eq!(register.watch(&ObjectVersion::default()).count().await, 0);
+        assert_eq!(began.elapsed().as_secs(), 30);
     }
 
     #[tokio::test(start_paused = true)]

@@ -18,7 +18,7 @@ use kube::{
     api::{ListParams, ObjectMeta},
 };
 use parking_lot::Mutex;
-use quorate_client::{Cause, timed};
+use quorate_client::{Cause, timed_patiently};
 use quorate_crds::head::hex;
 use quorate_crds::names;
 use sha2::{Digest, Sha256};
@@ -86,7 +86,7 @@ impl LeaseMailboxes {
         let selector = format!("{}={}", names::RENEWAL_OF, self.key);
         let params = ListParams::default().labels(&selector).limit(MOST_PERMITS);
         let listed = loop {
-            match timed(self.limit, self.namespace.api::<Lease>().list(&params)).await {
+            match timed_patiently(self.limit, self.namespace.api::<Lease>().list(&params)).await {
                 Err(cause) if may_pass(&cause) => sleep(self.limit / 10).await,
                 listed => break listed,
             }

@@ -19,7 +19,7 @@ use kube::{
     api::{ObjectMeta, PostParams, WatchEvent, WatchParams},
     core::NamespaceResourceScope,
 };
-use quorate_client::{Cause, timed};
+use quorate_client::{Cause, timed, timed_patiently};
 use quorate_crds::names;
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -195,7 +195,8 @@ impl<S: KubeState> KubeRegister<S> {
         let (api, limit, newest) = (self.api.clone(), self.limit, Arc::clone(&self.newest));
         let events = async move {
             // Without a start version, the first event is the current state.
-            let started = timed(limit, api.watch(&params, from.as_deref().unwrap_or("0"))).await;
+            let started =
+                timed_patiently(limit, api.watch(&params, from.as_deref().unwrap_or("0"))).await;
             match started {
                 Ok(events) => events.boxed(),
                 Err(_) => stream::empty().boxed(),

@@ -8,7 +8,7 @@ use kube::{
     api::ListParams,
     runtime::watcher::{Error, Event},
 };
-use quorate_client::{Backoff, Raw, error_chain, random_seed};
+use quorate_client::{Backoff, Raw, error_chain, random_seed, requested_delay};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
@@ -193,7 +193,7 @@ where
             } else {
                 backoff.next_delay()
             };
-            (events, since) = start(delay);
+            (events, since) = start(requested_delay(&error) + delay);
             error
         })
     });
