@@ -35,6 +35,11 @@ spec:
       version.metadata.?labels[?'quorate.io/kind'].orValue('') == 'output' &&
       version.metadata.?ownerReferences.orValue([]).exists(owner, owner.apiVersion.startsWith('quorate.io/') && owner.kind == 'DistributedConfig') &&
       version.?type.orValue('Opaque') in ['Opaque', 'kubernetes.io/tls', 'kubernetes.io/basic-auth', 'kubernetes.io/dockerconfigjson'])
+  - name: isRestored
+    expression: >-
+      oldObject != null && oldObject.metadata.?ownerReferences.orValue([]).size() == 0 &&
+      oldObject.metadata.?labels[?'app.kubernetes.io/managed-by'].orValue('') == 'quorate' &&
+      oldObject.metadata.?labels[?'quorate.io/config'].orValue('') + '.quorate' == variables.name
   validations:
   - expression: variables.resource != 'configmaps' || variables.isOutput
     message: Quorate's operator may only write ConfigMaps that are outputs of a config
@@ -49,9 +54,10 @@ spec:
       {{- end }}
     message: Quorate's operator may only write Secrets of the types quorate.io/…, named CONFIG.quorate…{{ if .Values.outputs.enabled }}, and outputs of a config{{ end }}
     reason: Forbidden
+  # A restore from a backup drops the owner and keeps the labels. What the operator writes has both.
   - expression: >-
       !(variables.resource in ['roles', 'rolebindings']) ||
-      variables.versions.all(version, version.metadata.?ownerReferences.orValue([]).exists(owner,
+      (variables.isRestored ? variables.written : variables.versions).all(version, version.metadata.?ownerReferences.orValue([]).exists(owner,
       owner.apiVersion.startsWith('quorate.io/') && owner.kind == 'DistributedConfig' && owner.name + '.quorate' == variables.name))
     message: Quorate's operator may only write Roles and RoleBindings named CONFIG.quorate, which that config owns
     reason: Forbidden

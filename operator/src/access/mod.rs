@@ -155,7 +155,7 @@ async fn revoke(
     config: &DistributedConfig,
 ) -> Result<Option<AccessStatus>, ApiError> {
     if let Some(binding) = get::<RoleBinding>(operator, config).await?
-        && is_owned(&binding, config)
+        && is_managed(&binding, config)
     {
         if let Some(role) = get::<Role>(operator, config).await? {
             delete(operator, config, &role).await?;
@@ -251,6 +251,16 @@ enum RbacChange<K> {
     NameTaken,
 }
 
+/// Whether the object is this config's. A restore from a backup drops owners and keeps labels.
+fn is_managed(object: &impl ResourceExt, config: &DistributedConfig) -> bool {
+    is_owned(object, config) || object.owner_references().is_empty() && is_labelled(object, config)
+}
+
+fn is_labelled(object: &impl ResourceExt, config: &DistributedConfig) -> bool {
+    let mut labels = metadata(config).labels.into_iter().flatten();
+    labels.all(|(name, value)| object.labels().get(&name) == Some(&value))
+}
+
 fn change<K: ManagedObject>(
     config: &DistributedConfig,
     current: Option<&K>,
@@ -259,7 +269,7 @@ fn change<K: ManagedObject>(
     let Some(current) = current else {
         return RbacChange::Create(desired);
     };
-    if !is_owned(current, config) {
+    if !is_managed(current, config) {
         return if is_of_a_config(current) {
             RbacChange::AwaitDeletion
         } else {
@@ -269,17 +279,17 @@ fn change<K: ManagedObject>(
     if !current.can_become(&desired) {
         return RbacChange::Recreate(desired);
     }
-    let labelled = desired
-        .labels()
-        .iter()
-        .all(|(name, value)| current.labels().get(name) == Some(value));
-    if labelled && current.has_content_of(&desired) {
+    let owned = is_owned(current, config);
+    if owned && is_labelled(current, config) && current.has_content_of(&desired) {
         return RbacChange::Nothing;
     }
     // The desired content, with the object's own metadata.
     let mut next = desired.clone();
     next.meta_mut().clone_from(current.meta());
     next.labels_mut().extend(desired.labels().clone());
+    if !owned {
+        next.owner_references_mut().extend(owner(config));
+    }
     next.meta_mut().managed_fields = None;
     RbacChange::Replace(next)
 }
@@ -437,13 +447,13 @@ async fn get<K: ManagedObject>(
     found(call(|| format!("get {what}"), api.get(&name)).await)
 }
 
-/// Deletes this very object, if the config owns it.
+/// Deletes this very object, if it is the config's.
 async fn delete<K: ManagedObject>(
     operator: &Operator,
     config: &DistributedConfig,
     current: &K,
 ) -> Result<(), ApiError> {
-    if !is_owned(current, config) {
+    if !is_managed(current, config) {
         return Ok(());
     }
     let (api, name, what) = target::<K>(operator, config);
@@ -539,6 +549,26 @@ mod tests {
     }
 
     #[test]
+    fn a_restored_role_is_adopted_by_both_labels() {
+        let config = config(&["web"]);
+        let desired = role(&config, &BTreeSet::new());
+        let mut restored = desired.clone();
+        restored.metadata.owner_references = None;
+        assert_eq!(
+            change(&config, Some(&restored), desired.clone()),
+            RbacChange::Replace(desired.clone())
+        );
+        for label in desired.labels().keys() {
+            let mut foreign = restored.clone();
+            foreign.labels_mut().insert(label.clone(), "other".into());
+            assert_eq!(
+                change(&config, Some(&foreign), desired.clone()),
+                RbacChange::NameTaken
+            );
+        }
+    }
+
+    #[test]
     fn a_role_of_another_owner_is_not_changed() {
         let config = config(&["web"]);
         let mut current = role(&config, &BTreeSet::new());
@@ -547,7 +577,7 @@ mod tests {
             change(&config, Some(&current), role(&config, &BTreeSet::new())),
             RbacChange::AwaitDeletion
         );
-        current.metadata.owner_references = None;
+        current.owner_references_mut()[0].kind = "Application".into();
         assert_eq!(
             change(&config, Some(&current), role(&config, &BTreeSet::new())),
             RbacChange::NameTaken
