@@ -8,7 +8,7 @@ set -euo pipefail
 export PROFILE=${PROFILE:-release}
 
 images() {
-  cargo run --locked --quiet -p quorate-harness --bin images
+  cargo run --locked --quiet -p quorate-images
   target/images/programs/quorate-operator --version
   target/images/programs/quorate-sidecar --version
   cp target/images/quorate-{operator,sidecar}.tar "$out"

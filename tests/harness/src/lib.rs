@@ -10,7 +10,6 @@ pub mod faults;
 pub mod files;
 pub mod flood;
 pub mod helm;
-pub mod images;
 pub mod installation;
 pub mod lag;
 pub mod machine;
@@ -31,3 +30,4 @@ pub mod version_recorder;
 pub mod wait;
 
 pub use cluster::Cluster;
+pub use quorate_images as images;

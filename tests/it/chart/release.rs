@@ -115,3 +115,20 @@ fn workflows_give_no_credentials_to_foreign_code() {
     let careless = "{env: {A: secrets.A}, jobs: {a: {steps: [{uses: a@v4}, {run: cargo build secrets.REGISTRY_TOKEN}]}}}";
     assert_eq!(weaknesses(careless).len(), 5);
 }
+
+#[test]
+fn a_clone_builds_the_images_of_a_release() {
+    let read = |path: &str| fs::read_to_string(root().join(path)).unwrap();
+    let stages = read("Containerfile").replace("--from=build /programs/", "");
+    for part in ["operator", "sidecar"] {
+        let released = read(&format!("{part}/Containerfile"));
+        let (_, instructions) = released.split_once("FROM scratch\n").unwrap();
+        assert!(
+            stages.contains(&format!("FROM scratch AS {part}\n{instructions}")),
+            "{part}"
+        );
+    }
+    let toolchain = read("rust-toolchain.toml");
+    let version = toolchain.split('"').nth(1).unwrap();
+    assert!(stages.contains(&format!("/rust:{version}-")), "{version}");
+}

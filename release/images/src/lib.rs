@@ -14,8 +14,6 @@ use flate2::{Compression, write::GzEncoder};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::cluster::root;
-
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 const CONFIG: &str = "application/vnd.oci.image.config.v1+json";
 const LAYER: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
@@ -60,6 +58,10 @@ pub fn ours(profile: &str) -> Result<Vec<Archive>> {
         *built = build(profile)?;
     }
     Ok(built.clone())
+}
+
+fn root() -> &'static Path {
+    Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
 }
 
 fn build(profile: &str) -> Result<Vec<Archive>> {
@@ -164,7 +166,7 @@ impl Image {
                 ("USER", [user]) => image.set("User", json!(user)),
                 ("EXPOSE", [port]) => image.set("ExposedPorts", json!({format!("{port}/tcp"): {}})),
                 ("ENTRYPOINT", _) => image.set("Entrypoint", serde_json::from_str(rest)?),
-                _ => bail!("{line}: tests/harness/src/images.rs does not know this"),
+                _ => bail!("{line}: release/images does not know this"),
             }
         }
         image.set("Labels", json!(labels));

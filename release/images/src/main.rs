@@ -1,6 +1,6 @@
 //! `make images`: builds the images with the profile PROFILE, by default `release`.
 
-use quorate_harness::images;
+use quorate_images as images;
 
 fn main() -> anyhow::Result<()> {
     let mib = |bytes: usize| {
