@@ -68,7 +68,7 @@ flowSchema:
 podAnnotations: {}
 podLabels: {}
 priorityClassName: ""
-nodeSelector: {}
+nodeSelector: {kubernetes.io/os: linux}
 tolerations: []
 # Replicas are spread by topologySpreadConstraints already.
 affinity: {}

@@ -4,6 +4,10 @@
 - apiGroups: [quorate.io]
   resources: [distributedconfigs, configreplicas]
   verbs: [list, watch]
+# Deletes the reports on a deleted config, which its pods may no longer write.
+- apiGroups: [quorate.io]
+  resources: [configreplicas]
+  verbs: [delete]
 # Reads a config by quorum when its watch may lag.
 - apiGroups: [quorate.io]
   resources: [distributedconfigs]

@@ -21,6 +21,7 @@ spec:
       labels:
         {{- include "quorate.labels" . | nindent 8 }}
         app.kubernetes.io/component: operator
+        quorate.io/metrics: "true"
         {{- with .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -13,5 +13,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     {{- include "quorate.operatorSelector" . | nindent 4 }}
+    # Some clusters reject two Services with one selector, and the webhook has a Service too.
+    quorate.io/metrics: "true"
   ports:
   - {name: metrics, port: 8080, targetPort: metrics}

@@ -5,3 +5,6 @@
 {{- if and (eq (toString .Values.injection.defaults.startup) "hook") (semverCompare "<1.35-0" .Capabilities.KubeVersion.Version) }}
 {{- fail (printf "injection.defaults.startup=hook needs Kubernetes 1.35, and %s would reject every injected pod: set it to probe" .Capabilities.KubeVersion.Version) }}
 {{- end }}
+{{- if eq (toString .Values.enabled) "false" }}
+{{- fail "enabled=false has no effect here: add `condition: quorate.enabled` to the dependency in the parent's Chart.yaml" }}
+{{- end }}

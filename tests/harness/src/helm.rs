@@ -34,6 +34,17 @@ impl Helm {
         })
     }
 
+    /// Returns Helm 3, where [`Helm::new`] returns Helm 4.
+    ///
+    /// # Errors
+    /// When it can be neither fetched nor built.
+    pub fn version_3(kubeconfig: Option<&Path>) -> Result<Self> {
+        Ok(Self {
+            program: tools::built("hack/helm3.sh", &[])?,
+            kubeconfig: kubeconfig.map(Path::to_owned),
+        })
+    }
+
     /// Returns the path of `helm`.
     #[must_use]
     pub fn program(&self) -> &Path {
@@ -66,7 +77,8 @@ impl Helm {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// Renders the chart as release `quorate` in namespace `quorate-system`.
+    /// Renders the chart as release `quorate` in namespace `quorate-system`, with the objects of
+    /// `helm test`.
     ///
     /// # Errors
     /// When the chart does not render.
@@ -78,6 +90,7 @@ impl Helm {
                     "template",
                     "quorate",
                     &chart,
+                    "--api-versions=v1/Pod",
                     "--namespace",
                     "quorate-system",
                 ],

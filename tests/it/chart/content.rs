@@ -51,7 +51,7 @@ fn the_chart_has_exactly_the_generated_crds() {
         texts.sort();
         texts
     };
-    assert_eq!(by_name(&rendered), by_name(&expected));
+    assert_eq!(by_name(&rendered), by_name(&expected), "run `make crds`");
 }
 
 #[test]
@@ -91,6 +91,7 @@ fn a_package_holds_the_crds_and_no_sources() {
             "template",
             "quorate",
             &package,
+            "--api-versions=v1/Pod",
             "--namespace",
             "quorate-system",
         ])

@@ -39,7 +39,7 @@ async fn prepared() -> (Cluster, Helm) {
     (cluster, helm)
 }
 
-fn install(helm: &Helm, command: &[&str], values: &[&str]) -> anyhow::Result<String> {
+pub fn install(helm: &Helm, command: &[&str], values: &[&str]) -> anyhow::Result<String> {
     let chart = chart().display().to_string();
     helm.run(
         &[
@@ -52,7 +52,7 @@ fn install(helm: &Helm, command: &[&str], values: &[&str]) -> anyhow::Result<Str
 }
 
 /// Starts the operator as its service account.
-async fn operator(cluster: &Cluster, arguments: &[&str]) -> Program {
+pub async fn operator(cluster: &Cluster, arguments: &[&str]) -> Program {
     let kubeconfig = cluster.kubeconfig_of(ACCOUNT).unwrap();
     let operator = programs::operator(
         &kubeconfig,
@@ -65,7 +65,7 @@ async fn operator(cluster: &Cluster, arguments: &[&str]) -> Program {
     operator
 }
 
-const HELLO: &str =
+pub const HELLO: &str =
     "{layers: [{name: base, inline: {greeting: hello}}], files: [{path: hello.yaml}]}";
 
 /// kubectl as another user.
@@ -181,7 +181,7 @@ async fn the_chart_grants_the_operator_least_privilege() {
         "update distributedconfigs -A",
         "patch distributedconfigs -A",
         "delete distributedconfigs -A",
-        "delete configreplicas -A",
+        "deletecollection configreplicas -A",
         "create serviceaccounts --subresource=token -A",
         "impersonate serviceaccounts -A",
         "create deployments -A",

@@ -1,8 +1,11 @@
 //! The tests of `make chart-check`.
 
+mod aliases;
 mod content;
+mod delivery;
 mod install;
 mod release;
 mod requirements;
+mod restore;
 mod toggles;
 mod values;

@@ -91,6 +91,7 @@ async fn the_api_server_accepts_every_value_toggle() {
     }
     apply("tests/it/chart/prerequisites.yaml");
     apply("docs/examples/networkpolicy-sidecar.yaml");
+    apply("docs/examples/networkpolicy-sidecar-egress.yaml");
     let established = ["wait", "--for=condition=Established", "--timeout=60s"];
     cluster
         .kubectl(&[&established[..], &["crd", "--all"]].concat())

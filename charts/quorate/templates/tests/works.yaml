@@ -2,7 +2,11 @@
 `helm test`: checks that a config becomes a file in a pod. The pod runs only the sidecar, which exits with 0 when the file
 exists. It has exactly the rights that a pod of this config needs. The objects of a failed test stay for inspection, until
 the next test deletes them.
+
+Helm knows kinds only when it has a cluster. Without one the test is left out, because `helm template | kubectl apply`
+would create its config before the CRD is served.
 */}}
+{{- if .Capabilities.APIVersions.Has "v1/Pod" }}
 {{- $name := printf "%s-test" (include "quorate.fullname" .) }}
 {{- $namespace := .Release.Namespace }}
 {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
@@ -101,3 +105,4 @@ spec:
   volumes:
   - name: files
     emptyDir: {medium: Memory, sizeLimit: 1Mi}
+{{- end }}
