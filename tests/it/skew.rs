@@ -1,6 +1,8 @@
 //! Mixed versions: the programs of the commit in `hack/skew-base` beside the current ones, and the
 //! current ones with what a later version may write.
 
+mod helm_upgrade;
+
 use std::{
     fs,
     path::{Path, PathBuf},
