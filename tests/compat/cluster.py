@@ -1,0 +1,119 @@
+"""The control plane of `with-cluster`, and Quorate's programs on it."""
+
+import base64
+import json
+import os
+import re
+import subprocess
+import tempfile
+import time
+import urllib.request
+from collections.abc import Callable
+from contextlib import ExitStack
+from pathlib import Path
+
+from facts import Json
+
+NAMESPACE = "default"
+PATIENCE_SECONDS = 120
+
+
+def until(what: str, probe: Callable[[], Json]) -> Json:
+    """Polls until the probe returns something."""
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while not (found := probe()):
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"waited in vain for {what}")
+        time.sleep(0.1)
+    return found
+
+
+def http(url: str, body: Json = None, headers: dict[str, str] | None = None) -> str:
+    """Sends GET, or POST if there is a body."""
+    data = None if body is None else json.dumps(body).encode()
+    headers = {"Content-Type": "application/json"} | (headers or {})
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(urllib.request.Request(url, data, headers), timeout=PATIENCE_SECONDS) as reply:
+        return str(reply.read().decode())
+
+
+def kubectl(*arguments: str | Path, stdin: str = "") -> str:
+    """Runs kubectl."""
+    return subprocess.check_output([os.environ["KUBECTL"], *arguments], input=stdin, text=True)
+
+
+def get(*arguments: str) -> Json:
+    """Reads an object or a list."""
+    return json.loads(kubectl("get", "--output=json", *arguments))
+
+
+def etcd_put(key: str, value: Json) -> int:
+    """Writes behind the API server's back. Returns etcd's revision."""
+    pair = {"key": key, "value": json.dumps(value)}
+    body = {name: base64.b64encode(text.encode()).decode() for name, text in pair.items()}
+    return int(json.loads(http(f"{os.environ['ETCD']}/v3/kv/put", body))["header"]["revision"])
+
+
+class Programs(ExitStack[None]):
+    """The programs of one build. Those that were started are killed at the end of the block."""
+
+    def __init__(self, build: Path) -> None:
+        super().__init__()
+        self.build = build
+        self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
+
+    def plugin(self, line: str) -> Json:
+        """Runs a command of the plugin, and returns its JSON."""
+        command = [str(self.build / "kubectl-quorate"), *line.split(), "--output=json"]
+        # Stored objects name their writer, which would otherwise be this machine.
+        environment = os.environ | {"POD_NAME": "plugin"}
+        output = subprocess.check_output(
+            command, cwd=Path(__file__).parent, env=environment, timeout=PATIENCE_SECONDS
+        )
+        return json.loads(output)
+
+    def start(self, name: str, program: str, *arguments: str) -> None:
+        """Starts a program, whose log gets this name."""
+        command = ["setpriv", "--pdeathsig=KILL", str(self.build / program), *arguments]
+        with (self.folder / f"{name}.log").open("w") as log:
+            process = self.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
+        self.callback(process.kill)
+
+    def url(self, name: str, field: str = "address") -> str:
+        """Waits until a program logs that it listens."""
+        log, pattern = self.folder / f"{name}.log", rf" {field}=(127\S+)\s"
+        return (
+            f"http://{until(f'{name} to listen', lambda: re.search(pattern, log.read_text()))[1]}"
+        )
+
+    def start_operator(self) -> None:
+        """Starts the operator."""
+        self.start("operator", "quorate-operator", "--listen=127.0.0.1:0")
+
+    def start_sidecar(self, pod: str) -> None:
+        """Starts the sidecar of a pod."""
+        (self.folder / pod).mkdir()
+        options = {
+            "config": "web,aborted",
+            "namespace": NAMESPACE,
+            "directory": self.folder / pod,
+            "pod-name": pod,
+            "pod-uid": get("pod", pod)["metadata"]["uid"],
+            "listen": "127.0.0.1:0",
+            "api": "127.0.0.1:0",
+        }
+        self.start(pod, "quorate-sidecar", *(f"--{key}={value}" for key, value in options.items()))
+
+    def api(self, path: str, body: Json = None, key: str = "") -> Json:
+        """Calls the local API of pod `a`, with an idempotency key if there is one."""
+        headers = {"Idempotency-Key": key} if key else {}
+        return json.loads(http(f"{self.url('a', 'api')}/v1/{path}", body, headers))
+
+    def until_pods_have(self, *versions: int) -> None:
+        """Waits until the pods' files have these versions, in any order."""
+        expected = [f"version: {version}\n" for version in versions]
+
+        def texts() -> list[str]:
+            return sorted(file.read_text() for file in self.folder.glob("[ab]/web/app.yaml"))
+
+        until(f"the files {expected}", lambda: texts() == expected)

@@ -1,0 +1,104 @@
+"""Checks that this checkout offers all that the releases did: docs/development/compatibility.md.
+
+compat.py MESSAGES          checks; MESSAGES is cargo's JSON output of the tests' build
+compat.py MESSAGES NAME     records this checkout as a release
+"""
+
+import json
+import subprocess
+import sys
+from functools import partial
+from pathlib import Path
+
+import facts
+import outputs
+import rust
+import rustdoc
+import sources
+from facts import Facts
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parent.parent
+BUILD = ROOT / "target/debug"
+RELEASES = HERE / "releases"
+PROGRAMS = ("kubectl-quorate", "quorate-operator", "quorate-sidecar")
+CRATES = ("quorate_client", "quorate_coordination", "quorate_crds")
+
+
+def lines(file: Path) -> list[str]:
+    """Returns the lines of a list, without comments."""
+    text = file.read_text() if file.exists() else ""
+    return [line for line in text.splitlines() if line and not line.startswith("#")]
+
+
+def help_of(program: str, words: list[str]) -> str:
+    """Returns the short help of a command."""
+    return subprocess.check_output([BUILD / program, *words, "-h"], env={}, text=True)
+
+
+def offered(messages: Path) -> Facts:
+    """Returns the facts that need no cluster."""
+    found = sources.of_checkout(ROOT)
+    for program in PROGRAMS:
+        found |= outputs.of_help(f"command {program}", partial(help_of, program), [])
+    for crate in CRATES:
+        found |= rust.Crate(rustdoc.of_crate(crate, messages)).facts
+    return found
+
+
+def on_cluster(script: str, objects: Path) -> str:
+    """Runs record.py or replay.py on a new control plane."""
+    paths = [BUILD / "with-cluster", Path(sys.executable), HERE / script, BUILD, ROOT / "crds"]
+    return subprocess.check_output([*paths, objects], text=True)
+
+
+def replayed(release: str) -> Facts:
+    """Returns what this build shows on the stored objects of a release, if it has any."""
+    objects = RELEASES / release / "stored.json"
+    return dict(json.loads(on_cluster("replay.py", objects))) if objects.exists() else {}
+
+
+def recorded(release: str) -> Facts:
+    """Returns what a release offered."""
+    return dict(json.loads((RELEASES / release / "offered.json").read_text()))
+
+
+def check(messages: Path) -> list[str]:
+    """Returns the problems with all releases."""
+    releases, now = lines(RELEASES / "order.txt"), offered(messages)
+    harmless, latest = set(lines(HERE / "harmless.txt")), recorded(releases[-1])
+    problems = [f"harmless.txt excuses no loss: {one}" for one in harmless if ": now " not in one]
+    for release in releases:
+        old, gaps = recorded(release), set(lines(RELEASES / release / "gaps.txt"))
+        found = facts.breaks(old, now | replayed(release)) - harmless
+        verdict = facts.verdict(found, gaps, inherited=facts.breaks(old, latest))
+        problems += [f"{release}: {problem}" for problem in verdict]
+        print(f"{release}: {len(old)} subjects, {len(gaps)} known gaps, {len(verdict)} problems")
+    return problems
+
+
+def add(messages: Path, release: str) -> None:
+    """Records this checkout as a release."""
+    if release in lines(RELEASES / "order.txt"):
+        sys.exit(f"{release} is recorded already, and a release never changes")
+    (RELEASES / release).mkdir(exist_ok=True)
+    on_cluster("record.py", RELEASES / release / "stored.json")
+    facts.write(RELEASES / release / "offered.json", offered(messages) | replayed(release))
+    with (RELEASES / "order.txt").open("a") as order:
+        print(release, file=order)
+    commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT)
+    (ROOT / "hack/skew-base").write_bytes(commit)
+
+
+def main(arguments: list[str]) -> None:
+    """Checks, and then adds a release if one is named."""
+    if len(arguments) not in (1, 2):
+        sys.exit(__doc__)
+    if problems := check(Path(arguments[0])):
+        sys.exit("\n".join([*problems, "docs/development/compatibility.md says what to do."]))
+    for release in arguments[1:]:
+        add(Path(arguments[0]), release)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])

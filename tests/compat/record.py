@@ -1,0 +1,106 @@
+"""`record.py BUILD CRDS FILE`: lets a release work, kills it, and saves what it stored."""
+
+import json
+import sys
+import threading
+from contextlib import suppress
+from pathlib import Path
+
+import facts
+from cluster import NAMESPACE, Programs, get, kubectl, until
+from facts import Json
+
+# More than a counter keeps in its own object, so that some move to buckets.
+KEYS = 20
+
+
+def stored() -> dict[str, Json]:
+    """Returns the namespace's objects by their keys in etcd."""
+    custom = [crd["metadata"]["name"] for crd in get("crd")["items"]]
+    found = {}
+    for item in get(",".join(["configmaps", "leases", "pods", "secrets", *custom]))["items"]:
+        group = "quorate.io/" * item["apiVersion"].startswith("quorate.io/")
+        resource = f"{group}{item['kind'].lower()}s"
+        found[f"/registry/{resource}/{NAMESPACE}/{item['metadata']['name']}"] = item
+    return found
+
+
+def install(crds: Path) -> None:
+    """Creates the CRDs of a folder."""
+    kubectl("create", "--filename", crds)
+
+    def are_served() -> bool:
+        conditions = [crd["status"].get("conditions") or [] for crd in get("crd")["items"]]
+        return all(
+            ("Established", "True") in ((c["type"], c["status"]) for c in one) for one in conditions
+        )
+
+    until("the CRDs", are_served)
+
+
+def roll_out(programs: Programs) -> None:
+    """Leaves two published revisions, an aborted one, and a canary that waits for approval."""
+    programs.until_pods_have(1, 1)
+    for version, published, command in [(2, 1, "resume"), (3, 2, "abort"), (4, 2, None)]:
+        until("two reports", lambda: get("dcfg/web")["status"]["pods"]["applied"] == 2)
+        patch = {"data": {"values.yaml": f"version: {version}"}}
+        kubectl("patch", "configmap/web", "--patch", json.dumps(patch))
+        programs.until_pods_have(published, version)
+        until("the pause step", lambda: get("dcfg/web")["status"]["phase"] == "Paused")
+        if command:
+            programs.plugin(f"{command} web")
+            programs.until_pods_have(2, 2)
+
+
+def abort(programs: Programs) -> None:
+    """Leaves a config whose layers still have the content that was aborted."""
+    until("two reports", lambda: get("dcfg/aborted")["status"]["pods"]["applied"] == 2)
+    patch = {"spec": {"layers": [{"name": "base", "inline": {"good": False}}]}}
+    kubectl("patch", "dcfg/aborted", "--type=merge", "--patch", json.dumps(patch))
+    until("the candidate", lambda: get("dcfg/aborted")["status"].get("candidate"))
+    programs.plugin("abort aborted")
+    until("the rollback", lambda: get("dcfg/aborted")["status"]["phase"] == "RolledBack")
+
+
+def coordinate(programs: Programs) -> None:
+    """Leaves counters with keys, ready and dead messages, and a held lock with two waiters."""
+    for key in range(KEYS):
+        programs.api("counters/orders/add", {"by": 1}, f"order-{key}")
+    programs.plugin("counter add global 41")
+    until("a bucket", lambda: get("counterkeybuckets")["items"])
+    for name in ("dead", "first", "second"):
+        programs.api("queues/jobs/messages", {"name": name, "payload": name})
+    message = programs.plugin("queue receive jobs")
+    programs.plugin(f"queue release jobs {message['id']} {message['receipt']}")
+
+    def wait() -> None:
+        with suppress(OSError):  # The sidecar is killed in the end.
+            programs.api("locks/nightly", {"ttl": 3600, "wait": 300})
+
+    programs.api("locks/nightly", {"ttl": 3600})
+    for _ in range(2):
+        threading.Thread(target=wait, daemon=True).start()
+    until("two waiters", lambda: len(programs.plugin("lock show nightly")["waiters"]) == 2)
+
+
+def main(build: Path, crds: Path, file: Path) -> None:
+    """Records the objects."""
+    install(crds)
+    kubectl("create", "--filename", Path(__file__).with_name("objects.yaml"))
+    kubectl("create", "serviceaccount", "default")
+    ready = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}
+    with Programs(build) as programs:
+        programs.start_operator()
+        for pod in "ab":
+            kubectl("run", pod, "--image=none", "--labels=app=web")
+            kubectl("patch", "pod", pod, "--subresource=status", "--patch", json.dumps(ready))
+            programs.start_sidecar(pod)
+        kubectl("wait", "dcfg", "--all", "--for=condition=Ready", "--timeout=2m")
+        abort(programs)
+        roll_out(programs)
+        coordinate(programs)
+    facts.write(file, stored())
+
+
+if __name__ == "__main__":
+    main(*map(Path, sys.argv[1:]))

@@ -1,0 +1,139 @@
+"""`replay.py BUILD CRDS FILE`: lets a build continue from the objects of record.py.
+
+Prints the facts of all that the programs show on the way, as JSON.
+"""
+
+import json
+import sys
+from pathlib import Path
+
+import outputs
+import schemas
+from cluster import NAMESPACE, Programs, etcd_put, get, http, kubectl, until
+from facts import Facts, Json, breaks
+from record import KEYS, install, stored
+
+# These commands only read, so they must show the values that the release showed.
+READS = (
+    "status",
+    "status web",
+    "status agreed",
+    "status aborted",
+    "history aborted",
+    "history web",
+    "explain web",
+    "diff web",
+    "diff web --from=1 --to=2",
+    "lock list",
+    "lock show nightly",
+    "queue peek jobs",
+    "queue dead jobs",
+    "queue length jobs",
+    "clusterquorum members list world",
+    "render -f objects.yaml",
+    "import configmap/web",
+)
+# Of these, only the keys are compared.
+OTHERS = ("lint -f objects.yaml", "diff -f objects.yaml", "version --client", "counter get orders")
+
+
+def expect(what: str, found: Json, expected: Json) -> None:
+    """Ends the run unless the two are equal."""
+    if found != expected:
+        sys.exit(f"{what}: expected {expected!r}, but found {found!r}")
+
+
+def load(objects: dict[str, Json], crds: Path) -> None:
+    """Puts the objects into etcd with their uids, as an upgrade finds them."""
+    # Fencing tokens are revisions of etcd, which must not seem to have gone back.
+    highest = max(int(item["metadata"].pop("resourceVersion")) for item in objects.values())
+    while etcd_put("/padding", None) < highest:
+        pass
+    # The control is a field that no CRD has, and that the API server therefore drops.
+    control = f"/registry/quorate.io/distributedqueues/{NAMESPACE}/jobs"
+    objects[control]["spec"]["control"] = 1
+    for key, item in objects.items():
+        etcd_put(key, item)
+    install(crds)
+    served = stored()
+    before, after = (outputs.of_json("stored", one, exact=True) for one in (objects, served))
+    expect("dropped fields", breaks(before, after), {f"stored {control} spec control: is gone"})
+    kubectl("replace", "--dry-run=server", "-f-", stdin="\n".join(map(json.dumps, served.values())))
+
+
+class Replay:
+    """The work after an upgrade, and the facts that it has shown so far."""
+
+    def __init__(self, programs: Programs) -> None:
+        self.programs = programs
+        self.facts: Facts = {}
+
+    def plugin(self, line: str, *, exact: bool = False) -> Json:
+        """Runs a command, and notes its output."""
+        document = self.programs.plugin(line)
+        self.facts |= outputs.of_json(f"output `{line}`", document, exact=exact)
+        return document
+
+    def scrape(self, program: str, *awaited: str) -> None:
+        """Notes a program's metrics, once those that appear late are there."""
+
+        def complete() -> str | None:
+            text = http(f"{self.programs.url(program)}/metrics")
+            return text if all(f"_{name}{{" in text for name in awaited) else None
+
+        self.facts |= outputs.of_metrics(until(f"the metrics {awaited}", complete))
+
+    def finish_the_rollout(self) -> None:
+        """Approves the waiting canary, and then restores the oldest revision."""
+        self.programs.until_pods_have(2, 4)
+        self.scrape(
+            "operator",
+            "rollout_pods",
+            "config_pods",
+            "lock_claims",
+            "counter_value",
+            "queue_messages",
+        )
+        self.plugin("resume web")
+        self.programs.until_pods_have(4, 4)
+        until("revision 4", lambda: get("dcfg/web")["status"]["revision"] == 4)
+        self.plugin("rollback web --to=1")
+        self.programs.until_pods_have(1, 1)
+        status = get("dcfg/aborted")["status"]
+        expect("the aborted config", (status["phase"], status["revision"]), ("RolledBack", 1))
+
+    def coordinate(self) -> None:
+        """Continues with counters, queue and lock."""
+        for key in (KEYS - 1, 0):
+            repeated = self.programs.api("counters/orders/add", {"by": 1}, f"order-{key}")
+            expect(f"the repeated key {key}", repeated["value"], 101 + key)
+        expect("the counter", self.plugin("counter add orders 1")["value"], 101 + KEYS)
+        expect("the register", self.plugin("counter add global 1")["value"], 42)
+        expect("a duplicate", self.plugin("queue send jobs first --name=first")["duplicate"], True)
+        for payload in ("first", "second"):
+            expect("the next message", self.plugin("queue receive jobs")["payload"], payload)
+        before = self.programs.plugin("lock show nightly")
+        self.plugin("lock release nightly --force")
+        after = self.programs.plugin("lock show nightly")
+        line = [one["claim"] for one in after["holders"] + after["waiters"]]
+        expect("the lock's line", line, [one["claim"] for one in before["waiters"]])
+
+
+def main(build: Path, crds: Path, file: Path) -> None:
+    """Replays, and prints the facts."""
+    load(json.loads(file.read_text()), crds)
+    with Programs(build) as programs:
+        replay = Replay(programs)
+        for line in READS + OTHERS:
+            replay.plugin(line, exact=line in READS)
+        programs.start_operator()
+        for pod in "ab":
+            programs.start_sidecar(pod)
+        replay.finish_the_rollout()
+        replay.coordinate()
+        replay.scrape("a", "revision", "age_seconds", "stale")
+        print(json.dumps(replay.facts | schemas.of_openapi(programs.api("openapi.json"))))
+
+
+if __name__ == "__main__":
+    main(*map(Path, sys.argv[1:]))
