@@ -24,6 +24,8 @@ RUN = $(GO_TUNING) $(SUITE) --jobs $(JOBS) $(THREADS) --report target/suite/repo
 # Cargo prints progress and errors, and writes the list of built test programs to a file.
 NOTED := --message-format=json-render-diagnostics >$(MESSAGES)
 KUBE := tests/cluster/build.sh control-plane >/dev/null
+# The demo takes a prebuilt control plane if there is one. hack/prerequisites.sh has said why not.
+PREBUILT := $(if $(KUBECONFIG)$(KUBEBUILDER_ASSETS),,KUBEBUILDER_ASSETS=$$(hack/prebuilt.sh control-plane 2>/dev/null))
 # After the control plane, because both share packages that are compiled once.
 NODE := tests/cluster/build.sh node >/dev/null
 # After it too. Its test reports a failure.
@@ -31,7 +33,7 @@ STATE_METRICS := (tests/interop/kube-state-metrics/build.sh >/dev/null || true)
 HELM_PROGRAM := hack/helm.sh >/dev/null
 # For a few tests, which would run these scripts themselves, and slow down others. Without what they
 # make, these tests fail or are skipped.
-FOR_FEW := for script in tests/{interop/{readers,openapi,elect,watchers},dashboard}/build.sh hack/faketime.sh \
+FOR_FEW := for script in tests/{interop/{readers,openapi,elect,watchers},dashboard}/build.sh hack/{faketime,helm3}.sh \
   "hack/debian.sh prometheus promtool docker-registry skopeo lua5.1" \
   "tests/cluster/node.sh check"; do $$script >/dev/null; done; true
 TOGETHER := hack/together.sh
@@ -60,9 +62,9 @@ restored: # restores libraries that this machine has built before, if this clone
 
 demo: tools restored ## a config becomes files, a canary, a quorum; ACT=quorum uses three clusters, KUBECONFIG=… an existing one, KEEP=1 leaves it running
 	@echo "Building operator, sidecar, plugin and demo (takes a few minutes the first time)" >&2
-	@$(TOGETHER) $(if $(KUBECONFIG),,'$(KUBE)') \
+	@$(PREBUILT) $(TOGETHER) $(if $(KUBECONFIG),,'$(KUBE)') \
 	  '$(CARGO) build -p quorate-operator -p quorate-sidecar -p quorate-cli -p quorate-demo'
-	@KEEP=$(KEEP) ACT=$(ACT) target/debug/demo
+	@$(PREBUILT) KEEP=$(KEEP) ACT=$(ACT) target/debug/demo
 
 demo-stop: ## ends the demo that KEEP=1 left running
 	@hack/demo-stop.sh
@@ -122,7 +124,7 @@ repeat: build-test ## repeats the end-to-end tests on a busy machine; TIMES=10, 
 	@$(GO_TUNING) hack/repeat.sh $(or $(TIMES),10) $(TEST)
 
 images: tools restored ## builds the images of operator and sidecar as OCI archives in target/images; PROFILE=dev is faster
-	@PROFILE=$(or $(PROFILE),release) $(CARGO) run --quiet -p quorate-harness --bin images
+	@PROFILE=$(or $(PROFILE),release) $(CARGO) run --quiet -p quorate-images
 
 .PHONY: release-dry-run
 release-dry-run: tools restored ## builds a release in target/dist/files, and installs it on a real node; as root; PROFILE=dev is faster
@@ -184,6 +186,10 @@ fuzz: restored ## fuzzes every parser for FOR=120 seconds; TEST=NAME selects a t
 
 chart-check: build-test ## tests the chart: lint, every value toggle on a real API server, install, upgrade, uninstall
 	@$(RUN) --package quorate-tests --filter chart:: $(MESSAGES)
+
+.PHONY: compat
+compat: build-test ## checks that all which a release offered or stored still works; RELEASE=NAME then records this commit as one
+	@tests/compat/run.sh $(MESSAGES) $(RELEASE)
 
 manifest: ## writes the one-file install manifest to target/quorate.yaml
 	@mkdir -p target

@@ -13,6 +13,7 @@ case " $* " in
   *" test-pure "* | *" images "*) ;;
   *" demo "*)
     [ -n "${KUBECONFIG:-}${KUBEBUILDER_ASSETS:-}" ] ||
+      "$(dirname "$0")/prebuilt.sh" control-plane >/dev/null ||
       need go "to build the embedded control plane: install Go 1.26, or set KUBECONFIG (a cluster of
   your own) or KUBEBUILDER_ASSETS (ready-made etcd, kube-apiserver, kubectl)"
     ;;
