@@ -11,29 +11,34 @@ use axum::{
 };
 use http::{HeaderMap, StatusCode, Uri, header, uri::Authority};
 
-use super::problem::Problem;
+use super::{extract::is_label, problem::Problem};
+
+/// Marks the requests that came through a Unix socket.
+#[derive(Clone, Copy)]
+pub struct OnSocket;
 
 /// Passes on requests whose host, and origin if any, are this machine.
 pub async fn guard(request: Request, next: Next) -> Response {
-    match rejection(request.uri(), request.headers()) {
+    let is_own = match request.extensions().get::<OnSocket>() {
+        Some(OnSocket) => names_socket,
+        None => is_loopback,
+    };
+    match rejection(request.uri(), request.headers(), is_own) {
         Some(problem) => problem.into_response(),
         None => next.run(request).await,
     }
 }
 
-fn rejection(uri: &Uri, headers: &HeaderMap) -> Option<Problem> {
+fn rejection(uri: &Uri, headers: &HeaderMap, is_own: fn(&str) -> bool) -> Option<Problem> {
     let mut hosts = headers.get_all(header::HOST).iter();
     let host = hosts
         .next()
         .and_then(|value| value.to_str().ok()?.parse::<Authority>().ok());
-    let is_local = host.is_some_and(|host| is_loopback(host.host())) && hosts.next().is_none();
-    if !is_local
-        || uri
-            .authority()
-            .is_some_and(|target| !is_loopback(target.host()))
-    {
+    let is_local = host.is_some_and(|host| is_own(host.host())) && hosts.next().is_none();
+    if !is_local || uri.authority().is_some_and(|target| !is_own(target.host())) {
         let title = "The request is for another host";
-        let detail = "the Host header must be localhost or a loopback address";
+        let detail = "the Host header must be localhost or a loopback address; on a Unix socket, \
+                      it may also be a name without dots";
         return Some(Problem::new(
             StatusCode::MISDIRECTED_REQUEST,
             "host",
@@ -59,6 +64,12 @@ fn rejection(uri: &Uri, headers: &HeaderMap) -> Option<Problem> {
     ))
 }
 
+/// Clients of a socket make up a host, such as `unix`. The names of web sites stay rejected,
+/// because somebody may forward a port to the socket.
+fn names_socket(host: &str) -> bool {
+    is_loopback(host) || is_label(&host.to_ascii_lowercase())
+}
+
 fn is_loopback(host: &str) -> bool {
     let address = host.trim_start_matches('[').trim_end_matches(']');
     host.eq_ignore_ascii_case("localhost")
@@ -70,6 +81,10 @@ fn is_loopback(host: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn rejection(uri: &Uri, headers: &HeaderMap) -> Option<Problem> {
+        super::rejection(uri, headers, is_loopback)
+    }
 
     #[test]
     fn requests_for_other_hosts_are_rejected() {

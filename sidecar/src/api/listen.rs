@@ -8,11 +8,14 @@ use std::{
 };
 
 use anyhow::Context;
-use axum::Router;
+use axum::{Extension, Router};
 use quorate_http_server::{Listener, Server};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 
-use super::problem::{PROBLEM, Problem};
+use super::{
+    guard::OnSocket,
+    problem::{PROBLEM, Problem},
+};
 
 /// An address of the local API: `127.0.0.1:8082`, or `unix:/run/quorate/api.sock`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,6 +91,10 @@ pub fn server(listener: Listener, routes: Router, max_connections: u16) -> Serve
         "the pod has {max_connections} connections to the local API, the maximum: close some, or \
          raise --api-max-connections"
     ));
+    let routes = match listener {
+        Listener::Unix(_) => routes.layer(Extension(OnSocket)),
+        Listener::Tcp(_) => routes,
+    };
     Server::new(listener, routes)
         .with_max_connections(max_connections)
         .with_refusal(PROBLEM, refusal.text())

@@ -2,7 +2,7 @@
 //! releases it at once when the application no longer does.
 //!
 //! The application wants a lock with a **lease** id until the lease was not renewed for its `ttl`,
-//! and a lock of a **stream** as long as the stream is open.
+//! and a lock of a **stream** as long as the stream is open. A lingering stream renews a lease.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -171,7 +171,7 @@ impl LockManager {
         };
         let shared = Arc::clone(&self.shared);
         tokio::spawn(async move {
-            if let Some(reason) = task.run(held).await {
+            let report_loss = |reason: String| {
                 tracing::warn!(lock = slot.lock, token, "a lock is lost: {reason}");
                 shared.metrics.locks_lost.inc();
                 shared.events.publish(Event::LockLost(LockLost {
@@ -179,7 +179,8 @@ impl LockManager {
                     token,
                     reason,
                 }));
-            }
+            };
+            task.run(held, report_loss).await;
             drop(slot);
         });
         HeldLock {
@@ -270,8 +271,13 @@ struct HoldTask {
 }
 
 impl HoldTask {
-    /// Holds a lock until it is lost or no longer wanted. Returns the reason if the lock is lost.
-    async fn run<R: Register<State = LockState>>(self, held: Held<R>) -> Option<String> {
+    /// Holds a lock until it is lost or no longer wanted. A lapsed lease counts as a loss, since
+    /// the application may still be at work.
+    async fn run<R: Register<State = LockState>>(
+        self,
+        held: Held<R>,
+        report_loss: impl FnOnce(String),
+    ) {
         let Self {
             lease_ttl,
             mut commands,
@@ -296,12 +302,15 @@ impl HoldTask {
                     if Instant::now() < promised_until {
                         held.abandon();
                     }
-                    return Some(reason);
+                    report_loss(reason);
+                    return;
                 }
                 command = commands.recv() => command,
                 () = expired => {
                     let ttl = lease_ttl.unwrap_or_default().as_secs_f64();
-                    break format!("it was released after {ttl} s without a renewal");
+                    let reason = format!("it was released after {ttl} s without a renewal");
+                    report_loss(reason.clone());
+                    break reason;
                 }
                 () = closed => {
                     if Instant::now() >= promised_until {
@@ -309,7 +318,7 @@ impl HoldTask {
                     }
                     end.send_replace(Some("it expires, as the sidecar is ending".to_owned()));
                     held.abandon();
-                    return None;
+                    return;
                 }
             };
             match command {
@@ -323,7 +332,7 @@ impl HoldTask {
                 Some(Command::Release(reply)) => {
                     end.send_replace(Some("it was released".to_owned()));
                     let _ = reply.send(held.release().await);
-                    return None;
+                    return;
                 }
                 None => break "it was released, as its client is gone".to_owned(),
             }
@@ -331,6 +340,5 @@ impl HoldTask {
         end.send_replace(Some(unwanted));
         // Without an answer, the release is retried in the background.
         let _ = held.release().await;
-        None
     }
 }

@@ -69,6 +69,10 @@ pub struct Acquire {
     #[serde(default)]
     #[schemars(range(min = 0, max = 300))]
     wait: f64,
+    /// Whether the lock outlasts a closed stream, so that its last validFor holds. The stream then
+    /// renews a lease, whose id releases the lock. Without a stream, this has no effect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    linger: Option<bool>,
 }
 
 const fn ttl() -> f64 {
@@ -135,14 +139,19 @@ pub enum HoldEvent {
         /// The numbers of the held permits, from 0, with mode `permits` only.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         slots: Vec<u32>,
-        /// The seconds for which the lock is certainly held from now on.
+        /// The seconds for which the lock is held from now on. Without linger, closing the stream
+        /// ends them at once.
         valid_for: f64,
+        /// The id of the lease that releases the lock, with linger only.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        lease: Option<String>,
     },
     /// A heartbeat: the lock is still held.
     Held {
         /// The fencing token.
         token: u64,
-        /// The seconds for which the lock is certainly held from now on.
+        /// The seconds for which the lock is held from now on. Without linger, closing the stream
+        /// ends them at once.
         valid_for: f64,
     },
     /// The last line: the lock is no longer held. Stop using what it protects.
@@ -326,14 +335,20 @@ async fn hold<B: Backend>(
 ) -> Result<Response, Problem> {
     let (slot, held) = acquire_lock(&api, &name, container, &request).await?;
     let slots = held.slots().to_vec();
-    let held = api.locks.hold(slot, held, None);
+    let lease_ttl = (request.linger == Some(true)).then_some(request.ttl()?);
+    let held = api.locks.hold(slot, held, lease_ttl);
     let (token, valid_for) = (held.token, as_seconds(held.renew().await?));
+    let lease = lease_ttl.map(|_| api.session.random.id());
+    if let Some(lease) = &lease {
+        api.locks.add_lease(lease.clone(), held.clone());
+    }
     let (interval, first) = (
         Duration::from_secs_f64(request.ttl / 3.0),
         HoldEvent::Granted {
             token,
             slots,
             valid_for,
+            lease,
         },
     );
     let lines = stream::unfold((Some(held), Some(first)), move |(held, first)| async move {

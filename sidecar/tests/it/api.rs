@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_coordination::{Lock, Mode, Register, Session, lock::Claim};
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::support::local_api::{ApiResponse, LocalApi};
 
@@ -124,6 +124,63 @@ async fn a_stream_holds_a_lock_while_it_is_open() {
         began.elapsed()
     );
     assert!(token(&next) > granted["token"].as_u64().unwrap());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lingering_lock_keeps_its_last_promise() {
+    for (linger, heartbeats) in [(true, 0), (true, 7), (false, 0), (false, 7)] {
+        let local = LocalApi::new(&[]).await;
+        let claim = json!({"ttl": 9, "linger": linger});
+        let mut stream = local.stream("/v1/locks/job/hold", &claim).await;
+        let mut last = stream.line().await.unwrap();
+        assert_eq!(last.get("lease").is_some(), linger);
+        for _ in 0..heartbeats {
+            last = stream.line().await.unwrap();
+        }
+        let (closed, promised) = (Instant::now(), last["validFor"].as_f64().unwrap());
+        drop(stream);
+        let next = local.post("/v1/locks/job", &json!({"wait": 10})).await;
+        next.is(201);
+        assert_eq!(closed.elapsed().as_secs_f64() >= promised, linger);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lingering_lock_is_released_by_its_lease() {
+    for is_open in [true, false] {
+        let local = LocalApi::new(&[]).await;
+        let claim = json!({"linger": true});
+        let mut stream = local.stream("/v1/locks/job/hold", &claim).await;
+        let granted = stream.line().await.unwrap();
+        let stream = is_open.then_some(stream);
+        let lease = format!("/v1/locks/job/{}", granted["lease"].as_str().unwrap());
+        local.put(&lease).await.is(200);
+        local.delete(&lease).await.is(204);
+        assert!(local.lock_state("job").is_free());
+        if let Some(mut stream) = stream {
+            assert_eq!(stream.line().await.unwrap()["event"], "lost");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lapsed_lease_is_reported_and_a_release_is_not() {
+    let local = LocalApi::new(&[]).await;
+    let mut events = local.events(None).await;
+    let released = local.post("/v1/locks/job", &json!({"ttl": 1})).await;
+    local.delete(&lease(&released)).await.is(204);
+    drop(
+        local
+            .stream("/v1/locks/closed/hold", &json!({"ttl": 1}))
+            .await,
+    );
+    let lapsed = local.post("/v1/locks/job", &json!({"ttl": 3})).await;
+    let event = timeout(Duration::from_secs(4), events.next("lock-lost")).await;
+    let reason = "it was released after 3 s without a renewal";
+    assert_eq!(
+        event.unwrap(),
+        json!({"lock": "job", "token": token(&lapsed), "reason": reason})
+    );
 }
 
 #[tokio::test(start_paused = true)]

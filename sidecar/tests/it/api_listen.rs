@@ -5,7 +5,7 @@ use std::{os::unix::fs::FileTypeExt, time::Duration};
 use quorate_http_server::Listener;
 use quorate_sidecar::api::listen::{self, Address};
 use tokio::{
-    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
+    io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
     net::{TcpStream, UnixStream},
     time::{sleep, timeout},
 };
@@ -156,4 +156,33 @@ async fn only_stale_unix_sockets_are_replaced() {
     std::fs::write(&file, "mine").unwrap();
     assert!(listen::bind(&Address::Unix(file.clone())).await.is_err());
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "mine");
+}
+
+async fn status(mut stream: impl AsyncRead + AsyncWrite + Unpin, host: &str) -> u16 {
+    let request = request("GET", "/v1/configs").replace("localhost", host);
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut answer = [0; 12];
+    let read = timeout(LIMIT, stream.read_exact(&mut answer)).await;
+    read.unwrap().unwrap();
+    String::from_utf8_lossy(&answer[9..]).parse().unwrap()
+}
+
+#[tokio::test]
+async fn only_the_socket_accepts_made_up_hosts() {
+    let local = LocalApi::new(&[]).await;
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("api.sock");
+    serve(&local, &Address::Unix(path.clone())).await;
+    let port = serve(&local, &"127.0.0.1:0".parse().unwrap()).await;
+    for (host, expected) in [
+        ("localhost", (200, 200)),
+        ("unix", (200, 421)),
+        ("Sidecar:80", (200, 421)),
+        ("site.example", (421, 421)),
+        ("unix\r\norigin: http://unix", (403, 421)),
+    ] {
+        let on_socket = status(UnixStream::connect(&path).await.unwrap(), host).await;
+        let on_port = status(TcpStream::connect(&port).await.unwrap(), host).await;
+        assert_eq!((on_socket, on_port), expected, "{host}");
+    }
 }
