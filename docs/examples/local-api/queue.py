@@ -1,11 +1,15 @@
 """Processes messages one by one, and extends the visibility timeout of each as long as it takes.
 
-A message may be delivered more than once, so the work must allow for that.
+A message may be delivered more than once, so the work must allow for that. An alarm ends the work
+3 s before another consumer can get its message.
 """
 
 import json
 import os
+import signal
+import sys
 import threading
+import time
 import urllib.error
 import urllib.request
 
@@ -28,20 +32,30 @@ def work(message):
 def handle(message):
     receipt, done = message["receipt"], threading.Event()
 
-    def keep():
-        while not done.wait(20):
-            ask(f"{receipt}/extend", visibility=60)
+    def extend() -> float:
+        """Postpones the alarm, and returns the seconds until then."""
+        asked = time.monotonic()
+        valid_for = float(ask(f"{receipt}/extend", visibility=60)["validFor"])
+        left = max(asked + valid_for - 3 - time.monotonic(), 0.001)
+        if not done.is_set():
+            signal.setitimer(signal.ITIMER_REAL, left)
+        return left
 
-    threading.Thread(target=keep, daemon=True).start()
+    def keep(left: float) -> None:
+        while not done.wait(left / 3):
+            left = extend()
+
+    signal.signal(signal.SIGALRM, lambda *_: done.is_set() or sys.exit("the message is lost"))
+    threading.Thread(target=keep, args=[extend()], daemon=True).start()
     try:
         work(message)
+    except Exception:
         done.set()
-        ask(f"{receipt}/ack")
-    except Exception as error:
-        done.set()
-        # Redelivers it at once. After too many attempts, it becomes a dead letter with this reason.
-        ask(f"{receipt}/release", message=str(error))
+        # Redelivers it after a delay. A release would use up its attempts within a short outage.
+        ask(f"{receipt}/extend", visibility=2 ** min(message["attempts"], 8))
         raise
+    done.set()
+    ask(f"{receipt}/ack")
 
 
 ask("messages", payload="hello", name="order-8")

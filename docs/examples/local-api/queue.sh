@@ -9,5 +9,8 @@ echo
 received=$(curl -sS --fail-with-body --json '{"wait": 30, "visibility": 60}' "$queue/receive")
 receipt=$(echo "$received" | sed -n 's/.*"receipt":"\([^"]*\)".*/\1/p')
 [ -n "$receipt" ] || exit 0
-echo "working on $received"
+# The work is killed 3 s before another consumer can get the message.
+left=$(($(echo "$received" | sed 's/.*"validFor":\([0-9]*\).*/\1/') - 3))
+[ "$left" -gt 0 ]
+timeout -s KILL "$left" echo "working on $received"
 curl -sS --fail-with-body -X POST "$queue/$receipt/ack"
