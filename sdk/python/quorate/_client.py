@@ -1,0 +1,86 @@
+"""The client for threads and processes."""
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from threading import Event
+
+from ._block import Block
+from ._callback import call_plain, require_plain
+from ._config import Config, Watch, read
+from ._counter import Counter
+from ._errors import Lost, Stopped
+from ._http import Sidecar, log
+from ._lock import DEFAULT_TTL, Claim, Lock
+from ._queue import Queue
+
+
+class Client:
+    """The pod's sidecar. Threads and forked processes may share a client.
+
+    The address defaults to `QUORATE_URL`, and then to the socket of an injected sidecar.
+    """
+
+    def __init__(self, address: str | None = None) -> None:
+        self._sidecar = Sidecar(address)
+
+    def lock(
+        self,
+        name: str,
+        *,
+        wait: float | None = None,
+        ttl: float = DEFAULT_TTL,
+        shared: bool = False,
+        permits: int | None = None,
+        interrupt: bool = True,
+    ) -> AbstractContextManager[Lock]:
+        """Holds a lock, or one of a semaphore's `permits`, during a `with` block.
+
+        Raises `Busy` after `wait`, and `Lost` if the lock ends before the block does. A loss
+        interrupts the main thread. Other threads must use `check`, `sleep` or `on_lost`.
+        """
+        claim = Claim(self._sidecar, name, ttl, wait, shared, permits)
+        return Block(lambda: claim.acquire(Event()), interrupt)
+
+    def lead(
+        self,
+        name: str,
+        work: Callable[[Lock], object],
+        *,
+        ttl: float = DEFAULT_TTL,
+        stop: Event | None = None,
+        interrupt: bool = True,
+    ) -> None:
+        """Runs `work` whenever this process is the leader, and campaigns again after a loss.
+
+        Ends when `work` returns or raises as the leader, or when `stop` is set during a campaign.
+        """
+        require_plain(work)
+        claim = Claim(self._sidecar, name, ttl)
+        while True:
+            block = Block(lambda: claim.acquire(stop or Event()), interrupt)
+            try:
+                with block as lock:
+                    call_plain(work, lock)
+                return
+            except Stopped:
+                return
+            except Lost as loss:
+                if not block.was_lost:
+                    raise
+                log.warning("%s; campaigning again", loss)
+
+    def counter(self, name: str) -> Counter:
+        """Returns the DistributedCounter of this name."""
+        return Counter(self._sidecar, name)
+
+    def queue(self, name: str) -> Queue:
+        """Returns the DistributedQueue of this name."""
+        return Queue(self._sidecar, name)
+
+    def config(self, name: str) -> Config:
+        """Returns all files of the revision that the pod has now."""
+        return read(self._sidecar, name, Event())
+
+    def watch(self, name: str, callback: Callable[[Config], object]) -> Watch:
+        """Calls `callback` with the current revision, and then from a thread after each change."""
+        return Watch(self._sidecar, name, callback)

@@ -1,0 +1,78 @@
+"""Claims of locks."""
+
+from dataclasses import dataclass
+from math import inf
+from threading import Event
+from time import monotonic
+from typing import Any
+
+from ._errors import Busy, Lost, Stopped, Unavailable, Uncertain
+from ._grant import Grant, Terms
+from ._http import CALL_LIMIT, Backoff, Request, Sidecar, path_of
+
+DEFAULT_TTL = 15.0
+LONGEST_WAIT = 300.0
+# A renewal does not reach the API server, and frequent ones notice a revoked lock early.
+LONGEST_PAUSE = 1.0
+
+
+class Lock(Grant):
+    """A held lock. For a semaphore, `slots` has the number of its permit."""
+
+    slots: tuple[int, ...] = ()
+
+
+@dataclass(frozen=True)
+class Claim:
+    """A request for a lock."""
+
+    sidecar: Sidecar
+    name: str
+    ttl: float
+    wait: float | None = None
+    shared: bool = False
+    permits: int | None = None
+
+    def __post_init__(self) -> None:
+        if self.shared and self.permits is not None:
+            raise ValueError(f"lock {self.name}: choose either shared or permits")
+        if self.wait is not None and not self.wait >= 0:
+            raise ValueError(f"lock {self.name}: wait must be at least 0, or None for no limit")
+
+    def acquire(self, stop: Event) -> Lock:
+        """Waits for the lock, also across restarts of the sidecar."""
+        end, backoff = monotonic() + (inf if self.wait is None else self.wait), Backoff(stop)
+        while not stop.is_set():
+            wait = min(max(end - monotonic(), 0), LONGEST_WAIT)
+            try:
+                return self._attempt(wait, stop)
+            except Busy:
+                if monotonic() >= end:
+                    raise
+            except (Unavailable, Uncertain, Lost) as error:
+                if wait == 0:
+                    raise
+                backoff.pause(error, end - monotonic())
+        raise Stopped
+
+    def _attempt(self, wait: float, stop: Event) -> Lock:
+        body: dict[str, Any] = {"ttl": self.ttl, "wait": wait}
+        if self.shared:
+            body.update(mode="shared")
+        if self.permits is not None:
+            body.update(mode="permits", of=self.permits)
+        asked, path = monotonic(), path_of("locks", self.name)
+        granted = self.sidecar.call(Request("POST", path, body, limit=wait + CALL_LIMIT, stop=stop))
+        lease = path_of("locks", self.name, granted["lease"])
+        terms = Terms(
+            self.sidecar,
+            what=f"lock {self.name}",
+            ttl=self.ttl,
+            longest_pause=LONGEST_PAUSE,
+            renewal=Request("PUT", lease),
+            release=Request("DELETE", lease),
+        )
+        lock = Lock(terms, granted["token"], asked + granted["validFor"])
+        lock.slots = tuple(granted.get("slots", ()))
+        lock._confirm(stop)
+        return lock

@@ -1,0 +1,121 @@
+"""Queues and their workers."""
+
+from base64 import b64decode, b64encode
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from math import ceil, inf
+from threading import Event
+from time import monotonic
+from typing import Any
+
+from ._block import Block
+from ._callback import call_plain, require_plain
+from ._errors import Error, Lost, Stopped, Unavailable, Uncertain
+from ._grant import Grant, Terms
+from ._http import CALL_LIMIT, Backoff, Request, Sidecar, log, path_of, retry
+
+RECEIVE_WAIT = 60.0
+# The delay after a failure doubles up to 256 s.
+MOST_DOUBLINGS = 8
+
+
+class Message(Grant):
+    """A received message. `attempts` counts its deliveries from 1."""
+
+    def __init__(self, sidecar: Sidecar, queue: str, fields: dict[str, Any], asked: float) -> None:
+        self.id: str = fields["id"]
+        self.name: str | None = fields.get("name")
+        self.attempts: int = fields["attempts"]
+        self.payload: bytes = fields.get("payload", "").encode() or b64decode(
+            fields.get("binaryPayload", "")
+        )
+        self._path = path_of("queues", queue, fields["receipt"])
+        # Renewals name their timeout, so that a change of the queue cannot cut a promise short.
+        ttl = max(ceil(fields["validFor"]), 1)
+        terms = Terms(
+            sidecar,
+            what=f"message {self.id}",
+            ttl=ttl,
+            longest_pause=inf,
+            renewal=Request("POST", f"{self._path}/extend", {"visibility": ttl}),
+            release=Request("POST", f"{self._path}/release"),
+        )
+        super().__init__(terms, fields["token"], asked + fields["validFor"])
+
+    @property
+    def text(self) -> str:
+        """The payload as text."""
+        return self.payload.decode()
+
+    def _settle(self, error: BaseException | None) -> None:
+        sidecar = self._terms.sidecar
+        try:
+            if error is None:
+                retry(lambda: sidecar.call(Request("POST", f"{self._path}/ack")), idempotent=True)
+            elif isinstance(error, Exception) and not isinstance(error, Lost):
+                # A release would redeliver at once, and a short outage would use up all attempts.
+                delay = 2 ** min(self.attempts, MOST_DOUBLINGS)
+                sidecar.call(replace(self._terms.renewal, body={"visibility": delay}))
+            else:
+                self._release()
+        except Error as failure:
+            log.warning("message %s may be redelivered: %s", self.id, failure)
+
+
+class Queue:
+    """A DistributedQueue."""
+
+    def __init__(self, sidecar: Sidecar, name: str, stop: Event | None = None) -> None:
+        self._sidecar, self._name, self._stop = sidecar, name, stop
+
+    def send(self, payload: str | bytes, *, name: str | None = None) -> str:
+        """Sends a message and returns its id. One with a `name` is in the queue only once."""
+        body = {"name": name}
+        if isinstance(payload, str):
+            body["payload"] = payload
+        else:
+            body["binaryPayload"] = b64encode(payload).decode()
+        request = Request("POST", path_of("queues", self._name, "messages"), body)
+        sent = retry(lambda: self._sidecar.call(request), idempotent=bool(name), stop=self._stop)
+        return str(sent["id"])
+
+    def work(
+        self,
+        handle: Callable[[Message], object],
+        *,
+        stop: Event | None = None,
+        interrupt: bool = True,
+    ) -> None:
+        """Handles one message after the other, until `stop` is set.
+
+        A message is acknowledged when `handle` returns. If it raises an exception, that is logged,
+        and the message is redelivered after a growing delay.
+        """
+        require_plain(handle)
+        with suppress(Stopped):
+            while True:
+                _process(self._receive(stop or Event()), handle, interrupt)
+
+    def _receive(self, stop: Event) -> Message:
+        path, backoff = path_of("queues", self._name, "receive"), Backoff(stop)
+        limit = RECEIVE_WAIT + CALL_LIMIT
+        request = Request("POST", path, {"wait": RECEIVE_WAIT}, limit=limit, stop=stop)
+        while not stop.is_set():
+            try:
+                asked = monotonic()
+                for fields in self._sidecar.call(request)["messages"]:
+                    message = Message(self._sidecar, self._name, fields, asked)
+                    message._confirm(stop)
+                    return message
+            except (Unavailable, Uncertain, Lost) as error:
+                backoff.pause(error)
+        raise Stopped
+
+
+def _process(message: Message, handle: Callable[[Message], object], interrupt: bool) -> None:
+    try:
+        with Block(lambda: message, interrupt):
+            call_plain(handle, message)
+    except Exception:
+        log.exception("attempt %d of message %s failed", message.attempts, message.id)
