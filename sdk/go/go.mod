@@ -1,0 +1,3 @@
+module github.com/quorate/quorate/sdk/go
+
+go 1.22

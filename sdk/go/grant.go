@@ -1,0 +1,131 @@
+package quorate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+)
+
+// What is not released by then expires.
+const releaseLimit = 5 * time.Second
+
+var errLate = errors.New("it was not renewed in time")
+
+// grant is what locks and messages have in common: a promise that is renewed until it ends.
+type grant struct {
+	client            *Client
+	what              string
+	ttl, longestPause time.Duration
+	renewal, release  request
+	deadline          atomic.Pointer[time.Time]
+}
+
+func seconds(count float64) time.Duration { return time.Duration(count * float64(time.Second)) }
+
+// grace is the time that work has for stopping.
+func (g *grant) grace() time.Duration { return g.ttl / 5 }
+
+// left is the time until work must stop.
+func (g *grant) left() time.Duration { return time.Until(*g.deadline.Load()) }
+
+// promise counts validFor from the request, because the response may have been delayed.
+func (g *grant) promise(asked time.Time, validFor float64) {
+	deadline := asked.Add(seconds(validFor) - g.grace())
+	g.deadline.Store(&deadline)
+}
+
+func (g *grant) renew(ctx context.Context) error {
+	var renewed struct{ ValidFor float64 }
+	asked := time.Now()
+	err := g.client.call(ctx, g.renewal, &renewed)
+	if isKind(err, "unknown") {
+		return &Error{"gone", err.Error()}
+	}
+	if err == nil {
+		g.promise(asked, renewed.ValidFor)
+	}
+	return err
+}
+
+// confirm renews until there is time to work, because a long wait uses up the first promise.
+func (g *grant) confirm(ctx context.Context) error {
+	end := time.Now().Add(g.ttl)
+	for pause := time.Duration(0); g.left() < g.grace(); pause = shortestPause {
+		if time.Now().After(end) {
+			g.giveBack()
+			return &Error{"gone", g.what + " is renewed too slowly to begin work"}
+		}
+		Sleep(ctx, pause)
+		if err := g.renew(ctx); err != nil {
+			g.giveBack()
+			return err
+		}
+	}
+	return nil
+}
+
+// keep renews until ctx ends or the grant is lost, and returns the reason.
+func (g *grant) keep(ctx context.Context) error {
+	for Sleep(ctx, min(max(g.left()/3, shortestPause), g.longestPause)) && g.left() > 0 {
+		limited, cancel := context.WithTimeout(ctx, g.left())
+		err := g.renew(limited)
+		cancel()
+		if g.left() <= 0 {
+			break
+		}
+		if err != nil && !isTransient(err) {
+			return err
+		}
+	}
+	return errLate
+}
+
+// run calls work with a context that ends before the grant does. Renewals outlast ctx, because
+// work still needs the grant while it winds down.
+func (g *grant) run(ctx context.Context, work func(context.Context) error) (loss, err error) {
+	renewing, endRenewals := context.WithCancelCause(context.Background())
+	defer endRenewals(nil)
+	working, endWork := context.WithCancelCause(ctx)
+	defer endWork(nil)
+	lose := func(reason error) {
+		endRenewals(&Error{"gone", fmt.Sprintf("%s is not held: %v", g.what, reason)})
+		endWork(context.Cause(renewing))
+	}
+	check := func() {
+		if g.left() <= 0 {
+			lose(errLate)
+		}
+	}
+	go func() { lose(g.keep(renewing)) }()
+	err = work(&checkedContext{working, check})
+	check()
+	return context.Cause(renewing), err
+}
+
+func (g *grant) giveBack() {
+	ctx, cancel := context.WithTimeout(context.Background(), releaseLimit)
+	defer cancel()
+	err := g.client.call(ctx, g.release, nil)
+	if err != nil && !isKind(err, "gone") && !isKind(err, "unknown") {
+		slog.Warn("quorate: left to expire", "what", g.what, "error", err)
+	}
+}
+
+// checkedContext asks the clock, since the renewing goroutine may not have run after a suspension.
+type checkedContext struct {
+	context.Context
+	check func()
+}
+
+func (c *checkedContext) Err() error {
+	c.check()
+	return c.Context.Err()
+}
+
+func (c *checkedContext) Done() <-chan struct{} {
+	c.check()
+	return c.Context.Done()
+}

@@ -1,0 +1,110 @@
+// The driver does the tasks of the contract test with the client for Go: driver TASK NAME [VALUE].
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	quorate "github.com/quorate/quorate/sdk/go"
+)
+
+const workers, rounds = 3, 2
+
+var client = quorate.New()
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	arguments := append(os.Args, "")
+	err := perform(ctx, arguments[1], arguments[2], arguments[3])
+	if problem := (*quorate.Error)(nil); errors.As(err, &problem) {
+		fmt.Println("error", problem.Kind)
+	}
+	fmt.Fprintln(os.Stderr, err)
+}
+
+func toil(ctx context.Context, token uint64) error {
+	fmt.Println("began", token)
+	for quorate.Sleep(ctx, 200*time.Millisecond) {
+		fmt.Println("work")
+	}
+	fmt.Println("stopped")
+	return ctx.Err()
+}
+
+func show[T any](value T, err error) error {
+	if err == nil {
+		fmt.Println("result", value)
+	}
+	return err
+}
+
+func perform(ctx context.Context, task, name, value string) error {
+	work := func(ctx context.Context, lock quorate.Lock) error { return toil(ctx, lock.Token) }
+	switch task {
+	case "lead":
+		return client.Lead(ctx, name, work)
+	case "hold":
+		options := map[string][]quorate.LockOption{
+			"shared": {quorate.Shared()}, "permits": {quorate.Permits(2)},
+		}
+		return client.WithLock(ctx, name, work, append(options[value], quorate.Wait(0))...)
+	case "wind-down":
+		return client.WithLock(ctx, name, func(ctx context.Context, lock quorate.Lock) error {
+			return errors.Join(work(ctx, lock), work(context.Background(), lock))
+		})
+	case "contend":
+		return contend(ctx, name)
+	case "add":
+		return show(client.Counter(name).Once(value).Add(ctx, 1))
+	case "send":
+		return show(client.Queue(name).SendOnce(ctx, value, []byte{0xff, 0}))
+	case "consume":
+		return client.Queue(name).Work(ctx, func(ctx context.Context, m quorate.Message) error {
+			if value == "slow" {
+				return toil(ctx, m.Token)
+			}
+			fmt.Printf("message %d %x\n", m.Attempts, m.Payload)
+			if string(m.Payload) == "flaky" && m.Attempts == 1 {
+				return errors.New("the database is down")
+			}
+			return nil
+		})
+	case "watch":
+		return client.Watch(ctx, name, func(config quorate.Config) {
+			fmt.Printf("config %x %x\n", config.Files["a.yaml"], config.Files["b/c.yaml"])
+		})
+	}
+	return errors.New("no such task")
+}
+
+func contend(ctx context.Context, name string) (err error) {
+	counter, results := client.Counter(name), make(chan error)
+	increment := func(ctx context.Context, lock quorate.Lock) error {
+		value, err := counter.Get(ctx)
+		if err != nil {
+			return err
+		}
+		isSet, err := counter.CompareAndSet(ctx, value, value+1)
+		if isSet {
+			fmt.Println("set", value, lock.Token)
+		}
+		return err
+	}
+	for range workers {
+		go func() {
+			for range rounds {
+				results <- client.WithLock(ctx, name, increment)
+			}
+		}()
+	}
+	for range workers * rounds {
+		err = errors.Join(err, <-results)
+	}
+	return err
+}

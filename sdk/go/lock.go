@@ -1,0 +1,126 @@
+package quorate
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math"
+	"net/http"
+	"time"
+)
+
+const (
+	defaultTTL  = 15 * time.Second
+	longestWait = 300 * time.Second
+)
+
+// Lock is a held lock.
+type Lock struct {
+	// Token is the fencing token. A resource should reject lower ones than it has seen.
+	Token uint64
+	// Slots has the number of the held permit, for a semaphore.
+	Slots []int
+}
+
+// Work runs under a lock. Its context ends a fifth of the TTL before the lock can expire.
+type Work func(ctx context.Context, lock Lock) error
+
+// LockOption changes how a lock is claimed.
+type LockOption func(*claim)
+
+// TTL sets how long others wait after the holder has vanished. The default is 15 s.
+func TTL(ttl time.Duration) LockOption { return func(c *claim) { c.ttl = ttl } }
+
+// Wait limits the wait for a lock, which then fails with [ErrBusy]. Zero tries once.
+func Wait(wait time.Duration) LockOption { return func(c *claim) { c.wait = wait } }
+
+// Shared holds the lock together with other shared holders.
+func Shared() LockOption { return func(c *claim) { c.request.body["mode"] = "shared" } }
+
+// Permits takes one permit of a semaphore that has this many.
+func Permits(of int) LockOption {
+	return func(c *claim) { c.request.body["mode"], c.request.body["of"] = "permits", of }
+}
+
+// WithLock waits for a lock, runs work, and releases the lock when work has returned. It returns
+// the error of work, joined with [ErrLost] if the lock ended first.
+func (c *Client) WithLock(ctx context.Context, name string, work Work, options ...LockOption) error {
+	loss, err := c.claim(name, options).run(ctx, work)
+	if loss != nil && !errors.Is(err, loss) {
+		return errors.Join(loss, err)
+	}
+	return err
+}
+
+// Lead runs work whenever this process is the leader, and campaigns again after a loss. It returns
+// when ctx ends, or when work returns as the leader.
+func (c *Client) Lead(ctx context.Context, name string, work Work, options ...LockOption) error {
+	for {
+		loss, err := c.claim(name, options).run(ctx, work)
+		if loss == nil {
+			return err
+		}
+		slog.Warn("quorate: campaigning again", "error", loss)
+	}
+}
+
+type claim struct {
+	client    *Client
+	name      string
+	ttl, wait time.Duration
+	request   request
+}
+
+func (c *Client) claim(name string, options []LockOption) *claim {
+	made := &claim{c, name, defaultTTL, math.MaxInt64, newRequest(http.MethodPost, "locks", name)}
+	for _, option := range options {
+		option(made)
+	}
+	return made
+}
+
+func (c *claim) run(ctx context.Context, work Work) (loss, err error) {
+	began := time.Now()
+	left := func() time.Duration { return max(c.wait-time.Since(began), 0) }
+	var pauses backoff
+	for ctx.Err() == nil {
+		wait := min(left(), longestWait)
+		held, lock, err := c.attempt(ctx, wait)
+		switch {
+		case err == nil:
+			defer held.giveBack()
+			return held.run(ctx, func(ctx context.Context) error { return work(ctx, lock) })
+		case ctx.Err() != nil, errors.Is(err, ErrBusy) && left() > 0:
+		case wait > 0 && (isTransient(err) || errors.Is(err, ErrLost)):
+			Sleep(ctx, min(pauses.after(err), left()))
+		default:
+			return nil, err
+		}
+	}
+	return nil, ctx.Err()
+}
+
+func (c *claim) attempt(ctx context.Context, wait time.Duration) (*grant, Lock, error) {
+	var granted struct {
+		Lock
+		Lease    string
+		ValidFor float64
+	}
+	c.request.wait = wait
+	c.request.body["ttl"], c.request.body["wait"] = c.ttl.Seconds(), wait.Seconds()
+	asked := time.Now()
+	if err := c.client.call(ctx, c.request, &granted); err != nil {
+		return nil, Lock{}, err
+	}
+	held := &grant{
+		client: c.client,
+		what:   "lock " + c.name,
+		ttl:    c.ttl,
+		// A renewal does not reach the API server, and frequent ones notice a revoked lock early.
+		longestPause: time.Second,
+		renewal:      newRequest(http.MethodPut, "locks", c.name, granted.Lease),
+		release:      newRequest(http.MethodDelete, "locks", c.name, granted.Lease),
+	}
+	held.promise(asked, granted.ValidFor)
+	return held, granted.Lock, held.confirm(ctx)
+}

@@ -1,0 +1,66 @@
+package quorate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+)
+
+const (
+	retryLimit    = 30 * time.Second
+	shortestPause = 50 * time.Millisecond
+	longestPause  = 2 * time.Second
+)
+
+// Sleep waits for the duration or the end of ctx, and reports whether work may go on.
+func Sleep(ctx context.Context, duration time.Duration) bool {
+	timer := time.NewTimer(duration)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+	return ctx.Err() == nil
+}
+
+type backoff struct{ last time.Duration }
+
+// after returns the pause after a failure, and logs the failure once it has lasted.
+func (b *backoff) after(err error) time.Duration {
+	b.last = min(2*max(b.last, shortestPause), longestPause)
+	if b.last > time.Second && !isKind(err, "too-many") {
+		slog.Warn("quorate: trying again", "error", err)
+	}
+	return b.last - rand.N(b.last/2)
+}
+
+// retry repeats an operation while that cannot make it happen twice.
+func (c *Client) retry(ctx context.Context, idempotent bool, attempt func() error) error {
+	end := time.Now().Add(retryLimit)
+	select {
+	case c.operations <- struct{}{}:
+		defer func() { <-c.operations }()
+	case <-ctx.Done():
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	var pauses backoff
+	var uncertain error
+	for {
+		err := attempt()
+		if !isTransient(err) {
+			return err
+		}
+		if errors.Is(err, ErrUncertain) {
+			uncertain = err
+		}
+		if uncertain != nil && !idempotent || time.Now().After(end) || !Sleep(ctx, pauses.after(err)) {
+			// A later refusal does not undo an attempt that may have succeeded.
+			return errors.Join(cmp.Or(uncertain, err), ctx.Err())
+		}
+	}
+}
