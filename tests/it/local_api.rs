@@ -1,6 +1,7 @@
 //! The sidecar's local API on a real API server. Sidecars run as processes with the permissions of
 //! `docs/examples/`.
 
+mod clients;
 mod document;
 
 use std::{
@@ -611,6 +612,7 @@ fn run(pod: &Pod, name: &str) -> Option<Output> {
     let (kind, program) = match name.rsplit_once('.').unwrap().1 {
         "sh" => ("curl", "sh"),
         "py" => ("python3", "python3"),
+        "java" => ("javac", "java"),
         _ => ("node", "node"),
     };
     if !has(kind) {
@@ -640,6 +642,7 @@ async fn the_local_api_examples_run() {
         ("lock.sh", "working under token "),
         ("lock.py", "step 2 under token "),
         ("lock.mjs", "step 2 under token "),
+        ("Lock.java", "step 2 under token "),
         ("counter.sh", "\"value\":1"),
         ("counter.py", "ids [3, 4, 5]"),
         ("counter.mjs", "from 5 to 15"),

@@ -1,0 +1,150 @@
+"""Does the tasks of the contract test with the client for Python: MODEL TASK NAME [VALUE]."""
+
+import asyncio
+import multiprocessing
+import os
+import signal
+import sys
+import threading
+import time
+from contextlib import suppress
+
+import quorate
+import quorate.aio
+
+WORKERS, ROUNDS = 3, 2
+MODEL, TASK, NAME, VALUE = [*sys.argv[1:], ""][:4]
+PERMITS = 2 if VALUE == "permits" else None
+client, aio, stop = quorate.Client(), quorate.aio.Client(), threading.Event()
+
+
+def say(*words: object) -> None:
+    os.write(1, (" ".join(map(str, words)) + "\n").encode())
+
+
+def handle(message: quorate.Message) -> None:
+    say("message", message.attempts, message.payload.hex())
+    if message.payload == b"flaky" and message.attempts == 1:
+        raise OSError("the database is down")
+
+
+def show(config: quorate.Config) -> None:
+    say("config", config.files["a.yaml"].hex(), config.files["b/c.yaml"].hex())
+
+
+def toil(grant: quorate.Grant) -> None:
+    """Only in a thread does this work look at its grant."""
+    try:
+        say("began", grant.token)
+        while not stop.is_set():
+            if MODEL == "thread":
+                grant.sleep(0.2)
+            else:
+                with suppress(Exception):
+                    time.sleep(0.2)
+            say("work")
+        sys.exit()
+    finally:
+        say("stopped")
+
+
+def increment() -> None:
+    for _ in range(ROUNDS):
+        with client.lock(NAME) as lock:
+            value = client.counter(NAME).get()
+            if client.counter(NAME).compare_and_set(value, value + 1):
+                say("set", value, lock.token)
+
+
+def perform() -> None:
+    match TASK:
+        case "lead":
+            client.lead(NAME, toil, stop=stop, interrupt=VALUE != "heedless")
+        case "hold":
+            with client.lock(NAME, wait=0, shared=VALUE == "shared", permits=PERMITS) as lock:
+                toil(lock)
+        case "contend":
+            client.counter(NAME).get()  # the client is in use before it is shared
+            fork = multiprocessing.get_context("fork").Process
+            start = threading.Thread if MODEL == "thread" else fork
+            for _ in range(WORKERS):
+                start(target=increment).start()
+        case "add":
+            say("result", client.counter(NAME).add(key=VALUE or None))
+        case "send":
+            say("result", client.queue(NAME).send(b"\xff\0", name=VALUE or None))
+        case "consume":
+            client.queue(NAME).work(toil if VALUE == "slow" else handle, stop=stop)
+        case "watch":
+            with client.watch(NAME, show):
+                stop.wait()
+
+
+async def toil_async(grant: quorate.Grant) -> None:
+    try:
+        say("began", grant.token)
+        while True:
+            if VALUE == "blocking":
+                time.sleep(0.2)
+            else:
+                await asyncio.sleep(0.2)
+            say("work")
+    finally:
+        say("stopped")
+
+
+async def increment_async() -> None:
+    for _ in range(ROUNDS):
+        async with aio.lock(NAME) as lock:
+            value = await aio.counter(NAME).get()
+            if await aio.counter(NAME).compare_and_set(value, value + 1):
+                say("set", value, lock.token)
+
+
+async def handle_async(message: quorate.Message) -> None:
+    handle(message)
+
+
+async def perform_async() -> None:
+    if task := asyncio.current_task():
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
+    match TASK:
+        case "lead":
+            await aio.lead(NAME, toil_async)
+        case "hold":
+            async with aio.lock(NAME, wait=0, shared=VALUE == "shared", permits=PERMITS) as lock:
+                await toil_async(lock)
+        case "contend":
+            await asyncio.gather(*(increment_async() for _ in range(WORKERS)))
+        case "add":
+            say("result", await aio.counter(NAME).add(key=VALUE or None))
+        case "send":
+            say("result", await aio.queue(NAME).send(b"\xff\0", name=VALUE or None))
+        case "consume":
+            await aio.queue(NAME).work(toil_async if VALUE == "slow" else handle_async)
+        case "watch":
+            async for config in aio.watch(NAME):
+                show(config)
+
+
+def main() -> None:
+    try:
+        if MODEL == "asyncio":
+            with suppress(asyncio.CancelledError):
+                asyncio.run(perform_async())
+        else:
+            perform()
+    except quorate.Error as error:
+        say("error", error.kind)
+        print(error, file=sys.stderr)
+
+
+if MODEL == "thread":
+    signal.signal(signal.SIGTERM, lambda *_: stop.set())
+    thread = threading.Thread(target=main)
+    thread.start()
+    while thread.is_alive():
+        thread.join(0.2)
+else:
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+    main()

@@ -1,0 +1,134 @@
+"""What every client does with a real sidecar, in every process model."""
+
+import re
+import sys
+
+from world import FOLDER, MODELS, ROOT, Case, apply, go_build, kubectl, publish, until
+
+
+class Operations(Case):
+    def setUp(self) -> None:
+        self.pod = self.sidecar()
+        self.url = self.pod.url
+
+    def test_contenders_exclude_each_other(self) -> None:
+        apply("Counter", "contended")
+        programs = [self.drive(self.sidecar().url, one, "contend", "contended") for one in MODELS]
+        lines = [line for program in programs for line in program.expect("set", 6)]
+        values, tokens = zip(*sorted(tuple(map(int, line.split())) for line in lines), strict=True)
+        self.assertEqual(values, tuple(range(24)))
+        self.assertEqual(list(tokens), sorted(set(tokens)))
+
+    def test_modes_admit_their_number_of_holders(self) -> None:
+        for mode, holders in ("exclusive", 1), ("permits", 2), ("shared", 4):
+            programs = self.drive_all(self.url, "hold", mode, mode)
+            results = [program.expect("began|error")[0] for program in programs]
+            self.assertEqual(sum(result.isdigit() for result in results), holders, programs)
+            self.assertEqual(results.count("lock-busy"), 4 - holders, programs)
+
+    def test_a_revoked_lock_ends_its_work(self) -> None:
+        programs = self.drive_all(self.url, "hold", "revoked", "shared")
+        for program in programs:
+            program.expect("work")
+        kubectl("delete", "lease", "revoked")
+        for program in programs:
+            self.assertEqual(program.expect("error"), ["gone"])
+
+    def test_shutdown_gives_everything_back(self) -> None:
+        apply("Queue", "shutdown", visibilityTimeout="1h")
+        for model in MODELS:
+            self.pod.call("POST", "queues/shutdown/messages", payload=model)
+        holders = self.drive_all(self.url, "hold", "shutdown", "shared")
+        holders += self.drive_all(self.url, "consume", "shutdown", "slow")
+        for program in holders:
+            program.expect("began")
+        waiters = self.drive_all(self.url, "lead", "shutdown")
+        self.pod.expect_claims("shutdown", 4, 4)
+        for programs, left in (waiters, 4), (holders, 0):
+            for program in programs:
+                program.process.terminate()
+                self.assertEqual(program.wait(), 0, program)
+            self.pod.expect_claims("shutdown", left, 0)
+        self.assertNotIn("a lock is lost", self.pod.log.read_text())
+        until(lambda: self.states("shutdown") == ["Ready"] * 4, "released messages")
+
+    def states(self, queue: str) -> list[str]:
+        messages = self.pod.call("GET", f"queues/{queue}/messages")["messages"]
+        return [message["state"] for message in messages]
+
+    def test_a_key_counts_once_in_64_bits(self) -> None:
+        apply("Counter", "keyed", initial=2**53, max=2**53 + 1)
+        for program in self.drive_all(self.url, "add", "keyed", "order-7"):
+            self.assertEqual(program.expect("result"), [str(2**53 + 1)])
+        for program in self.drive_all(self.url, "add", "keyed"):
+            self.assertEqual(program.expect("error"), ["bounds"])
+
+    def test_mistakes_fail_instead_of_being_retried(self) -> None:
+        for task, name, kind in (
+            ("consume", "missing", "unknown"),
+            ("watch", "missing", "unknown"),
+            ("add", "a/add?ü", "invalid"),
+            ("lead", "", "invalid"),
+        ):
+            for program in self.drive_all(self.url, task, name):
+                self.assertEqual(program.expect("error"), [kind], program)
+
+    def test_a_failed_message_comes_again(self) -> None:
+        apply("Queue", *MODELS, visibilityTimeout="1h")
+        for model in MODELS:
+            self.pod.call("POST", f"queues/{model}/messages", payload="flaky")
+            senders = [self.drive(self.url, sender, "send", model, "a") for sender in (model, "go")]
+            self.assertEqual(*(sender.expect("result") for sender in senders))
+        flaky = b"flaky".hex()
+        for worker in [self.drive(self.url, model, "consume", model) for model in MODELS]:
+            self.assertCountEqual(
+                worker.expect("message", 3), [f"1 {flaky}", "1 ff00", f"2 {flaky}"]
+            )
+        until(lambda: not any(map(self.states, MODELS)), "acknowledgements")
+
+    def test_loops_outlast_a_restart_on_the_socket(self) -> None:
+        apply("Queue", "restart")
+        socket = f"unix:{FOLDER}/api.sock"
+        pod, watchers = self.sidecar(socket), self.drive_all(socket, "watch", "web")
+        workers = self.drive_all(socket, "consume", "restart", "slow")
+        first = publish()
+        for watcher in watchers:
+            watcher.expect(f"config {first}")
+        pod.kill()
+        workers += [self.drive(socket, model, "lead", f"restart-{model}") for model in MODELS]
+        second = publish()
+        self.sidecar(socket)
+        for watcher in watchers:
+            watcher.expect(f"config {second}")
+            self.assertEqual(watcher.said("config")[-2:], [first, second])
+            self.pod.call("POST", "queues/restart/messages", payload="job")
+        for worker in workers:
+            worker.expect("began")
+
+    def test_the_shell_example_leaves_no_watchdog(self) -> None:
+        # The pipe stays open until every process of the example has ended.
+        command = 'for run in 1 2 3; do sh "$0"; done 2>&1 | cat'
+        program = self.start(
+            self.url, "sh", "-c", command, ROOT / "docs/examples/local-api/lock.sh"
+        )
+        program.wait()
+        self.assertRegex(program.log.read_text(), r"\A(working under token \d+\n){3}\Z")
+
+    def test_the_documented_leaders_take_turns(self) -> None:
+        page = (ROOT / "docs/coordination/clients.md").read_text()
+        python, go = (re.findall(f"```{tag}\n(.*?)```", page, re.S)[0] for tag in ("python", "go"))
+        self.assertLessEqual(python.count("\n"), 10)
+        self.assertLessEqual(go.partition("func main")[2].count("\n"), 10)
+        folder, module = FOLDER / "leader", "github.com/quorate/quorate/sdk/go"
+        folder.mkdir()
+        (folder / "main.go").write_text(go)
+        (folder / "go.mod").write_text(
+            f'module leader\ngo 1.22\nrequire {module} v0.0.0\nreplace {module} => "{ROOT}/sdk/go"'
+        )
+        program = go_build(folder)
+        first = self.start(self.url, sys.executable, "-Bc", python)
+        term = int(first.expect("leading in term")[0])
+        second = self.start(self.url, program)
+        self.pod.expect_claims("scheduler", 1, 1)
+        first.process.terminate()
+        self.assertGreater(int(second.expect("leading in term")[0]), term)

@@ -1,0 +1,155 @@
+"""The cluster, sidecars and programs of the contract test. sdk/README.md has its variables."""
+
+import atexit
+import itertools
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+from collections.abc import Callable
+from contextlib import closing, suppress
+from functools import cache
+from http.client import HTTPConnection
+from pathlib import Path
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+ROOT = Path(__file__).resolve().parents[2]
+FOLDER = Path(tempfile.mkdtemp())
+atexit.register(shutil.rmtree, FOLDER)
+NAMESPACE = f"contract-{os.getpid()}"
+DEADLINE = 60
+LONGEST_WAIT = 300
+# Python's main thread (which forks in order to contend), another thread, a task, and goroutines.
+MODELS = ("main", "thread", "asyncio", "go")
+NUMBERS = itertools.count()
+
+
+def until(probe: Callable[[], T | None], what: object) -> T:
+    """Returns the first true result of `probe`."""
+    end = time.monotonic() + DEADLINE
+    while not (result := probe()):
+        assert time.monotonic() < end, f"waited in vain for {what}"
+        time.sleep(0.03)
+    return result
+
+
+def kubectl(*arguments: str, text: str = "") -> None:
+    command = [os.environ["KUBECTL"], "--namespace", NAMESPACE, *arguments]
+    subprocess.run(command, input=text.encode(), stdout=subprocess.DEVNULL, check=True)
+
+
+def apply(kind: str, *names: str, **spec: object) -> None:
+    common = {"apiVersion": "quorate.io/v1alpha1", "kind": f"Distributed{kind}", "spec": spec}
+    text = "".join(json.dumps({**common, "metadata": {"name": name}}) for name in names)
+    kubectl("apply", "--server-side", "--validate=false", "-f", "-", text=text)
+
+
+def publish() -> str:
+    """Changes the config `web`, and returns what a driver prints for it."""
+    number, files = next(NUMBERS), [{"path": "a.yaml"}, {"path": "b/c.yaml"}]
+    apply("Config", "web", layers=[{"name": "a", "inline": {"x": number}}], files=files)
+    return " ".join([f"x: {number}\n".encode().hex()] * 2)
+
+
+@cache
+def prepare() -> None:
+    kubectl("create", "namespace", NAMESPACE)
+    publish()
+
+
+@cache
+def go_build(folder: Path) -> Path:
+    program = FOLDER / f"{folder.name}.bin"
+    command = ["go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", f"-o={program}"]
+    subprocess.run(command, cwd=folder, env={**os.environ, "CGO_ENABLED": "0"}, check=True)
+    return program
+
+
+class Program:
+    """A process whose output is in a file, so that reading it shows all that it has done."""
+
+    def __init__(self, *command: str | Path, **variables: str) -> None:
+        self.command, self.log = command, FOLDER / f"{next(NUMBERS)}.log"
+        with self.log.open("a") as log:
+            self.process = subprocess.Popen(
+                ["setpriv", "--pdeathsig", "KILL", "--", *command],
+                env={**os.environ, "no_proxy": "*", **variables},
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
+
+    def __repr__(self) -> str:
+        return f"{self.command}:\n" + self.log.read_text().replace("work\n", "")[-3000:]
+
+    def said(self, word: str) -> list[str]:
+        """Returns the rest of each line that begins with this word."""
+        return re.findall(rf"^(?:{word})\b ?(.*)\n", self.log.read_text(), re.MULTILINE)
+
+    def expect(self, word: str, count: int = 1) -> list[str]:
+        until(lambda: self.process.poll() is not None or self.said(word)[count - 1 :], (word, self))
+        assert len(self.said(word)) >= count, (word, self)
+        return self.said(word)
+
+    def wait(self) -> int:
+        until(lambda: self.process.poll() is not None, ("the end", self))
+        return self.process.returncode
+
+    def kill(self) -> None:
+        with suppress(ProcessLookupError):
+            os.killpg(self.process.pid, signal.SIGKILL)
+        self.process.wait()
+
+
+class Sidecar(Program):
+    def __init__(self, api: str, kubeconfig: str) -> None:
+        prepare()
+        options = [f"--namespace={NAMESPACE}", f"--directory={tempfile.mkdtemp(dir=FOLDER)}"]
+        options += ["--config=web", "--listen=127.0.0.1:0", f"--api={api}"]
+        super().__init__(os.environ["SIDECAR"], *options, KUBECONFIG=os.environ[kubeconfig])
+        self.api = until(lambda: re.search(r" api=(\S+)\n", self.log.read_text()), self)[1]
+        self.url = self.api if self.api.startswith("unix:") else f"http://{self.api}"
+
+    def call(self, method: str, path: str, **body: object) -> Any:
+        """Uses the local API without the clients under test."""
+        with closing(HTTPConnection(self.api, timeout=LONGEST_WAIT + DEADLINE)) as link:
+            text = json.dumps(body).encode() if body else None
+            link.request(method, f"/v1/{path}", text, {"Content-Type": "application/json"})
+            return json.loads(link.getresponse().read() or "null")
+
+    def expect_claims(self, lock: str, holding: int, waiting: int) -> None:
+        def matches() -> bool:
+            state = self.call("GET", f"locks/{lock}")
+            return (len(state["holders"]), state["waiting"]) == (holding, waiting)
+
+        until(matches, f"{holding} holders and {waiting} waiters of {lock}")
+
+
+class Case(unittest.TestCase):
+    """Kills the processes that a test has started."""
+
+    def sidecar(self, api: str = "127.0.0.1:0", kubeconfig: str = "KUBECONFIG") -> Sidecar:
+        sidecar = Sidecar(api, kubeconfig)
+        self.addCleanup(sidecar.kill)
+        return sidecar
+
+    def start(self, url: str, *command: str | Path) -> Program:
+        program = Program(*command, QUORATE_URL=url, PYTHONUNBUFFERED="1")
+        self.addCleanup(program.kill)
+        return program
+
+    def drive(self, url: str, model: str, *task: str) -> Program:
+        if model == "go":
+            return self.start(url, go_build(ROOT / "sdk/go/internal/driver"), *task)
+        return self.start(url, sys.executable, "-SB", ROOT / "sdk/contract/driver.py", model, *task)
+
+    def drive_all(self, url: str, *task: str) -> list[Program]:
+        return [self.drive(url, model, *task) for model in MODELS]
