@@ -136,7 +136,7 @@ impl<'a> TestApp<'a> {
                 "layers": [{"name": "a", "inline": {"value": value, "copies": vec![value; COPIES]}}],
                 "files": [
                     {"path": "app.json"}, {"path": "below/app.json"},
-                    {"path": "nginx.conf", "template": include_str!("../watchers/nginx/nginx.conf")},
+                    {"path": "nginx.conf", "template": include_str!("../interop/watchers/nginx/nginx.conf")},
                 ],
                 "access": {"serviceAccounts": ["web"]},
                 "selector": {"matchLabels": {"app": "web"}},
