@@ -102,6 +102,8 @@ spec:
             - message: 'at most one member can be this cluster itself (self: true)'
               rule: self.members.filter(member, has(member.self) && member.self).size() <= 1
           status:
+            default:
+              observedGeneration: -1
             description: The status of the member clusters.
             properties:
               conditions:

@@ -597,18 +597,44 @@ spec:
                           maximum: 100.0
                           minimum: 0.0
                           type: integer
+                        headers:
+                          additionalProperties:
+                            maxLength: 32768
+                            type: string
+                          description: |-
+                            Headers for the requests of http or prometheus, such as X-Scope-OrgID. Credentials belong in
+                            secretRef, and Host requires http.port.
+                          maxProperties: 16
+                          type: object
                         http:
-                          description: A URL that must return a 2xx status. The operator requests it and follows no redirects.
+                          description: |-
+                            A URL, or a port of each pod that has the revision, that must return a 2xx status. The
+                            operator requests it and follows no redirects.
                           properties:
+                            path:
+                              description: The path to request from the pods; / by default.
+                              maxLength: 2048
+                              minLength: 1
+                              pattern: ^/
+                              type: string
+                            port:
+                              description: The port on which each pod that has the revision is asked, by plain HTTP.
+                              format: int32
+                              maximum: 65535.0
+                              minimum: 1.0
+                              type: integer
                             url:
                               description: An http:// or https:// URL that the operator can reach.
                               maxLength: 2048
                               minLength: 1
                               pattern: ^https?://
                               type: string
-                          required:
-                          - url
                           type: object
+                          x-kubernetes-validations:
+                          - message: an http gate has either url or port
+                            rule: has(self.url) != has(self.port)
+                          - message: path requires port
+                            rule: '!has(self.path) || has(self.port)'
                         interval:
                           description: How often http or prometheus is checked while a step bakes; 10s by default.
                           maxLength: 32
@@ -621,10 +647,14 @@ spec:
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                           type: string
                         podsReady:
-                          description: The pods that have the revision must be ready at the end of each bake time.
+                          description: |-
+                            The pods that have the revision must stay healthy: a crash or a lasting loss of readiness
+                            fails the gate. Pods that were unhealthy before do not count.
                           type: object
                         prometheus:
-                          description: A Prometheus query whose values must all be within bounds. An empty result is a failure.
+                          description: |-
+                            A Prometheus query whose values must all be within bounds. An empty or partial result is a
+                            failure, and so is NaN.
                           properties:
                             max:
                               description: The highest allowed value.
@@ -635,12 +665,14 @@ spec:
                               format: double
                               type: number
                             query:
-                              description: The query. It must return a scalar or a vector.
+                              description: |-
+                                The query. It must return a scalar or a vector. The matcher `pod=~"$QUORATE_PODS"` selects
+                                the pods that have the revision.
                               maxLength: 4096
                               minLength: 1
                               type: string
                             url:
-                              description: The URL of Prometheus, without /api/v1/query.
+                              description: The URL of Prometheus, without /api/v1/query. It may have parameters.
                               maxLength: 2048
                               minLength: 1
                               pattern: ^https?://
@@ -673,7 +705,7 @@ spec:
                       - message: a gate has exactly one of podsReady, http, prometheus
                         rule: '[has(self.podsReady), has(self.http), has(self.prometheus)].filter(x, x).size() == 1'
                       - message: secretRef and caRef require an https:// url
-                        rule: '!has(self.secretRef) && !has(self.caRef) || has(self.http) && self.http.url.startsWith(''https://'') || has(self.prometheus) && self.prometheus.url.startsWith(''https://'')'
+                        rule: '!has(self.secretRef) && !has(self.caRef) || has(self.http) && has(self.http.url) && self.http.url.startsWith(''https://'') || has(self.prometheus) && self.prometheus.url.startsWith(''https://'')'
                     maxItems: 8
                     minItems: 1
                     type: array
@@ -685,13 +717,19 @@ spec:
                     - {}
                     - {}
                     description: |-
-                      How many pods may reject a revision before it is rolled back: a number, or a percentage of
-                      the pods that read this config, rounded down. By default 20% with Immediate and 0 with
-                      Canary.
+                      How many pods may reject a revision or fail with it: a number, or a percentage of the pods
+                      that read this config, rounded down. By default 20% with Immediate, and otherwise 0. With
+                      Quorum, it applies after the publication, and votes do not count towards it.
                     maximum: 999999.0
                     minimum: 0.0
                     pattern: ^([0-9]{1,6}|[0-9]{1,2}%|100%)$
                     x-kubernetes-int-or-string: true
+                  onChange:
+                    description: What newer content does to an active rollout.
+                    enum:
+                    - Supersede
+                    - Finish
+                    type: string
                   progressDeadline:
                     description: |-
                       The time limit for the pods, 10m by default. Immediate: rejections count for this long after
@@ -714,7 +752,8 @@ spec:
                   steps:
                     description: |-
                       Canary: how many pods have the candidate in each step, in increasing order. After the last
-                      step, all pods get it.
+                      step, all pods get it. Without steps, one pod and then half of them run it for a minute
+                      each, under a podsReady gate.
                     items:
                       description: One step of a Canary.
                       properties:
@@ -825,17 +864,17 @@ spec:
                 x-kubernetes-validations:
                 - message: quorum requires strategy Quorum
                   rule: '!has(self.quorum) || self.strategy == ''Quorum'''
-                - message: steps require strategy Canary, which needs at least one step
-                  rule: has(self.steps) == (self.strategy == 'Canary')
+                - message: steps require strategy Canary
+                  rule: '!has(self.steps) || self.strategy == ''Canary'''
                 - message: gates require strategy Canary, or a bakeTime in which they are checked
                   rule: '!has(self.gates) || self.strategy == ''Canary'' || has(self.bakeTime)'
-                - message: 'maxRejected requires strategy Immediate or Canary: in a Quorum, the votes decide'
-                  rule: '!has(self.maxRejected) || self.strategy != ''Quorum'''
+                - message: onChange requires strategy Quorum or Canary
+                  rule: '!has(self.onChange) || self.strategy != ''Immediate'''
               selector:
                 description: |-
                   The pods of this config, in its namespace. They vote in a rollout and are counted in the
-                  status. Select all pods that read the config: other pods get the same files, and possibly a
-                  Canary's candidate, but their reports do not count.
+                  status. Select all pods that read the config: other pods get the published files, but their
+                  reports do not count.
                 properties:
                   matchExpressions:
                     description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -926,6 +965,8 @@ spec:
             - layers
             type: object
           status:
+            default:
+              observedGeneration: -1
             description: The last observed state. The conditions follow kstatus.
             properties:
               agreement:
@@ -1042,6 +1083,7 @@ spec:
                   good revision stays. AccessGranted, with spec.access: the listed accounts may read the
                   config. Archived, only while False: the published revision could not be added to the
                   history. OutputsWritten and WorkloadsRestarted summarize status.outputs and status.restarts.
+                  `PodsHealthy`, only while False: pods crash, are not ready, or fail to reload.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -1176,6 +1218,16 @@ spec:
                   conditions, which name their own generation.
                 format: int64
                 type: integer
+              observedSources:
+                additionalProperties:
+                  maxLength: 32768
+                  type: string
+                description: |-
+                  The versions of the sources that this status describes, by kind, namespace and name: the
+                  resourceVersion of a ConfigMap or Secret, the generation of a config, or "" if it is
+                  missing.
+                maxProperties: 256
+                type: object
               outputs:
                 description: The ConfigMaps and Secrets of spec.outputs.
                 items:
@@ -1276,6 +1328,10 @@ spec:
                       those that report. Pods that have ended do not count.
                     format: int32
                     type: integer
+                  pending:
+                    description: How many pods with a sidecar have yet to answer, or to finish their reload hooks.
+                    format: int32
+                    type: integer
                   pinned:
                     description: How many pods of spec.selector are pinned to a revision. They are in no other count.
                     format: int32
@@ -1296,6 +1352,10 @@ spec:
                       97/100 (3 delivered).
                     maxLength: 32768
                     type: string
+                  unhealthy:
+                    description: How many pods crash, are not ready, or fail to reload. They are in the other counts too.
+                    format: int32
+                    type: integer
                 required:
                 - applied
                 - desired
@@ -1320,6 +1380,9 @@ spec:
                       description: Why the restart could not begin.
                       maxLength: 32768
                       type: string
+                    outdated:
+                      description: Whether a Held workload has other content than the published one.
+                      type: boolean
                     outputsOnly:
                       description: Whether the restart is for spec.outputs alone, so that its failure rolls no content back.
                       type: boolean
@@ -1327,6 +1390,15 @@ spec:
                       description: The revision that the pod template pins.
                       format: int64
                       type: integer
+                    progress:
+                      description: 'The furthest that the restart has come: its new pods, plus those of them that are available.'
+                      format: int64
+                      type: integer
+                    progressedAt:
+                      description: When `progress` last rose. The deadline counts from this time.
+                      format: date-time
+                      pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                      type: string
                     remapped:
                       description: The last value of status.outputs.remapped that needs no further restart.
                       format: int64

@@ -19,6 +19,7 @@ pub mod jsonpath;
 pub mod kubeconfig;
 pub mod listing;
 pub mod manifest;
+mod observed;
 pub mod options;
 pub mod outcome;
 pub mod patch;

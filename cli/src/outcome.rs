@@ -47,6 +47,25 @@ impl ConfigOutcome {
         }
     }
 
+    /// Like [`Self::of`], but a config also fails while its applications do not work with the
+    /// published content, or lack it.
+    #[must_use]
+    pub fn with_applications(config: &DistributedConfig) -> Self {
+        const FAILURES: [&str; 4] = [
+            "PodsCrashing",
+            "PodsUnready",
+            "ReloadFailing",
+            "RestartHeld",
+        ];
+        let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
+        match Self::of(config) {
+            Self::Ready if conditions.any(|c| FAILURES.contains(&c.reason.as_str())) => {
+                Self::Failed
+            }
+            outcome => outcome,
+        }
+    }
+
     /// The exit code for one config.
     #[must_use]
     pub const fn exit(self) -> Exit {

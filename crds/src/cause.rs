@@ -69,6 +69,15 @@ impl Cause {
         })
     }
 
+    /// Returns each object with its version as `status.observedSources` has it.
+    pub fn versions(&self) -> impl Iterator<Item = (String, String)> {
+        self.0.iter().map(|(name, version)| {
+            let generation = version.generation.map(|number| number.to_string());
+            let version = version.resource_version.clone().or(generation);
+            (name.clone(), version.unwrap_or_default())
+        })
+    }
+
     /// Returns the annotation. A cause that is too large is written as the empty one.
     pub(crate) fn to_text(&self) -> String {
         let text = serde_json::to_string(self).ok();

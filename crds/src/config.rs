@@ -55,8 +55,8 @@ pub struct DistributedConfigSpec {
     pub validation: Option<Validation>,
 
     /// The pods of this config, in its namespace. They vote in a rollout and are counted in the
-    /// status. Select all pods that read the config: other pods get the same files, and possibly a
-    /// Canary's candidate, but their reports do not count.
+    /// status. Select all pods that read the config: other pods get the published files, but their
+    /// reports do not count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<LabelSelector>,
 

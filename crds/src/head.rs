@@ -263,6 +263,7 @@ impl Head {
             rollout_state: RolloutState {
                 rollout: None,
                 baking_since: None,
+                blamed: None,
                 highest: revision.max(previous.map_or(0, |p| p.rollout_state.highest)),
                 ..previous
                     .map(|p| p.rollout_state.clone())

@@ -3,6 +3,10 @@
 //!
 //! `make crds` generates the YAML in this crate's folder from these types; a test fails when the
 //! two drift apart.
+//!
+//! The types that mirror Kubernetes objects gain fields and variants in later versions, as those of
+//! k8s-openapi do. To keep compiling, construct them with `..Default::default()` or from JSON
+//! (`serde_json::from_value`), and end each `match` on them with a wildcard.
 
 mod acceptor;
 mod agreement;

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize, de::value};
 use crate::Span;
 
 /// Restarts workloads when the published content changes, by pinning their pod templates to the new
-/// revision. A workload that is not available within rollout.progressDeadline rolls it back.
+/// revision. A workload that makes no progress for rollout.progressDeadline rolls it back.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Restart {
@@ -100,6 +100,15 @@ pub struct RestartStatus {
     /// Whether the restart is for spec.outputs alone, so that its failure rolls no content back.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub outputs_only: bool,
+    /// The furthest that the restart has come: its new pods, plus those of them that are available.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<i64>,
+    /// When `progress` last rose. The deadline counts from this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progressed_at: Option<MicroTime>,
+    /// Whether a Held workload has other content than the published one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub outdated: bool,
     /// Why the restart could not begin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,

@@ -14,9 +14,9 @@ use crate::{IntOrPercent, Span, Step, field_path, names};
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.quorum) || self.strategy == 'Quorum'").message("quorum requires strategy Quorum"))]
-#[x_kube(validation = Rule::new("has(self.steps) == (self.strategy == 'Canary')").message("steps require strategy Canary, which needs at least one step"))]
+#[x_kube(validation = Rule::new("!has(self.steps) || self.strategy == 'Canary'").message("steps require strategy Canary"))]
 #[x_kube(validation = Rule::new("!has(self.gates) || self.strategy == 'Canary' || has(self.bakeTime)").message("gates require strategy Canary, or a bakeTime in which they are checked"))]
-#[x_kube(validation = Rule::new("!has(self.maxRejected) || self.strategy != 'Quorum'").message("maxRejected requires strategy Immediate or Canary: in a Quorum, the votes decide"))]
+#[x_kube(validation = Rule::new("!has(self.onChange) || self.strategy != 'Immediate'").message("onChange requires strategy Quorum or Canary"))]
 pub struct Rollout {
     /// Immediate (the default): every pod gets a new revision at once, and too many rejections roll
     /// it back. Quorum: the pods check a candidate and vote, and no pod gets it before a quorum
@@ -30,7 +30,8 @@ pub struct Rollout {
     pub quorum: Option<Quorum>,
 
     /// Canary: how many pods have the candidate in each step, in increasing order. After the last
-    /// step, all pods get it.
+    /// step, all pods get it. Without steps, one pod and then half of them run it for a minute
+    /// each, under a podsReady gate.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 20), extend("x-kubernetes-list-type" = "atomic"))]
     pub steps: Vec<Step>,
@@ -46,9 +47,9 @@ pub struct Rollout {
     #[schemars(length(min = 1, max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub gates: Vec<Gate>,
 
-    /// How many pods may reject a revision before it is rolled back: a number, or a percentage of
-    /// the pods that read this config, rounded down. By default 20% with Immediate and 0 with
-    /// Canary.
+    /// How many pods may reject a revision or fail with it: a number, or a percentage of the pods
+    /// that read this config, rounded down. By default 20% with Immediate, and otherwise 0. With
+    /// Quorum, it applies after the publication, and votes do not count towards it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_rejected: Option<IntOrPercent>,
 
@@ -57,9 +58,58 @@ pub struct Rollout {
     /// complete within it, after the step's bake time. Otherwise the candidate is rolled back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress_deadline: Option<Span>,
+
+    /// What newer content does to an active rollout. Supersede (the default): it replaces the
+    /// candidate at once. Finish: it waits for the end of the rollout.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_change: Option<OnChange>,
+}
+
+/// What newer content does to an active rollout.
+#[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OnChange {
+    /// Replaces the candidate at once.
+    Supersede,
+    /// Waits for the end of the rollout.
+    Finish,
 }
 
 impl Rollout {
+    /// The name of the gate that a Canary without steps gets. The schema denies it to users.
+    pub const DEFAULT_GATE: &str = "podsReady";
+
+    /// Returns the rules that apply: a Canary without steps gets the default steps and gate.
+    #[must_use]
+    pub fn with_defaults(&self) -> Cow<'_, Self> {
+        if self.strategy != Strategy::Canary || !self.steps.is_empty() {
+            return Cow::Borrowed(self);
+        }
+        let step = |pods| Step {
+            pods: Some(pods),
+            bake_time: Some(Span::of_seconds(60)),
+            ..Step::default()
+        };
+        let mut rules = self.clone();
+        rules.steps = vec![
+            step(IntOrPercent::Count(1)),
+            step(IntOrPercent::Percent(50)),
+        ];
+        if self.health_gate().is_none() {
+            rules.gates.push(Gate {
+                name: Self::DEFAULT_GATE.to_owned(),
+                pods_ready: Some(PodsReady {}),
+                ..Gate::default()
+            });
+        }
+        Cow::Owned(rules)
+    }
+
+    /// The first `podsReady` gate.
+    #[must_use]
+    pub fn health_gate(&self) -> Option<&Gate> {
+        self.gates.iter().find(|gate| gate.pods_ready.is_some())
+    }
+
     /// The progress deadline, or its default.
     #[must_use]
     pub fn progress_deadline(&self) -> Span {
@@ -87,7 +137,7 @@ impl Rollout {
             );
             problems.push(RolloutProblem::at(["strategy"], reason));
         }
-        if self.strategy == Strategy::Canary && self.steps.iter().all(|step| step.pause.is_some()) {
+        if !self.steps.is_empty() && self.steps.iter().all(|step| step.pause.is_some()) {
             let reason = "a Canary needs at least one step with pods";
             problems.push(RolloutProblem::at(["steps"], reason));
         }
@@ -100,7 +150,10 @@ impl Rollout {
             }
         }
         for (index, gate) in self.gates.iter().enumerate() {
-            if let Some(reason) = gate.problem(has_selector || counted) {
+            if let Some(reason) = gate
+                .problem(has_selector || counted)
+                .or_else(|| gate.header_problem())
+            {
                 problems.push(RolloutProblem::at(["gates", &index.to_string()], reason));
             }
         }
@@ -239,7 +292,7 @@ impl JsonSchema for Quorum {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("[has(self.podsReady), has(self.http), has(self.prometheus)].filter(x, x).size() == 1").message("a gate has exactly one of podsReady, http, prometheus"))]
-#[x_kube(validation = Rule::new("!has(self.secretRef) && !has(self.caRef) || has(self.http) && self.http.url.startsWith('https://') || has(self.prometheus) && self.prometheus.url.startsWith('https://')").message("secretRef and caRef require an https:// url"))]
+#[x_kube(validation = Rule::new("!has(self.secretRef) && !has(self.caRef) || has(self.http) && has(self.http.url) && self.http.url.startsWith('https://') || has(self.prometheus) && self.prometheus.url.startsWith('https://')").message("secretRef and caRef require an https:// url"))]
 pub struct Gate {
     /// The gate's name in messages; unique in the config.
     #[schemars(
@@ -248,17 +301,26 @@ pub struct Gate {
     )]
     pub name: String,
 
-    /// The pods that have the revision must be ready at the end of each bake time.
+    /// The pods that have the revision must stay healthy: a crash or a lasting loss of readiness
+    /// fails the gate. Pods that were unhealthy before do not count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods_ready: Option<PodsReady>,
 
-    /// A URL that must return a 2xx status. The operator requests it and follows no redirects.
+    /// A URL, or a port of each pod that has the revision, that must return a 2xx status. The
+    /// operator requests it and follows no redirects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpGate>,
 
-    /// A Prometheus query whose values must all be within bounds. An empty result is a failure.
+    /// A Prometheus query whose values must all be within bounds. An empty or partial result is a
+    /// failure, and so is NaN.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prometheus: Option<PrometheusGate>,
+
+    /// Headers for the requests of http or prometheus, such as X-Scope-OrgID. Credentials belong in
+    /// secretRef, and Host requires http.port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxProperties" = 16))]
+    pub headers: Option<BTreeMap<String, String>>,
 
     /// A Secret with credentials for the URL: the key `token` is sent as a bearer token, or else
     /// `username` and `password` by basic authentication.
@@ -288,6 +350,36 @@ impl Gate {
             .max(Span::of_seconds(1))
     }
 
+    /// Whether a check depends on which pods have the revision.
+    #[must_use]
+    pub fn needs_pods(&self) -> bool {
+        let names_pods = |gate: &PrometheusGate| gate.query.contains(PrometheusGate::PODS);
+        self.has_port() || self.prometheus.as_ref().is_some_and(names_pods)
+    }
+
+    fn has_port(&self) -> bool {
+        self.http.as_ref().is_some_and(|http| http.port.is_some())
+    }
+
+    fn header_problem(&self) -> Option<String> {
+        self.headers.iter().flatten().find_map(|(name, value)| {
+            let problem = match name.to_ascii_lowercase().as_str() {
+                _ if self.pods_ready.is_some() => "requires http or prometheus",
+                _ if name.parse::<http::HeaderName>().is_err() => "is not the name of a header",
+                _ if value.len() > 1024 || value.parse::<http::HeaderValue>().is_err() => {
+                    "needs one line of at most 1024 bytes"
+                }
+                "authorization" | "proxy-authorization" => "has credentials: use secretRef",
+                // A proxy would route by it, to a host that the operator may not call.
+                "host" if !self.has_port() => "requires http.port",
+                "connection" | "content-length" | "content-type" | "expect" | "te"
+                | "transfer-encoding" | "upgrade" => "is the operator's to set: remove it",
+                _ => return None,
+            };
+            Some(format!("header {name:?} {problem}"))
+        })
+    }
+
     fn problem(&self, knows_pods: bool) -> Option<String> {
         let url = |url: &str| {
             let good = url.parse::<http::Uri>().is_ok_and(|uri| {
@@ -297,6 +389,12 @@ impl Gate {
         };
         match (&self.pods_ready, &self.http, &self.prometheus) {
             (Some(_), None, None) => (!knows_pods).then(|| "podsReady needs spec.selector".into()),
+            (None, Some(http), None) if http.port.is_some() => {
+                let path = http.path.as_deref()?;
+                let is_valid =
+                    path.starts_with('/') && path.parse::<http::uri::PathAndQuery>().is_ok();
+                (!is_valid).then(|| format!("path {path:?} must begin with / and be URL-encoded"))
+            }
             (None, Some(http), None) => url(&http.url),
             (None, None, Some(query)) => url(&query.url).or_else(|| query.problem()),
             _ => Some("exactly one of podsReady, http, prometheus is needed".into()),
@@ -335,18 +433,31 @@ fn ca_key() -> String {
     "ca.crt".to_owned()
 }
 
-/// Requires the canary pods to be ready.
+/// Requires the pods that have the revision to stay healthy.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PodsReady {}
 
-/// A URL that must return a 2xx status.
+/// A URL, or a port of pods, that must return a 2xx status.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("has(self.url) != has(self.port)").message("an http gate has either url or port"))]
+#[x_kube(validation = Rule::new("!has(self.path) || has(self.port)").message("path requires port"))]
 pub struct HttpGate {
     /// An http:// or https:// URL that the operator can reach.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(min = 1, max = 2048), regex(pattern = r"^https?://"))]
     pub url: String,
+
+    /// The port on which each pod that has the revision is asked, by plain HTTP.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub port: Option<i32>,
+
+    /// The path to request from the pods; / by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 2048), regex(pattern = r"^/"))]
+    pub path: Option<String>,
 }
 
 /// A Prometheus query with bounds.
@@ -354,11 +465,12 @@ pub struct HttpGate {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("has(self.max) || has(self.min)").message("min or max is needed"))]
 pub struct PrometheusGate {
-    /// The URL of Prometheus, without /api/v1/query.
+    /// The URL of Prometheus, without /api/v1/query. It may have parameters.
     #[schemars(length(min = 1, max = 2048), regex(pattern = r"^https?://"))]
     pub url: String,
 
-    /// The query. It must return a scalar or a vector.
+    /// The query. It must return a scalar or a vector. The matcher `pod=~"$QUORATE_PODS"` selects
+    /// the pods that have the revision.
     #[schemars(length(min = 1, max = 4096))]
     pub query: String,
 
@@ -372,8 +484,14 @@ pub struct PrometheusGate {
 }
 
 impl PrometheusGate {
+    /// Stands in a query for a regular expression that matches the names of the pods.
+    pub const PODS: &str = "$QUORATE_PODS";
+
     fn problem(&self) -> Option<String> {
         match (self.min, self.max) {
+            _ if self.query.matches(Self::PODS).count() > 8 => {
+                Some(format!("a query may have {} at most 8 times", Self::PODS))
+            }
             (None, None) => Some("min or max is needed".into()),
             (Some(min), Some(max)) if min > max => Some(format!("min {min} is above max {max}")),
             _ => None,
@@ -446,6 +564,20 @@ pub struct RolloutControl {
 }
 
 impl RolloutControl {
+    /// The revisions that the commands name.
+    pub fn revisions(self) -> impl Iterator<Item = i64> {
+        let resume = self.resume.map(|(revision, _)| revision);
+        [
+            self.promote,
+            self.force_promote,
+            self.abort,
+            self.retry,
+            resume,
+        ]
+        .into_iter()
+        .flatten()
+    }
+
     /// Reads the commands. A malformed value counts as absent.
     #[must_use]
     pub fn from_annotations(annotations: &BTreeMap<String, String>) -> Self {
@@ -527,7 +659,19 @@ mod tests {
         assert!(
             canary(&format!("steps: [{{selector: {selector}}}]")).contains("steps[0].selector")
         );
-        assert!(canary("steps: []").contains("at least one step"));
+        assert_eq!(canary("steps: []"), "");
+        for (gate, problem) in [
+            ("http: {port: 80, path: /a?b}, headers: {Host: a}", ""),
+            ("http: {port: 80, path: /a b}", "URL-encoded"),
+            ("http: {url: 'http://a'}, headers: {Host: b}", "http.port"),
+            ("http: {port: 80}, headers: {Authorization: a}", "secretRef"),
+            ("http: {port: 80}, headers: {a: \"b\\nc: d\"}", "one line"),
+            ("http: {port: 80}, headers: {a b: c}", "not the name"),
+        ] {
+            let found = canary(&format!("gates: [{{name: g, {gate}}}]"));
+            assert!(found.contains(problem), "{gate}: {found}");
+            assert_eq!(found.is_empty(), problem.is_empty(), "{gate}: {found}");
+        }
         assert!(
             canary("steps: [{pods: 1}], gates: [{name: a, http: {url: 'ftp://x'}}]")
                 .contains("gates[0]: url")

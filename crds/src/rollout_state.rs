@@ -151,6 +151,10 @@ pub struct RolloutState {
     /// When the bake time of the published revision began, until that revision has passed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub baking_since: Option<Timestamp>,
+    /// How pods failed with the published revision, which therefore never becomes the last good
+    /// one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blamed: Option<String>,
     /// The last rollback, kept until the layers produce other content or a retry is requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolled_back: Option<RolledBack>,
@@ -213,6 +217,7 @@ mod tests {
     #[test]
     fn a_rollout_state_survives_serialization() {
         let state = RolloutState {
+            blamed: None,
             baking_since: None,
             rollout: Some(ActiveRollout {
                 proposal: ContentRef {

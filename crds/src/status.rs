@@ -1,5 +1,7 @@
 //! The status of a DistributedConfig, which the operator writes.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -16,11 +18,18 @@ pub struct DistributedConfigStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
+    /// The versions of the sources that this status describes, by kind, namespace and name: the
+    /// resourceVersion of a ConfigMap or Secret, the generation of a config, or "" if it is
+    /// missing.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub observed_sources: BTreeMap<String, String>,
+
     /// Ready: the latest content is published; Unknown while reconciliation fails. Reconciling: the
     /// operator is working on it, or waits for the API server. Stalled: a person must act; the last
     /// good revision stays. AccessGranted, with spec.access: the listed accounts may read the
     /// config. Archived, only while False: the published revision could not be added to the
     /// history. OutputsWritten and WorkloadsRestarted summarize status.outputs and status.restarts.
+    /// `PodsHealthy`, only while False: pods crash, are not ready, or fail to reload.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -220,6 +229,12 @@ pub struct PodCounts {
     /// How many pods of spec.selector are pinned to a revision. They are in no other count.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub pinned: i32,
+    /// How many pods with a sidecar have yet to answer, or to finish their reload hooks.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub pending: i32,
+    /// How many pods crash, are not ready, or fail to reload. They are in the other counts too.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub unhealthy: i32,
     /// The pods that applied the revision, of all: 97/100. Pods with a plain volume are added:
     /// 97/100 (3 delivered).
     pub summary: String,

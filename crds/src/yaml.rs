@@ -2,7 +2,8 @@
 
 use k8s_openapi::{
     apiextensions_apiserver::pkg::apis::apiextensions::v1::{
-        CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
+        CustomResourceDefinition, JSON, JSONSchemaProps, JSONSchemaPropsOrArray,
+        JSONSchemaPropsOrBool,
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
@@ -29,6 +30,7 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
     for schema in schemas {
         visit(schema, drop_nullable);
         visit(schema, bounds::complete);
+        start_unobserved(schema);
     }
     crds
 }
@@ -58,6 +60,23 @@ fn let_helm_adopt(metadata: &mut ObjectMeta) {
     ];
     metadata.annotations = Some(release.map(owned).into());
     metadata.labels = Some([("app.kubernetes.io/managed-by", "Helm")].map(owned).into());
+}
+
+/// Gives a new object a status that no generation matches. For kstatus, and so for Helm and Flux,
+/// an object without a status is healthy before the operator has seen it.
+fn start_unobserved(root: &mut JSONSchemaProps) {
+    let status = root
+        .properties
+        .as_mut()
+        .and_then(|all| all.get_mut("status"));
+    if let Some(status) = status
+        && status
+            .properties
+            .iter()
+            .any(|all| all.contains_key("observedGeneration"))
+    {
+        status.default = Some(JSON(serde_json::json!({"observedGeneration": -1})));
+    }
 }
 
 /// Removes `nullable`, which kube writes for every `Option`. The API server drops a null from a

@@ -79,6 +79,20 @@ pub enum Reason {
     RestartFailed,
     /// A workload cannot be restarted.
     RestartBlocked,
+    /// Somebody holds a workload on older content.
+    RestartHeld,
+    /// Changes supersede each other faster than a rollout ends.
+    RolloutStarved,
+    /// Pods that were healthy fail with the published revision.
+    PodsFailing,
+    /// Containers crash.
+    PodsCrashing,
+    /// Pods are not ready.
+    PodsUnready,
+    /// Reload hooks fail, whatever the files are.
+    ReloadFailing,
+    /// Pods are unhealthy, as they were before their revision.
+    AlreadyUnhealthy,
 }
 
 impl Reason {
@@ -128,6 +142,13 @@ impl Reason {
             Self::Restarting => "Restarting",
             Self::RestartFailed => "RestartFailed",
             Self::RestartBlocked => "RestartBlocked",
+            Self::RestartHeld => "RestartHeld",
+            Self::RolloutStarved => "RolloutStarved",
+            Self::PodsFailing => "PodsFailing",
+            Self::PodsCrashing => "PodsCrashing",
+            Self::PodsUnready => "PodsUnready",
+            Self::ReloadFailing => "ReloadFailing",
+            Self::AlreadyUnhealthy => "AlreadyUnhealthy",
         }
     }
 }

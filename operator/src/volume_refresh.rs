@@ -167,6 +167,7 @@ mod tests {
             message: None,
             lamport: 0,
             created_at: jiff::Timestamp::UNIX_EPOCH,
+            reload: crate::store::Reload::default(),
         };
         let replicas = BTreeMap::from([("side".to_owned(), replica)]);
         let mut notified_revisions = pods[1].notified_revisions.clone();

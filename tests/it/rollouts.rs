@@ -442,7 +442,15 @@ async fn impossible_rollouts_are_rejected_or_reported() {
             "strategy: Canary, steps: [{pods: 1}], gates: [{name: a, http: {url: 'http://x'}, secretRef: {name: s}}]",
             "require an https:// url",
         ),
-        ("strategy: Canary", "steps require strategy Canary"),
+        ("onChange: Finish", "onChange requires strategy"),
+        (
+            "strategy: Canary, gates: [{name: a, http: {}}]",
+            "either url or port",
+        ),
+        (
+            "strategy: Canary, gates: [{name: a, http: {url: 'http://x', path: /}}]",
+            "path requires port",
+        ),
         (
             "strategy: Quorum, steps: [{pods: 1}]",
             "steps require strategy Canary",

@@ -50,6 +50,14 @@ spec:
         summary: {{ `Config {{ $labels.namespace }}/{{ $labels.name }} is not ready` }}
         description: {{ `The content of its layers is not published; the last good revision stays. kubectl -n {{ $labels.namespace }} get dcfg {{ $labels.name }} -o wide shows why.` }}
         runbook_url: {{ .runbookURL }}#quorateconfignotready
+    - alert: QuoratePodsUnhealthy
+      expr: max by (namespace, name) (quorate_operator_config_pods{state="unhealthy"}) > 0
+      for: 2m
+      labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
+      annotations:
+        summary: {{ `Pods of config {{ $labels.namespace }}/{{ $labels.name }} crash, are not ready, or fail to reload` }}
+        description: {{ `kubectl quorate -n {{ $labels.namespace }} status {{ $labels.name }} names them in the condition PodsHealthy.` }}
+        runbook_url: {{ .runbookURL }}#quoratepodsunhealthy
     - alert: QuorateRolloutRolledBack
       expr: sum(increase(quorate_operator_rollouts_total{namespace="{{ $.Release.Namespace }}",outcome="rolled_back"}[15m])) > 0
       labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}

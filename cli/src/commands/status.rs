@@ -89,7 +89,7 @@ impl StatusView {
         Self {
             namespace: config.namespace().unwrap_or_default(),
             name: config.name_any(),
-            outcome: ConfigOutcome::of(config),
+            outcome: ConfigOutcome::with_applications(config),
             observed: config.status.is_some()
                 && status.reported_generation() >= config.metadata.generation,
             ready: ready.map_or("Unknown".into(), |condition| condition.status.clone()),
@@ -213,7 +213,7 @@ fn pod_status(spec: &quorate_crds::ConfigReplicaSpec) -> PodStatus {
         running_revision: spec.running_revision,
         state: spec.state,
         revision: spec.revision,
-        message: spec.message.clone(),
+        message: spec.message.clone().or_else(|| spec.reload_error.clone()),
         since: spec.since.0,
     }
 }
@@ -337,7 +337,9 @@ fn list_text(style: Style, statuses: &[StatusView], namespaces: bool) -> String 
                 .as_ref()
                 .map(|c| format!("{}: {}", describe_rollout(c), c.message));
             let message = waiting.or_else(|| {
-                (status.outcome != ConfigOutcome::Ready).then(|| status.message.clone())
+                let is_ready = status.outcome == ConfigOutcome::Ready
+                    || status.observed && status.ready == "True";
+                (!is_ready).then(|| status.message.clone())
             });
             let rest = [
                 Cell::from(&status.name),
@@ -501,6 +503,8 @@ pub fn summary(style: Style, status: &StatusView, now: Timestamp) -> String {
     if let Some(pods) = &status.pods {
         let parts = [
             (pods.rejected, "rejected", Tone::Bad),
+            (pods.unhealthy, "unhealthy", Tone::Bad),
+            (pods.pending, "pending", Tone::Busy),
             (pods.stale, "stale", Tone::Busy),
             (pods.pinned, "pinned", Tone::Strong),
         ];

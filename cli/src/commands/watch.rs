@@ -17,6 +17,7 @@ use crate::{
     exit::{CliError, Exit, Result},
     format::{Style, printable},
     listing::is_rejection,
+    observed::Awaited,
     options::TimeoutArgs,
     outcome::ConfigOutcome,
     printer::{Printer, note, write_stdout},
@@ -55,6 +56,8 @@ impl Goal {
         let candidate = status.candidate.map(|candidate| candidate.revision);
         let finished = match ConfigOutcome::of(config) {
             ConfigOutcome::InProgress => None,
+            // These pods may still reject the revision.
+            ConfigOutcome::Ready if status.pods.is_some_and(|pods| pods.pending > 0) => None,
             outcome => Some(outcome.exit()),
         };
         match self {
@@ -166,6 +169,7 @@ async fn until_reached(
     };
     let mut listed = None;
     let mut interrupted = false;
+    let mut awaited = Awaited::default();
     loop {
         let event = tokio::select! {
             event = events.next() => event,
@@ -209,6 +213,15 @@ async fn until_reached(
             .map_err(|error| CliError::new(format!("DistributedConfig {error}")))?;
         display.update(&config)?;
         if let Some(exit) = goal.reached(&config) {
+            if goal == Goal::Finished
+                && let Some(source) = awaited.unobserved(cluster, &config).await?
+            {
+                note(&format!(
+                    "waiting for the operator to read {}",
+                    printable(&source)
+                ));
+                continue;
+            }
             if exit == Exit::Failed {
                 print_reason(cluster, name, &config).await;
             }

@@ -360,7 +360,7 @@ mod tests {
                 "spec.sharedWith[0]: \"A\" does not match ",
             ),
             (
-                "files: [{path: a}], rollout: {strategy: Canary}",
+                "files: [{path: a}], rollout: {steps: [{pods: 1}]}",
                 "spec.rollout: steps require strategy Canary",
             ),
             (

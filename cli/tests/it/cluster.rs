@@ -644,3 +644,47 @@ async fn a_rollout_is_followed_to_its_end() {
     env.kubectl("delete distributedconfig web");
     assert_eq!(code(child).await, 2);
 }
+
+#[tokio::test]
+async fn watch_waits_for_sources_and_pods() {
+    let env = TestEnv::start("sources").await;
+    assert_eq!(
+        env.config.status.as_ref().unwrap().observed_generation,
+        Some(-1),
+        "kstatus would pass a new config"
+    );
+    let maps: Api<ConfigMap> = Api::default_namespaced(env.client.clone());
+    let observe = async |pending: i32| {
+        let version = maps.get("web-eu").await.unwrap().resource_version();
+        env.patch_status(json!({
+            "observedSources": {"ConfigMap sources/web-eu": version, "Secret sources/none": ""},
+            "pods": {"desired": 1, "applied": 0, "rejected": 0, "stale": 0, "pending": pending,
+                "summary": format!("{pending} to go")},
+        }))
+        .await;
+    };
+    observe(0).await;
+    assert_eq!(env.run("watch web").await.code, 0);
+    env.kubectl("label configmap web-eu changed=yes");
+    let (child, mut lines) = env.follow("watch web");
+    read_until(&mut lines, "0 to go").await;
+    observe(1).await;
+    read_until(&mut lines, "1 to go").await;
+    env.set_phase("RolledBack", false).await;
+    assert_eq!(code(child).await, 3);
+}
+
+#[tokio::test]
+async fn unhealthy_pods_fail_the_status() {
+    let env = TestEnv::start("unhealthy").await;
+    let ready = env.read_config().await.status.unwrap().conditions.remove(0);
+    for (reason, code) in [("PodsCrashing", 3), ("AlreadyUnhealthy", 0)] {
+        let health = json!({"type": "PodsHealthy", "status": "False", "reason": reason,
+            "message": "web-a crashed", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        env.patch_status(json!({"conditions": [ready, health]}))
+            .await;
+        let output = env.run("status --exit-code").await;
+        assert_eq!(output.code, code, "{output:?}");
+        assert_contains(&output.out, &["web-a crashed"]);
+    }
+}

@@ -23,8 +23,10 @@ const columns = {
       </span>
     `;
   },
-  Message: ({ candidate, message }) =>
-    html`<p class="muted message clamp">${sentence(candidate?.message ?? message)}</p>`,
+  Message: ({ candidate, ready, message, unmet }) => {
+    const text = ready === "True" && unmet ? unmet.join("; ") : message;
+    return html`<p class="muted message clamp">${sentence(candidate?.message ?? text)}</p>`;
+  },
 };
 
 function summary(configs) {

@@ -65,7 +65,8 @@ export function Rollout({ status, rollout, pods, history }) {
   `;
 }
 
-function Attention({ outcome, phase, message, rolledBack, pinned, suspended, paused }) {
+function Attention(status) {
+  const { outcome, phase, ready, message, unmet, rolledBack, pinned, suspended, paused } = status;
   const failure =
     phase === "RolledBack" && rolledBack
       ? html`
@@ -75,7 +76,7 @@ function Attention({ outcome, phase, message, rolledBack, pinned, suspended, pau
           </strong>
           <p>${sentence(rolledBack.reason)}</p>
         `
-      : sentence(message);
+      : sentence(ready === "True" && unmet ? unmet.join("; ") : message);
   const holds = [
     pinned && `Pinned to revision ${pinned}: changes of the layers are not published.`,
     suspended && "Suspended by `spec.suspend`: changes are not published.",

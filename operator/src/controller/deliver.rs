@@ -44,7 +44,7 @@ pub(super) async fn deliver(
 
 /// Gives a step up if it takes long, or a change waits for the end of the run. Others' admission
 /// webhooks may hang on these objects. A later run continues the step.
-async fn yielding(
+pub(super) async fn yielding(
     operator: &Operator,
     key: &Key,
     step: impl Future<Output = Option<Duration>>,

@@ -6,7 +6,7 @@ use quorate_crds::{DistributedConfig, Strategy};
 use quorate_resolve::Problems;
 use tokio::time::Instant;
 
-use super::{RunError, publish::Run};
+use super::{RunError, gates, polling, publish::Run};
 use crate::{
     Key, Operator,
     decide::{
@@ -14,7 +14,7 @@ use crate::{
         rollout_of,
     },
     observe::{ReadError, logs, pods},
-    store::{Assessment, HeadSnapshot, StepState, Store},
+    store::{Assessment, HeadSnapshot, Store},
 };
 
 /// The oldest list of pods that is used during a rollout.
@@ -29,10 +29,9 @@ pub(super) async fn decide_run(
     desired: &Result<Desired, Problems>,
 ) -> Result<(Decision, RolloutInputs), RunError> {
     let (client, store, key) = (&operator.client, &operator.store, Key::of(config));
-    let is_active = snapshot.active_rollout().is_some() || snapshot.baking_since().is_some();
     // An unknown pod that reported may count.
-    if is_active || store.pods_age(&key).is_none() && !store.replicas(&key).is_empty() {
-        pods::refresh_pods(client, store, config, PODS_AGE)
+    if snapshot.is_active() || store.pods_age(&key).is_none() && !store.replicas(&key).is_empty() {
+        pods::refresh_pods(client, store, config, polling::while_active(store, config))
             .await
             .map_err(ReadError::Head)?;
     }
@@ -57,7 +56,10 @@ pub(super) async fn decide_run(
         {
             step_state.baking_since = progress.baking_since;
             store.keep_step_state(&key, step_state.clone());
-            check_gates(operator, config, &progress.gates_due, &step_state);
+            if !progress.gates_due.is_empty() {
+                let pods = gates::subjects(config, snapshot, &inputs);
+                gates::start(operator, config, (&progress.gates_due, &pods), &step_state);
+            }
         }
         if matches!(decision.action, Action::Relist) && !relisted {
             // Boxed because the future is large, and each run holds it.
@@ -176,47 +178,5 @@ fn expected_assessment(
             .replicas
             .is_empty()
             .then(|| Assessment::Unreported(Instant::now()))
-    }
-}
-
-/// Starts the gate checks, each in its own task, so that a gate that hangs blocks nothing. Each
-/// result triggers a run.
-fn check_gates(
-    operator: &Arc<Operator>,
-    config: &DistributedConfig,
-    due: &[String],
-    step_state: &StepState,
-) {
-    let key = Key::of(config);
-    let due = operator.store.start_gates(&key, step_state, due);
-    for gate in rollout_of(&config.spec)
-        .gates
-        .iter()
-        .filter(|gate| due.contains(&gate.name))
-    {
-        let (operator, key, gate, step_state) = (
-            Arc::clone(operator),
-            key.clone(),
-            gate.clone(),
-            step_state.clone(),
-        );
-        tokio::spawn(async move {
-            let _turn = operator.store.gate_checks.take(&key.namespace).await;
-            // The checks of steps that have ended must not pile up.
-            if operator
-                .store
-                .step_state(&key)
-                .is_none_or(|now| now.of != step_state.of)
-            {
-                return;
-            }
-            let result = operator
-                .gates
-                .check(&operator.client, &key.namespace, &gate)
-                .await;
-            operator
-                .store
-                .gate_checked(&key, &step_state, (&gate.name, result));
-        });
     }
 }

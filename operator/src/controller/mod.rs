@@ -5,7 +5,10 @@
 mod deliver;
 mod evaluate;
 mod failure;
+mod gates;
 pub mod leader;
+mod orphans;
+mod polling;
 mod publish;
 pub mod reconcile;
 mod report;
@@ -195,6 +198,7 @@ async fn run_controllers(operator: &Arc<Operator>) -> anyhow::Result<()> {
     tokio::join!(
         run_due_configs(Arc::clone(operator)),
         Box::pin(access::watch(operator)),
+        Box::pin(orphans::sweep(operator)),
         coordination,
         Box::pin(clusters::probe_all(operator))
     );

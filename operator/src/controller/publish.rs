@@ -102,6 +102,7 @@ pub(super) async fn publish(
         }
     };
     let rollout_end = rollout_end(&snapshot, &decision.action);
+    let has_successor = has_successor(&snapshot, &decision.action, &desired);
     let is_deferred = can_defer(config, &snapshot, &decision.action)
         && store.queue.has_burst(&Key::of(&**config).namespace);
     attempt.step("writing the config's Secrets");
@@ -113,13 +114,16 @@ pub(super) async fn publish(
         inputs: &inputs,
         defers_log: is_deferred,
     };
-    let (snapshot, outcome) = applier
-        .apply(snapshot, decision.action, head_written)
-        .await?;
+    let (snapshot, outcome) =
+        Box::pin(applier.apply(snapshot, decision.action, head_written)).await?;
     if let Some(rollout_end) = rollout_end {
         operator.metrics.rollout(rollout_end);
     }
-    let is_over = !matches!(outcome, ApplyOutcome::Continue);
+    let is_over = match outcome {
+        ApplyOutcome::Continue => false,
+        ApplyOutcome::Published { .. } => !has_successor,
+        ApplyOutcome::NoOp(_) | ApplyOutcome::Blocked(_) => true,
+    };
     Ok(is_over.then_some(Run {
         snapshot,
         outcome,
@@ -127,6 +131,28 @@ pub(super) async fn publish(
         problems: decision.problems,
         is_deferred,
     }))
+}
+
+/// Whether newer content has waited for this action. A status in between would pass for the result
+/// of that content.
+fn has_successor(
+    snapshot: &HeadSnapshot,
+    action: &Action,
+    desired: &Result<Desired, Problems>,
+) -> bool {
+    let ended = match action {
+        Action::PublishCandidate => snapshot
+            .active_rollout()
+            .map(|active| (&active.proposal.hash, &active.inputs)),
+        Action::Restore {
+            reason: RestoreReason::Rejected(_),
+            ..
+        } => snapshot.head().map(|head| (&head.hash, &head.inputs)),
+        _ => None,
+    };
+    ended
+        .zip(desired.as_ref().ok())
+        .is_some_and(|((hash, inputs), new)| !new.is_known_as(hash, inputs.as_ref()))
 }
 
 /// Whether the next run can do all that follows this action, as it would after a crash. Log and

@@ -10,6 +10,7 @@ use super::{
     deliver::deliver,
     evaluate::{PODS_AGE, assess_at_rest},
     failure::Attempt,
+    polling,
     publish::{Run, publish},
     report::{Report, refresh_volumes, write_status},
 };
@@ -127,6 +128,7 @@ async fn take_steps(
         .into_iter()
         .chain(next_access_check)
         .chain(next_delivery)
+        .chain(polling::interval(&operator.store, config, &run.snapshot))
         .fold(next_run(config, &run), Duration::min);
     Ok(Some((run, next)))
 }
@@ -147,6 +149,9 @@ async fn finish(
         ApplyOutcome::Published { .. } if operator.refresh_volumes => Duration::ZERO,
         _ => IDLE_PODS_AGE,
     };
+    if !matches!(run.outcome, ApplyOutcome::Published { .. }) {
+        polling::poll(operator, config, &run.snapshot).await;
+    }
     pods::refresh_pods(client, store, config, age)
         .await
         .map_err(ReadError::Head)?;
@@ -156,12 +161,20 @@ async fn finish(
     let next_volume_refresh = refresh_volumes(operator, config, &run.snapshot)
         .await
         .map_err(RunError::Report)?;
-    let conditions = status::conditions(
+    let mut conditions = status::conditions(
         &run.outcome,
         &run.snapshot,
         run.progress.as_ref(),
         run.problems.as_ref(),
     );
+    if let Some(head) = run
+        .snapshot
+        .head()
+        .filter(|head| head.rollout_state.blamed.is_some())
+    {
+        let inputs = pods::rollout_inputs(store, config, &run.snapshot);
+        conditions = status::with_health(conditions, head, &inputs);
+    }
     let report = Report {
         run: Some(run),
         access,

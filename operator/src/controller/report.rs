@@ -11,6 +11,7 @@ use crate::{
     Key, Operator,
     api::ApiError,
     apply::{self, emit_events},
+    decide::rollout::RolloutInputs,
     observe::{pods, read_config},
     status::{self, ConditionSet, DeliveryInputs, StatusInputs},
     store::{AccessStatus, HeadSnapshot, STATUS_INTERVAL, has_same_spec},
@@ -80,11 +81,9 @@ impl Report<'_> {
         &self,
         operator: &Operator,
         config: &DistributedConfig,
-        now: Timestamp,
+        (rollout, now): (Option<&RolloutInputs>, Timestamp),
     ) -> Option<DistributedConfigStatus> {
         let snapshot = self.snapshot();
-        let rollout =
-            snapshot.map(|snapshot| pods::rollout_inputs(&operator.store, config, snapshot));
         let agreement = config.spec.agreement.as_ref();
         let store = &operator.store;
         let inputs = StatusInputs {
@@ -96,7 +95,7 @@ impl Report<'_> {
             conditions: self.conditions,
             access: self.access,
             snapshot,
-            rollout: rollout.as_ref(),
+            rollout,
             progress: self.run.and_then(|run| run.progress.as_ref()),
             agreement: agreement
                 .and_then(|with| operator.agreements.status(&Key::of(config), with)),
@@ -125,7 +124,17 @@ pub(super) async fn write_status(
     let mut events = report.events(config, now);
     let restarts = operator.store.delivery(config).restarts;
     events.extend(status::restart_events(config, &restarts, now));
+    let inputs = report
+        .snapshot()
+        .map(|snapshot| pods::rollout_inputs(&operator.store, &newest, snapshot));
     if is_current {
+        if let Some((head, inputs)) = report
+            .snapshot()
+            .and_then(HeadSnapshot::head)
+            .zip(inputs.as_ref())
+        {
+            events.extend(status::health_warning(&newest, head, inputs, now));
+        }
         events.extend(report.warnings(&newest, now));
     }
     let emitted = emit_events(operator, config, events);
@@ -138,7 +147,7 @@ pub(super) async fn write_status(
     if !is_current {
         return Ok(None);
     }
-    let Some(status) = report.status(operator, &newest, now) else {
+    let Some(status) = report.status(operator, &newest, (inputs.as_ref(), now)) else {
         return Ok(None);
     };
     let wait = operator.store.status_wait(&key);

@@ -2,10 +2,10 @@
 //! last good content if it fails (docs/adr/054-bake-after-publication.md).
 
 use jiff::Timestamp;
-use quorate_crds::{Rollout, RolloutState, Strategy, head::Head};
+use quorate_crds::{Rollout, RolloutState, Span, Strategy, head::Head};
 
 use super::{
-    Action, Decision, DecisionInput, NoOpReason, reject, roll_back,
+    Action, Decision, DecisionInput, NoOpReason, health, reject, roll_back,
     rollout::{
         MAX_CLOCK_SKEW, Progress, RolloutInputs,
         gates::{Bake, GateResults},
@@ -14,7 +14,7 @@ use super::{
     },
     rollout_of,
 };
-use crate::store::{Pod, PublishedHead};
+use crate::store::PublishedHead;
 
 /// Decides on a head that bakes. Returns `None` if it does not, or if new content replaces it at
 /// once. A candidate waits: gates could not tell its faults from those of the head.
@@ -38,22 +38,19 @@ pub(super) fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> 
     if since.as_second() > inputs.now.as_second() + MAX_CLOCK_SKEW {
         return Some(set_start(head, Some(inputs.now)).into());
     }
-    // A pod without a current report may run the revision, as one with a plain volume does.
-    let may_run_it = |pod: &&Pod| {
-        let report = inputs
-            .replicas
-            .get(&pod.uid)
-            .filter(|report| !report.is_stale());
-        !pod.terminating
-            && report.is_none_or(|report| report.running_revision == Some(head.revision))
-    };
-    let pods: Vec<_> = inputs.pods.iter().filter(may_run_it).collect();
+    let readers = health::readers(head, inputs);
+    let time = Span::of_seconds(health::bake_time(&rollout, Some(time), &readers));
+    let finding = health::of_head(&rollout, head, inputs);
+    let pods = finding.witnesses(&readers.iter().map(|one| one.pod).collect::<Vec<_>>());
     let bake = Bake {
         since,
         seconds: seconds_of_restarts(since, inputs) + time.seconds(),
         pods: &pods,
     };
-    let gates = bake.evaluate(&rollout.gates, inputs);
+    let mut gates = bake.evaluate(&rollout.gates, inputs);
+    if let Some(gate) = rollout.health_gate() {
+        finding.amend(gate, &mut gates);
+    }
     let failure = failure(&rollout, head, (&bake, &gates), inputs);
     let rollback = roll_back(context, head).or_else(|| Some(reject(context, head, failure?)));
     let action = match rollback {
@@ -89,9 +86,7 @@ fn failure(
     if inputs.control.abort == Some(head.revision) {
         return Some("aborted by a user".into());
     }
-    // A Quorum has outvoted the pods that reject.
-    let rejected =
-        excess_rejections(rollout, head, inputs).filter(|_| rollout.strategy != Strategy::Quorum);
+    let rejected = excess_rejections(rollout, head, inputs);
     // Other gates end by their failure limit. A deadline would blame them for an absent operator.
     let deadline = rollout.progress_deadline();
     let is_late = gates.has_unready_pods

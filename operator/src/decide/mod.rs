@@ -7,6 +7,7 @@
 
 mod archive;
 mod bake;
+pub mod health;
 mod inputs_hash;
 mod next_head;
 pub mod restart;
@@ -16,11 +17,14 @@ mod types;
 use std::borrow::Cow;
 
 use quorate_crds::{
-    ActiveRollout, ContentRef, DistributedConfigSpec, HeadMetadata, RolledBack, Rollout,
+    ActiveRollout, ContentRef, DistributedConfigSpec, HeadMetadata, OnChange, RolledBack, Rollout,
     RolloutState, Strategy, head::Head,
 };
 
-use self::{restart::RestartOutcome, rollout::RolloutOutcome};
+use self::{
+    restart::RestartOutcome,
+    rollout::{RolloutInputs, RolloutOutcome},
+};
 use crate::store::{Log, LogEntry, ObservedCandidate, ObservedHead, PublishedHead};
 
 pub use archive::good_revisions;
@@ -86,6 +90,9 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
     }
     if let Some(published) = published {
         decision.action = archive::guard(context, &published.head, decision.action);
+        if let Some(action) = record_blame(context, &published.head, &decision.action) {
+            return action.into();
+        }
     }
     match published {
         Some(published) if matches!(decision.action, Action::NoOp(_) | Action::Block(_)) => {
@@ -173,7 +180,7 @@ fn after_upkeep(
 pub fn rollout_of(spec: &DistributedConfigSpec) -> Cow<'_, Rollout> {
     spec.rollout
         .as_ref()
-        .map_or_else(|| Cow::Owned(Rollout::default()), Cow::Borrowed)
+        .map_or_else(|| Cow::Owned(Rollout::default()), Rollout::with_defaults)
 }
 
 fn decide_pinned(revision: i64, published: Option<&PublishedHead>, log: &Log) -> Action {
@@ -272,7 +279,13 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
     }
     match rollout_of(context.spec).strategy {
         Strategy::Immediate => Action::Publish(desired.clone()),
-        Strategy::Quorum | Strategy::Canary => propose(context, head, desired),
+        // A candidate takes time, in which the pods must not stay on content that has failed.
+        Strategy::Quorum | Strategy::Canary => {
+            match failure(context, head).map(|why| reject(context, head, why)) {
+                None | Some(Action::Block(_)) => propose(context, head, desired),
+                Some(action) => action,
+            }
+        }
     }
 }
 
@@ -345,6 +358,7 @@ fn propose(context: &DecisionInput<'_>, head: &Head, desired: &Desired) -> Actio
                 superseded: head.rollout_state.superseded,
                 highest: candidate.revision,
                 baking_since: head.rollout_state.baking_since,
+                blamed: head.rollout_state.blamed.clone(),
             }))
         }
         _ => Action::DeleteCandidate(version.clone()),
@@ -378,7 +392,13 @@ fn decide_active_rollout(
         ),
         Err(_) => (true, None),
     };
-    if !exists || !is_desired || active.plan != rollout::plan(&rollout) {
+    // A return to the published content takes the change back, so it never waits.
+    let has_successor = !is_desired
+        && rollout.on_change == Some(OnChange::Finish)
+        && desired
+            .as_ref()
+            .is_ok_and(|new| !new.is_known_as(&head.hash, head.inputs.as_ref()));
+    if !exists || !(is_desired || has_successor) || active.plan != rollout::plan(&rollout) {
         return supersede(head, active).into();
     }
     let update = |rollout, rolled_back| {
@@ -388,10 +408,13 @@ fn decide_active_rollout(
             ..head.rollout_state.clone()
         }))
     };
-    let (outcome, progress) = rollout::evaluate(&rollout, active, inputs);
+    let (outcome, mut progress) = rollout::evaluate(&rollout, active, inputs);
+    if has_successor {
+        progress.message += "; newer content waits for the end of this rollout, or for `abort`";
+    }
     let action = match outcome {
         // The next version of the operator must recognize the current inputs.
-        _ if new_inputs.is_some() => {
+        _ if is_desired && new_inputs.is_some() => {
             let recorded = ActiveRollout {
                 inputs: new_inputs,
                 ..active.clone()
@@ -438,20 +461,47 @@ fn supersede(head: &Head, active: &ActiveRollout) -> Action {
 /// they do not.
 fn roll_back(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     let DecisionInput { spec, inputs, .. } = context;
-    let last_good = restorable(head, context.log);
-    let rollout = rollout_of(spec);
-    let reason = match (rollout.strategy, &inputs.restarts) {
-        (_, RestartOutcome::Failed(workload)) if head.restored.is_none() => {
-            let deadline = rollout.progress_deadline();
-            format!("{workload} was not available within {deadline} of its restart")
+    let reason = match &inputs.restarts {
+        RestartOutcome::Failed(workload) if head.restored.is_none() => {
+            let deadline = rollout_of(spec).progress_deadline();
+            format!("{workload} was not available within {deadline} of its restart's last progress")
         }
-        (Strategy::Immediate, _) => {
-            rollout::immediate::rejection(&rollout, head, last_good.is_some(), inputs)?
-        }
-        // The pods accepted the revision before it was published.
-        (Strategy::Quorum | Strategy::Canary, _) => return None,
+        _ => failure(context, head)?,
     };
     Some(reject(context, head, reason))
+}
+
+/// Why the pods that follow the head cannot stay on its revision.
+fn failure(context: &DecisionInput<'_>, head: &Head) -> Option<String> {
+    let (rollout, last_good) = (rollout_of(context.spec), restorable(head, context.log));
+    rollout::immediate::rejection(&rollout, head, last_good.is_some(), context.inputs)
+        .or_else(|| last_good.and_then(|_| collapse(&rollout, head, context.inputs)))
+}
+
+/// Why a `podsReady` gate takes a revision back that does not bake: most pods have failed with it.
+fn collapse(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<String> {
+    let is_chosen = head.restored.is_some() || inputs.control.force_promote == Some(head.revision);
+    let gate = rollout.health_gate().filter(|_| !is_chosen)?;
+    let finding = health::of_head(rollout, head, inputs);
+    let blame = finding.blame().filter(|_| finding.is_widespread())?;
+    Some(format!("gate {}: {blame}", gate.name))
+}
+
+/// Records in the head that pods have failed with its revision, since they and their history may be
+/// gone when the next revision needs to know. An action that replaces the revision comes first.
+fn record_blame(context: &DecisionInput<'_>, head: &Head, action: &Action) -> Option<Action> {
+    let stays = matches!(
+        action,
+        Action::NoOp(_) | Action::Block(_) | Action::CreateCandidate(_)
+    );
+    if !stays || head.rollout_state.blamed.is_some() {
+        return None;
+    }
+    let blame = health::of_head(&rollout_of(context.spec), head, context.inputs).blame()?;
+    Some(Action::UpdateRollout(Box::new(RolloutState {
+        blamed: Some(blame),
+        ..head.rollout_state.clone()
+    })))
 }
 
 /// The newest archived good revision, if its content differs from the published one.

@@ -157,10 +157,15 @@ impl RestartInputs<'_> {
             // The clock of the last leader may have been ahead.
             restart.since.0 = restart.since.0.min(self.now);
             if let Some(template) = template {
+                let was_behind =
+                    restart.outdated || !matches!(restart.state, Unchanged | Restarted | Held);
                 self.follow_pin(&mut restart, template);
                 self.follow_remap(&mut restart, template);
                 self.follow_head(&mut restart, template.availability);
+                self.follow_progress(&mut restart, template);
                 self.follow_pods(&mut restart, template);
+                restart.outdated =
+                    restart.state == Held && self.is_outdated(restart.pinned, was_behind);
             }
             restart
         };
@@ -182,6 +187,9 @@ impl RestartInputs<'_> {
             pinned,
             remapped: self.remapped,
             outputs_only: false,
+            progress: None,
+            progressed_at: None,
+            outdated: false,
             message: None,
         }
     }
@@ -269,6 +277,25 @@ impl RestartInputs<'_> {
         }
     }
 
+    /// Only a new high counts, or pods that keep crashing would move the deadline for ever.
+    fn follow_progress(&self, restart: &mut RestartStatus, workload: &Template) {
+        if restart.state == Restarting && workload.progress > restart.progress.or(Some(0)) {
+            restart.progress = workload.progress;
+            restart.progressed_at = Some(MicroTime(self.now));
+        } else if let Some(at) = &mut restart.progressed_at {
+            at.0 = at.0.min(self.now);
+        }
+    }
+
+    /// Whether a held workload has other content. Without a pin, its pods follow the head, but
+    /// those that a restart had not replaced yet keep the outputs that they started with.
+    fn is_outdated(&self, pinned: Option<i64>, was_behind: bool) -> bool {
+        match pinned {
+            Some(pin) => self.hash_of(pin) != Some(&self.head.hash),
+            None => was_behind && !self.spec.outputs.is_empty(),
+        }
+    }
+
     fn follow_pods(&self, restart: &mut RestartStatus, workload: &Template) {
         // After an undo, the old pods are available. They say nothing about the new outputs.
         let is_undone = restart.outputs_only && workload.remapped(self.config) != restart.remapped;
@@ -313,7 +340,8 @@ impl RestartInputs<'_> {
             Restarting => rollout_of(self.spec).progress_deadline(),
             _ => return None,
         };
-        let passed = self.now.duration_since(restart.since.0).unsigned_abs();
+        let since = restart.progressed_at.as_ref().unwrap_or(&restart.since);
+        let passed = self.now.duration_since(since.0).unsigned_abs();
         Duration::from(limit)
             .checked_sub(passed)
             .filter(|left| !left.is_zero())
@@ -334,6 +362,7 @@ impl RestartInputs<'_> {
 
     fn enter(&self, restart: &mut RestartStatus, state: RestartState) {
         (restart.state, restart.since, restart.message) = (state, MicroTime(self.now), None);
+        (restart.progress, restart.progressed_at) = (None, None);
     }
 }
 

@@ -422,6 +422,7 @@ fn restored(strategy: Strategy, running: &[i64]) -> i64 {
             ready: true,
             terminating: false,
             placement: quorate_crds::Placement::default(),
+            health: crate::store::health::PodHealth::default(),
         });
         let replica = ReplicaReport {
             pod_uid: uid.clone(),
@@ -434,6 +435,7 @@ fn restored(strategy: Strategy, running: &[i64]) -> i64 {
             message: None,
             lamport: 0,
             created_at: Timestamp::UNIX_EPOCH,
+            reload: crate::store::Reload::default(),
         };
         inputs.replicas.insert(uid, replica);
     }

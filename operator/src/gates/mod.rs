@@ -9,14 +9,23 @@
 mod credentials;
 mod prometheus;
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    net::{IpAddr, SocketAddr},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
 
-use http::{HeaderValue, Request, StatusCode, header::AUTHORIZATION};
-use http_body_util::{BodyExt, Empty, Limited};
+use futures::future::try_join_all;
+use http::{
+    HeaderMap, HeaderValue, Request, StatusCode,
+    header::{AUTHORIZATION, USER_AGENT},
+};
+use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::{client::legacy::Client, rt::TokioExecutor};
-use quorate_crds::Gate;
+use quorate_crds::{Gate, HttpGate};
 use rustls::{
     ClientConfig, RootCertStore,
     pki_types::{CertificateDer, pem::PemObject},
@@ -31,14 +40,26 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The size limit for a response.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
+/// How many pods one check asks at the same time.
+const PODS_AT_ONCE: usize = 4;
+
 /// The cluster's certificate authority, as mounted in pods. It may have signed certificates of
 /// Services.
 const CLUSTER_CA_FILE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
 
-type HttpClient = Client<HttpsConnector<Connector>, Empty<Bytes>>;
+type HttpClient = Client<HttpsConnector<Connector>, Full<Bytes>>;
 
 /// The result of a check, with the value of its query if that may be revealed.
 pub type GateResult = Result<Option<String>, GateError>;
+
+/// A pod that has the revision.
+#[derive(Clone, Debug)]
+pub struct Subject {
+    /// The pod's name.
+    pub name: String,
+    /// The pod's address.
+    pub address: Option<IpAddr>,
+}
 
 /// Why a gate failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -101,6 +122,17 @@ pub enum GateError {
         /// The bound: `above max 0.5`.
         bound: String,
     },
+    /// The gate is about pods, and there are none.
+    #[error("no pod has the revision")]
+    NoPods,
+    /// A pod did not answer with 2xx.
+    #[error("pod {name}: {problem}")]
+    Pod {
+        /// The pod's name.
+        name: String,
+        /// What the request met.
+        problem: String,
+    },
 }
 
 /// An HTTP client for gates.
@@ -153,18 +185,46 @@ impl GateClient {
     /// # Errors
     /// Why the gate fails, for people.
     pub async fn check(&self, client: &kube::Client, namespace: &str, gate: &Gate) -> GateResult {
+        self.check_pods(client, namespace, (gate, &[])).await
+    }
+
+    /// Checks a gate that may ask these pods, or ask about them.
+    ///
+    /// # Errors
+    /// Why the gate fails, for people.
+    pub async fn check_pods(
+        &self,
+        client: &kube::Client,
+        namespace: &str,
+        (gate, pods): (&Gate, &[Subject]),
+    ) -> GateResult {
+        if gate.needs_pods() && pods.is_empty() {
+            return Err(GateError::NoPods);
+        }
         let Credentials {
             authorization,
             roots,
         } = Credentials::read(client, namespace, gate).await?;
         let client = self.client(namespace, roots)?;
+        // `Rollout::problems` has refused the headers that do not parse.
+        let own = gate.headers.iter().flatten();
+        let mut headers: HeaderMap = own
+            .filter_map(|(name, value)| Some((name.parse().ok()?, value.parse().ok()?)))
+            .collect();
+        headers.extend(authorization.map(|value| (AUTHORIZATION, value)));
         match (&gate.http, &gate.prometheus) {
-            (Some(gate), _) => get(client, &gate.url, "", authorization)
+            (Some(gate), _) if gate.port.is_some() => {
+                for some in pods.chunks(PODS_AT_ONCE) {
+                    try_join_all(some.iter().map(|pod| ask(&client, gate, pod, &headers))).await?;
+                }
+                Ok(None)
+            }
+            (Some(gate), _) => get(client, &gate.url, "", Some(headers))
                 .await
                 .map(|_| None),
             (None, Some(gate)) => {
-                let query = prometheus::path_and_query(gate);
-                let body = get(client, &gate.url, &query, authorization).await?;
+                let form = prometheus::form(gate, pods);
+                let body = get(client, &gate.url, &form, Some(headers)).await?;
                 prometheus::check_bounds(gate, &body, self.reveal_values)
             }
             (None, None) => Ok(None),
@@ -194,27 +254,51 @@ impl GateClient {
     }
 }
 
-/// Returns the body of a successful response. `query` is added to the URL, and stays out of
-/// errors.
+/// Asks one pod.
+async fn ask(
+    client: &HttpClient,
+    gate: &HttpGate,
+    pod: &Subject,
+    headers: &HeaderMap,
+) -> Result<(), GateError> {
+    let failed = |problem| GateError::Pod {
+        name: pod.name.clone(),
+        problem,
+    };
+    let port = gate.port.and_then(|port| u16::try_from(port).ok());
+    let address = pod.address.zip(port).map(SocketAddr::from);
+    let address = address.ok_or_else(|| failed("it has no IP address".into()))?;
+    let url = format!("http://{address}{}", gate.path.as_deref().unwrap_or("/"));
+    let response = get(client.clone(), &url, "", Some(headers.clone())).await;
+    response
+        .map(drop)
+        .map_err(|error| failed(error.to_string()))
+}
+
+/// A URL for messages. Its parameters may have credentials.
+fn without_parameters(url: &str) -> String {
+    url.split('?').next().unwrap_or_default().to_owned()
+}
+
+/// Returns the body of a successful response. With the `form` of a query, `url` is that of
+/// Prometheus.
 async fn get(
     client: HttpClient,
     url: &str,
-    query: &str,
-    authorization: Option<HeaderValue>,
+    form: &str,
+    headers: Option<HeaderMap>,
 ) -> Result<Bytes, GateError> {
-    let host = || url.split('?').next().unwrap_or_default().to_owned();
-    let address = if query.is_empty() {
-        url.to_owned()
+    let host = || without_parameters(url);
+    let request = if form.is_empty() {
+        Request::get(url).body(Full::default())
     } else {
-        format!("{}{query}", url.trim_end_matches('/'))
+        prometheus::request(url, form)
     };
-    let mut request = Request::get(address)
-        .header("user-agent", "quorate-operator")
-        .body(Empty::new())
-        .map_err(|_| GateError::Address { host: host() })?;
-    if let Some(value) = authorization {
-        request.headers_mut().insert(AUTHORIZATION, value);
-    }
+    let mut request = request.map_err(|_| GateError::Address { host: host() })?;
+    request
+        .headers_mut()
+        .insert(USER_AGENT, HeaderValue::from_static("quorate-operator"));
+    request.headers_mut().extend(headers.unwrap_or_default());
     let response = async {
         let response = client
             .request(request)
@@ -232,7 +316,7 @@ async fn get(
     match tokio::time::timeout(TIMEOUT, response).await {
         Ok(Ok((status, body))) if status.is_success() => Ok(body),
         Ok(Ok((status, _))) => Err(GateError::Status {
-            url: url.to_owned(),
+            url: host(),
             status,
             hint: hint(status),
         }),

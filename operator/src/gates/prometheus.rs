@@ -1,25 +1,66 @@
 //! The request and the response of a Prometheus query. Pure.
 
+use http::{Request, header::CONTENT_TYPE};
+use http_body_util::Full;
+use hyper::body::Bytes;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_crds::PrometheusGate;
 use serde_json::Value;
 
-use super::{GateError, GateResult};
+use super::{GateError, GateResult, Subject, without_parameters};
 
-/// Returns what is appended to the URL of Prometheus.
-pub fn path_and_query(gate: &PrometheusGate) -> String {
-    format!(
-        "/api/v1/query?query={}",
-        utf8_percent_encode(&gate.query, NON_ALPHANUMERIC)
-    )
+/// The longest query in a URL, in bytes. Proxies commonly refuse request lines above 8 KiB.
+const MAX_IN_URL: usize = 6 * 1024;
+
+/// Returns the query as a form, with the names of the pods.
+pub fn form(gate: &PrometheusGate, pods: &[Subject]) -> String {
+    // Without backslashes and quotes, the expression means the same in every kind of string.
+    let pattern = |pod: &Subject| {
+        let is_foreign = |c: char| !c.is_ascii_alphanumeric() && !"-.".contains(c);
+        pod.name.replace(is_foreign, "_").replace('.', "[.]")
+    };
+    let names: Vec<String> = pods.iter().map(pattern).collect();
+    let query = gate
+        .query
+        .replace(PrometheusGate::PODS, &format!("(?:{})", names.join("|")));
+    format!("query={}", utf8_percent_encode(&query, NON_ALPHANUMERIC))
+}
+
+/// Returns the request for a form, which keeps the parameters of the URL.
+pub fn request(url: &str, form: &str) -> http::Result<Request<Full<Bytes>>> {
+    let url = url.split('#').next().unwrap_or_default();
+    let (base, parameters) = url.split_once('?').unwrap_or((url, ""));
+    let url = format!("{}/api/v1/query?{parameters}", base.trim_end_matches('/'));
+    if form.len() > MAX_IN_URL {
+        let request = Request::post(url).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        return request.body(form.to_owned().into());
+    }
+    let separator = if parameters.is_empty() { "" } else { "&" };
+    Request::get(format!("{url}{separator}{form}")).body(Full::default())
+}
+
+/// Whether data may be missing. Most servers say so in a warning, and some in `isPartial`.
+fn is_partial(response: &Value) -> bool {
+    // Prometheus 2 puts its advice on a query among the warnings.
+    let is_advice = |text: &Value| {
+        text.as_str()
+            .is_some_and(|text| text.starts_with("PromQL info"))
+    };
+    let mut warnings = response["warnings"].as_array().into_iter().flatten();
+    !warnings.all(is_advice) || response["isPartial"] == true || response["status"] == "error"
 }
 
 /// Checks a Prometheus response. No data is a failure, or a broken exporter would let bad content
 /// pass.
 pub fn check_bounds(gate: &PrometheusGate, body: &[u8], reveal_value: bool) -> GateResult {
     let response: Value = serde_json::from_slice(body).map_err(|_| GateError::NotJson {
-        url: gate.url.clone(),
+        url: without_parameters(&gate.url),
     })?;
+    if is_partial(&response) {
+        return Err(GateError::Result(
+            "a partial result, or one with warnings".into(),
+        ));
+    }
     let data = &response["data"];
     let samples: Vec<&Value> = match data["resultType"].as_str() {
         Some("scalar") => vec![&data["result"]],
@@ -39,7 +80,11 @@ pub fn check_bounds(gate: &PrometheusGate, body: &[u8], reveal_value: bool) -> G
             .filter(|value| !value.is_nan())
     };
     let values: Option<Vec<f64>> = samples.into_iter().map(number).collect();
-    let values = values.ok_or_else(|| GateError::Result("a value that is not a number".into()))?;
+    let values = values.ok_or_else(|| {
+        GateError::Result(
+            "a value that is not a number; `(QUERY) >= 0` drops series with 0/0".into(),
+        )
+    })?;
     let margin = |value: &f64| {
         let margins = [
             gate.min.map(|min| value - min),

@@ -277,3 +277,109 @@ fn public_certificate_authorities_are_trusted() {
     );
     assert!(all.len() > 50, "{}", all.len());
 }
+
+#[test]
+fn partial_results_do_not_pass() {
+    for (field, passes) in [
+        (r#""warnings":["store hunter2 is down"]"#, false),
+        (r#""isPartial":true"#, false),
+        (r#""status":"error""#, false),
+        (r#""isPartial":false,"warnings":[]"#, true),
+        (r#""warnings":["PromQL info: no counter"]"#, true),
+    ] {
+        let result = prometheus(&format!(
+            r#"{{{field},"data":{{"resultType":"scalar","result":[1,"0"]}}}}"#
+        ));
+        assert_eq!(result.is_ok(), passes, "{field}");
+        assert!(!format!("{result:?}").contains("hunter2"));
+    }
+}
+
+/// Checks a gate for pods on loopback. Its server accepts the first `good` requests, and `PORT`
+/// stands for its port. Also returns the decoded requests.
+async fn check_pods(
+    gates: GateClient,
+    gate: &str,
+    names: &[&str],
+    good: usize,
+) -> (GateResult, Vec<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (address, mut requests) = (listener.local_addr().unwrap(), Vec::new());
+    let server = async {
+        loop {
+            let (mut stream, mut request) = (listener.accept().await.unwrap().0, Vec::new());
+            while !request.ends_with(b"\r\n\r\n") {
+                request.push(stream.read_u8().await.unwrap());
+            }
+            let code = if requests.len() < good { 200 } else { 500 };
+            requests.push(
+                percent_encoding::percent_decode(&request)
+                    .decode_utf8_lossy()
+                    .into_owned(),
+            );
+            let body = r#"{"data":{"resultType":"scalar","result":[1,"0"]}}"#;
+            stream
+                .write_all(format!("HTTP/1.0 {code} X\r\n\r\n{body}").as_bytes())
+                .await
+                .unwrap();
+        }
+    };
+    let gate = serde_json::from_str(&gate.replace("PORT", &address.port().to_string())).unwrap();
+    let pods: Vec<_> = names
+        .iter()
+        .map(|name| Subject {
+            name: (*name).to_owned(),
+            address: Some(address.ip()),
+        })
+        .collect();
+    let client = quorate_testing::api_server::ApiServer::default().client();
+    let result = tokio::select! {
+        result = gates.check_pods(&client, "shop", (&gate, &pods)) => result,
+        never = server => never,
+    };
+    (result, requests)
+}
+
+fn on_loopback() -> GateClient {
+    GateClient::new("127.0.0.1".parse().unwrap(), false)
+}
+
+#[tokio::test]
+async fn each_pod_is_asked_through_the_guard() {
+    let gate = r#"{"name": "g", "http": {"port": PORT, "path": "/a?b"}, "headers": {"Host": "x"}}"#;
+    let pods = ["a", "b", "c", "d", "e"];
+    let (result, requests) = check_pods(on_loopback(), gate, &pods, 5).await;
+    assert_eq!((result, requests.len()), (Ok(None), 5));
+    assert!(requests[0].starts_with("GET /a?b ") && requests[0].contains("host: x\r"));
+    let error = check_pods(on_loopback(), gate, &pods, 4)
+        .await
+        .0
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.starts_with("pod e: ") && error.contains("/a answered 500"),
+        "{error}"
+    );
+    assert_eq!(
+        check_pods(on_loopback(), gate, &[], 5).await.0,
+        Err(GateError::NoPods)
+    );
+    let (result, requests) = check_pods(GateClient::default(), gate, &pods, 5).await;
+    assert!(result.unwrap_err().to_string().contains("is not allowed") && requests.is_empty());
+}
+
+#[tokio::test]
+async fn a_query_has_pods_parameters_and_tenant() {
+    let gate = r#"{"name": "g", "headers": {"X-Scope-OrgID": "shop"}, "prometheus": {"max": 1,
+        "url": "http://127.0.0.1:PORT/p/?dedup=true", "query": "e{pod=~'$QUORATE_PODS'}"}}"#;
+    let (result, requests) = check_pods(on_loopback(), gate, &["a-1", "b.c", "'}|\\"], 1).await;
+    assert_eq!(result, Ok(None));
+    let line = "GET /p/api/v1/query?dedup=true&query=e{pod=~'(?:a-1|b[.]c|____)'} ";
+    assert!(requests[0].starts_with(line), "{requests:?}");
+    assert!(requests[0].contains("x-scope-orgid: shop\r"));
+    let long = prometheus::request("http://p?dedup=true", &"x".repeat(9000)).unwrap();
+    assert_eq!(
+        format!("{} {}", long.method(), long.uri()),
+        "POST http://p/api/v1/query?dedup=true"
+    );
+}

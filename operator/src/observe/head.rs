@@ -1,7 +1,7 @@
 //! Reads a config's head, candidate and log.
 
 use kube::{Client, ResourceExt};
-use quorate_crds::{Cause, DistributedConfig};
+use quorate_crds::{Cause, DistributedConfig, RolloutControl};
 
 use super::{ReadError, logs, pods};
 use crate::{
@@ -48,6 +48,9 @@ pub async fn read_head(
         pods::list_replicas(client, store, config).await?;
         highest = highest_reported(store, &key, highest);
     }
+    if !matches!(observed, ObservedHead::Owned(_)) || highest_in_status(config) == 0 {
+        highest = highest_commanded(config, highest);
+    }
     let view = match &observed {
         // A proposal to other clusters may be newer than the head.
         ObservedHead::Owned(published) if config.spec.agreement.is_none() => {
@@ -83,6 +86,16 @@ fn highest_in_status(config: &DistributedConfig) -> i64 {
     ];
     let history = status.history.iter().map(|entry| entry.revision);
     history.chain(shown.into_iter().flatten()).fold(0, i64::max)
+}
+
+/// The highest revision that is known or that a command names. A config from a backup still has
+/// its commands, which must not apply to other content under the same number.
+fn highest_commanded(config: &DistributedConfig, known: i64) -> i64 {
+    let limit = known.saturating_add(MAX_REPORTED_LEAD);
+    let named = RolloutControl::from_annotations(config.annotations()).revisions();
+    named
+        .filter(|revision| *revision <= limit)
+        .fold(known, i64::max)
 }
 
 /// The highest revision that is known or that pods report, since they may still report those of a

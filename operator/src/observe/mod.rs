@@ -4,6 +4,7 @@
 
 pub mod configs;
 mod head;
+mod health;
 pub mod logs;
 pub mod pods;
 mod reporting_pods;

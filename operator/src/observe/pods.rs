@@ -3,19 +3,24 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use jiff::Timestamp;
-use k8s_openapi::{api::core::v1::PodCondition, apimachinery::pkg::apis::meta::v1::LabelSelector};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::{
     Api, Client, ResourceExt,
     api::{ApiResource, ListParams, Object},
     core::Selector,
 };
+use quorate_client::Raw;
 use quorate_crds::{
     ActiveRollout, ConfigReplica, DistributedConfig, Placement, RolloutControl, Step, names,
 };
-use serde::Deserialize;
 use tokio::time::Instant;
 
-use super::{reporting_pods, volumes::PodSpec, watches::parse_replica};
+use super::{
+    health::{self, PodStatus},
+    reporting_pods,
+    volumes::PodSpec,
+    watches::parse_replica,
+};
 use crate::{
     Key,
     api::{ApiError, call},
@@ -25,7 +30,8 @@ use crate::{
         rollout_of,
     },
     store::{
-        Assessment, HeadSnapshot, ObservedCandidate, ObservedHead, Pod, StepState, Store, VolumePod,
+        Assessment, HeadSnapshot, ObservedCandidate, ObservedHead, Pod, StepState, Store,
+        VolumePod, health::Lifetime,
     },
 };
 
@@ -33,15 +39,7 @@ use crate::{
 /// it.
 const UNREPORTED_AGE: Duration = Duration::from_secs(5);
 
-/// The part of a pod's status that is read.
-#[derive(Clone, Debug, Default, Deserialize)]
-struct PodStatus {
-    phase: Option<String>,
-    #[serde(default)]
-    conditions: Vec<PodCondition>,
-}
-
-type PodObject = Object<PodSpec, PodStatus>;
+pub(super) type PodObject = Object<PodSpec, PodStatus>;
 
 /// The inputs for a rollout decision, as far as they are known now.
 #[must_use]
@@ -56,6 +54,14 @@ pub fn rollout_inputs(
     if config.spec.selector.is_none() {
         pods.retain(|pod| replicas.contains_key(&pod.uid));
     }
+    let canary = snapshot
+        .active_rollout()
+        .filter(|active| active.mode.step().is_some());
+    pods.retain(|pod| {
+        let tried = canary.zip(replicas.get(&pod.uid));
+        pod.health.lifetime != Lifetime::Succeeded
+            || tried.is_some_and(|(active, report)| report.refers_to(&active.proposal))
+    });
     let living: BTreeSet<&String> = pods.iter().map(|pod| &pod.uid).collect();
     replicas.retain(|uid, _| living.contains(uid));
     let volume_pods = store.volume_pods(&key).into_iter();
@@ -246,22 +252,19 @@ async fn list_pods(
     let Some(selector) = &config.spec.selector else {
         return reporting_pods::list(client, store, &key).await;
     };
-    let resource = ApiResource::erase::<k8s_openapi::api::core::v1::Pod>(&());
-    let pods: Api<PodObject> = Api::namespaced_with(client.clone(), &key.namespace, &resource);
+    let (pods, rollout) = (api(client, &key.namespace), rollout_of(&config.spec));
     let params = ListParams::default().labels(&labels(selector));
     let began = Instant::now();
     let head = names::head_name(&key.name);
     let (mut living, mut volume_pods) = (Vec::new(), Vec::new());
     let (pin, reports, mut pinned) = (names::pin(&key.name), store.replicas(&key), 0);
     let listed = quorate_client::list(&pods, &params, |raw| {
-        // An unreadable pod exists all the same, and counts as not ready.
-        let object = raw.parse().unwrap_or_else(|_| PodObject {
-            types: None,
-            metadata: raw.identity().clone(),
-            spec: PodSpec::default(),
-            status: None,
-        });
-        if let Some(pod) = living_pod(&object, &rollout_of(&config.spec).steps) {
+        let object = parse(&raw);
+        if let Some(pod) = living_pod(&object, &rollout.steps, Timestamp::now()) {
+            if pod.health.lifetime == Lifetime::Succeeded {
+                living.extend(reports.contains_key(&pod.uid).then_some(pod));
+                return;
+            }
             // A sidecar that reports does not know of the pin, and follows the head.
             if object.annotations().contains_key(&pin) && !reports.contains_key(&pod.uid) {
                 pinned += usize::from(!pod.terminating);
@@ -276,21 +279,38 @@ async fn list_pods(
     Ok(())
 }
 
-/// The pod, unless it has ended.
-fn living_pod(pod: &PodObject, steps: &[Step]) -> Option<Pod> {
+/// The pod, unless it has ended. A Job's pod that has succeeded stays, since it may have run a
+/// candidate.
+pub(super) fn living_pod(pod: &PodObject, steps: &[Step], now: Timestamp) -> Option<Pod> {
     let status = pod.status.clone().unwrap_or_default();
+    let health = health::read(&pod.spec, &status, now.as_second());
+    let has_succeeded = health.lifetime == Lifetime::Succeeded;
     let ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
-    let ready = status
-        .conditions
-        .iter()
-        .any(|c| c.type_ == "Ready" && c.status == "True");
-    let terminating = pod.metadata.deletion_timestamp.is_some();
-    (!ended).then(|| Pod {
+    // Kubelet evicts a pod without deleting it.
+    let is_leaving = pod.metadata.deletion_timestamp.is_some() || status.is("DisruptionTarget");
+    (!ended || has_succeeded && !steps.is_empty()).then(|| Pod {
         uid: pod.uid().unwrap_or_default(),
         name: pod.name_any(),
-        ready,
-        terminating,
+        ready: status.is("Ready"),
+        terminating: is_leaving || has_succeeded,
         placement: Placement::for_steps(steps, pod.labels(), pod.spec.node_name.as_ref()),
+        health,
+    })
+}
+
+/// The pods of a namespace, with the fields that are read.
+pub(super) fn api(client: &Client, namespace: &str) -> Api<PodObject> {
+    let resource = ApiResource::erase::<k8s_openapi::api::core::v1::Pod>(&());
+    Api::namespaced_with(client.clone(), namespace, &resource)
+}
+
+/// Parses a pod. An unreadable one exists all the same, and counts as not ready.
+pub(super) fn parse(raw: &Raw<PodObject>) -> PodObject {
+    raw.parse().unwrap_or_else(|_| PodObject {
+        types: None,
+        metadata: raw.identity().clone(),
+        spec: PodSpec::default(),
+        status: None,
     })
 }
 
@@ -312,7 +332,11 @@ mod tests {
     fn ended_pods_are_ignored_and_deleted_ones_marked() {
         let pod = |metadata: serde_json::Value, status: serde_json::Value| {
             let object = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {}, "status": status});
-            living_pod(&serde_json::from_value(object).unwrap(), &[])
+            living_pod(
+                &serde_json::from_value(object).unwrap(),
+                &[],
+                Timestamp::UNIX_EPOCH,
+            )
         };
         let ready =
             json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});

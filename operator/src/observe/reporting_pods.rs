@@ -4,10 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use k8s_openapi::api::core::v1;
-use kube::{Api, Client, api::ListParams, core::PartialObjectMeta};
+use jiff::Timestamp;
+use kube::{Client, api::ListParams};
 use tokio::time::Instant;
 
+use super::pods;
 use crate::{
     Key,
     api::{ApiError, call},
@@ -55,22 +56,18 @@ async fn select(
     reports: &BTreeMap<String, ReplicaReport>,
     fields: String,
 ) -> Result<(Vec<Pod>, usize), ApiError> {
-    let pods: Api<PartialObjectMeta<v1::Pod>> = Api::namespaced(client.clone(), &key.namespace);
+    let pods = pods::api(client, &key.namespace);
     let params = ListParams::default().fields(&fields);
     let (mut living, mut all) = (Vec::new(), 0);
     let listed = quorate_client::list(&pods, &params, |raw| {
         all += 1;
-        if let Some(report) = raw.identity().uid.as_ref().and_then(|uid| reports.get(uid)) {
-            living.push(Pod {
-                uid: report.pod_uid.clone(),
-                name: report.pod.clone(),
-                // Only strategies with a selector ask for it.
-                ready: true,
-                placement: quorate_crds::Placement::default(),
-                terminating: raw
-                    .parse()
-                    .is_ok_and(|pod| pod.metadata.deletion_timestamp.is_some()),
-            });
+        if raw
+            .identity()
+            .uid
+            .as_ref()
+            .is_some_and(|uid| reports.contains_key(uid))
+        {
+            living.extend(pods::living_pod(&pods::parse(&raw), &[], Timestamp::now()));
         }
     });
     call(|| format!("list the pods of {key}"), listed).await?;

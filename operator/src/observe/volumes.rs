@@ -2,12 +2,19 @@
 
 use serde::Deserialize;
 
+use super::health::Container;
+
 /// The part of a pod's spec that is read.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PodSpec {
     /// The node of the pod.
     pub node_name: Option<String>,
+    pub(super) restart_policy: Option<String>,
+    #[serde(default)]
+    pub(super) containers: Vec<Container>,
+    #[serde(default)]
+    pub(super) init_containers: Vec<Container>,
     #[serde(default)]
     volumes: Vec<Volume>,
 }

@@ -29,7 +29,7 @@ use super::configs;
 use crate::{
     Key, Operator,
     api::{describe, in_scope, scopes},
-    store::ReplicaReport,
+    store::{Reload, ReplicaReport},
 };
 
 /// The lists that a decision requires: configs, ConfigMaps, Secrets and ConfigReplicas.
@@ -324,6 +324,12 @@ pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
         proposal: spec.proposal,
         message: spec.message,
         lamport: spec.lamport,
+        reload: Reload {
+            applied_at: spec.applied_at.map(|time| time.0),
+            since: Some(spec.since.0),
+            revision: spec.reloading_revision,
+            error: spec.reload_error,
+        },
         created_at: object
             .creation_timestamp()
             .map(|time| time.0)

@@ -36,6 +36,7 @@ pub fn of_config(config: &DistributedConfig) -> Vec<Sample> {
             (CONFIG_PODS, "delivered", pods.delivered.into()),
             (CONFIG_PODS, "rejected", pods.rejected.into()),
             (CONFIG_PODS, "stale", pods.stale.into()),
+            (CONFIG_PODS, "unhealthy", pods.unhealthy.into()),
         ]);
     }
     if let Some(candidate) = &status.candidate {

@@ -10,6 +10,9 @@ use crate::{
     store::{HeadSnapshot, ObservedHead, PublishedHead},
 };
 
+/// How many candidates in a row must go unpublished for a rollout to count as starved.
+const STARVED_AFTER: i64 = 3;
+
 /// The content of the conditions Ready, Reconciling and Stalled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConditionSet {
@@ -217,6 +220,19 @@ fn progressing(
         Reason::RolloutProgressing
     };
     let message = format!("{current_state} while revision {proposed} is rolled out: {waits}");
+    let unpublished = snapshot
+        .head()
+        .filter(|head| head.rollout_state.superseded == Some(proposed - 1))
+        .map_or(0, |head| proposed - head.revision - 1);
+    if unpublished >= STARVED_AFTER && !paused {
+        let remedy = "spec.rollout.onChange: Finish lets each rollout end first";
+        return reconciling(
+            Reason::RolloutStarved,
+            format!(
+                "{message}; changes come faster than rollouts end, and the last {unpublished} were never published: {remedy}"
+            ),
+        );
+    }
     reconciling(reason, message)
 }
 
@@ -331,7 +347,7 @@ pub(super) fn phase(conditions: &ConditionSet) -> Option<Phase> {
         Reason::Published => Phase::Published,
         Reason::Pinned => Phase::Pinned,
         Reason::Suspended => Phase::Suspended,
-        Reason::RolloutProgressing => Phase::Progressing,
+        Reason::RolloutProgressing | Reason::RolloutStarved => Phase::Progressing,
         Reason::RolloutPaused => Phase::Paused,
         Reason::RolledBack => Phase::RolledBack,
         reason if reason.is_transient() => return None,

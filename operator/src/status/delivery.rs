@@ -35,7 +35,10 @@ impl DeliveryInputs {
         config: &DistributedConfig,
         revision: i64,
     ) -> [Option<(Reason, String)>; 2] {
-        [self.of_outputs(config, revision), self.of_restarts(config)]
+        [
+            self.of_outputs(config, revision),
+            self.of_restarts(config, revision),
+        ]
     }
 
     fn of_outputs(&self, config: &DistributedConfig, revision: i64) -> Option<(Reason, String)> {
@@ -68,7 +71,7 @@ impl DeliveryInputs {
         }
     }
 
-    fn of_restarts(&self, config: &DistributedConfig) -> Option<(Reason, String)> {
+    fn of_restarts(&self, config: &DistributedConfig, revision: i64) -> Option<(Reason, String)> {
         let (name, restarts) = (config.name_any(), &self.delivery.restarts);
         if restarts.is_empty() && config.spec.restart.is_none() {
             return None;
@@ -124,7 +127,14 @@ impl DeliveryInputs {
             let restart = restarts.iter().find(|restart| restart.state == state)?;
             Some((reason, format!("{} {text}", restart.workload)))
         });
-        first.or_else(|| Some((Reason::Delivered, "no restart is due".to_owned())))
+        let held = restarts.iter().find(|restart| restart.outdated).map(|restart| {
+            let remedy = format!("set {}: \"{revision}\" in its pod template", names::pin(&name));
+            let message = format!("{} is held on older content, since somebody changed its pin: {remedy}, or wait for the next revision", restart.workload);
+            (Reason::RestartHeld, message)
+        });
+        first
+            .or(held)
+            .or_else(|| Some((Reason::Delivered, "no restart is due".to_owned())))
     }
 
     /// The versions of templates that pin a revision, newest first; `None` if they are not known.

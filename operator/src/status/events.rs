@@ -5,15 +5,15 @@ use k8s_openapi::{api::events::v1::Event, apimachinery::pkg::apis::meta::v1::Mic
 use kube::{Resource, ResourceExt, api::ObjectMeta};
 use quorate_crds::{
     ContentRef, DistributedConfig, Phase, RestartState, RestartStatus, RolledBack, RolloutState,
-    head::hex,
+    head::{Head, hex},
 };
 use sha2::{Digest, Sha256};
 
-use super::{ACCESS_CONDITION, ConditionSet, MAX_MESSAGE_BYTES, microseconds, truncated};
+use super::{ACCESS_CONDITION, ConditionSet, MAX_MESSAGE_BYTES, health, microseconds, truncated};
 use crate::{
     Reason,
     api::ApiError,
-    decide::{ApplyOutcome, rollout_of},
+    decide::{ApplyOutcome, rollout::RolloutInputs, rollout_of},
     store::{AccessStatus, HeadSnapshot, ObservedHead, PublishedHead},
 };
 
@@ -217,8 +217,9 @@ pub fn condition_warning(
     let revision = snapshot
         .and_then(HeadSnapshot::published)
         .unwrap_or_default();
-    // Each further rejection changes the message, but requires no new event.
-    let (identity, same) = if conditions.reason == Reason::Rejected {
+    // Each further rejection or candidate changes the message, but requires no new event.
+    let (identity, same) = if matches!(conditions.reason, Reason::Rejected | Reason::RolloutStarved)
+    {
         (
             revision.to_string(),
             config.status.as_ref().and_then(|status| status.revision) == Some(revision),
@@ -247,6 +248,20 @@ pub fn condition_warning(
             .of_step(&step)
             .build(config, now),
     )
+}
+
+/// The warning about unhealthy pods, once for each revision and reason.
+#[must_use]
+pub fn health_warning(
+    config: &DistributedConfig,
+    head: &Head,
+    inputs: &RolloutInputs,
+    now: Timestamp,
+) -> Option<Event> {
+    let (reason, message) = health::Troubles::of(head, inputs).condition()?;
+    let mut shown = config.status.iter().flat_map(|status| &status.conditions);
+    let is_shown = shown.any(|c| c.type_ == health::CONDITION && c.reason == reason.as_str());
+    (!is_shown).then(|| Draft::warning(head.revision, reason.as_str(), &message).build(config, now))
 }
 
 /// The warning about `spec.access`, unless the status shows it already.

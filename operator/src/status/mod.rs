@@ -6,6 +6,7 @@ mod conditions;
 mod delivery;
 mod events;
 mod gates;
+mod health;
 mod pods;
 mod withheld;
 
@@ -19,21 +20,22 @@ use quorate_crds::{
 
 use self::{conditions::phase, events::MAX_NOTE_BYTES, pods::pod_counts};
 use crate::{
-    Reason,
+    Key, Reason,
     decide::{
         prunable_revisions,
         rollout::{Progress, RolloutInputs},
         rollout_of,
     },
-    store::{AccessStatus, HeadSnapshot, LogEntry, ObservedHead, PublishedHead},
+    store::{AccessStatus, HeadSnapshot, LogEntry, ObservedHead, PublishedHead, config_ref},
 };
 
 pub use conditions::{ConditionSet, conditions, run_failed};
 pub use delivery::DeliveryInputs;
 pub use events::{
-    access_warning, archive_warning, condition_warning, publication_events, restart_events,
-    rollout_events, volume_refresh_warning,
+    access_warning, archive_warning, condition_warning, health_warning, publication_events,
+    restart_events, rollout_events, volume_refresh_warning,
 };
+pub use health::with_health;
 pub use withheld::withheld;
 
 /// The limit for a condition's message, in bytes.
@@ -44,6 +46,9 @@ const ACCESS_CONDITION: &str = "AccessGranted";
 
 /// The type of the condition that exists while the published revision is not in the log.
 const ARCHIVE_CONDITION: &str = "Archived";
+
+/// The limit for sources in a status.
+const MAX_SOURCES: usize = 256;
 
 /// The limit for history entries in a status.
 const MAX_HISTORY: usize = 100;
@@ -157,6 +162,13 @@ pub fn new_status(
                 .rollout
                 .and_then(|inputs| pod_counts(config, head, inputs));
         }
+        let own = config_ref(&Key::of(config)).to_string();
+        status.observed_sources = snapshot
+            .view
+            .versions()
+            .filter(|(name, _)| *name != own)
+            .take(MAX_SOURCES)
+            .collect();
         status.history = history(config, snapshot, inputs.delivery.as_ref());
         if let Some(known) = &inputs.delivery {
             status.outputs.clone_from(&known.delivery.outputs);
@@ -276,11 +288,20 @@ fn condition_list(config: &DistributedConfig, inputs: &StatusInputs<'_>) -> Vec<
             )),
             None => kept(type_),
         });
+    let pods = inputs
+        .snapshot
+        .and_then(HeadSnapshot::head)
+        .zip(inputs.rollout);
+    let of_health = pods
+        .and_then(|(head, pods)| health::Troubles::of(head, pods).condition())
+        .map(|(reason, message)| condition(health::CONDITION, Some(false), reason, &message))
+        .or_else(|| kept(health::CONDITION));
     of_run
         .into_iter()
         .chain(of_access)
         .chain(of_archive)
         .chain(of_delivery)
+        .chain(of_health)
         .collect()
 }
 

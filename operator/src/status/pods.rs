@@ -2,8 +2,11 @@
 
 use quorate_crds::{DistributedConfig, PodCounts, ReplicaState, head::Head};
 
-use super::count;
-use crate::decide::rollout::RolloutInputs;
+use super::{count, health::Troubles};
+use crate::decide::{
+    rollout::{RolloutInputs, immediate},
+    rollout_of,
+};
 
 /// After this time without the published revision, a pod counts as stale, in seconds.
 const STALE_AFTER: u64 = 60;
@@ -15,6 +18,7 @@ pub(super) fn pod_counts(
     inputs: &RolloutInputs,
 ) -> Option<PodCounts> {
     let (mut applied, mut rejected, mut stale, mut delivered) = (0, 0, 0, 0);
+    let mut pending = 0;
     let late = inputs.seconds_since(head.decided_at) >= STALE_AFTER + u64::from(head.report_window);
     let staying = || inputs.pods.iter().filter(|pod| !pod.terminating);
     for pod in staying() {
@@ -33,8 +37,13 @@ pub(super) fn pod_counts(
             }
             // A pod that runs a canary's candidate is not late.
             Some(_) if replica.and_then(|r| r.running_revision) > Some(head.revision) => {}
+            // A reload hook may have a delay of minutes.
+            Some(_) if pod.ready && replica.is_some_and(|r| r.reload.revision.is_some()) => {
+                pending += 1;
+            }
             _ if late => stale += 1,
-            _ => {}
+            Some(_) => pending += 1,
+            None => {}
         }
     }
     let desired = count(staying().count());
@@ -54,6 +63,18 @@ pub(super) fn pod_counts(
     if unknown > 0 {
         summary += &format!(" ({unknown} in an unknown state)");
     }
+    let unhealthy = count(Troubles::of(head, inputs).count());
+    if unhealthy > 0 {
+        summary += &format!(" ({unhealthy} unhealthy)");
+    }
+    // Rejections that arrived during this run have yet to get their rollback.
+    if head.last_good.is_some()
+        && config.spec.pin.is_none()
+        && !config.spec.suspend
+        && immediate::rejection(&rollout_of(&config.spec), head, true, inputs).is_some()
+    {
+        pending += rejected;
+    }
     let counts = PodCounts {
         desired,
         applied,
@@ -61,6 +82,8 @@ pub(super) fn pod_counts(
         stale,
         delivered,
         pinned,
+        pending,
+        unhealthy,
         summary,
     };
     (desired > 0 || config.spec.selector.is_some()).then_some(counts)

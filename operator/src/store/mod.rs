@@ -17,6 +17,7 @@ mod budget;
 mod delivery;
 mod failures;
 mod heads;
+pub mod health;
 mod pods;
 mod replicas;
 mod rollout;
@@ -54,7 +55,7 @@ pub(crate) use budget::is_same_spec;
 pub use budget::{DEFAULT_BUDGET_MIB, Withheld, WithheldReason};
 pub use delivery::{Delivery, OUTPUT_INTERVAL, OutputPass, SteadyClock};
 pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
-pub use pods::{Pod, ReplicaReport};
+pub use pods::{Pod, Reload, ReplicaReport};
 pub use replicas::ReplicaListing;
 pub use rollout::{GateState, StepState};
 pub use snapshot::{
@@ -424,7 +425,7 @@ fn event_id(name: &str) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(name)
 }
 
-fn config_ref(key: &Key) -> SourceRef {
+pub(crate) fn config_ref(key: &Key) -> SourceRef {
     SourceRef {
         kind: SourceKind::DistributedConfig,
         namespace: key.namespace.clone(),

@@ -3,6 +3,11 @@
 use jiff::Timestamp;
 use quorate_crds::{ContentRef, ReplicaState};
 
+use super::health::PodHealth;
+
+/// How a sidecar's message begins when the application has refused files after the switch.
+const REFUSED_RELOAD: &str = "rejected by a reload hook";
+
 /// A pod that has not ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pod {
@@ -17,6 +22,8 @@ pub struct Pod {
     pub terminating: bool,
     /// The labels and the node that the steps of a Canary ask for.
     pub placement: quorate_crds::Placement,
+    /// Crashes, changes of readiness, and probes.
+    pub health: PodHealth,
 }
 
 /// The report of a pod: its ConfigReplica.
@@ -42,9 +49,54 @@ pub struct ReplicaReport {
     pub lamport: i64,
     /// The creation time of the ConfigReplica, by the API server's clock.
     pub created_at: Timestamp,
+    /// The last switch of the pod's files.
+    pub reload: Reload,
+}
+
+/// What a report says of the last switch of files, and of its reload hooks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Reload {
+    /// When the files were switched, by the node's clock. Older sidecars do not say.
+    pub applied_at: Option<Timestamp>,
+    /// When the reported state began, by the node's clock.
+    pub since: Option<Timestamp>,
+    /// The revision whose files the pod has while hooks are still due.
+    pub revision: Option<i64>,
+    /// Why hooks fail, whatever the files are.
+    pub error: Option<String>,
 }
 
 impl ReplicaReport {
+    /// Whether the application can read the files of this revision.
+    #[must_use]
+    pub fn has_files_of(&self, revision: i64) -> bool {
+        self.reload.revision.or(self.running_revision) == Some(revision)
+    }
+
+    /// When the pod got its files, in Unix seconds by the node's clock.
+    #[must_use]
+    pub fn switched_at(&self) -> Option<i64> {
+        let since = self
+            .reload
+            .since
+            .filter(|_| self.state == ReplicaState::Applied);
+        self.reload.applied_at.or(since).map(Timestamp::as_second)
+    }
+
+    /// Whether the pod says that it has the files of a config that exists.
+    #[must_use]
+    pub fn claims_files(&self) -> bool {
+        self.running_revision.is_some() && self.state != ReplicaState::Orphaned
+    }
+
+    /// Whether a rejection comes from a reload hook, and not from a pre-publish check.
+    #[must_use]
+    pub fn is_refused_reload(&self) -> bool {
+        self.message
+            .as_ref()
+            .is_some_and(|text| text.starts_with(REFUSED_RELOAD))
+    }
+
     /// Whether the report is about exactly this candidate. A report about another one does not
     /// count.
     #[must_use]

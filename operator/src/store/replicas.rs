@@ -25,6 +25,8 @@ const POD_LIST_PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::
 pub(super) struct PodListing {
     /// When the list was requested; `None` if a pod that is not on it has reported since.
     at: Option<Instant>,
+    /// When the list was requested, even if it is outdated.
+    began: Option<Instant>,
     /// The pods that reported and are not on the list, and when they reported.
     unlisted: BTreeMap<String, Instant>,
     /// When the pause after the list ends.
@@ -229,6 +231,19 @@ impl Store {
         entry.map_or_else(BTreeMap::new, |entry| entry.replicas.clone())
     }
 
+    /// The unknown configs that pods report on as if they existed.
+    #[must_use]
+    pub fn abandoned_reports(&self) -> Vec<Key> {
+        let inner = self.lock();
+        let abandoned = inner.entries.iter().filter(|(key, entry)| {
+            entry.config.is_none()
+                && entry.withheld.is_none()
+                && inner.is_listed(&key.namespace)
+                && entry.replicas.values().any(ReplicaReport::claims_files)
+        });
+        abandoned.map(|(key, _)| key.clone()).collect()
+    }
+
     /// Has the next run list the config's pods.
     pub fn expire_pods(&self, key: &Key) {
         if let Some(entry) = self.lock().live_entry(key) {
@@ -242,6 +257,24 @@ impl Store {
         let inner = self.lock();
         let entry = inner.entries.get(key);
         entry.map_or_else(Vec::new, |entry| entry.pods.pods.clone())
+    }
+
+    /// How many pods that list has, and when an incident last began or ended, in Unix seconds.
+    #[must_use]
+    pub fn pod_changes(&self, key: &Key) -> (usize, i64) {
+        let inner = self.lock();
+        let pods = inner
+            .entries
+            .get(key)
+            .map_or(&[][..], |entry| &entry.pods.pods);
+        let troubled = pods.iter().filter(|pod| !pod.health.incidents.is_empty());
+        (
+            pods.len(),
+            troubled
+                .map(|pod| pod.health.changed_at)
+                .max()
+                .unwrap_or_default(),
+        )
     }
 
     /// How many further pods of that list are pinned to a revision.
@@ -282,7 +315,7 @@ impl Store {
         &self,
         key: &Key,
         began: Instant,
-        (pods, volume_pods, pinned): (Vec<Pod>, Vec<VolumePod>, usize),
+        (mut pods, volume_pods, pinned): (Vec<Pod>, Vec<VolumePod>, usize),
     ) {
         let mut inner = self.lock();
         let Some(entry) = inner.live_entry(key) else {
@@ -290,8 +323,20 @@ impl Store {
         };
         let listed = &mut entry.pods;
         // A list that began later is complete already.
-        if listed.at.is_some_and(|at| at > began) {
+        if listed.began.is_some_and(|at| at > began) {
             return;
+        }
+        let before: BTreeMap<_, _> = listed
+            .pods
+            .iter()
+            .map(|pod| (&pod.uid, &pod.health))
+            .collect();
+        for pod in &mut pods {
+            pod.health.switched_at = entry
+                .replicas
+                .get(&pod.uid)
+                .and_then(ReplicaReport::switched_at);
+            pod.health.continue_from(before.get(&pod.uid).copied());
         }
         let mut unlisted = std::mem::take(&mut listed.unlisted);
         unlisted.retain(|uid, at| *at >= began && pods.iter().all(|pod| pod.uid != *uid));
@@ -299,6 +344,7 @@ impl Store {
         *listed = PodListing {
             pause_end: Some(Instant::now() + pause.max(POD_LIST_PAUSE.0)),
             at: unlisted.is_empty().then_some(began),
+            began: Some(began),
             unlisted,
             pods,
             volume_pods,

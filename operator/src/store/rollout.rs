@@ -57,6 +57,13 @@ impl Store {
             .collect()
     }
 
+    /// Ends a gate check without a result, so that the next run repeats it.
+    pub fn gate_abandoned(&self, key: &Key, step_state: &StepState, gate: &str) {
+        if let Some(known) = self.lock().same_step(key, step_state) {
+            known.checking.remove(gate);
+        }
+    }
+
     /// Records the result of a gate check, unless another step has begun.
     pub fn gate_checked(
         &self,

@@ -114,6 +114,12 @@ impl HeadSnapshot {
         }
     }
 
+    /// Whether a rollout is active, or the published revision bakes.
+    #[must_use]
+    pub fn is_active(&self) -> bool {
+        self.active_rollout().is_some() || self.baking_since().is_some()
+    }
+
     /// Whether the head or the candidate has this version.
     pub(super) fn has_version(&self, resource_version: &str) -> bool {
         let versions = self

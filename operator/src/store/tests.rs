@@ -362,6 +362,7 @@ fn report(pod: &str, lamport: i64) -> ReplicaReport {
         message: None,
         lamport,
         created_at: Timestamp::UNIX_EPOCH,
+        reload: crate::store::Reload::default(),
     }
 }
 
@@ -382,6 +383,7 @@ async fn a_run_that_outlives_its_config_leaves_nothing() {
             ready: true,
             terminating: false,
             placement: quorate_crds::Placement::default(),
+            health: crate::store::health::PodHealth::default(),
         };
         store.pods_listed(&key, Instant::now(), (vec![pod], Vec::new(), 0));
         store.keep_step_state(&key, StepState::default());

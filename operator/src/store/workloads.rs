@@ -65,6 +65,9 @@ pub struct Template {
     pub is_scaled_to_zero: bool,
     /// How far a workload has replaced its pods.
     pub availability: Availability,
+    /// Its pods with the current template, plus those of them that are surely available; `None`
+    /// while its status is about an earlier template.
+    pub progress: Option<i64>,
 }
 
 impl Template {

@@ -126,6 +126,7 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
             .collect();
     }
     template.availability = availability(kind, &object);
+    template.progress = is_observed(&object).then(|| progress(&object.status));
     let selector = Selector::try_from(spec.selector.clone().unwrap_or_default());
     template.selector = selector
         .map(|selector| selector.to_string())
@@ -141,14 +142,24 @@ fn desired_pods(Object { spec, status, .. }: &Object) -> i64 {
         .unwrap_or(1)
 }
 
-/// Judges as `kubectl rollout status` does.
-fn availability(kind: WorkloadKind, object: &Object) -> Availability {
-    let Object { spec, status, .. } = object;
-    let observed = match &status.observed_generation {
+fn is_observed(object: &Object) -> bool {
+    let observed = match &object.status.observed_generation {
         Some(IntOrString::Int(number)) => Some(i64::from(*number)),
         Some(IntOrString::String(text)) => text.parse().ok(),
         None => None,
     };
+    observed >= Some(object.metadata.generation)
+}
+
+fn progress(status: &Status) -> i64 {
+    let old = status.replicas.saturating_sub(status.updated_replicas);
+    let available = status.available_replicas.saturating_sub(old).max(0);
+    status.updated_replicas.saturating_add(available)
+}
+
+/// Judges as `kubectl rollout status` does.
+fn availability(kind: WorkloadKind, object: &Object) -> Availability {
+    let Object { spec, status, .. } = object;
     let desired = desired_pods(object);
     let is_complete = if kind == WorkloadKind::Rollout {
         status.phase == "Healthy"
@@ -157,7 +168,7 @@ fn availability(kind: WorkloadKind, object: &Object) -> Availability {
         status.updated_replicas.saturating_add(left_out) >= desired.max(status.replicas)
             && status.available_replicas >= desired
     };
-    if observed < Some(object.metadata.generation) {
+    if !is_observed(object) {
         Availability::Progressing
     } else if is_complete {
         Availability::Available

@@ -287,6 +287,7 @@ impl Simulation {
             uid,
             ready,
             terminating: false,
+            health: quorate_operator::store::health::PodHealth::default(),
         };
         self.pods.push(PodModel {
             pod,
@@ -482,6 +483,7 @@ impl Simulation {
                 message: None,
                 lamport: 0,
                 created_at: created_at.unwrap_or(self.now.max(pod_model.created_at)),
+                reload: quorate_operator::store::Reload::default(),
             };
             pod_model.outbox.push(replica);
         }
@@ -1496,6 +1498,7 @@ fn a_vote_without_pods_does_not_time_out() {
         uid,
         ready: true,
         terminating: false,
+        health: quorate_operator::store::health::PodHealth::default(),
     };
     simulation.pods.push(PodModel {
         pod,
@@ -1536,6 +1539,7 @@ fn a_canary_that_kills_its_pods_times_out() {
                     uid,
                     ready: true,
                     terminating: false,
+                    health: quorate_operator::store::health::PodHealth::default(),
                 };
                 let old = simulation.pods[n].pod.uid.clone();
                 simulation.replicas.remove(&old);
@@ -1575,7 +1579,7 @@ fn invalid_rules_or_a_pin_end_the_active_rollout() {
             1
         );
         if end == 0 {
-            simulation.spec.rollout.as_mut().unwrap().steps.clear();
+            simulation.spec.rollout.as_mut().unwrap().steps[0].pods = Some(IntOrPercent::Count(0));
         } else {
             simulation.spec.pin = Some(Pin { revision: 1 });
         }
@@ -1939,7 +1943,7 @@ fn a_published_canary_keeps_the_previous_as_good() {
 #[test]
 fn a_lost_head_is_restored_under_invalid_rules() {
     let mut simulation = running_pods(6, 1);
-    simulation.spec.rollout.as_mut().unwrap().steps.clear();
+    simulation.spec.rollout.as_mut().unwrap().steps[0].pods = Some(IntOrPercent::Count(0));
     simulation.head = None;
     assert!(simulation.operator());
     assert_eq!(simulation.head.as_ref().unwrap().hash, bundle(0).hash());

@@ -456,3 +456,51 @@ async fn each_step_of_a_restart_has_one_event() {
         ]
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_deadline_counts_from_the_last_progress() {
+    for (updated, published) in [([1, 2, 3, 4], "r2 x: 2"), ([1, 0, 1, 0], "r3 x: 1")] {
+        let shop = Shop::with_deployments(&["one"]);
+        shop.change("web", |spec| {
+            spec["rollout"] = json!({"progressDeadline": "40s"});
+        })
+        .await;
+        let _operator = shop.restarter().await;
+        shop.settle(2).await;
+        for updated in updated {
+            shop.api.edit(&format!("{DEPLOYMENTS}/one"), |object| {
+                object["status"] = json!({"observedGeneration": object["metadata"]["generation"],
+                    "replicas": 5, "updatedReplicas": updated, "availableReplicas": 4});
+            });
+            pass(18).await;
+        }
+        assert_eq!(shop.published(), published);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_workload_held_on_old_content_is_shown() {
+    let unpinned = json!({"template": {}});
+    for (spec, has_restarted, reason) in [
+        (pinning(1), true, "False RestartHeld"),
+        (unpinned.clone(), false, "False RestartHeld"),
+        (unpinned, true, "True Delivered"),
+    ] {
+        let shop = Shop::with_deployments(&["one"]);
+        shop.change("web", |spec| {
+            spec["outputs"] = json!([{"kind": "Secret", "name": "out"}]);
+        })
+        .await;
+        let _operator = shop.restarter().await;
+        shop.settle(2).await;
+        if has_restarted {
+            shop.becomes_available("one").await;
+        }
+        shop.choose(spec);
+        pass(600).await;
+        shop.shows("WorkloadsRestarted", reason);
+        shop.choose(pinning(2));
+        pass(3).await;
+        shop.shows("WorkloadsRestarted", "True Delivered");
+    }
+}

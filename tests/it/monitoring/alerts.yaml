@@ -62,6 +62,20 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: shop, name: web}
       exp_annotations: {summary: "Config shop/web is not ready"}
+# A single crash, which shows for a minute, is no alert.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_config_pods{namespace="shop",name="web",state="unhealthy"}
+    values: 0 1 1 0x2 2x10
+  - series: quorate_operator_config_pods{namespace="shop",name="web",state="applied"}
+    values: 3x16
+  alert_rule_test:
+  - {alertname: QuoratePodsUnhealthy, eval_time: 2m}
+  - alertname: QuoratePodsUnhealthy
+    eval_time: 9m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: web}
+      exp_annotations: {summary: "Pods of config shop/web crash, are not ready, or fail to reload"}
 # A restart of the operator is no rollback.
 - interval: 1m
   input_series:

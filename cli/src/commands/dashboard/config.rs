@@ -161,6 +161,7 @@ impl Page for ConfigPage {
 /// Returns the rules of the rollout, with times in seconds.
 fn rollout(config: &DistributedConfig) -> Value {
     let rules = config.spec.rollout.clone().unwrap_or_default();
+    let rules = rules.with_defaults();
     let status = config.status.as_ref();
     let voters = status.and_then(|status| status.candidate.as_ref()?.total.try_into().ok());
     let quorum = rules.quorum.unwrap_or_default();

@@ -93,7 +93,10 @@ pub fn rows<'a>(
             node: pod.node.or_else(|| report.node.clone()),
             running: report.running_revision,
             revision: report.revision,
-            message: report.message.clone(),
+            message: report
+                .message
+                .clone()
+                .or_else(|| report.reload_error.clone()),
             since: Some(report.since.0),
             ..pod
         }

@@ -87,6 +87,7 @@ pub async fn list(cluster: &Cluster, config: &DistributedConfig) -> Result<Vec<P
 }
 
 pub fn stages(rollout: &Rollout, pods: &[Participant]) -> Vec<Stage> {
+    let rollout = rollout.with_defaults();
     let stage = |name: &str, takes_part: &dyn Fn(&Participant) -> bool| {
         let pods: Vec<_> = pods
             .iter()

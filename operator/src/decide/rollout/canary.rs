@@ -12,14 +12,20 @@ use quorate_crds::{ActiveRollout, ReplicaState, Rollout, RolloutMode, Step};
 
 use super::{
     Evaluation, Progress, RolloutInputs, RolloutOutcome,
-    gates::Bake,
+    gates::{Bake, GateResults},
     inputs::{name_list, rejection_reasons, rough_duration},
     selection,
 };
-use crate::store::{Pod, ReplicaReport};
+use crate::{
+    decide::health::{self, Finding},
+    store::{Pod, ReplicaReport, health::Lifetime},
+};
 
 /// How long the step waits for a canary pod that does not report, in seconds.
 const REPORT_TIMEOUT: u64 = 60;
+
+/// How long gates have for their last check after a bake time that ends late, in seconds.
+const LAST_CHECK: u64 = 10;
 
 /// The canary pods, by what they report about the candidate.
 struct Tally<'a> {
@@ -63,8 +69,22 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
         match state {
             Some(ReplicaState::Applied) => tally.applied.push(pod),
             Some(ReplicaState::Rejected) => {}
-            _ if timed_out => tally.silent += 1,
+            _ if timed_out && replica.reload.revision.is_none() => tally.silent += 1,
             _ => tally.waiting.push(pod),
+        }
+    }
+    // Where all pods are Jobs, none may outlive a bake time. One that has succeeded with the
+    // candidate has shown all that it can.
+    let matching = || inputs.pods.iter().filter(|pod| matches(&pod.placement));
+    if matching().all(|pod| pod.health.lifetime != Lifetime::Service) {
+        for pod in matching().filter(|pod| pod.health.lifetime == Lifetime::Succeeded) {
+            let report = inputs.replicas.get(&pod.uid);
+            if report
+                .is_some_and(|report| report.running_revision == Some(active.proposal.revision))
+            {
+                tally.selected += 1;
+                tally.applied.push(pod);
+            }
         }
     }
     tally
@@ -83,7 +103,7 @@ pub(super) fn evaluate(
     let own = tally(active, rules, inputs);
     let tally = tally(active, &Step::default(), inputs);
     let (total, accepted, rejected) = (tally.selected, tally.applied.len(), tally.rejected.len());
-    let bake = rules.bake_time.map_or(0, quorate_crds::Span::seconds);
+    let bake = health::bake_time(rollout, rules.bake_time, &health::canaries(active, inputs));
     let limit = bake + rollout.progress_deadline().seconds();
     let remaining = limit.saturating_sub(inputs.seconds_since(active.since));
     let all_applied = rules.pause.is_none() && tally.has_applied() && own.has_applied();
@@ -112,6 +132,17 @@ pub(super) fn evaluate(
         );
         return (RolloutOutcome::RollBack(reason), progress);
     }
+    // A pod that crashes on its reload never reports that it has applied the candidate.
+    let health = health::of_candidate(
+        rollout,
+        active,
+        (bake, allowed.saturating_sub(rejected)),
+        inputs,
+    );
+    if let Some((gate, blame)) = rollout.health_gate().zip(health.blame()) {
+        let reason = format!("{step_name}: gate {}: {blame}", gate.name);
+        return (RolloutOutcome::RollBack(reason), progress);
+    }
     if inputs.control.promote == Some(active.proposal.revision) {
         return (RolloutOutcome::Accept, progress);
     }
@@ -120,6 +151,7 @@ pub(super) fn evaluate(
         active,
         inputs,
         tally,
+        health,
         index,
         bake,
         remaining,
@@ -142,6 +174,7 @@ struct RunningStep<'a> {
     active: &'a ActiveRollout,
     inputs: &'a RolloutInputs,
     tally: Tally<'a>,
+    health: Finding<'a>,
     index: usize,
     /// The bake time, and the time until the time-out, in seconds.
     bake: u64,
@@ -157,6 +190,27 @@ impl RunningStep<'_> {
             self.tally.applied.len(),
             self.tally.selected
         )
+    }
+
+    /// Whether the deadline has passed. It does not apply while the pods cannot judge.
+    fn is_late(&self) -> bool {
+        self.remaining == 0 && !(self.rollout.health_gate().is_some() && self.health.is_held())
+    }
+
+    /// Evaluates the gates for a bake time.
+    fn gates(&self, since: Timestamp, seconds: u64) -> GateResults {
+        let mut pods = self.health.witnesses(&self.tally.applied);
+        pods.retain(|pod| !pod.terminating);
+        let bake = Bake {
+            since,
+            seconds,
+            pods: &pods,
+        };
+        let mut results = bake.evaluate(&self.rollout.gates, self.inputs);
+        if let Some(gate) = self.rollout.health_gate() {
+            self.health.amend(gate, &mut results);
+        }
+        results
     }
 
     /// Handles a step without canary pods: they ended, are stale, or none has reported yet.
@@ -208,7 +262,7 @@ impl RunningStep<'_> {
     fn wait_for_pods(&self, mut progress: Progress) -> Evaluation {
         let (counts, ignored) = (self.counts(), self.tally.silent);
         let waiting = name_list(self.tally.waiting.iter().map(|pod| pod.name.as_str()));
-        if self.remaining == 0 {
+        if self.is_late() {
             let within = self.rollout.progress_deadline();
             let waiting_for = if waiting.is_empty() {
                 String::new()
@@ -232,18 +286,13 @@ impl RunningStep<'_> {
         };
         let until_timeout =
             REPORT_TIMEOUT.saturating_sub(self.inputs.seconds_since(self.active.since));
-        progress.recheck_after = Some(until_timeout.clamp(1, self.remaining));
+        progress.recheck_after = Some(until_timeout.min(self.remaining).max(1));
         (RolloutOutcome::Wait, progress)
     }
 
     /// Waits until the bake time is over and all gates passed.
     fn bake(&self, since: Timestamp, mut progress: Progress) -> Evaluation {
-        let bake = Bake {
-            since,
-            seconds: self.bake,
-            pods: &self.tally.applied,
-        };
-        let gates = bake.evaluate(&self.rollout.gates, self.inputs);
+        let gates = self.gates(since, self.bake);
         if let Some(failure) = gates.failure {
             return (self.failed(&failure), progress);
         }
@@ -255,7 +304,10 @@ impl RunningStep<'_> {
             (RolloutOutcome::Wait, progress)
         } else if unmet.is_empty() {
             self.complete(progress)
-        } else if self.remaining == 0 {
+        } else if self.is_late()
+            && (gates.has_unready_pods
+                || self.inputs.seconds_since(since) >= self.bake + LAST_CHECK)
+        {
             let within = self.rollout.progress_deadline();
             let reason = format!(
                 "{counts}, bake time over, but not all gates passed within {within}: {unmet}"
@@ -272,21 +324,14 @@ impl RunningStep<'_> {
         progress.recheck_after = None;
         let mut unmet = Vec::new();
         if !self.tally.applied.is_empty() {
-            let bake = Bake {
-                since: self.active.since,
-                seconds: u64::MAX,
-                pods: &self.tally.applied,
-            };
-            let gates = bake.evaluate(&self.rollout.gates, self.inputs);
+            let gates = self.gates(self.active.since, u64::MAX);
             if let Some(failure) = gates.failure {
                 return (self.failed(&failure), progress);
             }
             progress.gates_due = gates.due;
             progress.recheck_after = Some(gates.recheck_after);
             // The pause may end at any time, so the last results count.
-            unmet = Bake { seconds: 0, ..bake }
-                .evaluate(&self.rollout.gates, self.inputs)
-                .unmet;
+            unmet = self.gates(self.active.since, 0).unmet;
         }
         progress.awaits_resume =
             self.inputs.control.resume != Some((self.active.proposal.revision, self.index + 1));
@@ -319,6 +364,12 @@ impl RunningStep<'_> {
 
     fn select(&self, index: usize, rules: &Step) -> RolloutMode {
         let ActiveRollout { mode, proposal, .. } = self.active;
-        selection::extend(mode.clone(), (index, rules), &proposal.uid, self.inputs)
+        // The first pods to report decide how they are named.
+        let mode = if selection::has_pods(mode) {
+            mode.clone()
+        } else {
+            selection::nobody(self.rollout, self.inputs)
+        };
+        selection::extend(mode, (index, rules), &proposal.uid, self.inputs)
     }
 }

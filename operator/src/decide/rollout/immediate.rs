@@ -1,10 +1,13 @@
 //! The strategy Immediate: every pod reads a revision at once, and too many rejections roll it
 //! back.
 
-use quorate_crds::{ReplicaState, Rollout, head::Head};
+use quorate_crds::{ReplicaState, Rollout, Strategy, head::Head};
 
 use super::{RolloutInputs, inputs::rejection_reasons};
-use crate::{decide::restart::RestartOutcome, store::ReplicaReport};
+use crate::{
+    decide::{health, restart::RestartOutcome},
+    store::ReplicaReport,
+};
 
 /// Why the published revision must be rolled back, or `None`.
 ///
@@ -25,7 +28,8 @@ pub fn rejection(
 /// The reasons, if more pods reject the published revision than may.
 #[must_use]
 pub fn excess_rejections(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<String> {
-    let (total, rejections) = rejections(head, inputs);
+    let (total, mut rejections) = rejections(head, inputs);
+    rejections.retain(|report| counts(rollout, head, report));
     let allowed = rollout.max_rejected().at_most(total);
     (rejections.len() > allowed).then(|| {
         let rejected = rejections.len();
@@ -36,16 +40,38 @@ pub fn excess_rejections(rollout: &Rollout, head: &Head, inputs: &RolloutInputs)
     })
 }
 
+/// How many rejections of the published revision count towards `maxRejected`.
+#[must_use]
+pub fn counted_rejections(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> usize {
+    let (_, all) = rejections(head, inputs);
+    all.into_iter()
+        .filter(|report| counts(rollout, head, report))
+        .count()
+}
+
+/// A vote or a Canary has already decided on pre-publish checks. Applications refuse a reload only
+/// when they get the files.
+fn counts(rollout: &Rollout, head: &Head, rejection: &ReplicaReport) -> bool {
+    match rollout.strategy {
+        Strategy::Immediate => true,
+        Strategy::Canary if head.rollout_state.baking_since.is_some() => true,
+        Strategy::Canary | Strategy::Quorum => rejection.is_refused_reload(),
+    }
+}
+
 /// Whether the published revision is good to roll back to.
 ///
 /// All pods must run it, or have left it for the candidate, except for the tolerated number of
 /// rejections. Not having rejected it yet is not enough, since pods may not have read it yet. Pods
 /// that cannot follow the head do not count. Without any pods, a revision is good when its deadline
-/// has passed. Restarts must have succeeded.
+/// has passed. Restarts must have succeeded, and the pods must not have failed with it.
 #[must_use]
 pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     // Its gates may still fail.
     if head.rollout_state.baking_since.is_some() {
+        return false;
+    }
+    if head.rollout_state.blamed.is_some() || health::of_head(rollout, head, inputs).is_suspect() {
         return false;
     }
     let (total, rejections) = rejections(head, inputs);

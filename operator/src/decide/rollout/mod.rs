@@ -131,7 +131,11 @@ pub fn evaluate(rollout: &Rollout, active: &ActiveRollout, inputs: &RolloutInput
         && inputs.pinned_pods > 0
         && inputs.restarts != RestartOutcome::NoWorkloads;
     let pauses = rollout.steps.iter().any(|step| step.pause.is_some());
-    if is_for_restarts && rollout.gates.is_empty() && !pauses {
+    let has_own_gates = rollout
+        .gates
+        .iter()
+        .any(|gate| gate.name != Rollout::DEFAULT_GATE);
+    if is_for_restarts && !has_own_gates && !pauses {
         return (RolloutOutcome::Accept, progress);
     }
     (outcome, progress)
@@ -149,7 +153,12 @@ pub fn begin(
         Strategy::Quorum => RolloutMode::Vote,
         Strategy::Canary => {
             let first = (0, rollout.steps.first()?);
-            selection::extend(selection::nobody(rollout), first, &proposal.uid, inputs)
+            selection::extend(
+                selection::nobody(rollout, inputs),
+                first,
+                &proposal.uid,
+                inputs,
+            )
         }
     };
     Some(ActiveRollout {

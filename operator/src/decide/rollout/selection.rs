@@ -1,5 +1,5 @@
 //! Chooses the canary pods of a step among those that follow the head now, in the order of their
-//! ranks. A canary pod stays one.
+//! ranks, and healthy ones first. A canary pod stays one.
 
 use std::collections::BTreeSet;
 
@@ -7,13 +7,29 @@ use jiff::Timestamp;
 use quorate_crds::{Rollout, RolloutMode, Step, pod_id, rank};
 
 use super::RolloutInputs;
+use crate::decide::health;
 
 /// The longest list of canary pods: 150 kB of the 256 KiB that the head's annotations may have.
 const MAX_LISTED: usize = 10_000;
 
+/// The most pods for which a rollout lists its canary pods although no step requires that. Every
+/// pod receives the list with each step.
+const LISTED_BY_DEFAULT: usize = 1000;
+
 /// The first step, before it has chosen pods.
-pub(super) fn nobody(rollout: &Rollout) -> RolloutMode {
-    if rollout.steps.iter().any(Step::is_targeted) {
+pub(super) fn nobody(rollout: &Rollout, inputs: &RolloutInputs) -> RolloutMode {
+    // A threshold also takes in pods outside the selector, which a pause must not allow.
+    let needs_list = rollout
+        .steps
+        .iter()
+        .any(|step| step.is_targeted() || step.pause.is_some());
+    // Every sidecar that reports this time understands lists.
+    let mut with_files = inputs
+        .following()
+        .filter(|(_, report)| report.running_revision.is_some());
+    let allows_list = (1..=LISTED_BY_DEFAULT).contains(&inputs.following().count())
+        && with_files.all(|(_, report)| report.reload.applied_at.is_some());
+    if needs_list || allows_list {
         RolloutMode::CanaryPods {
             step: 0,
             pods: BTreeSet::new(),
@@ -48,7 +64,13 @@ pub(super) fn extend(
         .following()
         .filter(|(pod, _)| matches(&pod.placement));
     let mut ranked: Vec<_> = matching
-        .map(|(pod, _)| (rank(candidate_uid, &pod.uid), &pod.uid))
+        .map(|(pod, _)| {
+            (
+                health::is_unhealthy(pod),
+                rank(candidate_uid, &pod.uid),
+                &pod.uid,
+            )
+        })
         .collect();
     ranked.sort_unstable();
     let needed = rules.size(ranked.len());
@@ -60,7 +82,7 @@ pub(super) fn extend(
             created_before,
         } => {
             *step = index;
-            if let Some((last, _)) = ranked.iter().take(needed).next_back() {
+            if let Some(last) = ranked.iter().take(needed).map(|(_, rank, _)| rank).max() {
                 let created = inputs.reporting().map(|(_, replica)| replica.created_at);
                 *threshold = (*threshold).max(*last);
                 *created_before = created.fold(*created_before, Timestamp::max);
@@ -68,7 +90,7 @@ pub(super) fn extend(
         }
         RolloutMode::CanaryPods { step, pods } => {
             *step = index;
-            let ids = ranked.iter().map(|(_, uid)| pod_id(uid));
+            let ids = ranked.iter().map(|(.., uid)| pod_id(uid));
             let (chosen, others): (Vec<_>, Vec<_>) = ids.partition(|id| pods.contains(id));
             let room = MAX_LISTED.saturating_sub(pods.len());
             pods.extend(

@@ -1,0 +1,97 @@
+//! Whether the status of a config describes its sources as they are.
+//!
+//! A change of a ConfigMap or Secret leaves the config's generation as it is, so a status from
+//! before that change looks current.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::api::{Api, ApiResource, DynamicObject};
+use quorate_crds::DistributedConfig;
+
+use crate::{
+    cluster::{Cluster, call},
+    exit::Result,
+    printer::note,
+};
+
+/// The reasons of `Ready` for which the operator reads no sources.
+const UNREAD: [&str; 2] = ["OverBudget", "Unreadable"];
+
+/// The version of each source when it was first read; `None` if the user may not read it.
+#[derive(Default)]
+pub struct Awaited(BTreeMap<String, Option<String>>);
+
+impl Awaited {
+    /// Returns a source whose version the status does not describe yet. Reads only metadata.
+    ///
+    /// # Errors
+    /// Fails when the API server does.
+    pub async fn unobserved(
+        &mut self,
+        cluster: &Cluster,
+        config: &DistributedConfig,
+    ) -> Result<Option<String>> {
+        let Some(status) = &config.status else {
+            return Ok(None);
+        };
+        let mut ready = status.conditions.iter().filter(|c| c.type_ == "Ready");
+        if ready.any(|c| c.status == "Unknown" || UNREAD.contains(&c.reason.as_str())) {
+            return Ok(None);
+        }
+        for (source, observed) in &status.observed_sources {
+            let covers = |wanted: &Option<String>| {
+                wanted
+                    .as_ref()
+                    .is_none_or(|wanted| is_at_least(observed, wanted))
+            };
+            if self.0.get(source).is_some_and(covers) {
+                continue;
+            }
+            // The version that was read first may have been deleted since.
+            let current = version(cluster, source).await?;
+            if current.as_ref().is_some_and(|current| current != observed) {
+                self.0.entry(source.clone()).or_insert(current);
+                return Ok(Some(source.clone()));
+            }
+            self.0.insert(source.clone(), current);
+        }
+        Ok(None)
+    }
+}
+
+fn is_at_least(observed: &str, wanted: &str) -> bool {
+    let numbers = observed
+        .parse::<u128>()
+        .ok()
+        .zip(wanted.parse::<u128>().ok());
+    numbers.map_or(observed == wanted, |(observed, wanted)| observed >= wanted)
+}
+
+/// Reads the version of `KIND NAMESPACE/NAME`, in the form of `status.observedSources`.
+async fn version(cluster: &Cluster, source: &str) -> Result<Option<String>> {
+    let [kind, namespace, name] = source.split([' ', '/']).collect::<Vec<_>>()[..] else {
+        return Ok(None);
+    };
+    let resource = match kind {
+        "ConfigMap" => ApiResource::erase::<ConfigMap>(&()),
+        "Secret" => ApiResource::erase::<Secret>(&()),
+        "DistributedConfig" => ApiResource::erase::<DistributedConfig>(&()),
+        _ => return Ok(None),
+    };
+    let api: Api<DynamicObject> =
+        Api::namespaced_with(cluster.client.clone(), namespace, &resource);
+    let metadata = match call(&format!("get {source}"), api.get_metadata_opt(name)).await {
+        Ok(object) => object.map(|object| object.metadata).unwrap_or_default(),
+        Err(error) if error.code() == Some(403) => {
+            note(&format!("the status may be older than a source: {error}"));
+            return Ok(None);
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let version = match kind {
+        "DistributedConfig" => metadata.generation.map(|number| number.to_string()),
+        _ => metadata.resource_version,
+    };
+    Ok(Some(version.unwrap_or_default()))
+}

@@ -1,0 +1,76 @@
+//! How often a config's pods are listed for their health. Pods are not watched, since a cluster may
+//! have too many.
+
+use std::time::Duration;
+
+use quorate_crds::DistributedConfig;
+
+use super::{deliver::yielding, evaluate::PODS_AGE};
+use crate::{
+    Key, Operator,
+    decide::{health::WINDOW, rollout_of},
+    observe::pods,
+    store::{HeadSnapshot, Store},
+};
+
+/// What each pod adds to the interval.
+const PER_POD: Duration = Duration::from_millis(10);
+
+/// The shortest and the longest interval after a publication or an incident, in seconds.
+const AFTER_NEWS: (u64, u64) = (2, 30);
+
+/// The interval during a rollout or a bake time.
+pub(super) fn while_active(store: &Store, config: &DistributedConfig) -> Duration {
+    if rollout_of(&config.spec).health_gate().is_none() {
+        return PODS_AGE;
+    }
+    PODS_AGE.min(Duration::from_secs(1) + for_pods(store.pod_changes(&Key::of(config)).0))
+}
+
+fn for_pods(count: usize) -> Duration {
+    PER_POD * u32::try_from(count).unwrap_or(u32::MAX)
+}
+
+/// Lists the pods after a publication or an incident, ever more rarely. A change does not wait for
+/// this list.
+pub(super) async fn poll(operator: &Operator, config: &DistributedConfig, snapshot: &HeadSnapshot) {
+    let (store, key) = (&operator.store, Key::of(config));
+    let is_fresh = snapshot
+        .head()
+        .is_none_or(|head| age(store, head.decided_at.as_second()) < AFTER_NEWS.0);
+    if let Some(interval) =
+        interval(store, config, snapshot).filter(|_| !is_fresh && !snapshot.is_active())
+    {
+        let list = async {
+            if let Err(error) =
+                pods::refresh_pods(&operator.client, store, config, interval / 2).await
+            {
+                tracing::debug!(config = %key, %error, "the health of the pods stays as last listed");
+            }
+            None
+        };
+        yielding(operator, &key, Box::pin(list)).await;
+    }
+}
+
+/// The time until the next list; `None` if the periodic reconcile is soon enough.
+pub(super) fn interval(
+    store: &Store,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+) -> Option<Duration> {
+    if snapshot.is_active() {
+        return Some(while_active(store, config));
+    }
+    let (pods, last_incident) = store.pod_changes(&Key::of(config));
+    let age = age(
+        store,
+        last_incident.max(snapshot.head()?.decided_at.as_second()),
+    );
+    let seconds = (age / 2).clamp(AFTER_NEWS.0, AFTER_NEWS.1);
+    (pods > 0 && age < WINDOW + AFTER_NEWS.1).then(|| Duration::from_secs(seconds) + for_pods(pods))
+}
+
+fn age(store: &Store, second: i64) -> u64 {
+    store.clock.now().as_second().abs_diff(second)
+}

@@ -1,0 +1,140 @@
+//! One pod and one revision: how the pod was before it got the files, and what has happened since.
+
+use crate::store::{Pod, health::Incident};
+
+/// How long before the switch a crash makes a pod unhealthy, in seconds.
+const LOOKBACK: i64 = 120;
+
+/// The shortest time in which a pod may regain its readiness, in seconds.
+const GRACE: i64 = 10;
+
+/// How long a container may take to start beyond what its probes allow, in seconds.
+const START: i64 = 60;
+
+/// How a pod was before it got the files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Baseline {
+    /// It was ready, and had neither crashed nor flapped lately.
+    Healthy,
+    /// It was not.
+    Unhealthy,
+    /// It started with these files, or its history has a gap.
+    Unknown,
+}
+
+/// A pod from the time at which it got a revision.
+#[derive(Clone, Copy, Debug)]
+pub struct Exposure<'a> {
+    /// The pod.
+    pub pod: &'a Pod,
+    /// The time of the switch, in Unix seconds by the node's clock.
+    pub since: i64,
+}
+
+impl<'a> Exposure<'a> {
+    /// How the pod was before.
+    #[must_use]
+    pub fn baseline(self) -> Baseline {
+        let health = &self.pod.health;
+        let has_gap = health.unknown_until >= Some(self.since);
+        if health.first_start >= Some(self.since) && !has_gap {
+            return Baseline::Unknown;
+        }
+        let earlier = || health.incidents.iter().filter(|one| one.from < self.since);
+        let lately = health
+            .remembered_from(self.since)
+            .max(self.since - LOOKBACK);
+        let recent = || earlier().filter(|one| one.from >= lately);
+        if earlier().any(|one| one.until.is_none_or(|end| end > self.since))
+            || recent().any(|one| one.exit.is_some())
+            || recent().count() > 1
+        {
+            Baseline::Unhealthy
+        } else if has_gap || health.is_pending {
+            Baseline::Unknown
+        } else {
+            Baseline::Healthy
+        }
+    }
+
+    /// The crashes and losses of readiness since the switch.
+    #[must_use]
+    pub fn incidents(self) -> impl DoubleEndedIterator<Item = &'a Incident> {
+        let all = self.pod.health.incidents.iter();
+        all.filter(move |one| one.from >= self.since && !self.is_planned(one))
+    }
+
+    /// Whether a container ended in order, to start again with the new files.
+    fn is_planned(self, incident: &Incident) -> bool {
+        // 143 is the end by SIGTERM.
+        incident.exit.as_ref().is_some_and(|exit| {
+            matches!(exit.code, 0 | 143)
+                && exit.started_at < self.since
+                && (self.since..self.since + GRACE).contains(&incident.from)
+        })
+    }
+
+    /// Whether readiness was lost and not soon regained.
+    #[must_use]
+    pub fn is_overdue(self, incident: &Incident) -> bool {
+        let health = &self.pod.health;
+        let is_start = health.first_start >= Some(incident.from)
+            || health.is_pending
+            || health.incidents.iter().any(|one| self.is_planned(one));
+        let start = if is_start {
+            health.probes.startup + START
+        } else {
+            0
+        };
+        health.length(incident) >= GRACE.max(health.probes.recovery + 5).saturating_add(start)
+    }
+
+    /// The first of these incidents that amounts to a failure, and its description.
+    #[must_use]
+    pub fn failure(self, incidents: &[&'a Incident]) -> Option<(&'a Incident, String)> {
+        let name = &self.pod.name;
+        let crash = incidents
+            .iter()
+            .find_map(|one| Some((*one, one.exit.as_ref()?)));
+        if let Some((crash, exit)) = crash {
+            let (container, code) = (&exit.container, exit.code);
+            return Some((
+                crash,
+                format!("{name} crashed (container {container}, exit code {code})"),
+            ));
+        }
+        match *incidents {
+            [first, ..] if self.is_overdue(first) => {
+                Some((first, format!("{name} did not become ready again")))
+            }
+            [_, second, ..] => Some((second, format!("{name} keeps losing its readiness"))),
+            _ => None,
+        }
+    }
+
+    /// Whether the pod has been ready, without an incident, for this many seconds.
+    #[must_use]
+    pub fn is_steady(self, seconds: i64) -> bool {
+        let health = &self.pod.health;
+        self.pod.ready && health.listed_at - health.changed_at >= seconds.max(GRACE)
+    }
+
+    /// Whether a pod that was unhealthy has had its try with the files, and is down again.
+    #[must_use]
+    pub fn has_relapsed(self) -> bool {
+        !self.pod.ready
+            && self.incidents().any(|one| match &one.exit {
+                Some(exit) => exit.started_at >= self.since,
+                None => !self.pod.health.is_backing_off && self.is_overdue(one),
+            })
+    }
+
+    /// The seconds from the switch until the pod's probes can have noticed a failure.
+    #[must_use]
+    pub fn notice(self) -> u64 {
+        let probes = self.pod.health.probes;
+        // A later restart must not move the deadline.
+        let delay = (probes.begin_at - self.since).clamp(0, probes.startup);
+        u64::try_from(probes.notice.saturating_add(delay)).unwrap_or_default()
+    }
+}

@@ -1,0 +1,223 @@
+//! Judges a revision by the health of the pods that have it, beside those that do not.
+
+use std::{collections::BTreeSet, ops::Range};
+
+use quorate_crds::Gate;
+
+use super::{Baseline, Exposure};
+use crate::{
+    decide::rollout::{gates::GateResults, inputs::name_list},
+    store::{Pod, health::Incident},
+};
+
+/// How long a failure waits for pods without the revision to show the same, in seconds.
+const CONFIRMATION: i64 = 2;
+
+/// How far apart pods may notice one outage, in seconds.
+const SPREAD: i64 = 15;
+
+/// Kubelet's longest back-off, by which one pod may recover later than another, in seconds.
+const BACK_OFF: i64 = 300;
+
+/// A revision on trial.
+pub struct Trial<'a> {
+    /// The pods that have the revision.
+    pub exposed: Vec<Exposure<'a>>,
+    /// The pods that do not.
+    pub others: Vec<&'a Pod>,
+    /// The time in which incidents count, in Unix seconds.
+    pub window: Range<i64>,
+    /// How long a pod that has recovered must stay healthy, in seconds.
+    pub bake: i64,
+    /// How many pods may fail.
+    pub allowed: usize,
+}
+
+/// What one pod says about the revision.
+#[derive(Debug, PartialEq, Eq)]
+enum Verdict {
+    /// Nothing against it. The pod may still have to become ready.
+    Sound,
+    /// The pod was healthy, and has failed in this way.
+    Failed(String),
+    /// The next seconds decide.
+    Suspect,
+    /// The pod has crashed, and it is not known how it was before.
+    Doubtful,
+    /// Pods without the revision have failed at the same time.
+    Shared,
+    /// The pod was unhealthy before, and has not recovered for long enough.
+    Excused,
+}
+
+/// What all pods say about the revision.
+pub struct Finding<'a> {
+    verdicts: Vec<(Exposure<'a>, Verdict)>,
+    allowed: usize,
+}
+
+impl<'a> Trial<'a> {
+    /// Hears each pod.
+    #[must_use]
+    pub fn judge(&self) -> Finding<'a> {
+        let outage = self.outage();
+        let verdict = |pod: &Exposure<'a>| (*pod, self.verdict(*pod, outage.as_ref()));
+        Finding {
+            verdicts: self.exposed.iter().map(verdict).collect(),
+            allowed: self.allowed,
+        }
+    }
+
+    /// The time in which at least half of the healthy pods without the revision had incidents.
+    fn outage(&self) -> Option<Range<i64>> {
+        let since = self.exposed.iter().map(|pod| pod.since).min()?;
+        let others = self.others.iter().map(|pod| Exposure { pod, since });
+        let controls: Vec<_> = others
+            .filter(|pod| pod.baseline() == Baseline::Healthy)
+            .collect();
+        let troubled = controls
+            .iter()
+            .filter(|pod| pod.incidents().next().is_some());
+        let incidents = || controls.iter().flat_map(|pod| pod.incidents());
+        let from = incidents().map(|one| one.from).min()?;
+        let until = incidents().map(|one| one.until.unwrap_or(i64::MAX)).max()?;
+        (troubled.count() * 2 >= controls.len())
+            .then(|| from - SPREAD..until.saturating_add(SPREAD))
+    }
+
+    fn verdict(&self, pod: Exposure<'_>, outage: Option<&Range<i64>>) -> Verdict {
+        let (health, is_steady) = (&pod.pod.health, pod.is_steady(self.bake));
+        let has_crashed = pod.incidents().any(|one| one.exit.is_some());
+        match pod.baseline() {
+            Baseline::Healthy => {}
+            Baseline::Unhealthy if !is_steady => return Verdict::Excused,
+            Baseline::Unknown if has_crashed && !is_steady => return Verdict::Doubtful,
+            Baseline::Unhealthy | Baseline::Unknown => return Verdict::Sound,
+        }
+        let is_shared = |one: &&Incident| {
+            outage.is_some_and(|outage| {
+                outage.contains(&one.from) && one.from + health.length(one) - BACK_OFF < outage.end
+            })
+        };
+        let counted = pod
+            .incidents()
+            .filter(|one| self.window.contains(&one.from));
+        let (shared, own): (Vec<_>, Vec<_>) = counted.partition(is_shared);
+        match pod.failure(&own) {
+            Some((incident, _))
+                if !self.others.is_empty()
+                    && health.listed_at - incident.seen_at < CONFIRMATION =>
+            {
+                Verdict::Suspect
+            }
+            Some((_, how)) => Verdict::Failed(how),
+            None if own.iter().any(|one| one.until.is_none()) => Verdict::Suspect,
+            None if !shared.is_empty() && !is_steady => Verdict::Shared,
+            None if has_crashed && !is_steady => Verdict::Doubtful,
+            None => Verdict::Sound,
+        }
+    }
+}
+
+impl<'a> Finding<'a> {
+    fn with(&self, wanted: Verdict) -> impl Iterator<Item = Exposure<'a>> {
+        let found = self
+            .verdicts
+            .iter()
+            .filter(move |(_, verdict)| *verdict == wanted);
+        found.map(|(pod, _)| *pod)
+    }
+
+    fn failures(&self) -> impl Iterator<Item = &str> {
+        self.verdicts
+            .iter()
+            .filter_map(|(_, verdict)| match verdict {
+                Verdict::Failed(how) => Some(how.as_str()),
+                _ => None,
+            })
+    }
+
+    /// Why the revision is to blame, if more pods have failed than may.
+    #[must_use]
+    pub fn blame(&self) -> Option<String> {
+        let (failed, total, allowed) = (self.failures().count(), self.verdicts.len(), self.allowed);
+        (failed > allowed).then(|| {
+            let how = name_list(self.failures());
+            format!("{failed} of {total} pods failed with it (allowed: {allowed}): {how}")
+        })
+    }
+
+    /// Whether the revision is to blame, or may be within seconds.
+    #[must_use]
+    pub fn is_suspect(&self) -> bool {
+        self.failures().count() + self.with(Verdict::Suspect).count() > self.allowed
+    }
+
+    /// Whether more than half of the pods have failed.
+    #[must_use]
+    pub fn is_widespread(&self) -> bool {
+        self.failures().count() * 2 > self.verdicts.len()
+    }
+
+    /// Whether the pods cannot judge the revision now, through no fault of it.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.with(Verdict::Shared).next().is_some()
+            || !self.verdicts.is_empty()
+                && self
+                    .with(Verdict::Excused)
+                    .filter(|pod| !pod.has_relapsed())
+                    .count()
+                    == self.verdicts.len()
+    }
+
+    /// Those of these pods that only have to be ready.
+    #[must_use]
+    pub fn witnesses(&self, pods: &[&'a Pod]) -> Vec<&'a Pod> {
+        let others = self
+            .verdicts
+            .iter()
+            .filter(|(_, verdict)| *verdict != Verdict::Sound);
+        let others: BTreeSet<_> = others.map(|(pod, _)| &pod.pod.uid).collect();
+        pods.iter()
+            .copied()
+            .filter(|pod| !others.contains(&pod.uid))
+            .collect()
+    }
+
+    /// What the gate waits for, besides the readiness of the witnesses.
+    #[must_use]
+    pub fn obstacle(&self) -> Option<String> {
+        let about = |verdict, text| {
+            let names = name_list(self.with(verdict).map(|pod| pod.pod.name.as_str()));
+            (!names.is_empty()).then(|| format!("{text}: {names}"))
+        };
+        let unwitnessed = || {
+            let excused = about(
+                Verdict::Excused,
+                "waiting for pods that were unhealthy before it",
+            );
+            let remedy = "`kubectl quorate promote --force` skips the wait, and `undo` takes the change back";
+            excused
+                .map(|text| format!("{text}; {remedy}"))
+                .or_else(|| self.failures().next().map(str::to_owned))
+        };
+        about(
+            Verdict::Shared,
+            "held, since pods without it have failed like these",
+        )
+        .or_else(|| about(Verdict::Suspect, "not ready"))
+        .or_else(|| about(Verdict::Doubtful, "crashed lately"))
+        .or_else(|| unwitnessed().filter(|_| self.with(Verdict::Sound).next().is_none()))
+    }
+
+    /// Adds the finding to the results of a `podsReady` gate.
+    pub fn amend(&self, gate: &Gate, results: &mut GateResults) {
+        let named = |text| format!("gate {}: {text}", gate.name);
+        results.failure = self.blame().map(named).or(results.failure.take());
+        if let Some(obstacle) = self.obstacle() {
+            results.unmet.push(named(obstacle));
+            results.has_unready_pods = !self.is_held();
+        }
+    }
+}

@@ -1,0 +1,243 @@
+//! Reads the health of an application from its pod. Pure.
+
+use k8s_openapi::{
+    api::core::v1::{ContainerState, ContainerStateTerminated, PodCondition},
+    apimachinery::pkg::apis::meta::v1::Time,
+};
+use serde::Deserialize;
+
+use super::volumes::PodSpec;
+use crate::store::health::{Exit, Incident, Lifetime, PodHealth, Probes};
+
+/// How the names of injected containers begin. They are not the application.
+const INJECTED: &str = "quorate-";
+
+/// The seconds that kubelet may take to report what it has seen.
+const STATUS_DELAY: i64 = 2;
+
+/// The part of a container's spec that is read.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Container {
+    name: String,
+    restart_policy: Option<String>,
+    readiness_probe: Option<Probe>,
+    liveness_probe: Option<Probe>,
+    startup_probe: Option<Probe>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Probe {
+    initial_delay_seconds: i32,
+    period_seconds: i32,
+    timeout_seconds: i32,
+    failure_threshold: i32,
+    success_threshold: i32,
+}
+
+impl Default for Probe {
+    fn default() -> Self {
+        Self {
+            initial_delay_seconds: 0,
+            period_seconds: 10,
+            timeout_seconds: 1,
+            failure_threshold: 3,
+            success_threshold: 1,
+        }
+    }
+}
+
+impl Probe {
+    /// The longest time until it fails: each attempt may run into its time-out.
+    fn notice(self) -> i64 {
+        let (period, timeout) = (
+            i64::from(self.period_seconds),
+            i64::from(self.timeout_seconds),
+        );
+        period + (i64::from(self.failure_threshold) - 1) * period.max(timeout) + timeout
+    }
+}
+
+/// The part of a pod's status that is read.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct PodStatus {
+    pub phase: Option<String>,
+    conditions: Vec<PodCondition>,
+    #[serde(rename = "podIP")]
+    address: String,
+    container_statuses: Vec<ContainerStatus>,
+    init_container_statuses: Vec<ContainerStatus>,
+}
+
+impl PodStatus {
+    fn condition(&self, type_: &str) -> Option<&PodCondition> {
+        self.conditions.iter().find(|one| one.type_ == type_)
+    }
+
+    /// Whether a condition is true.
+    pub fn is(&self, type_: &str) -> bool {
+        self.condition(type_)
+            .is_some_and(|one| one.status == "True")
+    }
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ContainerStatus {
+    name: String,
+    restart_count: i32,
+    state: ContainerState,
+    last_state: ContainerState,
+}
+
+impl ContainerStatus {
+    fn ends(&self) -> impl Iterator<Item = &ContainerStateTerminated> {
+        self.last_state
+            .terminated
+            .iter()
+            .chain(&self.state.terminated)
+    }
+
+    fn starts(&self) -> impl Iterator<Item = i64> {
+        let running = self.state.running.iter().map(|run| &run.started_at);
+        let all = self.ends().map(|end| &end.started_at).chain(running);
+        all.filter_map(|time| second(time.as_ref()))
+    }
+
+    fn has_succeeded(&self) -> bool {
+        self.state
+            .terminated
+            .as_ref()
+            .is_some_and(|end| end.exit_code == 0)
+    }
+}
+
+fn second(time: Option<&Time>) -> Option<i64> {
+    time.map(|time| time.0.as_second())
+        .filter(|second| *second > 0)
+}
+
+/// What one list shows of a pod at `now`.
+pub(super) fn read(spec: &PodSpec, status: &PodStatus, now: i64) -> PodHealth {
+    let mut health = PodHealth {
+        listed_at: now,
+        is_pending: status.phase.as_deref() == Some("Pending"),
+        lifetime: lifetime(spec, status),
+        address: status.address.parse().ok(),
+        ..PodHealth::default()
+    };
+    let is_job = health.lifetime != Lifetime::Service;
+    let init = spec
+        .init_containers
+        .iter()
+        .filter(|one| !one.name.starts_with(INJECTED));
+    let init = init.map(|one| (one, is_job || one.restart_policy.is_none()));
+    for (container, may_finish) in spec.containers.iter().map(|one| (one, is_job)).chain(init) {
+        let mut all = status
+            .container_statuses
+            .iter()
+            .chain(&status.init_container_statuses);
+        let state = all.find(|one| one.name == container.name);
+        add_probes(&mut health.probes, container, state);
+        if let Some(state) = state.filter(|state| !(may_finish && state.has_succeeded())) {
+            add_runs(&mut health, state);
+        }
+    }
+    // Ready also turns false when the node is lost, or a load balancer's readiness gate says so.
+    let ready = status
+        .condition("ContainersReady")
+        .or_else(|| status.condition("Ready"));
+    // A Job's pod is not ready once its first container has finished.
+    let is_finishing = is_job
+        && status
+            .container_statuses
+            .iter()
+            .any(ContainerStatus::has_succeeded);
+    if let Some(ready) = ready.filter(|_| !is_finishing) {
+        health.transition = second(ready.last_transition_time.as_ref());
+        if let Some(from) = health.transition.filter(|_| ready.status != "True") {
+            health.incidents.push(Incident {
+                exit: None,
+                from,
+                until: None,
+                seen_at: now,
+            });
+        }
+    }
+    health.incidents.sort_by_key(|incident| incident.from);
+    health
+}
+
+fn lifetime(spec: &PodSpec, status: &PodStatus) -> Lifetime {
+    let containers = &status.container_statuses;
+    // The phase changes only after the sidecars have ended too.
+    let is_done = !containers.is_empty() && containers.iter().all(ContainerStatus::has_succeeded);
+    match spec.restart_policy.as_deref() {
+        None | Some("Always") => Lifetime::Service,
+        _ if is_done || status.phase.as_deref() == Some("Succeeded") => Lifetime::Succeeded,
+        _ => Lifetime::Job,
+    }
+}
+
+fn add_probes(probes: &mut Probes, container: &Container, state: Option<&ContainerStatus>) {
+    let started = state.and_then(|state| state.starts().max());
+    if started.is_some() {
+        probes.notice = probes.notice.max(STATUS_DELAY);
+    }
+    for probe in container
+        .readiness_probe
+        .iter()
+        .chain(&container.liveness_probe)
+    {
+        let delay = i64::from(probe.initial_delay_seconds);
+        probes.notice = probes.notice.max(probe.notice() + STATUS_DELAY);
+        probes.begin_at = probes.begin_at.max(started.unwrap_or_default() + delay);
+        probes.startup = probes.startup.max(delay);
+    }
+    if let Some(probe) = container.readiness_probe {
+        let recovery = i64::from(probe.period_seconds) * i64::from(probe.success_threshold);
+        probes.recovery = probes.recovery.max(recovery);
+    }
+    if let Some(probe) = container.startup_probe {
+        probes.startup = probes
+            .startup
+            .max(i64::from(probe.initial_delay_seconds) + probe.notice());
+    }
+}
+
+fn add_runs(health: &mut PodHealth, container: &ContainerStatus) {
+    let first = container.starts().min();
+    health.first_start = first.into_iter().chain(health.first_start).min();
+    // The count can fall to 0, so it is no evidence of a crash, only of a gap in the history.
+    if usize::try_from(container.restart_count)
+        .is_ok_and(|count| count >= container.starts().count())
+    {
+        health.unknown_until = health.unknown_until.max(first);
+    }
+    for end in container.ends() {
+        health.is_backing_off |= container.state.running.is_none();
+        // Kubelet says so of containers that it has lost, as in a restart of the node.
+        let is_lost = matches!(
+            end.reason.as_deref(),
+            Some("Unknown" | "ContainerStatusUnknown")
+        );
+        if let Some(at) = second(end.finished_at.as_ref()).filter(|_| !is_lost) {
+            let exit = Exit {
+                container: container.name.clone(),
+                code: end.exit_code,
+                started_at: second(end.started_at.as_ref()).unwrap_or(at),
+            };
+            health.incidents.push(Incident {
+                exit: Some(exit),
+                from: at,
+                until: Some(at),
+                seen_at: health.listed_at,
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

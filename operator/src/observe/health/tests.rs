@@ -1,0 +1,152 @@
+//! From the statuses that kubelet writes to blame. The pod gets the revision at second 1000.
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::{
+    decide::health::{Exposure, Trial},
+    observe::pods::living_pod,
+    store::Pod,
+};
+
+const SWITCH: i64 = 1000;
+
+fn time(second: i64) -> Timestamp {
+    Timestamp::from_second(second).unwrap()
+}
+
+fn status(is_ready: bool, since: i64) -> Value {
+    let ready = if is_ready { "True" } else { "False" };
+    let conditions = ["Ready", "ContainersReady"]
+        .map(|type_| json!({"type": type_, "status": ready, "lastTransitionTime": time(since)}));
+    let container = json!({"name": "app", "state": {"running": {"startedAt": time(10)}}});
+    json!({"conditions": conditions, "containerStatuses": [container]})
+}
+
+/// Ready again after a run from `start` to `end`. The count of restarts has fallen to 0.
+fn restarted(start: i64, end: i64, code: i32) -> Value {
+    let mut status = status(true, end + 1);
+    let run = json!({"startedAt": time(start), "finishedAt": time(end), "exitCode": code});
+    status["containerStatuses"][0]["lastState"]["terminated"] = run;
+    status["containerStatuses"][0]["state"]["running"]["startedAt"] = json!(time(end));
+    status
+}
+
+/// The pod after lists at these times.
+fn listed(lists: impl IntoIterator<Item = (i64, Value)>) -> Pod {
+    let spec = json!({"containers": [{"name": "app", "readinessProbe": {}}], "initContainers": [
+        {"name": "quorate-sidecar", "livenessProbe": {"periodSeconds": 99}},
+    ]});
+    let last = lists
+        .into_iter()
+        .fold(None, |before: Option<Pod>, (at, status)| {
+            let object = json!({"metadata": {"name": "a"}, "spec": spec, "status": status});
+            let mut pod = living_pod(&serde_json::from_value(object).unwrap(), &[], time(at))?;
+            pod.health.switched_at = Some(if at < SWITCH { 5 } else { SWITCH });
+            pod.health
+                .continue_from(before.as_ref().map(|pod| &pod.health));
+            Some(pod)
+        });
+    last.unwrap()
+}
+
+fn healthy_then(lists: impl IntoIterator<Item = (i64, Value)>) -> Pod {
+    listed([(990, status(true, 20))].into_iter().chain(lists))
+}
+
+fn trial<'a>(pod: &'a Pod, others: &[&'a Pod]) -> Trial<'a> {
+    Trial {
+        exposed: vec![Exposure { pod, since: SWITCH }],
+        others: others.to_vec(),
+        window: 0..2000,
+        bake: 30,
+        allowed: 0,
+    }
+}
+
+fn is_blamed(pod: &Pod) -> bool {
+    trial(pod, &[]).judge().blame().is_some()
+}
+
+#[test]
+fn only_crashes_within_the_window_are_blamed() {
+    for (end, code, blamed) in [
+        (999, 1, false),
+        (1000, 1, true),
+        (1002, 0, false),
+        (1030, 0, true),
+        (1999, 137, true),
+        (2000, 137, false),
+    ] {
+        let pod = healthy_then([(end + 2, restarted(10, end, code))]);
+        assert_eq!(is_blamed(&pod), blamed, "code {code} at {end}");
+    }
+}
+
+#[test]
+fn readiness_may_be_lost_once_and_briefly() {
+    let down_until = |at| healthy_then([1005, at].map(|at| (at, status(false, 1005))));
+    assert!(!is_blamed(&down_until(1019)) && is_blamed(&down_until(1020)));
+    let blips = [1005, 1015].map(|at| (at, status(true, at)));
+    assert!(!is_blamed(&healthy_then(blips[..1].to_vec())) && is_blamed(&healthy_then(blips)));
+}
+
+#[test]
+fn lost_nodes_and_new_pods_blame_nothing() {
+    let mut lost = status(true, 20);
+    lost["conditions"][0] = status(false, 1005)["conditions"][0].take();
+    let mut rebooted = restarted(10, 1005, 255);
+    rebooted["containerStatuses"][0]["lastState"]["terminated"]["reason"] = "Unknown".into();
+    for status in [lost, rebooted] {
+        assert!(!is_blamed(&healthy_then(
+            [1010, 1500].map(|at| (at, status.clone()))
+        )));
+    }
+    let pending = json!({"phase": "Pending", "conditions": status(false, 1005)["conditions"]});
+    assert!(!is_blamed(&listed([(1500, pending)])));
+    let new = listed([(1010, restarted(1002, 1005, 1))]);
+    assert!(!is_blamed(&new) && trial(&new, &[]).judge().obstacle().is_some());
+}
+
+#[test]
+fn a_long_crash_loop_keeps_its_baseline() {
+    for (first, blamed) in [(995, false), (1005, true)] {
+        let crashes = (first..1900)
+            .step_by(20)
+            .map(|end| (end + 2, restarted(end - 20, end, 1)));
+        let pod = healthy_then(crashes);
+        assert_eq!((is_blamed(&pod), pod.health.incidents.len()), (blamed, 8));
+    }
+}
+
+#[test]
+fn failures_may_be_shared_or_tolerated() {
+    let crashed = |end| healthy_then([end + 2, end + 5].map(|at| (at, restarted(10, end, 1))));
+    let (canary, earlier, well) = (crashed(1100), crashed(1010), healthy_then([]));
+    for (others, is_held) in [
+        (vec![&canary, &well], true),
+        (vec![&canary, &well, &well], false),
+        (vec![&earlier], false),
+    ] {
+        let finding = trial(&canary, &others).judge();
+        assert_eq!(
+            (finding.is_held(), finding.blame().is_none()),
+            (is_held, is_held)
+        );
+    }
+    let mut tolerant = Trial {
+        allowed: 1,
+        ..trial(&canary, &[])
+    };
+    assert!(tolerant.judge().blame().is_none() && tolerant.judge().obstacle().is_some());
+    tolerant.exposed.push(Exposure {
+        pod: &well,
+        since: SWITCH,
+    });
+    assert_eq!(tolerant.judge().obstacle(), None);
+}
+
+#[test]
+fn a_default_probe_needs_33_seconds() {
+    assert_eq!(trial(&healthy_then([]), &[]).exposed[0].notice(), 33);
+}

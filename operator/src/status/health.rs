@@ -1,0 +1,135 @@
+//! Computes what the status shows of pods that crash, are not ready, or fail to reload.
+
+use quorate_crds::head::Head;
+
+use super::{ConditionSet, conditions::stalled};
+use crate::{
+    Reason,
+    decide::{
+        health::{Baseline, Exposure},
+        rollout::{RolloutInputs, inputs::name_list},
+    },
+    store::{Pod, ReplicaReport},
+};
+
+/// The type of the condition that exists while pods are unhealthy.
+pub(super) const CONDITION: &str = "PodsHealthy";
+
+/// How long a pod that has crashed or flapped must be ready to count as healthy, in seconds.
+const RECOVERY: i64 = 60;
+
+/// The reasons of the condition, gravest first.
+const REASONS: [Reason; 4] = [
+    Reason::PodsCrashing,
+    Reason::PodsUnready,
+    Reason::ReloadFailing,
+    Reason::AlreadyUnhealthy,
+];
+
+/// The pods that are unhealthy now, each with a reason and a description.
+pub(super) struct Troubles(Vec<(Reason, String)>);
+
+impl Troubles {
+    pub fn of(head: &Head, inputs: &RolloutInputs) -> Self {
+        let trouble = |pod: &Pod| {
+            let report = inputs.replicas.get(&pod.uid);
+            let since = report.and_then(ReplicaReport::switched_at);
+            let exposure = Exposure {
+                pod,
+                since: since.unwrap_or(head.decided_at.as_second()),
+            };
+            match symptom(exposure) {
+                Some((_, text))
+                    if exposure.baseline() == Baseline::Unhealthy && !has_recovered(exposure) =>
+                {
+                    Some((
+                        Reason::AlreadyUnhealthy,
+                        format!("{text} and was unhealthy before"),
+                    ))
+                }
+                None => {
+                    let error = report?.reload.error.as_ref()?;
+                    Some((
+                        Reason::ReloadFailing,
+                        format!("{} fails to reload ({error})", pod.name),
+                    ))
+                }
+                symptom => symptom,
+            }
+        };
+        let staying = inputs.pods.iter().filter(|pod| !pod.terminating);
+        let mut all: Vec<_> = staying.filter_map(trouble).collect();
+        all.sort_by_key(|(reason, _)| REASONS.iter().position(|one| one == reason));
+        Self(all)
+    }
+
+    pub const fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    /// The reason and the message of the condition, if there is one.
+    pub fn condition(&self) -> Option<(Reason, String)> {
+        let (reason, _) = self.0.first()?;
+        Some((
+            *reason,
+            name_list(self.0.iter().map(|(_, text)| text.as_str())),
+        ))
+    }
+}
+
+/// Whether the pod has been ready for a while between the switch and its present trouble.
+fn has_recovered(pod: Exposure<'_>) -> bool {
+    let all = pod.pod.health.incidents.iter();
+    let mut ends = all.filter(|one| one.from < pod.since).map(|one| one.until);
+    let end = ends.try_fold(pod.since, |last, end| Some(last.max(end?)));
+    end.zip(pod.incidents().next())
+        .is_some_and(|(end, next)| next.from - end >= RECOVERY)
+}
+
+fn symptom(exposure: Exposure<'_>) -> Option<(Reason, String)> {
+    let Pod { name, health, .. } = exposure.pod;
+    if exposure.is_steady(RECOVERY) {
+        return None;
+    }
+    let last = health.incidents.last()?.from;
+    let recent: Vec<_> = exposure
+        .incidents()
+        .rev()
+        .take_while(|one| one.from >= last - RECOVERY)
+        .collect();
+    match (exposure.failure(&recent), health.lasting()) {
+        (Some((incident, text)), _) if incident.exit.is_some() => {
+            Some((Reason::PodsCrashing, text))
+        }
+        (_, Some(lasting)) if exposure.is_overdue(lasting) => {
+            Some((Reason::PodsUnready, format!("{name} is not ready")))
+        }
+        _ => (recent.len() > 1).then(|| {
+            (
+                Reason::PodsUnready,
+                format!("{name} keeps losing its readiness"),
+            )
+        }),
+    }
+}
+
+/// Takes `Ready` from a revision that is to blame, for as long as pods fail.
+#[must_use]
+pub fn with_health(conditions: ConditionSet, head: &Head, inputs: &RolloutInputs) -> ConditionSet {
+    let still_fail = || {
+        matches!(
+            Troubles::of(head, inputs).0.first(),
+            Some((Reason::PodsCrashing | Reason::PodsUnready, _))
+        )
+    };
+    match &head.rollout_state.blamed {
+        Some(blame) if conditions.reason == Reason::Published && still_fail() => stalled(
+            Reason::PodsFailing,
+            format!(
+                "{}, but {blame}; `kubectl quorate undo` restores the last good content",
+                conditions.message
+            ),
+        ),
+        _ => conditions,
+    }
+}

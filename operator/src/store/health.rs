@@ -1,0 +1,201 @@
+//! What the lists of a pod have shown of its health.
+//!
+//! A pod's status has only its last crash and its last change of readiness, so each list continues
+//! the history of the one before. Times are Unix seconds, by the node's clock unless they say
+//! otherwise.
+
+use std::net::IpAddr;
+
+/// The most incidents that are kept for a pod.
+const MAX_INCIDENTS: usize = 8;
+
+/// How far a node's clock is assumed to be behind, for what happened before the first list.
+const CLOCK_SKEW: i64 = 10;
+
+/// How long after a switch of files an incident may still stem from the files before.
+const AFTERMATH: i64 = 5;
+
+/// The health of a pod's application. The default is a pod of which nothing is known.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PodHealth {
+    /// The time of the last list, by the operator's clock.
+    pub listed_at: i64,
+    /// When a list last showed a new incident or the end of one, by the operator's clock.
+    pub changed_at: i64,
+    /// When the containers last became ready or unready.
+    pub transition: Option<i64>,
+    /// The earliest known start of a container.
+    pub first_start: Option<i64>,
+    /// Containers have crashed at unknown times before this one.
+    pub unknown_until: Option<i64>,
+    /// When the pod got its files, according to its report at the time of the list.
+    pub switched_at: Option<i64>,
+    /// Incidents before this time belong to files that the pod had before its previous ones.
+    pub forgotten_until: i64,
+    /// The incidents, oldest first.
+    pub incidents: Vec<Incident>,
+    /// How fast the pod's probes are.
+    pub probes: Probes,
+    /// Whether the application has yet to start for the first time.
+    pub is_pending: bool,
+    /// Whether a container waits for kubelet to start it again.
+    pub is_backing_off: bool,
+    /// Whether the pod is meant to end.
+    pub lifetime: Lifetime,
+    /// The address at which gates ask the pod.
+    pub address: Option<IpAddr>,
+}
+
+/// Whether a pod is meant to end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Lifetime {
+    /// It runs until it is deleted.
+    #[default]
+    Service,
+    /// It ends when its work is done.
+    Job,
+    /// It has done its work.
+    Succeeded,
+}
+
+/// The times of a pod's slowest probes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Probes {
+    /// When the initial delays end.
+    pub begin_at: i64,
+    /// The seconds until the pod's status shows a failure.
+    pub notice: i64,
+    /// The seconds until it shows a recovery.
+    pub recovery: i64,
+    /// The seconds that a container may take to start.
+    pub startup: i64,
+}
+
+/// The end of a container, or a time in which the containers were not ready.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Incident {
+    /// The container that ended; `None` for a time without readiness.
+    pub exit: Option<Exit>,
+    /// The start.
+    pub from: i64,
+    /// The end; `None` while it lasts.
+    pub until: Option<i64>,
+    /// When a list first showed it, by the operator's clock.
+    pub seen_at: i64,
+}
+
+/// The end of a container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Exit {
+    /// The container's name.
+    pub container: String,
+    /// The exit code.
+    pub code: i32,
+    /// When this run of the container had begun.
+    pub started_at: i64,
+}
+
+impl PodHealth {
+    /// Adds what earlier lists have shown to the result of a new one.
+    pub fn continue_from(&mut self, before: Option<&Self>) {
+        let Some(before) = before else {
+            return self.date_back();
+        };
+        let listed = std::mem::replace(&mut self.incidents, before.incidents.clone());
+        self.first_start = before.first_start.or(self.first_start);
+        self.unknown_until = before.unknown_until;
+        self.changed_at = before.changed_at.min(self.listed_at);
+        let is_ready = listed.iter().all(|incident| incident.until.is_some());
+        if let Some(at) = self.transition
+            && before.transition.is_some()
+            && (self.transition != before.transition || is_ready != before.lasting().is_none())
+        {
+            self.changed_at = self.listed_at;
+            if let Some(open) = self.incidents.iter_mut().find(|one| one.until.is_none()) {
+                open.until = Some(at);
+            } else if is_ready {
+                // Readiness was lost and regained between two lists.
+                self.incidents.push(Incident {
+                    exit: None,
+                    from: at,
+                    until: Some(at),
+                    seen_at: self.listed_at,
+                });
+            }
+        }
+        if let Some((earlier, now)) = before.switched_at.zip(self.switched_at)
+            && earlier < now
+        {
+            // What an earlier revision did to the pod must not excuse the next one.
+            self.forgotten_until = earlier + AFTERMATH;
+        } else {
+            self.forgotten_until = before.forgotten_until;
+        }
+        self.switched_at = self.switched_at.or(before.switched_at);
+        for incident in listed {
+            self.record(incident);
+        }
+        self.trim();
+    }
+
+    /// From when on incidents belong to the files that the pod had just before `time`.
+    #[must_use]
+    pub fn remembered_from(&self, time: i64) -> i64 {
+        let earlier = self.switched_at.filter(|at| *at < time);
+        earlier.map_or(self.forgotten_until, |at| at + AFTERMATH)
+    }
+
+    /// The loss of readiness that still lasts.
+    #[must_use]
+    pub fn lasting(&self) -> Option<&Incident> {
+        self.incidents.iter().find(|one| one.until.is_none())
+    }
+
+    /// How long an incident has lasted, in seconds.
+    #[must_use]
+    pub fn length(&self, incident: &Incident) -> i64 {
+        incident
+            .until
+            .map_or(self.listed_at - incident.seen_at, |until| {
+                until - incident.from
+            })
+    }
+
+    /// Estimates when earlier lists would have shown what the first one does.
+    fn date_back(&mut self) {
+        let seen = |at: i64| self.listed_at.min(at + CLOCK_SKEW);
+        let times = self.incidents.iter().map(|incident| incident.from);
+        self.changed_at = times.chain(self.transition).max().map_or(0, seen);
+        for incident in &mut self.incidents {
+            incident.seen_at = seen(incident.from);
+        }
+    }
+
+    fn record(&mut self, new: Incident) {
+        let is_known = |known: &Incident| {
+            (&known.exit, known.from, known.until) == (&new.exit, new.from, new.until)
+                // The status keeps an exit that the history has dropped.
+                || new.exit.is_some() && self.incidents.len() >= MAX_INCIDENTS && known.from > new.from + AFTERMATH
+        };
+        if !self.incidents.iter().any(is_known) {
+            self.changed_at = self.listed_at;
+            self.incidents.push(new);
+            self.incidents.sort_by_key(|incident| incident.from);
+        }
+    }
+
+    /// Keeps the incidents on both sides of the switch, which decide on blame, and the newest.
+    fn trim(&mut self) {
+        while self.incidents.len() > MAX_INCIDENTS {
+            let is_earlier = |one: &Incident| self.switched_at.is_none_or(|at| one.from < at);
+            let kept = if self.incidents.partition_point(is_earlier) > 3 {
+                0
+            } else {
+                5
+            };
+            // At most one incident lasts.
+            let lasts = self.incidents[kept].until.is_none();
+            self.incidents.remove(kept + usize::from(lasts));
+        }
+    }
+}
