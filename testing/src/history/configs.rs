@@ -89,10 +89,19 @@ pub fn whole_files(history: &[Entry]) -> Result<(), String> {
     Ok(())
 }
 
-/// A pod returns to an older revision only from a candidate.
+/// A pod returns to an older revision only from a candidate, or from one that a reload hook
+/// refuses.
 pub fn files_forward(history: &[Entry]) -> Result<(), String> {
+    let refused = stored(history, "ConfigReplica").filter_map(|(report, _)| {
+        let report = &report["spec"];
+        report["message"]
+            .as_str()?
+            .strip_prefix("rejected by a reload hook")?;
+        report["config"].as_str().zip(report["revision"].as_i64())
+    });
     let candidates: BTreeSet<_> = revisions(history, CANDIDATE_TYPE)
         .map(|one| (one.config, one.number))
+        .chain(refused)
         .collect();
     let mut highest = BTreeMap::new();
     for seen in files(history) {

@@ -18,7 +18,7 @@ use quorate_crds::{
 use quorate_sidecar::{
     ConfigContext, Shared,
     files::{atomic_writer::FileSet, disk::Disk},
-    hooks::{Check, HookError},
+    hooks::{Check, HookError, notify::LimitedHook},
     options::Options,
 };
 use quorate_sim_api_server::User;
@@ -41,6 +41,9 @@ static OPTIONS: LazyLock<Options> = LazyLock::new(|| {
 
 /// The annotation of a pod whose application is not ready, whatever its files are.
 pub const BROKEN: &str = "broken";
+
+/// The annotation of a pod with a reload hook, whose status its scenario writes.
+pub const APPLICATION: &str = "application";
 
 /// How long after its start a sidecar's disk and check may fail.
 const TROUBLED: Duration = Duration::from_secs(40);
@@ -99,7 +102,11 @@ impl World {
             self.trace.of("Pod").filter(|w| w.before.is_null()).count()
         );
         let node = template["spec"]["nodeName"].as_str().unwrap_or("node");
-        template["spec"] = json!({"nodeName": node, "containers": [{"name": "app"}]});
+        let containers = template["spec"]
+            .get("containers")
+            .cloned()
+            .unwrap_or_else(|| json!([{"name": "app"}]));
+        template["spec"] = json!({"nodeName": node, "containers": containers});
         self.api("Pod").apply(&name, template);
         name
     }
@@ -129,6 +136,9 @@ impl World {
                 let name = meta(pod, "name");
                 if !sidecars.contains_key(name) && dice::chance(0.6) {
                     sidecars.insert(name.to_owned(), world.start_sidecar(pod));
+                }
+                if annotation(pod, APPLICATION).is_some() {
+                    continue;
                 }
                 if !is_ready(pod) || is_fragile(name) || annotation(pod, BROKEN).is_some() {
                     world.update_readiness(pod, &mut is_mixed);
@@ -183,9 +193,16 @@ impl World {
             name: name.to_owned(),
             pod_uid: Some(uid.to_owned()),
         };
+        let has_hook = annotation(pod, APPLICATION).is_some();
         self.spawn(user, async move |link| {
             let mut shared = Shared::new(options, Arc::new(Boottime));
-            shared.check = Some(check(link.name().to_owned(), trouble));
+            if has_hook {
+                shared
+                    .reload_hooks
+                    .push(LimitedHook::function(reload(link.name().to_owned())));
+            } else {
+                shared.check = Some(check(link.name().to_owned(), trouble));
+            }
             let (shared, reads) = (Arc::new(shared), probes::Reads::default());
             let context = ConfigContext {
                 shared: Arc::clone(&shared),
@@ -228,6 +245,21 @@ fn check(pod: String, trouble: Trouble) -> Check {
         Box::pin(async move {
             sleep(dice::skewed(slowness)).await;
             result
+        })
+    })
+}
+
+/// Returns the application's reload hook, which does not take `refused` content.
+fn reload(pod: String) -> Check {
+    Box::new(move |_| {
+        let text = fs::read_to_string(Path::new(&pod).join("web/app.json")).unwrap_or_default();
+        Box::pin(async move {
+            sleep(dice::skewed(0.2)).await;
+            if text.contains("refused") {
+                Err(HookError::Rejected("bad content".into()))
+            } else {
+                Ok(())
+            }
         })
     })
 }

@@ -2,6 +2,7 @@
 //! everything settles.
 
 mod agreement;
+mod applications;
 mod calm;
 mod config;
 mod counters;
@@ -17,7 +18,7 @@ use crate::world::World;
 
 type Scenario = (&'static str, fn(&mut World));
 
-pub const ALL: [Scenario; 8] = [
+pub const ALL: [Scenario; 9] = [
     ("rollouts", rollouts::run),
     ("workloads", workloads::run),
     ("locks", locks::run),
@@ -26,10 +27,11 @@ pub const ALL: [Scenario; 8] = [
     ("registers", registers::run),
     ("agreement", agreement::run),
     ("outages", outages::run),
+    ("applications", applications::run),
 ];
 
 /// Returns the scenario of a seed. Rollouts have the most states, and so get the most seeds.
 pub fn of(seed: u64) -> Scenario {
-    const TURNS: [usize; 20] = [0, 1, 2, 0, 3, 0, 4, 5, 0, 6, 7, 1, 2, 0, 3, 0, 1, 5, 0, 2];
+    const TURNS: [usize; 20] = [0, 1, 2, 0, 3, 0, 4, 5, 8, 6, 7, 1, 2, 0, 3, 0, 1, 5, 0, 2];
     ALL[TURNS[(seed % 20) as usize]]
 }
