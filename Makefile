@@ -96,6 +96,10 @@ test-cluster: build-test ## runs the tests on real control planes
 test-node: build-test ## runs the tests with real pods on a real node; as root, and installs containerd and other packages by apt-get
 	@$(RUN) --package quorate-tests --filter node:: --filter readme:: --filter watchers:: $(MESSAGES)
 
+.PHONY: drills
+drills: build-test ## makes bad and good changes to real applications, and prints what each costs; as root; DRILLS=TEXT selects the rows that contain it
+	@DRILLS='$(DRILLS)' $(CARGO) test --workspace $(UNTESTED) --test pods drills:: -- --nocapture
+
 .PHONY: test-versions
 test-versions: tools restored ## runs tests of chart, injection, policies, rollouts and locks on other API servers, and prints a table; K8S="1.31.14 1.37.2" selects versions
 	@$(TOGETHER) '$(CARGO) build --workspace $(UNTESTED) --bins --test it $(NOTED)' '$(KUBE) && $(HELM_PROGRAM) && $(NODE)'

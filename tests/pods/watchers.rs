@@ -2,6 +2,7 @@
 //! sidecar on a real node. The injected hooks reach the application. All tests share one cluster.
 
 mod applications;
+mod drills;
 
 use std::{
     fs,
@@ -66,7 +67,7 @@ fn files_of_images() -> Result<PathBuf, String> {
 
 async fn with_images(files: PathBuf) -> Cluster {
     let cluster = installation::cluster().await.unwrap();
-    for name in ["viper", "watchdog", "nginx"] {
+    for name in ["viper", "watchdog", "nginx", "servers"] {
         let mut image = Image::default();
         image.tree(&files.join(name)).unwrap();
         let archive = image

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Builds the files of the watchers' images once, in target/watchers: viper with Go, watchdog from
-# PyPI with Debian's Python, nginx from Debian. Prints the folder, or the reason why this machine
-# cannot build them.
+# PyPI with Debian's Python, nginx and the other servers of the recipes from Debian. Prints the
+# folder, or the reason why this machine cannot build them.
 set -euo pipefail
 cd "$(dirname "$0")"
 out=$(cd ../../.. && pwd)/target/watchers
@@ -19,12 +19,12 @@ apt() { # ARGUMENT… of apt-get
   ../../../hack/apt.sh "$@" >"$out/apt.log" 2>&1 || no "apt-get cannot $*: $(tail -1 "$out/apt.log")"
 }
 
-debian() { # FOLDER PACKAGE: the package with all that it needs, whatever is installed on this machine
+debian() { # FOLDER PACKAGE…: the packages with all that they need, whatever this machine has
   local debs=$out/debs/$2 package
   mkdir -p "$debs/partial" "$1"/usr/{bin,sbin,lib,lib64}
   : >"$debs/nothing"
   apt -o Dir::State::status="$debs/nothing" -o Dir::Cache::archives="$debs" -o Dir::Cache::pkgcache= \
-    -o Dir::Cache::srcpkgcache= -o APT::Sandbox::User=root --download-only install "$2"
+    -o Dir::Cache::srcpkgcache= -o APT::Sandbox::User=root --download-only install "${@:2}"
   for folder in bin sbin lib lib64; do ln -s usr/$folder "$1/$folder"; done
   for package in "$debs"/*.deb; do
     dpkg-deb --fsys-tarfile "$package" | tar -x --keep-directory-symlink -C "$1"
@@ -34,7 +34,7 @@ debian() { # FOLDER PACKAGE: the package with all that it needs, whatever is ins
 [ "$(id -u)" = 0 ] || no "only a node runs the images of watchers, which needs root"
 command -v apt-get >/dev/null && command -v dpkg-deb >/dev/null || no "the images of watchers are made of Debian's packages, and there is no apt-get"
 echo "Making the images of viper, watchdog and nginx in target/watchers, once: half a minute" >&2
-rm -rf "$out"/{.built,viper,watchdog,nginx,debs}
+rm -rf "$out"/{.built,viper,watchdog,nginx,servers,debs}
 
 (cd viper && ../../../../hack/go.sh viper "half a minute" build -trimpath -buildvcs=false -ldflags="-s -w" \
   -o "$out/viper/viper" .)
@@ -49,6 +49,25 @@ PIP_ROOT_USER_ACTION=ignore python3 -m pip install --quiet --no-compile --no-dep
 cp watchdog/main.py "$out/watchdog/app"
 
 debian "$out/nginx" nginx
+
+# One image stands in for those of all recipes, with their users and paths. It has only the programs
+# and their libraries, because packing an image takes the tests long.
+all=$out/debs/all
+debian "$all" haproxy nginx pgbouncer prometheus busybox-static
+mkdir -p "$out"/servers/{bin,etc/nginx,run,var/{lib,log,cache}/nginx}
+install -d -m 1777 "$out"/servers/{tmp,prometheus}
+for program in sbin/{haproxy,nginx,pgbouncer} bin/{prometheus,promtool}; do
+  cp "$all/usr/$program" "$out/servers/bin"
+  for library in $(chroot "$all" /bin/busybox env LD_TRACE_LOADED_OBJECTS=1 "/usr/$program" | grep -o '/[^ ]*'); do
+    chroot "$all" /bin/busybox cat "$library" | install -D /dev/stdin "$out/servers$library"
+  done
+done
+cp "$all/bin/busybox" "$out/servers/bin"
+for applet in sh grep tee sleep; do ln -s busybox "$out/servers/bin/$applet"; done
+ln -s ../run "$out/servers/var/run"
+echo 'nobody:x:65534:65534::/:' >"$out/servers/etc/passwd"
+echo 'nogroup:x:65534:' >"$out/servers/etc/group"
+cp nginx/image.conf "$out/servers/etc/nginx/nginx.conf"
 
 rm -rf "$out/debs"
 echo "$want" >"$out/.built"

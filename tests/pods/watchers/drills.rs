@@ -1,0 +1,174 @@
+//! Bad and good changes to the applications of docs/recipes. The test makes one for each mechanism
+//! and recipe. With the variable DRILLS, as in `make drills`, it makes all that contain its text.
+
+mod observer;
+mod site;
+mod ways;
+
+use std::{collections::BTreeMap, env, sync::Mutex, thread};
+
+use anyhow::{Result, ensure};
+use quorate_harness::Cluster;
+use serde::Deserialize;
+
+use self::{site::Site, ways::Way};
+
+/// How many applications run at once.
+const AT_ONCE: usize = 4;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct Drill {
+    name: String,
+    recipe: String,
+    /// Replacements in the recipe's manifest, before it is applied.
+    #[serde(default)]
+    before: BTreeMap<String, String>,
+    /// Whether the pods crash with that manifest.
+    #[serde(default)]
+    crashes_before: bool,
+    /// The pods of the first step, if more than one.
+    step: Option<String>,
+    /// A script that runs before the change.
+    prepare: Option<String>,
+    /// The replacements that make the change.
+    change: BTreeMap<String, String>,
+    /// A script that runs when the first step bakes.
+    during: Option<String>,
+    /// What must stop a bad change.
+    stopped_by: Option<Mechanism>,
+    /// What the application answers after a good change.
+    shows: Option<String>,
+    /// Whether `make test` runs it. Such drills share the pods of the first one of their recipe.
+    #[serde(default)]
+    quick: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+enum Mechanism {
+    Check,
+    Reload,
+    Health,
+    Gate,
+}
+
+impl Drill {
+    fn title(&self, way: Way) -> String {
+        format!("{}: {} | {way:?}", self.recipe, self.name)
+    }
+
+    /// Makes the change, and prints its row.
+    fn run(&self, site: &Site<'_>) -> Result<()> {
+        let (rollback, seen) = site.change(self)?;
+        println!(
+            "| {} | {} |",
+            self.title(site.way),
+            seen.cells(self.stopped_by.is_some())
+        );
+        if site.way != Way::Quorate {
+            ensure!(!seen.exposed.is_empty(), "the change has reached no pod");
+            return Ok(());
+        }
+        let Some(mechanism) = self.stopped_by else {
+            ensure!(
+                rollback.is_none(),
+                "a good change was rolled back: {rollback:?}"
+            );
+            return site.until_it_shows(self.shows.as_ref().unwrap());
+        };
+        let (words, exposed) = match mechanism {
+            Mechanism::Check => ("the check command exited with", 0),
+            Mechanism::Reload => ("rejected by a reload hook", 1),
+            Mechanism::Health => ("gate podsReady", 1),
+            Mechanism::Gate => ("gate site", 1),
+        };
+        let reason = rollback.unwrap_or_else(|| "it was published".into());
+        ensure!(
+            reason.contains(words),
+            "not stopped by {mechanism:?}: {reason}"
+        );
+        ensure!(
+            seen.exposed.len() == exposed,
+            "it has reached {:?}",
+            seen.exposed
+        );
+        if mechanism == Mechanism::Check {
+            let log = site.shell.run(reason.split('`').nth(1).unwrap())?;
+            let (_, output) = log.split_once("revision 2\n").unwrap_or_default();
+            ensure!(
+                output.lines().count() > 1,
+                "the log lacks the check's output: {log}"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Runs each series of drills on pods of its own, and returns the failures.
+fn run_all(cluster: &Cluster, all: Vec<(Way, Vec<&Drill>)>, is_quick: bool) -> Vec<String> {
+    let has_reloader = all.iter().any(|(way, _)| *way == Way::Reloader);
+    let _reloader = has_reloader.then(|| ways::start_reloader(cluster));
+    let (queue, failures) = (
+        Mutex::new(all.into_iter().enumerate()),
+        Mutex::new(Vec::new()),
+    );
+    let next = || queue.lock().unwrap().next();
+    let work = || {
+        while let Some((number, (way, drills))) = next() {
+            let mut site = Site::new(cluster, number, way).unwrap();
+            let mut current = drills[0];
+            let result = site.deploy(current, is_quick).and_then(|()| {
+                drills.iter().try_for_each(|drill| {
+                    current = drill;
+                    drill.run(&site)
+                })
+            });
+            if let Err(error) = result {
+                eprintln!(
+                    "=== {}: {error:#}\n{}",
+                    current.title(way),
+                    site.diagnosis()
+                );
+                failures.lock().unwrap().push(current.title(way));
+            }
+        }
+    };
+    println!("| Change | Delivery | Pods exposed | Failed requests | Recovery | Revert |");
+    println!("|---|---|---|---|---|---|");
+    thread::scope(|scope| {
+        for _ in 0..AT_ONCE {
+            scope.spawn(work);
+        }
+    });
+    failures.into_inner().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn recipes_stop_bad_changes_and_pass_good_ones() {
+    let drills: Vec<Drill> = serde_yaml::from_str(include_str!("drills/drills.yaml")).unwrap();
+    let (chosen, mut all) = (env::var("DRILLS").ok(), Vec::new());
+    if let Some(texts) = &chosen {
+        for drill in &drills {
+            for way in [Way::Quorate, Way::ConfigMap, Way::Reloader] {
+                let is_chosen = texts.split(',').any(|text| drill.title(way).contains(text));
+                if is_chosen && (way == Way::Quorate || drill.stopped_by.is_some()) {
+                    all.push((way, vec![drill]));
+                }
+            }
+        }
+    } else {
+        for recipe in ["nginx", "prometheus", "haproxy", "pgbouncer"] {
+            let quick = drills
+                .iter()
+                .filter(|drill| drill.quick && drill.recipe == recipe);
+            all.push((Way::Quorate, quick.collect()));
+        }
+    }
+    assert!(!all.is_empty(), "DRILLS selects nothing");
+    let Some(cluster) = super::cluster().await else {
+        return;
+    };
+    let failures = run_all(&cluster, all, chosen.is_none());
+    drop(cluster);
+    assert_eq!(failures, [""; 0]);
+}
