@@ -34,20 +34,27 @@ pub fn resolve(root: &DistributedConfig, sources: &Sources) -> Result<Bundle, Pr
             .flat_map(|merged| layers::validate(root, merged)),
     );
     let mut bundle = Bundle::default();
+    let mut rendered = "the files".to_owned();
     let mut renderer = Renderer {
         config: root,
         sources,
         tree: merged.as_ref().map(|merged| &merged.tree),
         templates: Templates::default(),
     };
-    for file in &root.spec.files {
+    for (index, file) in root.spec.files.iter().enumerate() {
+        // Some excess is rendered, so that the problem can name the largest files.
+        let bytes: usize = bundle.files.values().map(|file| file.bytes.len()).sum();
+        if bytes > 2 * MAX_BYTES {
+            rendered = format!("the first {index} of {} files", root.spec.files.len());
+            break;
+        }
         match renderer.render(file) {
             Ok(Some(rendered)) => drop(bundle.files.insert(file.path.clone(), rendered)),
             Ok(None) => {}
             Err(problem) => problems.push(problem),
         }
     }
-    problems.extend(too_large(&bundle));
+    problems.extend(too_large(&bundle, &rendered));
     if !problems.is_empty() {
         return Err(Problems::new(problems));
     }
@@ -82,7 +89,7 @@ pub fn has_same_values(files: &[File], one: &Bundle, other: &Bundle) -> bool {
 }
 
 /// Returns the problem of files that do not fit into a Secret, with the largest of them.
-fn too_large(bundle: &Bundle) -> Option<Problem> {
+fn too_large(bundle: &Bundle, rendered: &str) -> Option<Problem> {
     let size = bundle.size();
     if size <= MAX_BYTES {
         return None;
@@ -99,7 +106,7 @@ fn too_large(bundle: &Bundle) -> Option<Problem> {
         .map(|(bytes, path)| format!("{:.60} ({bytes})", path.as_str()))
         .collect();
     let reason = format!(
-        "the files with their manifest have {size} bytes, but at most {MAX_BYTES} fit; the \
+        "{rendered} with their manifest have {size} bytes, but at most {MAX_BYTES} fit; the \
          largest: {}",
         largest.join(", ")
     );

@@ -163,6 +163,11 @@ impl Slot {
 
     fn put_member(&mut self, key: &str, member: Value, depth: usize) -> Result<(), KeyError> {
         let parts = split(key);
+        // Slots are dropped recursively, so too many levels must never be built.
+        let depth = less(depth, parts.len()).map_err(|error| {
+            let way_up = parts.iter().take(depth + 1).rev();
+            way_up.map(ToString::to_string).fold(error, KeyError::below)
+        })?;
         let mut slot = self;
         for part in &parts {
             slot = match part {
@@ -170,8 +175,7 @@ impl Slot {
                 Part::Index(index) => slot.items.entry(*index).or_default(),
             };
         }
-        less(depth, parts.len())
-            .and_then(|depth| slot.put(member, depth))
+        slot.put(member, depth)
             .map_err(|error| tokens(key).into_iter().rev().fold(error, KeyError::below))
     }
 

@@ -7,14 +7,14 @@ use quorate_crds::{ConfigRef, DistributedConfig, Layer};
 
 use crate::{
     document, graph,
-    limits::{MAX_CONFIGS, MAX_HOPS, MAX_LAYERS},
+    limits::{MAX_CONFIGS, MAX_DEPTH, MAX_HOPS, MAX_LAYERS},
     pointer,
     problem::{Location, Problem, ProblemKind, Problems, invalid, missing},
     provenance::Merged,
     rules, schema,
     sources::{SourceKind, SourceRef, Sources},
     tree::Tree,
-    weight::{Budget, Place},
+    weight::{Budget, LimitError, Place},
 };
 
 /// Merges a config's layers. Referenced configs are validated, the root is not.
@@ -113,6 +113,11 @@ impl Merger<'_> {
             let reason = format!("at: {at:?} is not a JSON pointer; write it as /a/b");
             vec![invalid(reason).within(Location::Field("at"))]
         })?;
+        if tokens.len() > MAX_DEPTH {
+            return Err(vec![
+                invalid(LimitError::Depth.to_string()).within(Location::Field("at")),
+            ]);
+        }
         let index = u16::try_from(merged.layers.len()).unwrap_or(u16::MAX);
         let patch = if let Some(target) = &layer.config_ref {
             if layer.keys.is_some() {

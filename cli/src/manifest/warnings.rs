@@ -12,24 +12,29 @@ use super::{
 };
 use crate::pointer;
 
-/// The lines of a file.
-pub struct Lines<'t>(Vec<&'t str>);
+/// The lines of a file. Those that are not ASCII come with the offset of each character, since a
+/// minified document asks for thousands of columns in one line.
+pub struct Lines<'t>(Vec<(&'t str, Vec<usize>)>);
 
 impl<'t> Lines<'t> {
     /// Splits a file.
     #[must_use]
     pub fn of(text: &'t str) -> Self {
-        Self(text.split('\n').collect())
+        let with_offsets = |line: &'t str| {
+            let indexed = if line.is_ascii() { "" } else { line };
+            (line, indexed.char_indices().map(|(at, _)| at).collect())
+        };
+        Self(text.split('\n').map(with_offsets).collect())
     }
 
     /// Returns the line from a position on.
     fn rest(&self, at: Position) -> Option<&'t str> {
-        let line = self.0.get(at.line.checked_sub(1)?)?;
+        let (line, offsets) = self.0.get(at.line.checked_sub(1)?)?;
         let column = at.column.checked_sub(1)?;
-        let start = if line.is_ascii() {
+        let start = if offsets.is_empty() {
             column
         } else {
-            line.char_indices().nth(column)?.0
+            *offsets.get(column)?
         };
         line.get(start..)
     }
@@ -235,6 +240,8 @@ impl Search<'_> {
     fn without_value(&mut self, layer: &Layer, entry: &Entry) {
         let is_blank = |value: &str| value.is_empty() || value.starts_with(['#', ',', '}']);
         let is_written = |line: &str| {
+            // YAML allows 1,024 characters before the colon.
+            let line = &line[..line.floor_char_boundary(4096)];
             let value = line.split_once(':').map(|(_, value)| value.trim_start());
             !value.is_some_and(is_blank)
         };

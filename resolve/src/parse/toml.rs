@@ -9,7 +9,7 @@ use super::{
     ParseError,
     number::{self, NumberError},
 };
-use crate::{Position, pointer, value::Value};
+use crate::{Position, limits::MAX_DEPTH, pointer, value::Value, weight::LimitError};
 
 /// Parses the text.
 pub fn parse(text: &str) -> Result<Value, ParseError> {
@@ -17,10 +17,10 @@ pub fn parse(text: &str) -> Result<Value, ParseError> {
         let start = error.span().map_or(text.len(), |span| span.start);
         ParseError::new(Position::of(text, start), error.message())
     })?;
-    table(text, document.into_inner())
+    table(text, document.into_inner(), MAX_DEPTH)
 }
 
-fn table(text: &str, table: DeTable<'_>) -> Result<Value, ParseError> {
+fn table(text: &str, table: DeTable<'_>, depth: usize) -> Result<Value, ParseError> {
     let mut members: Vec<_> = table.into_iter().collect();
     // The table itself may be sorted by key.
     members.sort_by_key(|(key, _)| key.span().start);
@@ -28,15 +28,18 @@ fn table(text: &str, table: DeTable<'_>) -> Result<Value, ParseError> {
         .into_iter()
         .map(|(key, member)| {
             let key = key.into_inner().into_owned();
-            let member = value(text, member).map_err(|error| error.below(&key))?;
+            let member = value(text, member, depth).map_err(|error| error.below(&key))?;
             Ok((key, member))
         })
         .collect::<Result<_, _>>()
         .map(Value::Object)
 }
 
-fn value(text: &str, value: Spanned<DeValue<'_>>) -> Result<Value, ParseError> {
+fn value(text: &str, value: Spanned<DeValue<'_>>, depth: usize) -> Result<Value, ParseError> {
     let start = value.span().start;
+    let depth = depth
+        .checked_sub(1)
+        .ok_or_else(|| ParseError::new(Position::of(text, start), LimitError::Depth.to_string()))?;
     let at_start =
         |error: NumberError| ParseError::new(Position::of(text, start), error.to_string());
     Ok(match value.into_inner() {
@@ -48,12 +51,12 @@ fn value(text: &str, value: Spanned<DeValue<'_>>) -> Result<Value, ParseError> {
             Value::Number(number.map_err(at_start)?)
         }
         DeValue::Float(float) => Value::Number(number::float(float.as_str()).map_err(at_start)?),
-        DeValue::Table(members) => table(text, members)?,
+        DeValue::Table(members) => table(text, members, depth)?,
         DeValue::Array(items) => items
             .into_iter()
             .enumerate()
             .map(|(index, item)| {
-                self::value(text, item).map_err(|error| error.below(&index.to_string()))
+                self::value(text, item, depth).map_err(|error| error.below(&index.to_string()))
             })
             .collect::<Result<_, _>>()
             .map(Value::List)?,

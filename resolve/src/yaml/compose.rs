@@ -8,7 +8,15 @@ use super::{
     node::{Entry, Kind, Node},
     scalar::{ScalarError, Schema, is_non_specific, is_null},
 };
-use crate::{ParseError, Position, pointer, weight::NODE_WEIGHT};
+use crate::{
+    ParseError, Position,
+    limits::MAX_DEPTH,
+    pointer,
+    weight::{LimitError, NODE_WEIGHT},
+};
+
+/// The levels that aliases may build. It leaves room for the manifest around a value.
+const MAX_ALIAS_DEPTH: usize = 2 * MAX_DEPTH;
 
 /// Builds the nodes of all documents.
 pub struct Composer {
@@ -31,6 +39,7 @@ pub struct Composer {
 struct Anchor {
     node: Node,
     weight: usize,
+    levels: usize,
 }
 
 /// A list or mapping that is not finished.
@@ -232,6 +241,14 @@ impl Composer {
         let Some(anchor) = self.anchors.get(&anchor) else {
             return self.error(position, "the alias refers to a value that contains it");
         };
+        if self.open.len() + anchor.levels > MAX_ALIAS_DEPTH {
+            self.error(position, LimitError::Depth.to_string());
+            return self.add(Node {
+                position,
+                is_literal: false,
+                kind: Kind::Null,
+            });
+        }
         self.weight += anchor.weight;
         // A copy that is too large is never made.
         if self.weight <= self.max_weight {
@@ -245,8 +262,15 @@ impl Composer {
         if anchor != 0 {
             self.anchored += weight;
             if self.anchored <= self.max_weight {
-                let node = node.clone();
-                self.anchors.insert(anchor, Anchor { node, weight });
+                let (node, levels) = (node.clone(), levels(&node));
+                self.anchors.insert(
+                    anchor,
+                    Anchor {
+                        node,
+                        weight,
+                        levels,
+                    },
+                );
             }
         }
         self.add(node);
@@ -351,6 +375,15 @@ impl OpenMap {
         all.extend(own);
         all
     }
+}
+
+fn levels(node: &Node) -> usize {
+    let below = match &node.kind {
+        Kind::List(items) => items.iter().map(levels).max(),
+        Kind::Map(entries) => entries.iter().map(|entry| levels(&entry.node)).max(),
+        _ => return 0,
+    };
+    1 + below.unwrap_or_default()
 }
 
 fn key_of(node: Node) -> Option<String> {

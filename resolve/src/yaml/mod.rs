@@ -10,7 +10,7 @@ use granit_parser::{ErrorKind, Parser, ScanError, StrInput};
 use crate::{
     ParseError, Position, Value,
     limits::{MAX_DOCUMENT_WEIGHT, MAX_TOTAL_WEIGHT},
-    weight::LimitError,
+    weight::{LimitError, NODE_WEIGHT},
 };
 use compose::Composer;
 pub use node::{Entry, Kind, Node};
@@ -45,7 +45,9 @@ fn compose(text: &str) -> Result<Option<Node>, ParseError> {
 /// parsing continues with the next document.
 #[must_use]
 pub fn parse(text: &str) -> (Vec<Node>, Vec<ParseError>) {
-    let mut composer = Composer::new(Schema::Kubectl, MAX_TOTAL_WEIGHT);
+    // Aliases may add as much to a manifest as to a document.
+    let weight = MAX_DOCUMENT_WEIGHT + NODE_WEIGHT * text.len();
+    let mut composer = Composer::new(Schema::Kubectl, weight.min(MAX_TOTAL_WEIGHT));
     let mut parser = parser(text);
     while let Some(event) = parser.next_event() {
         match event {

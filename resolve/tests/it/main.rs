@@ -9,6 +9,7 @@
 )]
 
 mod bad_input;
+mod depth;
 mod documents;
 mod hostile;
 mod properties;
