@@ -59,7 +59,7 @@ pub async fn run() -> Result<()> {
     );
     neighbour.measure(|samples| samples < 3).await?;
     println!("undisturbed:");
-    let [calm, calm_floor] = report(
+    report(
         neighbour
             .measure(|samples| samples < UNDISTURBED_SAMPLES)
             .await?,
@@ -84,6 +84,8 @@ pub async fn run() -> Result<()> {
     let [abused, abused_floor] = report(disturbed);
 
     let [operator_limit, sidecar_limit] = memory_limits()?;
+    // The other half belongs to the workers, which the kernel holds to it.
+    let operator_limit = operator_limit / 2.0;
     check("sidecar", &sidecar, sidecar_limit)?;
     check("operator", &operator, operator_limit)?;
     drop(operator);
@@ -91,13 +93,12 @@ pub async fn run() -> Result<()> {
     neighbour.measure(|samples| samples < 30).await?;
     check("operator after a restart", &operator, operator_limit)?;
 
-    let (ratio, of_floor) = (abused / calm, abused_floor / calm_floor);
-    println!("p99: {ratio:.2} times the undisturbed one; of the floor: {of_floor:.2} times");
+    let ratio = abused / abused_floor;
+    println!("p99: {ratio:.2} times that of the bare client");
     ensure!(
-        ratio <= 2.0 || of_floor <= 2.0,
-        "inconclusive: the API server alone took more than twice as long: see docs/reference/limits.md"
+        ratio <= 1.5,
+        "the changes took more than 1.5 times as long as the bare client's writes"
     );
-    ensure!(ratio <= 2.0, "the changes took more than twice as long");
     Ok(())
 }
 
@@ -196,11 +197,12 @@ impl Neighbour {
         while goes_on(changes.len()) {
             self.sample += 1;
             let payload = objects::payload(self.sample);
+            let mut config = objects::config("web", self.sample)?;
+            // With this, the config needs a worker, as those of the other tenant do.
+            config.spec.validation.get_or_insert_default();
             sleep(PAUSE).await;
             let start = Instant::now();
-            self.configs
-                .write(&objects::config("web", self.sample)?)
-                .await?;
+            self.configs.write(&config).await?;
             let has_arrived =
                 || fs::read_to_string(&self.file).is_ok_and(|text| text.contains(&payload));
             let arrived = files::moment("the change to arrive", has_arrived).await?;

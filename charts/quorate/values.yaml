@@ -37,10 +37,11 @@ image:
 imagePullSecrets: []
 
 # With 1,000 configs, the operator needs 35 to 74 MiB (docs/guides/sizing.md), of which up to 8 MiB
-# cache contents. There is no CPU limit, since throttling delays changes.
+# cache contents. Half of the limit is room for operator.resolver. There is no CPU limit, since
+# throttling delays changes.
 resources:
   requests: {cpu: 50m, memory: 64Mi}
-  limits: {memory: 256Mi}
+  limits: {memory: 512Mi}
 
 # Complies with Pod Security's "restricted". To let the cluster choose the user (OpenShift), set
 # runAsUser and runAsGroup to null.
@@ -86,6 +87,13 @@ operator:
   # Namespaces to serve, such as [shop, infra]. The operator has rights only in these. All by
   # default.
   namespaces: []
+  # The worker processes that parse, validate and render configs: docs/reference/limits.md.
+  resolver:
+    workers: 2
+    # CPU time and memory for one config. All workers together get at most half of
+    # resources.limits.memory.
+    cpuSeconds: 2
+    memoryMiB: 128
   leaderElection:
     # Lease duration: how long standbys wait before they replace an unreachable leader. A leader
     # that shuts down is replaced at once.
@@ -260,6 +268,9 @@ policies:
   # members: administrators impersonate one for a single command (kubectl --as ME --as-group
   # quorate:recovery …).
   recoveryGroups: ["quorate:recovery"]
+  # Namespaces whose workloads, Secrets and Leases the policies do not look at, such as
+  # [kube-system]. Configs would be unprotected there, so none can be created.
+  excludedNamespaces: []
   operator:
     # The operator may write only Quorate's own Secrets, Roles, RoleBindings and Leases. Without
     # this, its account can get a token of every service account in the namespaces that it serves.
@@ -282,8 +293,8 @@ policies:
     # Secret.
     exemptUsers: []
   pauses:
-    # Resuming, skipping or changing the steps of a config with a pause step requires the verb
-    # `resume` on that config.
+    # Resuming, skipping or changing the steps or the selector of a config with a pause step requires
+    # the verb `resume` on that config.
     enabled: true
   fencing:
     # The annotation quorate.io/fencing-token can neither decrease nor be removed.

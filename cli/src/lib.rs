@@ -26,6 +26,7 @@ pub mod patch;
 pub mod pause;
 pub mod pointer;
 pub mod printer;
+pub mod resolver;
 pub mod revision_store;
 pub mod sources;
 #[cfg(test)]

@@ -7,13 +7,14 @@ use quorate_cli::{
     exit::Exit,
     options::{Options, usage_exit},
     printer::note,
-    run,
+    resolver, run,
 };
 
 /// How the program is linked. Cargo links it again when this changes: release/static.sh.
 const _: Option<&str> = option_env!("QUORATE_LINK");
 
 fn main() -> ExitCode {
+    quorate_resolver::serve_if_worker();
     // A panic message may hold a value of a Secret, so only the location is printed.
     std::panic::set_hook(Box::new(|panic| {
         let location = panic
@@ -51,7 +52,8 @@ fn main() -> ExitCode {
             return ExitCode::from(Exit::Error.code());
         }
     };
-    let exit = runtime.block_on(run(options)).unwrap_or_else(|failure| {
+    let result = resolver::use_worker().and_then(|()| runtime.block_on(run(options)));
+    let exit = result.unwrap_or_else(|failure| {
         note(&format!("error: {failure}"));
         failure.exit
     });

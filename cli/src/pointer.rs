@@ -1,5 +1,7 @@
 //! JSON pointers, and the dotted keys that people write instead.
 
+use quorate_resolve::pointer;
+
 /// The text is no key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a key: write server.port, or /server/port if a part contains a dot")]
@@ -14,12 +16,8 @@ pub fn tokens(key: &str) -> Result<Vec<String>, InvalidKey> {
         return Ok(Vec::new());
     }
     let malformed = || InvalidKey(key.to_owned());
-    if let Some(rest) = key.strip_prefix('/') {
-        return rest
-            .split('/')
-            .map(unescaped)
-            .collect::<Option<_>>()
-            .ok_or_else(malformed);
+    if key.starts_with('/') {
+        return pointer::tokens(key).ok_or_else(malformed);
     }
     let parts: Vec<String> = key.split('.').map(str::to_owned).collect();
     if parts.iter().any(String::is_empty) {
@@ -29,27 +27,16 @@ pub fn tokens(key: &str) -> Result<Vec<String>, InvalidKey> {
     }
 }
 
-fn unescaped(token: &str) -> Option<String> {
-    let plain = token.replace("~1", "/");
-    // Only ~0 (a tilde) and ~1 (a slash) are valid escapes.
-    let is_invalid = token
-        .match_indices('~')
-        .any(|(at, _)| !matches!(token.as_bytes().get(at + 1), Some(b'0' | b'1')));
-    (!is_invalid).then(|| plain.replace("~0", "~"))
-}
-
 /// Joins tokens to a pointer; `""` is the whole value.
 #[must_use]
 pub fn of(tokens: &[String]) -> String {
-    tokens.iter().fold(String::new(), |pointer, token| {
-        format!("{pointer}/{}", escaped(token))
-    })
+    pointer::of(tokens)
 }
 
 /// Escapes one token for a pointer.
 #[must_use]
 pub fn escaped(token: &str) -> String {
-    token.replace('~', "~0").replace('/', "~1")
+    pointer::of([token]).split_off(1)
 }
 
 /// Whether a pointer equals `ancestor` or lies below it.

@@ -13,6 +13,7 @@ use tokio::signal::unix::{SignalKind, signal};
 const _: Option<&str> = option_env!("QUORATE_LINK");
 
 fn main() -> anyhow::Result<()> {
+    quorate_resolver::serve_if_worker();
     run().inspect_err(|error| {
         // The election writes to the termination log, so the kubelet does not show the last log
         // lines instead. Outside of a pod, there is no such file.
@@ -29,12 +30,13 @@ fn run() -> anyhow::Result<()> {
     let options = Options::parse();
     start_log(options.log_format);
     // One thread serves all I/O, since switching threads costs more than the work between two
-    // calls. Resolving layers may take long, so it uses blocking threads.
+    // calls. Each worker has a blocking thread that waits for it, beside those of the webhook.
+    let resolvers = options.resolvers();
     let runtime = tokio::runtime::Builder::new_current_thread()
-        .max_blocking_threads(4)
+        .max_blocking_threads(4 + usize::from(resolvers.workers))
         .enable_all()
         .build()?;
-    runtime.block_on(async {
+    let result = runtime.block_on(async {
         let client = quorate_client::connect()
             .await
             .context("cannot connect to an API server: set KUBECONFIG, or run in a pod")?;
@@ -63,7 +65,11 @@ fn run() -> anyhow::Result<()> {
             election,
             webhook: options.webhook(),
             namespace_budget_mib: Some(options.namespace_budget_mib),
+            resolvers: Some(resolvers),
         };
         quorate_operator::run(client, settings, listener, shutdown).await
-    })
+    });
+    // A busy worker must not delay the exit.
+    runtime.shutdown_background();
+    result
 }

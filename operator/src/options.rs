@@ -6,11 +6,16 @@ use anyhow::Context;
 use quorate_coordination::Process;
 use quorate_crds::{Span, WorkloadKind};
 use quorate_injection::Parameters;
+use quorate_resolver::Limits;
 use quorate_telemetry::LogFormat;
 use serde_json::{Value, json};
 
 use crate::{
-    Key, controller::leader::Election, egress::Allowlist, store::DEFAULT_BUDGET_MIB, webhook,
+    Key,
+    controller::leader::Election,
+    egress::Allowlist,
+    store::{DEFAULT_BUDGET_MIB, PoolSize},
+    webhook,
 };
 
 /// Publishes the content of DistributedConfigs in Secrets, which pods read. Connects to the cluster
@@ -53,6 +58,22 @@ pub struct Options {
     /// config may have a quarter of it. Configs beyond either get the reason `OverBudget`.
     #[arg(long, env = "QUORATE_NAMESPACE_BUDGET_MIB", default_value_t = DEFAULT_BUDGET_MIB, value_parser = clap::value_parser!(u16).range(1..))]
     pub namespace_budget_mib: u16,
+
+    /// Number of worker processes that resolve configs.
+    #[arg(long, env = "QUORATE_RESOLVER_WORKERS", default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=16))]
+    resolver_workers: u8,
+
+    /// CPU time for resolving one config. A config beyond it gets the reason `LimitExceeded`.
+    #[arg(long, env = Limits::CPU_VARIABLE, default_value_t = Limits::DEFAULT.cpu_seconds, value_parser = clap::value_parser!(u32).range(1..))]
+    resolver_cpu_seconds: u32,
+
+    /// Memory for resolving one config. A config beyond it gets the reason `LimitExceeded`.
+    #[arg(long, env = Limits::MEMORY_VARIABLE, default_value_t = Limits::DEFAULT.memory_mib, value_parser = clap::value_parser!(u32).range(16..))]
+    resolver_memory_mib: u32,
+
+    /// Memory limit of this container. All workers together get at most half of it.
+    #[arg(long, env = "QUORATE_CONTAINER_MEMORY_MIB")]
+    container_memory_mib: Option<u32>,
 
     /// Elect one of several replicas as the leader. Only the leader writes; the others stand by.
     #[arg(long, env = "QUORATE_LEADER_ELECT")]
@@ -114,6 +135,28 @@ pub struct Options {
 }
 
 impl Options {
+    /// The size of the pool of workers. Warns if the container has no room for the requested one.
+    #[must_use]
+    pub fn resolvers(&self) -> PoolSize {
+        let limits = Limits {
+            cpu_seconds: self.resolver_cpu_seconds,
+            memory_mib: self.resolver_memory_mib,
+        };
+        let requested = PoolSize {
+            workers: self.resolver_workers,
+            limits,
+        };
+        let container = self.container_memory_mib.filter(|mib| *mib > 0);
+        let size = container.map_or(requested, |mib| requested.within(mib));
+        if size != requested {
+            tracing::warn!(
+                memory_mib = size.limits.memory_mib,
+                "workers get less memory than configured: raise the container's memory limit"
+            );
+        }
+        size
+    }
+
     /// The settings of the webhook, if it is enabled.
     #[must_use]
     pub fn webhook(&self) -> Option<webhook::Settings> {

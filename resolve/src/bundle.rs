@@ -8,7 +8,7 @@ use quorate_crds::{
 use crate::{
     files::{self, Renderer},
     layers, paths,
-    problem::{Location, Problem, ProblemKind, Problems},
+    problem::{Location, Observer, Problem, ProblemKind, Problems},
     provenance::Provenance,
     sources::Sources,
     template::Templates,
@@ -20,8 +20,20 @@ use crate::{
 /// # Errors
 /// All problems that are independent of each other, not only the first.
 pub fn resolve(root: &DistributedConfig, sources: &Sources) -> Result<Bundle, Problems> {
+    resolve_observed(root, sources, &|_| {})
+}
+
+/// Does what [`resolve`] does, and announces each part of the config before working on it.
+///
+/// # Errors
+/// Those of [`resolve`].
+pub fn resolve_observed(
+    root: &DistributedConfig,
+    sources: &Sources,
+    observer: Observer<'_>,
+) -> Result<Bundle, Problems> {
     let mut problems = paths::check(root.spec.files.iter().map(|file| file.path.as_str()));
-    let merged = match layers::merge(root, sources) {
+    let merged = match layers::merge_observed(root, sources, observer) {
         Ok(merged) => Some(merged),
         Err(found) => {
             problems.extend(found.0);
@@ -31,7 +43,7 @@ pub fn resolve(root: &DistributedConfig, sources: &Sources) -> Result<Bundle, Pr
     problems.extend(
         merged
             .iter()
-            .flat_map(|merged| layers::validate(root, merged)),
+            .flat_map(|merged| layers::validate(root, merged, observer)),
     );
     let mut bundle = Bundle::default();
     let mut rendered = "the files".to_owned();
@@ -48,6 +60,7 @@ pub fn resolve(root: &DistributedConfig, sources: &Sources) -> Result<Bundle, Pr
             rendered = format!("the first {index} of {} files", root.spec.files.len());
             break;
         }
+        observer(Location::File(file.path.clone(), Box::default()));
         match renderer.render(file) {
             Ok(Some(rendered)) => drop(bundle.files.insert(file.path.clone(), rendered)),
             Ok(None) => {}
@@ -58,6 +71,7 @@ pub fn resolve(root: &DistributedConfig, sources: &Sources) -> Result<Bundle, Pr
     if !problems.is_empty() {
         return Err(Problems::new(problems));
     }
+    observer(Location::Field("layers"));
     let provenance = merged
         .as_ref()
         .map(|merged| Provenance::of(merged).to_json())

@@ -104,6 +104,10 @@ impl<'r> Reader<'r> {
         if syntax == Some(Syntax::Env) {
             patch.mark_variables();
         }
+        // The names of a Secret's own keys are public, as in `kubectl describe`.
+        if secret && text.is_some() {
+            patch.mark_secret_keys();
+        }
         Ok(Some(patch.nested_at(self.tokens, self.index)))
     }
 

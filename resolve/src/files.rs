@@ -100,8 +100,8 @@ fn render_value(file: &File, tree: &Tree) -> Result<(Vec<u8>, bool), Problem> {
         .at(&tokens)
         .ok_or_else(|| problem("the merged value has nothing at `from`").pointer(from))?;
     let bytes = format::render(&part, options).map_err(|error| {
-        let prefix = if tokens.is_empty() { "" } else { from };
-        problem(&error.reason).pointer(&(prefix.to_owned() + &error.pointer))
+        let below = part.shown_path(&pointer::tokens(&error.pointer).unwrap_or_default());
+        problem(&error.reason).pointer(&pointer::of(tokens.iter().chain(&below)))
     })?;
     Ok((bytes, part.secret()))
 }

@@ -9,7 +9,7 @@ use crate::{
     document, graph,
     limits::{MAX_CONFIGS, MAX_DEPTH, MAX_HOPS, MAX_LAYERS},
     pointer,
-    problem::{Location, Problem, ProblemKind, Problems, invalid, missing},
+    problem::{Location, Observer, Problem, ProblemKind, Problems, invalid, missing},
     provenance::Merged,
     rules, schema,
     sources::{SourceKind, SourceRef, Sources},
@@ -22,6 +22,14 @@ use crate::{
 /// # Errors
 /// The reason for every layer that cannot be used.
 pub fn merge(root: &DistributedConfig, sources: &Sources) -> Result<Merged, Problems> {
+    merge_observed(root, sources, &|_| {})
+}
+
+pub fn merge_observed(
+    root: &DistributedConfig,
+    sources: &Sources,
+    observer: Observer<'_>,
+) -> Result<Merged, Problems> {
     let reached = graph::references(root, sources);
     let configs = reached
         .iter()
@@ -38,16 +46,27 @@ pub fn merge(root: &DistributedConfig, sources: &Sources) -> Result<Merged, Prob
         sources,
         merged_configs: BTreeMap::new(),
         chain: Vec::new(),
+        open_layers: Vec::new(),
+        observer,
         budget: Budget::default(),
     };
     merger.config(root).map_err(Problems::new)
 }
 
 /// Returns all violations of a merged value, of its schema and its rules.
-pub fn validate(config: &DistributedConfig, merged: &Merged) -> Vec<Problem> {
+pub fn validate(
+    config: &DistributedConfig,
+    merged: &Merged,
+    observer: Observer<'_>,
+) -> Vec<Problem> {
     let Some(validation) = &config.spec.validation else {
         return Vec::new();
     };
+    observer(if validation.schema.is_some() {
+        Location::Schema
+    } else {
+        Location::Rule(0)
+    });
     let value = merged.tree.to_json();
     let mut problems = validation
         .schema
@@ -57,6 +76,7 @@ pub fn validate(config: &DistributedConfig, merged: &Merged) -> Vec<Problem> {
         &validation.rules,
         &value,
         merged.tree.secret(),
+        observer,
     ));
     problems
 }
@@ -66,10 +86,20 @@ struct Merger<'s> {
     /// Each config is merged once, however often it is referenced.
     merged_configs: BTreeMap<SourceRef, Result<Rc<Merged>, Vec<Problem>>>,
     chain: Vec<SourceRef>,
+    /// The name of the current layer of each config in the chain.
+    open_layers: Vec<String>,
+    observer: Observer<'s>,
     budget: Budget,
 }
 
 impl Merger<'_> {
+    fn announce(&self, part: Location) {
+        let layers = self.open_layers.iter().rev();
+        (self.observer)(layers.fold(part, |inner, name| {
+            Location::Layer(name.clone(), Box::new(inner))
+        }));
+    }
+
     fn config(&mut self, config: &DistributedConfig) -> Result<Merged, Vec<Problem>> {
         self.chain.push(graph::reference_to(config));
         let mut merged = Merged {
@@ -79,9 +109,12 @@ impl Merger<'_> {
         };
         let mut problems = Vec::new();
         for layer in &config.spec.layers {
+            self.open_layers.push(layer.name.clone());
+            self.announce(Location::Whole);
             if let Err(found) = self.layer(config, layer, &mut merged) {
                 problems.extend(found.into_iter().map(|problem| problem.layer(&layer.name)));
             }
+            self.open_layers.pop();
         }
         self.chain.pop();
         if problems.is_empty() {
@@ -222,7 +255,7 @@ impl Merger<'_> {
         }
         if !self.merged_configs.contains_key(reference) {
             let result = self.config(target).and_then(|merged| {
-                let problems = validate(target, &merged);
+                let problems = validate(target, &merged, &|part| self.announce(part));
                 if problems.is_empty() {
                     Ok(Rc::new(merged))
                 } else {

@@ -5,7 +5,8 @@
 //! its snapshot ([`Sources`]) lacks, fetches them, and asks again. [`resolve`] then returns a
 //! [`Bundle`], or all problems with their layer, pointer and reason.
 //!
-//! All user input is bounded by [`limits`], and no problem shows a value from a Secret.
+//! No problem shows text from a Secret. Input is checked against [`limits`], but a schema or a rule
+//! can still take hours, so programs resolve what others wrote through `quorate-resolver`.
 
 mod bundle;
 mod document;
@@ -19,12 +20,13 @@ pub mod limits;
 pub mod output;
 mod parse;
 mod paths;
-mod pointer;
+pub mod pointer;
 mod position;
 mod problem;
 mod provenance;
 mod rules;
 mod schema;
+mod secret_keys;
 mod sources;
 mod template;
 mod tree;
@@ -32,7 +34,7 @@ mod value;
 mod weight;
 pub mod yaml;
 
-pub use bundle::{has_same_values, resolve};
+pub use bundle::{has_same_values, resolve, resolve_observed};
 pub use flat::{Entry, Part, entries};
 pub use format::{FormatError, FormatOptions, render, to_yaml};
 pub use graph::{references, required};
@@ -40,7 +42,7 @@ pub use layers::merge;
 pub use parse::{ParseError, Syntax, parse, position_of, variables};
 pub use paths::check as check_paths;
 pub use position::Position;
-pub use problem::{Location, Problem, ProblemKind, Problems};
+pub use problem::{Location, Observer, Problem, ProblemKind, Problems};
 pub use provenance::{Merged, Provenance};
 pub use quorate_crds::head::Bundle;
 pub use schema::is_known_format;

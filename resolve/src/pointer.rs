@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 /// Returns the unescaped tokens of a pointer; `None` when it is malformed.
+#[must_use]
 pub fn tokens(pointer: &str) -> Option<Vec<String>> {
     if matches!(pointer, "" | "/") {
         return Some(Vec::new());
@@ -31,6 +32,7 @@ fn unescaped(token: &str) -> Option<String> {
 }
 
 /// Returns the index that a token stands for: digits without leading zeros.
+#[must_use]
 pub fn index(token: &str) -> Option<usize> {
     let is_canonical =
         token == "0" || !token.starts_with('0') && token.bytes().all(|byte| byte.is_ascii_digit());
@@ -38,6 +40,7 @@ pub fn index(token: &str) -> Option<usize> {
 }
 
 /// Returns the pointer with these tokens, which are keys and indexes.
+#[must_use]
 pub fn of(tokens: impl IntoIterator<Item = impl Display>) -> String {
     let mut pointer = String::new();
     for token in tokens {

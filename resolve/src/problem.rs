@@ -3,6 +3,8 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Deserializer, Serialize};
+
 use crate::{
     Position,
     limits::{MAX_PROBLEMS, MAX_REASON},
@@ -10,7 +12,7 @@ use crate::{
 };
 
 /// The kind of a problem, as in a condition's reason and a metric's label.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ProblemKind {
     /// A required object or key does not exist. It may be created later.
     SourceMissing,
@@ -36,6 +38,8 @@ pub enum ProblemKind {
     FormatFailed,
     /// The files do not fit into a Secret.
     TooLarge,
+    /// Resolving needs more CPU time, memory or stack than a worker process has.
+    LimitExceeded,
     /// Not a problem by itself, but the number of problems that are not listed.
     Omitted,
 }
@@ -57,19 +61,20 @@ impl ProblemKind {
             Self::PathInvalid => "PathInvalid",
             Self::FormatFailed => "FormatFailed",
             Self::TooLarge => "TooLarge",
+            Self::LimitExceeded => "LimitExceeded",
             Self::Omitted => "Omitted",
         }
     }
 }
 
 /// The part of a config that has a problem.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Location {
     /// All of what surrounds it: of the config, of a layer or of a file.
     #[default]
     Whole,
     /// A field, such as `at` of a layer or `mode` of a file.
-    Field(&'static str),
+    Field(#[serde(deserialize_with = "field_name")] FieldName),
     /// The schema, `validation.schema`.
     Schema,
     /// An item of `validation.rules`, by its index.
@@ -78,6 +83,21 @@ pub enum Location {
     Layer(String, Box<Location>),
     /// A part of the file with this path.
     File(String, Box<Location>),
+}
+
+/// Is told each part of a config before the work on it begins.
+pub type Observer<'o> = &'o dyn Fn(Location);
+
+/// Behind an alias, serde does not try to borrow it from the input.
+type FieldName = &'static str;
+
+fn field_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<FieldName, D::Error> {
+    const FIELDS: [&str; 6] = ["at", "files", "keys", "layers", "mode", "path"];
+    let name = String::deserialize(deserializer)?;
+    Ok(FIELDS
+        .into_iter()
+        .find(|field| *field == name)
+        .unwrap_or_default())
 }
 
 impl Location {
@@ -96,7 +116,7 @@ impl Location {
 }
 
 /// A problem.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
     /// The kind.
     pub kind: ProblemKind,
@@ -211,7 +231,7 @@ impl fmt::Display for Problem {
 
 /// All problems of a config: at least one, and at most [`MAX_PROBLEMS`] with the number of the
 /// rest.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problems(pub Vec<Problem>);
 
 impl Problems {

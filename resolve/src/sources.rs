@@ -6,7 +6,9 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use quorate_crds::DistributedConfig;
 
 /// The kind of a referenced object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub enum SourceKind {
     /// Another config.
     DistributedConfig,
@@ -27,7 +29,9 @@ impl fmt::Display for SourceKind {
 }
 
 /// A reference to an object.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub struct SourceRef {
     /// The object's kind.
     pub kind: SourceKind,

@@ -45,6 +45,8 @@ pub enum Tree {
     Deleted {
         /// The layer that deleted the value, and those it overrode.
         layers: Layers,
+        /// Whether the key that leads here is [secret](KeyTraits::is_secret).
+        has_secret_key: bool,
     },
 }
 
@@ -55,12 +57,15 @@ pub struct KeyTraits {
     pub is_flat: bool,
     /// An .env document has it, so it is the name of a variable.
     pub is_variable: bool,
+    /// Only documents in Secrets have it, so it is as secret as a value.
+    pub is_secret: bool,
 }
 
 impl BitOrAssign for KeyTraits {
     fn bitor_assign(&mut self, other: Self) {
         self.is_flat |= other.is_flat;
         self.is_variable |= other.is_variable;
+        self.is_secret &= other.is_secret;
     }
 }
 
@@ -82,7 +87,7 @@ impl Origin {
     pub(crate) fn key(self) -> KeyTraits {
         KeyTraits {
             is_flat: self.is_flat,
-            is_variable: false,
+            ..KeyTraits::default()
         }
     }
 }
@@ -116,7 +121,10 @@ impl Tree {
     pub fn patch(value: Value, origin: Origin) -> Self {
         let layers = vec![origin.layer];
         match value {
-            Value::Null if !origin.keeps_nulls => Self::Deleted { layers },
+            Value::Null if !origin.keeps_nulls => Self::Deleted {
+                layers,
+                has_secret_key: false,
+            },
             Value::Object(members) => {
                 let members = members
                     .into_iter()
@@ -166,8 +174,9 @@ impl Tree {
     }
 
     fn shift_layers(&mut self, offset: u16) {
-        let (Self::Object { layers, .. } | Self::Leaf { layers, .. } | Self::Deleted { layers }) =
-            self;
+        let (Self::Object { layers, .. }
+        | Self::Leaf { layers, .. }
+        | Self::Deleted { layers, .. }) = self;
         for layer in layers {
             *layer += offset;
         }
@@ -233,7 +242,13 @@ impl Tree {
         self.collect_layers(&mut overridden);
         let older_key = self.key();
         match &mut newer {
-            Self::Deleted { layers } => merge_layers(layers, &overridden),
+            Self::Deleted {
+                layers,
+                has_secret_key,
+            } => {
+                *has_secret_key &= older_key.is_secret;
+                merge_layers(layers, &overridden);
+            }
             Self::Object { key, .. } | Self::Leaf { key, .. } => {
                 *key |= older_key;
                 newer.settle(&overridden);
@@ -392,20 +407,20 @@ impl Tree {
         }
     }
 
-    /// Whether any leaf came from a Secret.
+    /// Whether any leaf, or any key below this part, came from a Secret.
     #[must_use]
     pub fn secret(&self) -> bool {
         match self {
-            Self::Object { members, own, .. } => {
-                members.values().chain(own.as_deref()).any(Self::secret)
-            }
+            Self::Object { .. } => self
+                .live_members()
+                .any(|(_, member)| member.key().is_secret || member.secret()),
             Self::Leaf { secret, .. } => *secret,
             Self::Deleted { .. } => false,
         }
     }
 
     /// Calls `visit` with each leaf, empty object and deleted value, and its pointer. An own value
-    /// has the pointer of its object.
+    /// has the pointer of its object. Secret keys are replaced by their place.
     pub fn visit_leaves<'t>(&'t self, visit: &mut impl FnMut(&str, &'t Self)) {
         self.visit_below(&mut String::new(), visit);
     }
@@ -419,9 +434,9 @@ impl Tree {
             None if !self.has_live_member() => visit(at, self),
             None => {}
         }
-        for (key, member) in members {
+        for (index, (key, member)) in members.iter().enumerate() {
             let length = at.len();
-            pointer::push(at, key);
+            pointer::push(at, member.key_label(index).as_ref().unwrap_or(key));
             member.visit_below(at, visit);
             at.truncate(length);
         }
@@ -430,8 +445,9 @@ impl Tree {
     /// The layers of this part, newest first.
     #[must_use]
     pub fn layers(&self) -> &[u16] {
-        let (Self::Object { layers, .. } | Self::Leaf { layers, .. } | Self::Deleted { layers }) =
-            self;
+        let (Self::Object { layers, .. }
+        | Self::Leaf { layers, .. }
+        | Self::Deleted { layers, .. }) = self;
         layers
     }
 
@@ -440,7 +456,10 @@ impl Tree {
     pub fn key(&self) -> KeyTraits {
         match self {
             Self::Object { key, .. } | Self::Leaf { key, .. } => *key,
-            Self::Deleted { .. } => KeyTraits::default(),
+            Self::Deleted { has_secret_key, .. } => KeyTraits {
+                is_secret: *has_secret_key,
+                ..KeyTraits::default()
+            },
         }
     }
 

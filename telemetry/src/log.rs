@@ -26,7 +26,10 @@ pub fn start_log(format: LogFormat) {
         .with_writer(io::stderr)
         .with_target(false);
     match format {
-        LogFormat::Text => log.with_ansi(false).init(),
+        LogFormat::Text => log
+            .with_ansi(false)
+            .with_writer(|| OneLine(io::stderr()))
+            .init(),
         LogFormat::Json => log.json().init(),
     }
     // Only the location is logged, since a panic's message may contain a secret value.
@@ -36,4 +39,51 @@ pub fn start_log(format: LogFormat) {
             "a panic: this is a bug, please report it"
         );
     }));
+}
+
+/// Escapes the control characters of an event, so that text from a pod or a user cannot begin a
+/// line of its own. Each event arrives in one write.
+struct OneLine<W>(W);
+
+impl<W: io::Write> io::Write for OneLine<W> {
+    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
+        let mut line = String::with_capacity(event.len());
+        for c in String::from_utf8_lossy(event.strip_suffix(b"\n").unwrap_or(event)).chars() {
+            if c.is_control() || matches!(c, '\u{2028}' | '\u{2029}') {
+                line.extend(c.escape_default());
+            } else {
+                line.push(c);
+            }
+        }
+        line.push('\n');
+        self.0.write_all(line.as_bytes())?;
+        Ok(event.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use super::*;
+
+    #[test]
+    fn no_text_forges_a_line() {
+        let (reader, writer) = io::pipe().unwrap();
+        let log = tracing_subscriber::fmt()
+            .with_ansi(false)
+            .with_writer(Mutex::new(OneLine(writer)));
+        let text = "bäd\nINFO a\rb\u{2028}";
+        tracing::subscriber::with_default(log.finish(), || tracing::info!(%text, "{text}"));
+        let written = io::read_to_string(reader).unwrap();
+        let escaped = r"bäd\nINFO a\rb\u{2028}";
+        assert!(
+            written.ends_with(&format!("{escaped} text={escaped}\n")),
+            "{written}"
+        );
+    }
 }

@@ -12,7 +12,13 @@ status=0
 for target in ${*:-$(ls corpus)}; do
   grown=$(../../hack/cache.sh folder)/fuzz/$target log=../../target/fuzz-$target.log
   mkdir -p "$grown"
-  if FUZZ_TARGET=$target ../../target/debug/fuzz -max_total_time="$seconds" -timeout=30 -max_len=4096 \
+  # Mutations rarely grow an input much, so each seed also comes with its second half repeated.
+  for seed in corpus/"$target"/seed*; do
+    perl -0777 -ne '$half = substr($_, length() / 2); print substr($_ . $half x (2**20 / length $half), 0, 2**20)' \
+      "$seed" >"$grown/long-${seed##*/}"
+  done
+  if FUZZ_TARGET=$target ../../target/debug/fuzz -max_total_time="$seconds" -timeout=30 \
+    -max_len=1048576 -len_control=0 -rss_limit_mb=1024 \
     -dict=dictionary -artifact_prefix="corpus/$target/" "$grown" "corpus/$target" >"$log" 2>&1; then
     echo "$target: $(grep DONE "$log")"
   else

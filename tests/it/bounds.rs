@@ -1,6 +1,8 @@
 //! What a tenant can do to operator, sidecar and plugin, on a real API server: unreadable objects,
 //! large objects, and floods of connections.
 
+mod workers;
+
 use std::{process::Command, sync::Arc};
 
 use k8s_openapi::api::core::v1::ConfigMap;

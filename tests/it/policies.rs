@@ -5,6 +5,7 @@
 mod cluster_quorums;
 mod operator;
 mod pauses;
+mod strangers;
 mod votes;
 mod workloads;
 mod writers;
@@ -43,6 +44,8 @@ const FEATURES: &str = "volumeRefresh.enabled=true,outputs.enabled=true,workload
 const RECOVERY: [&str; 2] = ["--as-group=system:masters", "--as-group=quorate:recovery"];
 /// A namespace without the policies, since the operator does not serve it.
 const UNSERVED: &str = "elsewhere";
+/// A namespace that is served, and in `policies.excludedNamespaces`.
+const EXCLUDED: &str = "kube-public";
 
 struct Fixture {
     cluster: Cluster,
@@ -63,10 +66,14 @@ async fn shared() -> Arc<Fixture> {
             // So a request that fails there and succeeds elsewhere was denied by a policy.
             helm::give_operator_rights(&cluster, &["--set", FEATURES]).unwrap();
             let namespaces: Vec<String> = (0..60).map(|n| format!("test-{n}")).collect();
-            let namespaces = format!("operator.namespaces={{{}}}", namespaces.join(","));
+            let namespaces = format!(
+                "policies.excludedNamespaces={{{EXCLUDED}}},operator.namespaces={{{EXCLUDED},{}}}",
+                namespaces.join(",")
+            );
             let policies = [
                 "clusterquorums",
                 "delegation",
+                "excluded",
                 "fencing",
                 "heads",
                 "locks",
@@ -120,6 +127,8 @@ async fn in_force(env: &TestEnv<'_>) {
             &[],
             lease("probe", "", &json!({"quorate.io/writer": "u"})),
         ),
+        // This one is applied last, and an API server loads all policies that it has seen at once.
+        ("quorate-pins", &[], strangers::with_invalid_pin()),
         ("quorate-fencing", &[], secret("Opaque", "x")),
         ("quorate-heads", &[], secret("quorate.io/head", "1")),
         (
@@ -1153,20 +1162,11 @@ async fn a_held_lock_cannot_be_deleted() {
         env.cluster
             .kubectl(&[&["-n", namespace, "delete", "lease", name], more].concat())
     };
-    let message = wait_for("the policy to be in force", || async {
-        let attempt = delete(&env.namespace, "held", &["--dry-run=server"]);
-        attempt
-            .err()
-            .map(|message| message.to_string())
-            .ok_or_else(|| "it may be deleted".to_owned())
-    })
-    .await
-    .unwrap();
+    let message = assert_denied("locks", delete(&env.namespace, "held", &[]));
     assert!(
         message.contains("which web-0_") && message.contains("lock release"),
         "{message}"
     );
-    assert_denied("locks", delete(&env.namespace, "held", &[]));
     assert_denied(
         "locks",
         env.kubectl(&["delete", "leases", "--all", "--dry-run=server"]),

@@ -12,7 +12,7 @@ use http::Request;
 use kube::Client;
 use quorate_coordination::Random;
 use quorate_crds::names;
-use quorate_harness::{Cluster, flood, programs::http_get, seed, soak::Soak};
+use quorate_harness::{Cluster, costly, flood, programs::http_get, seed, soak::Soak};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
@@ -235,6 +235,14 @@ impl Tenant {
     }
 
     fn config(&self) -> Value {
+        if self.below(4) == 0 {
+            let all = costly::all();
+            let inline: Vec<_> = all.iter().filter(|costly| costly.data.is_null()).collect();
+            let mut spec = self.one_of(&inline).spec.clone();
+            // The operator remembers an input that it has refused.
+            spec["layers"][0]["inline"]["new"] = json!(self.random.id());
+            return spec;
+        }
         let mut layers = vec![json!({"name": "own", "inline": self.value()})];
         layers.extend((0..self.one_of(&[0, 0, 2, 30])).map(|number| {
             let (name, source) = (format!("l{number}"), self.label());

@@ -14,11 +14,21 @@ metadata:
 spec:
   policyName: {{ include "quorate.fullname" $root }}-{{ $name }}
   validationActions: [Deny]
+  {{- $selectors := list }}
   {{- with $root.Values.operator.namespaces }}
+  {{- $selectors = append $selectors (list "In" (concat . $further | uniq)) }}
+  {{- end }}
+  {{- /* The other policies confine the operator or concern Quorate's own kinds, and stay everywhere. */}}
+  {{- if and $root.Values.policies.excludedNamespaces (has $name (list "fencing" "heads" "locks" "pins" "writers")) }}
+  {{- $selectors = append $selectors (list "NotIn" $root.Values.policies.excludedNamespaces) }}
+  {{- end }}
+  {{- with $selectors }}
   matchResources:
     namespaceSelector:
       matchExpressions:
-      - {key: kubernetes.io/metadata.name, operator: In, values: {{ concat . $further | uniq | toJson }}}
+      {{- range . }}
+      - {key: kubernetes.io/metadata.name, operator: {{ first . }}, values: {{ last . | toJson }}}
+      {{- end }}
   {{- end }}
 {{- end }}
 

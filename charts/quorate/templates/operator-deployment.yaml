@@ -84,6 +84,10 @@ spec:
         - {name: RUST_LOG, value: {{ .Values.operator.log.level | quote }}}
         # Otherwise glibc keeps the memory of the largest config once for each thread.
         - {name: MALLOC_ARENA_MAX, value: "1"}
+        - {name: QUORATE_CONTAINER_MEMORY_MIB, valueFrom: {resourceFieldRef: {resource: limits.memory, divisor: 1Mi}}}
+        {{- range $name, $value := .Values.operator.resolver }}
+        - {name: QUORATE_RESOLVER_{{ get (dict "workers" "WORKERS" "cpuSeconds" "CPU_SECONDS" "memoryMiB" "MEMORY_MIB") $name }}, value: {{ quote $value }}}
+        {{- end }}
         {{- if .Values.operator.trustedCA.configMap }}
         - {name: SSL_CERT_FILE, value: /etc/trusted-ca/{{ .Values.operator.trustedCA.key }}}
         {{- end }}

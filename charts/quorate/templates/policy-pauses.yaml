@@ -34,6 +34,18 @@ spec:
       this config has a pause step, so changing its steps requires the verb resume on distributedconfigs, as does the rest of
       spec.rollout: ask somebody with the ClusterRole admin or {{ include "quorate.fullname" . }}-approver
     reason: Forbidden
+  # The selector decides which pods a step's share refers to.
+  - expression: object.spec.?selector == oldObject.spec.?selector || variables.mayResume
+    message: >-
+      this config has a pause step, so changing spec.selector requires the verb resume on distributedconfigs: ask
+      somebody with the ClusterRole admin or {{ include "quorate.fullname" . }}-approver
+    reason: Forbidden
+  # An owner that does not exist has the config deleted, and a new config publishes at once.
+  - expression: >-
+      object.metadata.?ownerReferences.orValue([]).all(owner, owner in oldObject.metadata.?ownerReferences.orValue([])) ||
+      authorizer.requestResource.check('delete').allowed() || variables.mayResume
+    message: this config has a pause step, so giving it an owner requires the verb delete or resume on distributedconfigs
+    reason: Forbidden
   # A pin publishes at once, even content that was rolled back.
   - expression: '!has(object.spec.pin) || object.spec.?pin == oldObject.spec.?pin || variables.mayResume'
     message: >-

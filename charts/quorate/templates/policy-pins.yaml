@@ -27,11 +27,14 @@ spec:
   variables:
   - name: versions
     expression: '[dyn(object), oldObject == null ? dyn({}) : dyn(oldObject)]'
-  # A ControllerRevision has the template below `data`.
+  # A ControllerRevision has the template below `data`, which may have any shape.
   - name: annotations
     expression: >-
-      variables.versions.map(version, version.?data.orValue(version).?spec.?template.?metadata.?annotations.orValue({}))
-      .map(found, dyn(found) == null ? dyn({}) : dyn(found))
+      variables.versions.map(version, version.?data.orValue(version))
+      {{- range list "spec" "template" "metadata" "annotations" }}
+      .map(part, type(dyn(part)) == map && has(part.{{ . }}) ? dyn(part.{{ . }}) : dyn({}))
+      {{- end }}
+      .map(found, type(dyn(found)) == map ? dyn(found) : dyn({}))
   - name: newPins
     expression: >-
       variables.annotations[0].filter(key, key.startsWith('quorate.io/revision.') && variables.annotations[0][?key] != variables.annotations[1][?key])

@@ -8,9 +8,7 @@ use std::collections::BTreeMap;
 
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, Layer, head::Head, names};
-use quorate_resolve::{
-    Bundle, Merged, Provenance, SourceKind, SourceRef, Sources, Tree, merge, resolve,
-};
+use quorate_resolve::{Bundle, Merged, Provenance, SourceKind, SourceRef, Sources, Tree, merge};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -20,6 +18,7 @@ use crate::{
     format::{Cell, Style, Tone, table},
     options, pointer,
     printer::{Printer, note},
+    resolver::resolve,
     revision_store, sources,
 };
 
@@ -128,7 +127,7 @@ fn explain(
     prefix: &str,
 ) -> Result<Explanation> {
     let resolved = sources.and_then(|sources| resolve_layers(config, &sources));
-    let (provenance, revision, merged, note) = match (head, resolved) {
+    let (mut provenance, revision, mut merged, note) = match (head, resolved) {
         (Ok(Some(head)), resolved) => {
             let stored: Option<Provenance> = serde_json::from_slice(&head.bundle.provenance).ok();
             let provenance = stored.ok_or_else(|| {
@@ -165,6 +164,12 @@ fn explain(
         }
         (Err(failure), Err(_)) | (Ok(None), Err(failure)) => return Err(failure),
     };
+    if let Some(merged) = &mut merged {
+        merged
+            .tree
+            .reveal(&pointer::tokens(prefix).unwrap_or_default());
+        provenance = Provenance::of(merged);
+    }
     Ok(Explanation {
         namespace: config.namespace().unwrap_or_default(),
         name: config.name_any(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use kube::api::PostParams;
 use quorate_crds::DistributedConfig;
-use quorate_resolve::{Keys, SourceKind, SourceRef, Sources, has_same_values, resolve, to_yaml};
+use quorate_resolve::{Keys, SourceKind, SourceRef, Sources, has_same_values, to_yaml};
 use serde_json::{Value, json};
 
 use crate::{
@@ -17,6 +17,7 @@ use crate::{
     options::ImportArgs,
     patch::FIELD_MANAGER,
     printer::{Printer, note},
+    resolver::resolve,
     sources,
 };
 

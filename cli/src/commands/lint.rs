@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_crds::{DistributedConfigSpec, Rollout, field_path};
-use quorate_resolve::{Bundle, ProblemKind, Sources, merge, output, required, resolve};
+use quorate_resolve::{Bundle, ProblemKind, SourceRef, Sources, merge, output, required};
 use serde::Serialize;
 
 use crate::{
@@ -18,6 +18,7 @@ use crate::{
     },
     options,
     printer::{Printer, note},
+    resolver::resolve,
 };
 
 /// The result of `lint`.
@@ -84,10 +85,16 @@ pub fn check(
         sources,
         allow_missing,
         notes: Vec::new(),
+        past_a_limit: BTreeSet::new(),
     };
     let mut warnings = Vec::new();
     let lines: Vec<Lines<'_>> = texts.iter().map(|file| Lines::of(&file.text)).collect();
     for object in manifests.configs() {
+        findings.extend(linter.check_config(object));
+        // Warnings parse and merge the layers in this process, which has no limits.
+        if linter.past_a_limit.contains(&object.reference) {
+            continue;
+        }
         if let (Ok(config), Some(lines)) = (object.config(), lines.get(object.file)) {
             let merged = merge(&config, &linter.sources).ok();
             let subject = Subject {
@@ -97,7 +104,6 @@ pub fn check(
             };
             warnings.extend(warnings::of(&subject, &manifests, lines));
         }
-        findings.extend(linter.check_config(object));
     }
     let sorted = |mut findings: Vec<Finding>| {
         findings.sort_by_key(|finding| (finding.file, finding.position));
@@ -156,6 +162,8 @@ struct Linter<'m> {
     allow_missing: bool,
     /// The parts that could not be checked.
     notes: Vec<String>,
+    /// The configs that the worker process could not finish.
+    past_a_limit: BTreeSet<SourceRef>,
 }
 
 impl Linter<'_> {
@@ -213,6 +221,9 @@ impl Linter<'_> {
             return findings;
         };
         for problem in problems.0 {
+            if problem.kind == ProblemKind::LimitExceeded {
+                self.past_a_limit.insert(object.reference.clone());
+            }
             let located = locate::locate(&problem, object, &config, self.manifests);
             let waived = ignores_missing && problem.kind == ProblemKind::SourceMissing;
             if !waived && !is_reported(&violations, &located.path) {

@@ -9,7 +9,7 @@ use std::{
 
 use k8s_openapi::ByteString;
 use quorate_crds::head::BundleFile;
-use quorate_resolve::{Bundle, resolve};
+use quorate_resolve::Bundle;
 use serde::Serialize;
 
 use crate::{
@@ -22,6 +22,7 @@ use crate::{
     },
     options,
     printer::{Printer, note},
+    resolver::resolve,
 };
 
 /// The rendered configs of all manifests.

@@ -71,6 +71,7 @@ impl Locator<'_> {
         let below = |rest: &[&str]| self.at(&[&["spec", "layers", &number], rest].concat());
         match (part, &layer.config_ref) {
             (Location::Field(field), _) => below(&[field]),
+            (Location::Whole, None) if problem.kind == ProblemKind::LimitExceeded => below(&[]),
             (Location::Whole, None) => self.in_source(problem, layer, &below),
             (Location::Whole, Some(_)) => below(&["configRef", "name"]),
             _ => self.in_target(problem, layer, part).map_or_else(

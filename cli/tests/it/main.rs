@@ -4,3 +4,5 @@
 mod cases;
 mod cluster;
 mod conflict;
+mod limits;
+mod secrets;

@@ -36,7 +36,7 @@ use crate::{
     inventory, lock_reclaim,
     observe::watches,
     server::{self, health::Health, metrics::Metrics},
-    store::{Priority, Store},
+    store::{PoolSize, Priority, Resolvers, Store},
     webhook::{self, Webhook},
     workloads,
 };
@@ -73,6 +73,8 @@ pub struct Settings {
     pub webhook: Option<webhook::Settings>,
     /// The memory for the configs of each namespace, if it is not the default.
     pub namespace_budget_mib: Option<u16>,
+    /// The worker processes, if this program can serve as one.
+    pub resolvers: Option<PoolSize>,
 }
 
 impl From<Vec<String>> for Settings {
@@ -106,7 +108,10 @@ pub async fn run(
         election,
         webhook,
         namespace_budget_mib,
+        resolvers,
     } = settings.into();
+    let mut store = namespace_budget_mib.map_or_else(Store::default, Store::with_budget);
+    store.resolvers = resolvers.map(Resolvers::new);
     let client = bounded(client, MAX_RESPONSE_MIB);
     let leader = Arc::new(leader::Leader::default());
     let operator = Arc::new(Operator {
@@ -116,7 +121,7 @@ pub async fn run(
             client.clone()
         },
         gates: GateClient::new(allowed_destinations.clone(), reveal_gate_values),
-        store: namespace_budget_mib.map_or_else(Store::default, Store::with_budget),
+        store,
         metrics: Metrics::default(),
         health: Health::new(watches::watch_names(&namespaces)),
         namespaces,

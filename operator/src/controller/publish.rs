@@ -58,7 +58,7 @@ pub(super) async fn publish(
     )
     .await
     .map_err(RunError::Report)?;
-    attempt.step("resolving the layers");
+    attempt.step(super::run_error::RESOLVING);
     let desired = if let Some(problems) = unknown_configs(operator, config, &unknown) {
         Err(problems)
     } else {

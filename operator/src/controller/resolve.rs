@@ -1,16 +1,18 @@
-//! Resolves the layers of a config, on another thread unless that would take longer than the work.
+//! Resolves the layers of a config, in a worker process unless the work is certainly short.
 
 use std::sync::Arc;
 
 use quorate_crds::{DistributedConfig, DistributedConfigSpec};
-use quorate_resolve::Problems;
+use quorate_resolve::{Bundle, Problems};
+use quorate_resolver::Job;
 use serde_json::Value;
+use tokio::task::spawn_blocking;
 
 use super::RunError;
 use crate::{
     Key,
     decide::{Desired, inputs_hash},
-    store::{SourceSnapshot, Store},
+    store::{Refusal, Resolvers, SourceSnapshot, Store},
 };
 
 /// The most weight that the files of a small config have together.
@@ -24,17 +26,92 @@ pub(super) async fn resolve(
     config: &Arc<DistributedConfig>,
     sources: SourceSnapshot,
 ) -> Result<Result<Desired, Problems>, RunError> {
-    let owned = Arc::clone(config);
-    let work = move || {
-        let bundle = quorate_resolve::resolve(&owned, &sources.content)?;
-        Ok(Desired::new(bundle, Some(inputs_hash(&owned, &sources))))
-    };
+    let input = Arc::new(Input {
+        config: Arc::clone(config),
+        sources,
+    });
     if is_small(&config.spec) {
-        return Ok(work());
+        return Ok(input.resolve_here());
     }
-    // This may take a second, and must not block the thread that serves the watches.
     let _turn = store.resolutions.take(&Key::of(&**config).namespace).await;
-    Ok(tokio::task::spawn_blocking(work).await?)
+    match &store.resolvers {
+        Some(pool) => in_worker(store, pool, input).await,
+        None => Ok(spawn_blocking(move || input.resolve_here()).await?),
+    }
+}
+
+struct Input {
+    config: Arc<DistributedConfig>,
+    sources: SourceSnapshot,
+}
+
+impl Input {
+    fn resolve_here(&self) -> Result<Desired, Problems> {
+        quorate_resolve::resolve(&self.config, &self.sources.content)
+            .map(|bundle| self.desired(bundle))
+    }
+
+    fn job(&self) -> Result<Job, RunError> {
+        Job::new(&self.config, &self.sources.content).map_err(RunError::Worker)
+    }
+
+    fn desired(&self, bundle: Bundle) -> Desired {
+        Desired::new(bundle, Some(inputs_hash(&self.config, &self.sources)))
+    }
+}
+
+async fn in_worker(
+    store: &Store,
+    pool: &Resolvers,
+    input: Arc<Input>,
+) -> Result<Result<Desired, Problems>, RunError> {
+    let key = Key::of(&*input.config);
+    let digest = async || {
+        let input = Arc::clone(&input);
+        spawn_blocking(move || input.job().map(|job| job.digest())).await?
+    };
+    let refuse = |refusal: Refusal| {
+        pool.remember(key.clone(), refusal.clone(), |key| {
+            store.config(key).is_some()
+        });
+        Ok(Err(refusal.problems))
+    };
+    if let Some(refusal) = pool.take_refusal(&key)
+        && refusal.digest == digest().await?
+    {
+        return refuse(refusal);
+    }
+    let (mut turn, owned) = (pool.take(&key.namespace).await, Arc::clone(&input));
+    let (turn, outcome) = spawn_blocking(move || {
+        let outcome = owned
+            .job()
+            .and_then(|job| turn.worker.run(&job).map_err(RunError::Worker));
+        (
+            turn,
+            outcome.map(|done| {
+                (
+                    done.result.map(|bundle| owned.desired(bundle)),
+                    done.cpu_time,
+                )
+            }),
+        )
+    })
+    .await?;
+    pool.give_back(
+        turn,
+        &key.namespace,
+        outcome.as_ref().ok().and_then(|(_, cpu_time)| *cpu_time),
+    );
+    match outcome? {
+        (Err(problems), None) => {
+            tracing::warn!(config = %key, %problems, "a worker was stopped at a limit");
+            refuse(Refusal {
+                digest: digest().await?,
+                problems,
+            })
+        }
+        (desired, _) => Ok(desired),
+    }
 }
 
 /// Whether the work is certainly short. A few bytes of a template, a rule or YAML can make it long.

@@ -39,11 +39,25 @@ pub enum RunError {
         unknown: String,
     },
     /// The run is still at this step.
-    #[error("{0} takes too long: check the API server and its admission webhooks")]
+    #[error("{0} takes too long: {hint}", hint = overdue_hint(.0))]
     Overdue(&'static str),
+    /// A worker process failed, which says nothing about its input.
+    #[error("the process that resolves the layers failed, and is started again: {0}")]
+    Worker(#[source] std::io::Error),
     /// The operator panicked.
     #[error("the operator panicked (this is a bug; its log has the location)")]
     Bug,
+}
+
+/// The step that waits for a worker process, and not for the API server.
+pub(super) const RESOLVING: &str = "resolving the layers";
+
+fn overdue_hint(step: &str) -> &'static str {
+    if step == RESOLVING {
+        "it waits behind costly configs or for CPU time, and continues by itself"
+    } else {
+        "check the API server and its admission webhooks"
+    }
 }
 
 impl From<tokio::task::JoinError> for RunError {
@@ -62,7 +76,7 @@ impl RunError {
             (Some(error), _) => error.into(),
             (None, Self::Apply(ApplyError::Conflict)) => Category::ApiConflict,
             (None, Self::Agreement(_)) => Category::Quorum,
-            (None, Self::Bug) => Category::Internal,
+            (None, Self::Bug | Self::Worker(_)) => Category::Internal,
             (None, _) => Category::Content,
         }
     }
@@ -80,7 +94,9 @@ impl RunError {
                 AgreementError::NoMajority { .. } | AgreementError::Open(OpenError::Unknown { .. }),
             ) => Reason::QuorumLost,
             Self::Agreement(_) => Reason::AgreementFailed,
-            Self::Apply(ApplyError::Conflict) | Self::Report(_) => Reason::RequestFailed,
+            Self::Apply(ApplyError::Conflict) | Self::Report(_) | Self::Worker(_) => {
+                Reason::RequestFailed
+            }
             Self::Read(ReadError::OverBudget(_)) => Reason::OverBudget,
             Self::Read(_) | Self::Apply(ApplyError::Read(_)) => Reason::ReadDenied,
             Self::Apply(_) => Reason::WriteDenied,

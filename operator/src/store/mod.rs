@@ -20,6 +20,7 @@ mod heads;
 pub mod health;
 mod pods;
 mod replicas;
+mod resolvers;
 mod rollout;
 mod snapshot;
 mod sources;
@@ -57,6 +58,7 @@ pub use delivery::{Delivery, OUTPUT_INTERVAL, OutputPass, SteadyClock};
 pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
 pub use pods::{Pod, Reload, ReplicaReport};
 pub use replicas::ReplicaListing;
+pub use resolvers::{PoolSize, Refusal, Resolvers, Turn};
 pub use rollout::{GateState, StepState};
 pub use snapshot::{
     ArchiveFailure, Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead,
@@ -77,6 +79,8 @@ pub struct Store {
     pub queue: WorkQueue,
     /// The turns to resolve layers, which may take a thread and tens of megabytes for a second.
     pub resolutions: NamespaceLimit<1>,
+    /// The worker processes. Without them, layers are resolved in this process, with no limits.
+    pub resolvers: Option<Resolvers>,
     /// The turns to list logs.
     pub log_lists: NamespaceLimit<1>,
     /// The turns to assess published revisions in the background.

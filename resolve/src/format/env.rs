@@ -5,7 +5,11 @@ use std::{collections::HashMap, fmt::Write};
 use quorate_crds::{Dialect, KeyCase};
 
 use super::{FormatError, FormatOptions, flat};
-use crate::{flat::Entry, parse::is_identifier, pointer};
+use crate::{
+    flat::{Entry, entries},
+    parse::is_identifier,
+    tree::Tree,
+};
 
 /// Bytes of the longest line that kubelet and docker read.
 const MAX_LINE: usize = 65_535;
@@ -19,11 +23,12 @@ const OF_BASH: &str = "DIRSTACK EPOCHREALTIME EPOCHSECONDS EUID FUNCNAME GROUPS 
 const REPORTED_BY_BASH: [&str; 3] = ["EUID", "PPID", "UID"];
 
 /// Writes a line for each entry, such as `DB_HOST='db.shop'`.
-pub fn write(entries: &[Entry<'_>], options: FormatOptions) -> Result<String, FormatError> {
+pub fn write(tree: &Tree, options: FormatOptions) -> Result<String, FormatError> {
     let dialect = options.dialect;
+    let entries = entries(tree);
     let mut file = String::new();
     let mut names: HashMap<String, &Entry<'_>> = HashMap::new();
-    for entry in entries {
+    for entry in &entries {
         let Some(text) = flat::text(entry, ".env")? else {
             continue;
         };
@@ -33,17 +38,19 @@ pub fn write(entries: &[Entry<'_>], options: FormatOptions) -> Result<String, Fo
             Dialect::Shell => format!("{name}='{}'\n", text.replace('\'', r"'\''")),
             Dialect::Docker => format!("{name}={text}\n"),
         };
-        let reason =
-            problem_of_name(&name, dialect).or_else(|| problem_of_text(&text, &line, dialect));
+        let shown = || flat::shown_name(tree, entry, &name);
+        let reason = problem_of_name(&name, shown, dialect)
+            .or_else(|| problem_of_text(&text, &line, dialect));
         if let Some(reason) = reason {
             return Err(FormatError::at(&entry.path, reason));
         }
         file += &line;
         if let Some(other) = names.get(&name) {
+            let name = shown();
             let reason = format!(
                 "two values would have the key {name:?} in the .env file, this one and {}: remove or \
                  rename one, or set `keyCase: Preserve` if only their case differs",
-                pointer::of(&other.path)
+                flat::shown_pointer(tree, other)
             );
             return Err(FormatError::at(&entry.path, reason));
         }
@@ -69,13 +76,18 @@ fn variable_name(entry: &Entry<'_>, key_case: Option<KeyCase>) -> String {
     name
 }
 
-fn problem_of_name(name: &str, dialect: Dialect) -> Option<String> {
+fn problem_of_name<'n>(
+    name: &str,
+    shown: impl Fn() -> &'n str,
+    dialect: Dialect,
+) -> Option<String> {
     if !is_identifier(name) {
         let way_out = if is_identifier(&name.replace(['.', '[', ']'], "_")) {
             "set `keys: Nested` on its layer, so that its parts are joined with underscores"
         } else {
             "rename it"
         };
+        let name = shown();
         return Some(format!(
             "{name:?} is not a valid name of a variable, for which .env files have letters, digits \
              and underscores: {way_out}"
@@ -88,6 +100,7 @@ fn problem_of_name(name: &str, dialect: Dialect) -> Option<String> {
         Dialect::Docker => false,
     };
     is_lost.then(|| {
+        let name = shown();
         format!(
             "bash sets {name} itself, so it does not read it from an .env file: rename it, or set \
              `dialect: Docker` if only `docker run --env-file` reads the file"

@@ -5,6 +5,8 @@ use std::borrow::Cow;
 use super::FormatError;
 use crate::{
     flat::{Entry, Part},
+    pointer,
+    tree::Tree,
     value::Value,
 };
 
@@ -31,4 +33,19 @@ pub fn text<'t>(entry: &Entry<'t>, format: &str) -> Result<Option<Cow<'t, str>>,
             ));
         }
     })
+}
+
+/// Returns the pointer of an entry for a message.
+pub fn shown_pointer(tree: &Tree, entry: &Entry<'_>) -> String {
+    let path: Vec<_> = entry.path.iter().map(ToString::to_string).collect();
+    pointer::of(tree.shown_path(&path))
+}
+
+/// Returns the name of an entry's line for a message.
+pub fn shown_name<'n>(tree: &Tree, entry: &Entry<'_>, name: &'n str) -> &'n str {
+    if shown_pointer(tree, entry) == pointer::of(&entry.path) {
+        name
+    } else {
+        "«a key in a Secret's document»"
+    }
 }

@@ -15,7 +15,7 @@ use std::fmt::Display;
 
 use quorate_crds::{Dialect, File, Format, KeyCase};
 
-use crate::{flat::entries, pointer, tree::Tree, value::Value};
+use crate::{pointer, tree::Tree, value::Value};
 
 pub use yaml::{to_embedded_yaml, to_yaml};
 
@@ -57,7 +57,7 @@ impl From<&File> for FormatOptions {
 pub struct FormatError {
     /// The pointer (RFC 6901) from the value that is written; "" is all of it.
     pub pointer: String,
-    /// The reason, and what to do. It may name keys, but never shows a value.
+    /// The reason, and what to do. It may name keys that are not secret, but never shows a value.
     pub reason: String,
 }
 
@@ -110,8 +110,8 @@ pub fn render(tree: &Tree, options: FormatOptions) -> Result<Vec<u8>, FormatErro
         }
         Format::Json => json::write(&nested(tree, "JSON")?)?,
         Format::Toml => toml::write(nested(tree, "TOML")?)?,
-        Format::Properties => properties::write(&entries(tree))?,
-        Format::Env => env::write(&entries(tree), options)?,
+        Format::Properties => properties::write(tree)?,
+        Format::Env => env::write(tree, options)?,
         Format::Text => text(nested(tree, "text")?)?,
     };
     Ok(text.into_bytes())

@@ -5,23 +5,29 @@
 use std::{collections::HashMap, fmt::Write};
 
 use super::{FormatError, flat};
-use crate::{flat::Entry, keys::join, pointer};
+use crate::{
+    flat::{Entry, entries},
+    keys::join,
+    tree::Tree,
+};
 
 /// Writes a line for each entry.
-pub fn write(entries: &[Entry<'_>]) -> Result<String, FormatError> {
+pub fn write(tree: &Tree) -> Result<String, FormatError> {
+    let entries = entries(tree);
     let mut file = String::new();
     let mut keys: HashMap<String, &Entry<'_>> = HashMap::new();
-    for entry in entries {
+    for entry in &entries {
         let Some(text) = flat::text(entry, ".properties")? else {
             continue;
         };
         let key = join(&entry.path);
         if let Some(other) = keys.get(&key) {
+            let key = flat::shown_name(tree, entry, &key);
             let reason = format!(
                 "two values would have the key {key:?} in the .properties file, this one and {}: \
                  remove one, or set `keys: Nested` on the layer of the key with dots, so that the \
                  later layer overrides the other",
-                pointer::of(&other.path)
+                flat::shown_pointer(tree, other)
             );
             return Err(FormatError::at(&entry.path, reason));
         }

@@ -2,15 +2,61 @@
 //! This module adds those of Kubernetes' schemas, also for numbers.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use jsonschema::{Draft, ValidationOptions};
+use jsonschema::{Draft, Keyword, ValidationError, ValidationOptions, Validator, paths::Location};
 use quorate_crds::Object;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 /// Formats that only describe a value.
 const DESCRIPTIVE: [&str; 4] = ["password", "binary", "float", "double"];
 
-/// Returns the options with all formats checked.
-pub fn checked(options: ValidationOptions<'_>) -> ValidationOptions<'_> {
+/// Returns the options of a validator that checks the formats of texts and of numbers.
+pub fn options(schema: &Object) -> ValidationOptions<'static> {
+    let draft = draft(schema);
+    jsonschema::options().with_keyword(
+        "format",
+        move |_: &Map<String, Value>, name: &Value, _: Location| {
+            let schema = name
+                .as_str()
+                .and_then(of_number)
+                .unwrap_or_else(|| json!({"format": name}));
+            let validator = checked(jsonschema::options())
+                .with_draft(draft)
+                .build(&schema)?;
+            Ok(Box::new(Format {
+                name: name.clone(),
+                validator,
+            }) as _)
+        },
+    )
+}
+
+struct Format {
+    name: Value,
+    validator: Validator,
+}
+
+impl<'i> Keyword<'i> for Format {
+    fn validate(&self, instance: &'i Value) -> Result<(), ValidationError<'i>> {
+        if self.validator.is_valid(instance) {
+            return Ok(());
+        }
+        Err(ValidationError::custom(format!("is not a {}", self.name)))
+    }
+
+    fn is_valid(&self, instance: &'i Value) -> bool {
+        self.validator.is_valid(instance)
+    }
+}
+
+fn draft(schema: &Object) -> Draft {
+    let uri = schema.get("$schema").and_then(Value::as_str);
+    uri.map(Draft::from_schema_uri)
+        .filter(|draft| *draft != Draft::Unknown)
+        .unwrap_or_default()
+}
+
+/// Returns the options with the formats of texts checked.
+fn checked(options: ValidationOptions<'_>) -> ValidationOptions<'_> {
     options
         .should_validate_formats(true)
         .with_format("byte", |text| STANDARD.decode(text).is_ok())
@@ -18,7 +64,7 @@ pub fn checked(options: ValidationOptions<'_>) -> ValidationOptions<'_> {
 
 /// Returns the schema of the numbers that a format allows. The library checks formats of texts
 /// only.
-pub fn of_number(format: &str) -> Option<Value> {
+fn of_number(format: &str) -> Option<Value> {
     match format {
         "int32" => Some(json!({"minimum": i32::MIN, "maximum": i32::MAX})),
         "int64" => Some(json!({"minimum": i64::MIN, "maximum": i64::MAX})),
@@ -30,9 +76,7 @@ pub fn of_number(format: &str) -> Option<Value> {
 /// of them.
 #[must_use]
 pub fn is_known_format(schema: &Object, format: &str) -> bool {
-    let draft = schema.get("$schema").and_then(Value::as_str);
-    let draft = draft.map_or_else(Draft::default, Draft::from_schema_uri);
     DESCRIPTIVE.contains(&format)
         || of_number(format).is_some()
-        || checked(jsonschema::options()).is_known_format(draft, format)
+        || checked(jsonschema::options()).is_known_format(draft(schema), format)
 }

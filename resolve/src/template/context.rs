@@ -48,10 +48,17 @@ impl Context {
 /// filters use [`Object::get_value`], so no access is missed.
 pub struct Tracked {
     members: IndexMap<Arc<str>, (Value, bool)>,
+    has_secret_keys: bool,
     secret_read: Arc<AtomicBool>,
 }
 
 impl Tracked {
+    fn keys(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.secret_read
+            .fetch_or(self.has_secret_keys, Ordering::Relaxed);
+        self.members.keys()
+    }
+
     /// Returns the members without recording that they are read, to measure them.
     pub fn unrecorded(&self) -> impl Iterator<Item = &Value> {
         self.members.values().map(|(value, _)| value)
@@ -60,7 +67,7 @@ impl Tracked {
 
 impl fmt::Debug for Tracked {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.members.keys()).finish()
+        f.debug_set().entries(self.keys()).finish()
     }
 }
 
@@ -74,12 +81,12 @@ impl Object for Tracked {
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
-        Enumerator::Values(
-            self.members
-                .keys()
-                .map(|key| Value::from(key.clone()))
-                .collect(),
-        )
+        Enumerator::Values(self.keys().map(|key| Value::from(key.clone())).collect())
+    }
+
+    // Without this, `{% if db %}` would list the keys.
+    fn enumerator_len(self: &Arc<Self>) -> Option<usize> {
+        Some(self.members.len())
     }
 }
 
@@ -88,11 +95,15 @@ fn tracked(tree: &Tree, secret_read: &Arc<AtomicBool>) -> Value {
         Tree::Object { own: Some(own), .. } if !tree.has_live_member() => tracked(own, secret_read),
         Tree::Object { .. } => {
             let members = tree.live_members().map(|(key, member)| {
-                let secret = matches!(member, Tree::Leaf { secret: true, .. });
+                // An object without members may stand for its own value.
+                let secret = !member.has_live_member() && member.secret();
                 (Arc::from(key), (tracked(member, secret_read), secret))
             });
             Value::from_object(Tracked {
                 members: members.collect(),
+                has_secret_keys: tree
+                    .live_members()
+                    .any(|(_, member)| member.key().is_secret),
                 secret_read: secret_read.clone(),
             })
         }

@@ -142,7 +142,7 @@ fn to_json(
 
 fn to_yaml(state: &State<'_, '_>, value: &Value) -> Result<String, Error> {
     defined(state, value)?;
-    to_embedded_yaml(&document(value)?).map_err(|error| refused(error.to_string()))
+    to_embedded_yaml(&document(value)?).map_err(|error| refused(error.reason))
 }
 
 fn json(value: &crate::Value, formatter: impl Formatter) -> Result<String, Error> {

@@ -232,3 +232,40 @@ fn template_and_format_errors_hide_secrets() {
         assert_hides_secret(&test_sources(), &spec(&format!("files: [{{{file}}}]")));
     }
 }
+
+#[test]
+fn a_value_stays_secret_when_keys_below_it_go() {
+    let sources =
+        TestSources::default().secret("s", &[("v.properties", b"a=password\na.b=1\ndb.x=1")]);
+    let file = |template: &str| {
+        let spec = format!(
+            "{{layers: [{{name: s, secretRef: {{name: s, key: v.properties}}}}, \
+             {{name: o, inline: {{a: {{b: null}}, db: {{host: h}}}}}}], files: [{{path: f, template: '{template}'}}]}}"
+        );
+        let file = sources.resolve(&spec).unwrap().files.remove("f").unwrap();
+        (String::from_utf8(file.bytes).unwrap(), file.mode)
+    };
+    assert_eq!(file("{{ a }}"), ("password".into(), 0o440));
+    assert_eq!(file("{{ db|first }}"), ("x".into(), 0o440));
+    assert_eq!(
+        file("{% if db %}{{ db.host }}{% endif %}"),
+        ("h".into(), 0o444)
+    );
+}
+
+#[test]
+fn a_secret_key_is_shown_by_its_place() {
+    let sources = TestSources::default().secret("s", &[("v.yaml", b"{port: x, a+b: 1}")]);
+    let problem = |rest: &str| {
+        sources.problem(&format!(
+            "{{layers: [{{name: s, at: /db, secretRef: {{name: s, key: v.yaml}}}}], {rest}}}"
+        ))
+    };
+    assert_eq!(
+        problem("files: [{path: f.env}]").pointer.unwrap(),
+        "/db/«key 2»"
+    );
+    let named =
+        problem("validation: {schema: {properties: {db: {properties: {port: {type: integer}}}}}}");
+    assert_eq!(named.pointer.unwrap(), "/db/port");
+}

@@ -5,6 +5,7 @@ pub mod assertions;
 pub mod certificates;
 pub mod client_processes;
 pub mod cluster;
+pub mod costly;
 pub mod crash;
 pub mod faults;
 pub mod files;

@@ -113,6 +113,19 @@ impl Process {
         self.child.id()
     }
 
+    /// The ids of its child processes.
+    #[must_use]
+    pub fn children(&self) -> Vec<i32> {
+        let parent = format!("\nPPid:\t{}\n", self.pid());
+        let all = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+        all.filter(|entry| {
+            std::fs::read_to_string(entry.path().join("status"))
+                .is_ok_and(|status| status.contains(&parent))
+        })
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+        .collect()
+    }
+
     /// Sends a signal.
     pub fn signal(&self, signal: Signal) {
         if let Some(pid) = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw) {

@@ -27,7 +27,15 @@ fn rows() -> Vec<Row> {
         let path = file.unwrap().path().display().to_string();
         rows.push((path.clone(), vec!["--values".into(), path]));
     }
+    rows.push(("hardened".into(), vec![hardened()]));
     rows
+}
+
+fn hardened() -> String {
+    format!(
+        "--values={}",
+        chart().join("values-hardened.yaml").display()
+    )
 }
 
 fn switches(values: &Value, prefix: &str, rows: &mut Vec<Row>) {
@@ -133,4 +141,44 @@ async fn the_api_server_accepts_every_value_toggle() {
         let errors = try_out(&cluster, &manifest.replace(good, bad)).unwrap_err();
         assert!(errors.contains(expected), "{bad}: {errors}");
     }
+}
+
+#[test]
+fn hardened_values_close_what_defaults_leave_open() {
+    let openings = |arguments: &[&str]| {
+        let manifest = Helm::new(None).unwrap().template(arguments).unwrap();
+        let objects: Vec<Value> = manifest
+            .split("\n---\n")
+            .map(|text| serde_yaml::from_str(text).unwrap())
+            .collect();
+        let of = |kind: &'static str| objects.iter().filter(move |object| object["kind"] == kind);
+        let mut pods = of("Deployment")
+            .map(|one| &one["spec"]["template"])
+            .chain(of("Pod"));
+        let is_unlimited = |pod: &Value| {
+            let resources = &pod["spec"]["containers"][0]["resources"];
+            [
+                "/limits/cpu",
+                "/limits/memory",
+                "/requests/cpu",
+                "/requests/memory",
+            ]
+            .iter()
+            .any(|at| resources.pointer(at).is_none())
+        };
+        let is_bound = |role: &&Value| {
+            of("ClusterRoleBinding")
+                .any(|binding| binding["roleRef"]["name"] == role["metadata"]["name"])
+        };
+        [
+            pods.any(is_unlimited),
+            of("ClusterRole")
+                .filter(is_bound)
+                .any(|role| role["rules"].to_string().contains("secrets")),
+            of("NetworkPolicy").all(|policy| policy["spec"]["egress"].is_null()),
+            !manifest.contains("\"--allowed-destinations=\""),
+        ]
+    };
+    assert_eq!(openings(&[&hardened()]), [false; 4]);
+    assert_eq!(openings(&[]), [true; 4]);
 }

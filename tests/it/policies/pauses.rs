@@ -31,6 +31,8 @@ async fn passing_a_pause_needs_the_verb_resume() {
     for change in [
         r#"{"metadata": {"annotations": {"quorate.io/resume": "2"}}}"#,
         r#"{"spec": {"rollout": null}}"#,
+        r#"{"spec": {"selector": {"matchLabels": {"n": "6"}}}}"#,
+        r#"{"metadata": {"ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": "a", "uid": "a"}]}}"#,
     ] {
         assert_denied("pauses", patch("--as=editor", change));
         patch("--as=", change).unwrap();

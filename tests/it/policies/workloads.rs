@@ -82,11 +82,13 @@ async fn complete_rollout(env: &TestEnv<'_>) {
     .unwrap();
 }
 
-/// Waits until `dev` gets this error, or none: grants and policies apply with a delay.
+/// Waits until `dev` gets this error, or none: grants apply with a delay. The policies are in
+/// force, so what they must deny may not pass even once.
 async fn until_dev_gets(env: &TestEnv<'_>, object: &Value, error: Option<&str>) {
     wait_for(&format!("{error:?} for {object}"), || async {
         match (create(env, &env.namespace, &AS_DEV, object), error) {
             (Ok(()), None) => Ok(()),
+            (Ok(()), Some(error)) => panic!("{object} passed without {error:?}"),
             (Err(message), Some(error)) if message.contains(error) => Ok(()),
             (other, _) => Err(format!("{other:?}")),
         }

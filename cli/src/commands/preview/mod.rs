@@ -16,7 +16,7 @@ use quorate_crds::{
     head::{Bundle, Head},
     names,
 };
-use quorate_resolve::{SourceKind, SourceRef, Sources, output, references, resolve};
+use quorate_resolve::{SourceKind, SourceRef, Sources, output, references};
 use serde::Serialize;
 
 use self::pods::Stage;
@@ -31,6 +31,7 @@ use crate::{
     manifest::{files, objects::Manifests},
     options::DiffArgs,
     printer::{Printer, note},
+    resolver::resolve,
     revision_store, sources,
 };
 

@@ -1,0 +1,115 @@
+//! Finds the first violations of a schema, and describes them without the text of Secrets.
+
+use jsonschema::{ValidationError, Validator, error::ValidationErrorKind as Kind};
+use serde_json::Value;
+
+use crate::{
+    limits::MAX_PROBLEMS,
+    pointer,
+    problem::{Location, Problem, ProblemKind},
+    provenance::Merged,
+    tree::Tree,
+};
+
+/// Whether these apply to a part depends on the rest of the value.
+const CONDITIONAL: [&str; 4] = ["then", "else", "unevaluatedItems", "unevaluatedProperties"];
+
+/// Returns the violations, up to one more than are listed. The library collects all violations at
+/// once, which may be millions. So it gets growing beginnings of the value, until one has enough.
+pub fn first(validator: &Validator, value: &Value, merged: &Merged) -> Vec<Problem> {
+    if validator.is_valid(value) {
+        return Vec::new();
+    }
+    let mut nodes = 8;
+    loop {
+        let mut left = nodes;
+        let sample = beginning(value, &mut left);
+        let is_whole = left > 0;
+        let is_certain = |error: &ValidationError<'_>| {
+            let at = error.instance_path().as_str();
+            let mut keywords = error.evaluation_path().as_str().split('/');
+            sample.pointer(at) == value.pointer(at)
+                && !keywords.any(|word| CONDITIONAL.contains(&word))
+        };
+        let found: Vec<_> = validator
+            .iter_errors(&sample)
+            .filter(|error| is_whole || is_certain(error))
+            .take(MAX_PROBLEMS + 1)
+            .map(|error| problem(&error, merged))
+            .collect();
+        if is_whole || found.len() > MAX_PROBLEMS {
+            return found;
+        }
+        nodes *= 4;
+    }
+}
+
+/// Copies a value as far as there are nodes left.
+fn beginning(value: &Value, left: &mut usize) -> Value {
+    let mut next = |part| {
+        *left = left.checked_sub(1)?;
+        Some(beginning(part, left))
+    };
+    match value {
+        Value::Array(items) => items.iter().map_while(next).collect(),
+        Value::Object(members) => members
+            .iter()
+            .map_while(|(key, member)| Some((key.clone(), next(member)?)))
+            .collect(),
+        scalar => scalar.clone(),
+    }
+}
+
+fn problem(error: &ValidationError<'_>, merged: &Merged) -> Problem {
+    let path = pointer::tokens(error.instance_path().as_str()).unwrap_or_default();
+    // A key that the schema names is no secret.
+    let keywords = pointer::tokens(error.evaluation_path().as_str()).unwrap_or_default();
+    let shown = merged.tree.shown_path(&path);
+    let shown = path
+        .iter()
+        .zip(&shown)
+        .map(|(key, shown)| if keywords.contains(key) { key } else { shown });
+    let problem = Problem::new(
+        ProblemKind::ValidationFailed,
+        reason(error, &merged.tree, &path),
+    )
+    .pointer(&pointer::of(shown));
+    // The layer that gave the value can fix it; for an object, that is the last layer that gave
+    // members.
+    match merged.winner(merged.tree.nearest(&path)) {
+        Some(layer) => problem.layer(layer),
+        None => problem.within(Location::Schema),
+    }
+}
+
+fn reason(error: &ValidationError<'_>, tree: &Tree, path: &[String]) -> String {
+    let is_secret = tree.nearest(path).secret();
+    let shown = |key: &str| {
+        let key = tree.shown_path(&[path, &[key.to_owned()]].concat()).pop();
+        format!("'{}'", key.unwrap_or_default())
+    };
+    match error.kind() {
+        Kind::Custom { message, .. } if is_secret => format!("value {message}"),
+        Kind::Custom { message, .. } => format!("{} {message}", error.instance()),
+        Kind::PropertyNames { error }
+            if is_secret || matches!(error.kind(), Kind::Custom { .. }) =>
+        {
+            let key = shown(error.instance().as_str().unwrap_or_default());
+            format!("the key {key} violates propertyNames: {}", error.masked())
+        }
+        _ if !is_secret => error.to_string(),
+        Kind::AdditionalProperties { unexpected } | Kind::UnevaluatedProperties { unexpected } => {
+            let keys: Vec<_> = unexpected
+                .iter()
+                .take(MAX_PROBLEMS)
+                .map(|key| shown(key))
+                .collect();
+            let verb = if keys.len() == 1 { "was" } else { "were" };
+            format!(
+                "Additional properties are not allowed ({} {verb} unexpected)",
+                keys.join(", ")
+            )
+        }
+        _ => error.masked().to_string(),
+    }
+}

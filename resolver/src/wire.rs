@@ -1,0 +1,158 @@
+//! Jobs and replies as frames: a length, and then JSON or the plain bytes of a key or file. Both
+//! ends are the same program, so the format has no version.
+
+use std::{
+    io::{self, Read, Write},
+    sync::Arc,
+    time::Duration,
+};
+
+use quorate_crds::{DistributedConfig, head::BundleFile};
+use quorate_resolve::{Bundle, Keys, Location, Problems, SourceRef, Sources, references};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use sha2::{Digest, Sha256};
+
+/// A config and its sources, encoded for a worker.
+pub struct Job(pub(crate) Vec<u8>);
+
+/// Announces the frames of a job's next source.
+#[derive(Serialize, Deserialize)]
+enum Source {
+    Config(SourceRef),
+    Keys(SourceRef, Vec<String>),
+    End,
+}
+
+/// What a worker says.
+#[derive(Serialize, Deserialize)]
+pub enum Reply {
+    /// It begins with this part of the config.
+    At(Location),
+    /// It has finished. Without problems, the bundle follows.
+    Done {
+        problems: Option<Problems>,
+        cpu_time: Duration,
+        /// Whether the process has grown so much that a new one should take the next job.
+        is_spent: bool,
+    },
+}
+
+impl Job {
+    /// Encodes a config, and those of the sources that it depends on.
+    ///
+    /// # Errors
+    /// A part has 4 GiB or more.
+    pub fn new(config: &DistributedConfig, sources: &Sources) -> io::Result<Self> {
+        let mut job = Vec::new();
+        write_config(&mut job, config)?;
+        for reference in references(config, sources) {
+            if let Some(Some(config)) = sources.configs.get(&reference) {
+                write(&mut job, &Source::Config(reference))?;
+                write_config(&mut job, config)?;
+            } else if let Some(Some(keys)) = sources.keys.get(&reference) {
+                write(
+                    &mut job,
+                    &Source::Keys(reference, keys.0.keys().cloned().collect()),
+                )?;
+                keys.0
+                    .values()
+                    .try_for_each(|bytes| write_bytes(&mut job, bytes))?;
+            }
+        }
+        write(&mut job, &Source::End)?;
+        Ok(Self(job))
+    }
+
+    /// Identifies the input. A change of status or metadata leaves it as it is.
+    #[must_use]
+    pub fn digest(&self) -> [u8; 32] {
+        Sha256::digest(&self.0).into()
+    }
+
+    pub(crate) fn decode(self) -> io::Result<(DistributedConfig, Sources)> {
+        let from = &mut self.0.as_slice();
+        let (root, mut sources) = (read_config(from)?, Sources::default());
+        loop {
+            match read(from)? {
+                Source::Config(reference) => {
+                    sources
+                        .configs
+                        .insert(reference, Some(Arc::new(read_config(from)?)));
+                }
+                Source::Keys(reference, names) => {
+                    let keys = names.into_iter().map(|name| Ok((name, read_bytes(from)?)));
+                    let keys = Keys(keys.collect::<io::Result<_>>()?);
+                    sources.keys.insert(reference, Some(Arc::new(keys)));
+                }
+                Source::End => return Ok((root, sources)),
+            }
+        }
+    }
+}
+
+fn write_config(to: &mut impl Write, config: &DistributedConfig) -> io::Result<()> {
+    let mut spec = config.spec.clone();
+    // These cannot affect the files, so changing them is no reason for another try.
+    (spec.selector, spec.access, spec.rollout, spec.pin) = (None, None, None, None);
+    (spec.suspend, spec.revision_history_limit) = (false, 0);
+    write(
+        to,
+        &(&config.metadata.namespace, &config.metadata.name, spec),
+    )
+}
+
+fn read_config(from: &mut impl Read) -> io::Result<DistributedConfig> {
+    let (namespace, name, spec) = read(from)?;
+    let mut config = DistributedConfig::new("", spec);
+    (config.metadata.namespace, config.metadata.name) = (namespace, name);
+    Ok(config)
+}
+
+pub fn write_bundle(to: &mut impl Write, bundle: &Bundle) -> io::Result<()> {
+    write(to, &bundle.files.len())?;
+    for (path, file) in &bundle.files {
+        write(to, &(path, file.mode, file.secret))?;
+        write_bytes(to, &file.bytes)?;
+    }
+    write_bytes(to, &bundle.provenance)
+}
+
+pub fn read_bundle(from: &mut impl Read) -> io::Result<Bundle> {
+    let mut bundle = Bundle::default();
+    for _ in 0..read::<usize>(from)? {
+        let ((path, mode, secret), bytes) = (read(from)?, read_bytes(from)?);
+        bundle.files.insert(
+            path,
+            BundleFile {
+                mode,
+                secret,
+                bytes,
+            },
+        );
+    }
+    bundle.provenance = read_bytes(from)?;
+    Ok(bundle)
+}
+
+pub fn write(to: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
+    write_bytes(to, &serde_json::to_vec(value)?)
+}
+
+pub fn read<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
+    // The parser's error may quote the frame.
+    serde_json::from_slice(&read_bytes(from)?).map_err(|_| io::ErrorKind::InvalidData.into())
+}
+
+pub fn write_bytes(to: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+    let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
+    to.write_all(&length.to_le_bytes())?;
+    to.write_all(bytes)
+}
+
+pub fn read_bytes(from: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut length = [0; 4];
+    from.read_exact(&mut length)?;
+    let mut bytes = vec![0; u32::from_le_bytes(length) as usize];
+    from.read_exact(&mut bytes)?;
+    Ok(bytes)
+}
