@@ -143,8 +143,8 @@ scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs, w
 	@$(TOGETHER) '$(KUBE)' '$(BUILD_MEASURED)'
 	@$(BENCH) $(if $(PART),scale-$(PART),growth)
 
-bench-resolve: ## measures resolving 10, 1,000 and 100,000 keys
-	$(CARGO) bench -p quorate-resolve
+bench-resolve: ## measures resolving 10, 1,000 and 100,000 keys, and what a worker process adds
+	$(CARGO) bench -p quorate-resolve -p quorate-resolver
 
 soak: $(if $(PART),soak-$(PART),build-test) ## runs property tests and tests with faults a hundred times as long; QUORATE_SEED= repeats a run; PART=tenant runs a hostile tenant beside a good one instead, for QUORATE_SOAK=600 seconds
 	@$(if $(PART),:,hack/soak.sh)

@@ -146,8 +146,9 @@ spec:
                     format:
                       description: |-
                         The file's format. By default, the path's extension determines it: .yaml, .yml, .json, .toml,
-                        .properties, .env. With any other extension, the value must be a string, which is written
-                        unchanged (Text). A value that the format or one of its readers cannot represent is an error.
+                        .properties, .env, .ini, .cnf. With any other extension, the value must be a string, which is
+                        written unchanged (Text). A value that the format or one of its readers cannot represent is an
+                        error.
                       enum:
                       - Yaml
                       - Json
@@ -155,6 +156,7 @@ spec:
                       - Properties
                       - Env
                       - Text
+                      - Ini
                       type: string
                     from:
                       description: |-
@@ -306,9 +308,8 @@ spec:
                       properties:
                         key:
                           description: |-
-                            The key whose document is read. Its extension determines the format: .json, .toml,
-                            .properties, .env, and YAML 1.2 for all others. Without a key, the layer is an object of all
-                            keys, each with a string.
+                            The key whose document is read. The layer's format says how. Without a key, the layer is an
+                            object of all keys, each with a string.
                           maxLength: 253
                           minLength: 1
                           type: string
@@ -344,9 +345,34 @@ spec:
                         optional:
                           description: Whether the other config may be missing; the layer is then empty.
                           type: boolean
+                        waitForRollout:
+                          description: |-
+                            Whether changes wait until the other config has published the same layers, and they have
+                            passed its bake time. By default, they are taken at once, even if its pods reject them.
+                          type: boolean
                       required:
                       - name
                       type: object
+                    document:
+                      description: Which of several YAML or properties documents is read, from 0. Empty ones do not count.
+                      format: int32
+                      minimum: 0.0
+                      type: integer
+                    format:
+                      description: |-
+                        The format of a key. By default, its extension determines it: .yaml, .yml, .json, .jsonc, .toml,
+                        .properties, .env, .ini, .cnf. Other keys are YAML, unless they hold a single value that YAML
+                        would change. Yaml11 reads yes, no, on and off as booleans. Text is one string, unchanged.
+                      enum:
+                      - Yaml
+                      - Yaml11
+                      - Json
+                      - Toml
+                      - Properties
+                      - Env
+                      - Ini
+                      - Text
+                      type: string
                     inline:
                       description: Values written in the config itself. A null deletes a value of earlier layers.
                       type: object
@@ -366,6 +392,17 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                    profiles:
+                      description: |-
+                        Spring profiles, such as "default". Of several YAML or properties documents, those are
+                        merged that Spring Boot uses when these profiles are active.
+                      items:
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      maxItems: 16
+                      type: array
+                      x-kubernetes-list-type: atomic
                     secretRef:
                       description: |-
                         A Secret of this namespace. Its values appear only in files, which get mode 0440, and never
@@ -373,9 +410,8 @@ spec:
                       properties:
                         key:
                           description: |-
-                            The key whose document is read. Its extension determines the format: .json, .toml,
-                            .properties, .env, and YAML 1.2 for all others. Without a key, the layer is an object of all
-                            keys, each with a string.
+                            The key whose document is read. The layer's format says how. Without a key, the layer is an
+                            object of all keys, each with a string.
                           maxLength: 253
                           minLength: 1
                           type: string
@@ -391,6 +427,22 @@ spec:
                       required:
                       - name
                       type: object
+                    types:
+                      description: |-
+                        Auto: a string becomes a number or a boolean if it overrides one, or if the schema asks for one.
+                        Keep: strings stay. By default they stay, with a warning if they override a number or a boolean.
+                      enum:
+                      - Auto
+                      - Keep
+                      type: string
+                    variables:
+                      description: |-
+                        What becomes of references such as $HOST in an .env document. Expand: they are replaced by the
+                        values of earlier lines and layers. Keep: .env files have them for their reader to replace.
+                      enum:
+                      - Expand
+                      - Keep
+                      type: string
                   required:
                   - name
                   type: object
@@ -931,6 +983,66 @@ spec:
                   Constraints that the merged value must satisfy before it is published. Every violation is
                   reported.
                 properties:
+                  files:
+                    description: Constraints on single files, such as copied ones, which are no part of the merged value.
+                    items:
+                      description: Constraints on one file. Without schema and rules, it only has to parse.
+                      properties:
+                        format:
+                          description: |-
+                            The format of a key. By default, its extension determines it: .yaml, .yml, .json, .jsonc, .toml,
+                            .properties, .env, .ini, .cnf. Other keys are YAML, unless they hold a single value that YAML
+                            would change. Yaml11 reads yes, no, on and off as booleans. Text is one string, unchanged.
+                          enum:
+                          - Yaml
+                          - Yaml11
+                          - Json
+                          - Toml
+                          - Properties
+                          - Env
+                          - Ini
+                          - Text
+                          type: string
+                        path:
+                          description: A path of spec.files.
+                          maxLength: 1024
+                          minLength: 1
+                          type: string
+                        rules:
+                          description: CEL rules over the file's value, which is named `self`.
+                          items:
+                            description: One CEL rule.
+                            properties:
+                              message:
+                                description: The message for a violation; by default the rule itself.
+                                maxLength: 1024
+                                type: string
+                              rule:
+                                description: |-
+                                  A CEL expression that must be true, such as `self.server.port > 1024`. It can use CEL's
+                                  standard library (size, has, all, exists, filter, map, matches, startsWith …), without
+                                  Kubernetes's extensions.
+                                maxLength: 4096
+                                minLength: 1
+                                type: string
+                            required:
+                            - rule
+                            type: object
+                          maxItems: 64
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        schema:
+                          description: A JSON Schema for the file's value.
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - path
+                      type: object
+                    maxItems: 128
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - path
+                    x-kubernetes-list-type: map
                   rules:
                     description: CEL rules over the merged value, which is named `self`.
                     items:
@@ -960,6 +1072,37 @@ spec:
                       point within the schema only.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  transitions:
+                    description: |-
+                      CEL rules that compare new files with the published ones. `kubectl quorate allow` lets one
+                      change pass them.
+                    items:
+                      description: A rule for changes. It does not apply to the first revision, to pins, or to rollbacks.
+                      properties:
+                        file:
+                          description: |-
+                            A path of spec.files, whose new and published values are `self` and `oldSelf`. The rule is
+                            skipped while the file is not published.
+                          maxLength: 1024
+                          minLength: 1
+                          type: string
+                        message:
+                          description: The message for a violation; by default the rule itself.
+                          maxLength: 1024
+                          type: string
+                        rule:
+                          description: |-
+                            A CEL expression that must be true, such as `self.id == oldSelf.id`. `files` and `oldFiles`
+                            map each path to its size in bytes.
+                          maxLength: 4096
+                          minLength: 1
+                          type: string
+                      required:
+                      - rule
+                      type: object
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
                 type: object
             required:
             - layers
@@ -1124,6 +1267,12 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              denied:
+                description: |-
+                  The change that waits for `kubectl quorate allow`: the hashes of the published and of the
+                  new files, with two dots between them.
+                maxLength: 32768
+                type: string
               gates:
                 description: The last check of each http and prometheus gate. It stays after the rollout.
                 items:
@@ -1476,6 +1625,14 @@ spec:
                 description: The last candidate that newer content replaced.
                 format: int64
                 type: integer
+              warnings:
+                description: What is valid in the layers, but probably not meant.
+                items:
+                  maxLength: 32768
+                  type: string
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
             type: object
         required:
         - spec

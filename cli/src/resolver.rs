@@ -7,7 +7,7 @@ use std::{
 };
 
 use quorate_crds::DistributedConfig;
-use quorate_resolve::{Bundle, Problem, ProblemKind, Problems, Sources};
+use quorate_resolve::{Bundle, Problem, ProblemKind, Problems, Resolution, Sources};
 use quorate_resolver::{Job, Limits, Worker};
 
 use crate::exit::{CliError, Result};
@@ -43,11 +43,23 @@ pub fn resolve(
     config: &DistributedConfig,
     sources: &Sources,
 ) -> std::result::Result<Bundle, Problems> {
+    resolve_change(config, sources, None).map(|resolution| resolution.bundle)
+}
+
+/// Resolves a config, with its warnings. With `published`, also checks the change from these files.
+///
+/// # Errors
+/// The problems of the config or of the change.
+pub fn resolve_change(
+    config: &DistributedConfig,
+    sources: &Sources,
+    published: Option<&Bundle>,
+) -> std::result::Result<Resolution, Problems> {
     let Some(worker) = WORKER.get() else {
-        return quorate_resolve::resolve(config, sources);
+        return quorate_resolve::resolve_observed(config, sources, published, &|_| {});
     };
     let mut worker = worker.lock().unwrap_or_else(PoisonError::into_inner);
-    let outcome = Job::new(config, sources)
+    let outcome = Job::new(config, sources, published)
         .and_then(|job| worker.run(&job))
         .map_err(|error| {
             let reason = format!("the process that resolves the config failed: {error}");

@@ -152,6 +152,29 @@ pub struct Layer {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<KeyStyle>,
 
+    /// The format of the key that the layer reads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format: Option<crate::LayerFormat>,
+
+    /// Which of several YAML or properties documents is read, from 0. Empty ones do not count.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub document: Option<i32>,
+
+    /// Spring profiles, such as "default". Of several YAML or properties documents, those are
+    /// merged that Spring Boot uses when these profiles are active.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(min = 1, max = 63)), extend("x-kubernetes-list-type" = "atomic"))]
+    pub profiles: Vec<String>,
+
+    /// What becomes of references in an .env document.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub variables: Option<crate::Variables>,
+
+    /// Whether the layer's strings become numbers and booleans.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub types: Option<crate::Types>,
+
     /// Values written in the config itself. A null deletes a value of earlier layers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "any_object")]
@@ -179,9 +202,8 @@ pub struct ObjectRef {
     #[schemars(length(min = 1, max = 253), regex(pattern = crate::names::NAME_PATTERN))]
     pub name: String,
 
-    /// The key whose document is read. Its extension determines the format: .json, .toml,
-    /// .properties, .env, and YAML 1.2 for all others. Without a key, the layer is an object of all
-    /// keys, each with a string.
+    /// The key whose document is read. The layer's format says how. Without a key, the layer is an
+    /// object of all keys, each with a string.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub key: Option<String>,
@@ -208,6 +230,11 @@ pub struct ConfigRef {
     /// Whether the other config may be missing; the layer is then empty.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
+
+    /// Whether changes wait until the other config has published the same layers, and they have
+    /// passed its bake time. By default, they are taken at once, even if its pods reject them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub wait_for_rollout: bool,
 }
 
 /// One file that pods read.
@@ -278,8 +305,9 @@ pub struct KeyRef {
 }
 
 /// The file's format. By default, the path's extension determines it: .yaml, .yml, .json, .toml,
-/// .properties, .env. With any other extension, the value must be a string, which is written
-/// unchanged (Text). A value that the format or one of its readers cannot represent is an error.
+/// .properties, .env, .ini, .cnf. With any other extension, the value must be a string, which is
+/// written unchanged (Text). A value that the format or one of its readers cannot represent is an
+/// error.
 #[derive(schemars::JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Format {
     /// YAML that readers of YAML 1.1 and 1.2 read alike.
@@ -294,6 +322,8 @@ pub enum Format {
     Env,
     /// A string, written unchanged.
     Text,
+    /// Sections with lines of key = value.
+    Ini,
 }
 
 /// How keys with dots are read. Nested: a.b is the key b in the object a, and a[0] the first item
@@ -349,6 +379,17 @@ pub struct Validation {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), extend("x-kubernetes-list-type" = "atomic"))]
     pub rules: Vec<ValidationRule>,
+
+    /// Constraints on single files, such as copied ones, which are no part of the merged value.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 128), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["path"]))]
+    pub files: Vec<crate::FileValidation>,
+
+    /// CEL rules that compare new files with the published ones. `kubectl quorate allow` lets one
+    /// change pass them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), extend("x-kubernetes-list-type" = "atomic"))]
+    pub transitions: Vec<crate::Transition>,
 }
 
 /// One CEL rule.
@@ -376,6 +417,6 @@ pub struct Pin {
     pub revision: i64,
 }
 
-fn any_object(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+pub(crate) fn any_object(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
 }

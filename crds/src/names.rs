@@ -86,6 +86,8 @@ pub const FORCE_PROMOTE: &str = "quorate.io/force-promote";
 pub const ABORT: &str = "quorate.io/abort";
 /// Annotation on a config: the revision that was rolled back and whose content is proposed again.
 pub const RETRY: &str = "quorate.io/retry";
+/// Annotation of a config: the change that may pass its transition rules, as in status.denied.
+pub const ALLOW: &str = "quorate.io/allow";
 
 /// Value of [`LABEL_KIND`] on the ConfigMaps and Secrets of `spec.outputs`.
 pub const KIND_OUTPUT: &str = "output";

@@ -67,6 +67,16 @@ pub struct DistributedConfigStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolled_back: Option<i64>,
 
+    /// The change that waits for `kubectl quorate allow`: the hashes of the published and of the
+    /// new files, with two dots between them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub denied: Option<String>,
+
+    /// What is valid in the layers, but probably not meant.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub warnings: Vec<String>,
+
     /// The last candidate that newer content replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub superseded: Option<i64>,

@@ -6,11 +6,13 @@ use quorate_crds::{
 };
 
 use crate::{
+    Notes, change, file_rules,
     files::{self, Renderer},
     layers, paths,
     problem::{Location, Observer, Problem, ProblemKind, Problems},
     provenance::Provenance,
     sources::Sources,
+    spellings,
     template::Templates,
 };
 
@@ -20,18 +22,29 @@ use crate::{
 /// # Errors
 /// All problems that are independent of each other, not only the first.
 pub fn resolve(root: &DistributedConfig, sources: &Sources) -> Result<Bundle, Problems> {
-    resolve_observed(root, sources, &|_| {})
+    resolve_observed(root, sources, None, &|_| {}).map(|resolution| resolution.bundle)
 }
 
-/// Does what [`resolve`] does, and announces each part of the config before working on it.
+/// The files of a config, and what was noticed on the way.
+#[derive(Debug)]
+pub struct Resolution {
+    /// The files.
+    pub bundle: Bundle,
+    /// The notes.
+    pub notes: Notes,
+}
+
+/// Does what [`resolve`] does, and announces each part of the config before working on it. With
+/// `published`, it also checks the change from these files.
 ///
 /// # Errors
 /// Those of [`resolve`].
 pub fn resolve_observed(
     root: &DistributedConfig,
     sources: &Sources,
+    published: Option<&Bundle>,
     observer: Observer<'_>,
-) -> Result<Bundle, Problems> {
+) -> Result<Resolution, Problems> {
     let mut problems = paths::check(root.spec.files.iter().map(|file| file.path.as_str()));
     let merged = match layers::merge_observed(root, sources, observer) {
         Ok(merged) => Some(merged),
@@ -68,6 +81,7 @@ pub fn resolve_observed(
         }
     }
     problems.extend(too_large(&bundle, &rendered));
+    problems.extend(file_rules::check(&root.spec, &bundle, observer));
     if !problems.is_empty() {
         return Err(Problems::new(problems));
     }
@@ -80,7 +94,19 @@ pub fn resolve_observed(
     if bundle.size() + provenance.len() <= MAX_BYTES {
         bundle.provenance = provenance;
     }
-    Ok(bundle)
+    let misspelt = merged.as_ref().map(spellings::check).unwrap_or_default();
+    let mut notes = merged.map(|merged| merged.notes).unwrap_or_default();
+    for warning in misspelt {
+        notes.warn(warning);
+    }
+    if let Some(published) = published {
+        observer(Location::Field("validation"));
+        let denials = change::denials(root, [published, &bundle], &notes);
+        if !denials.is_empty() {
+            return Err(Problems::new(denials));
+        }
+    }
+    Ok(Resolution { bundle, notes })
 }
 
 /// Whether two bundles of the same files have the same values, perhaps with other quotes or another

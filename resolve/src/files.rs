@@ -74,17 +74,25 @@ impl Renderer<'_> {
 /// user chose, so it counts.
 pub fn has_same_value(file: &File, one: &[u8], other: &[u8]) -> bool {
     let is_copied = file.config_map_key_ref.is_some() || file.secret_key_ref.is_some();
-    let syntax = match FormatOptions::from(file).format {
-        _ if is_copied || file.template.is_some() => return one == other,
+    if is_copied || file.template.is_some() {
+        return one == other;
+    }
+    let syntax = syntax_of(file);
+    let value = |bytes| parse(bytes, syntax).ok();
+    one == other || value(one).is_some_and(|one| value(other) == Some(one))
+}
+
+/// Returns the syntax of a file, by its format or its path.
+pub fn syntax_of(file: &File) -> Syntax {
+    match FormatOptions::from(file).format {
         Format::Yaml => Syntax::Yaml,
         Format::Json => Syntax::Json,
         Format::Toml => Syntax::Toml,
         Format::Properties => Syntax::Properties,
         Format::Env => Syntax::Env,
-        Format::Text => return one == other,
-    };
-    let value = |bytes| parse(bytes, syntax).ok();
-    one == other || value(one).is_some_and(|one| value(other) == Some(one))
+        Format::Ini => Syntax::Ini,
+        Format::Text => Syntax::Text,
+    }
 }
 
 fn render_value(file: &File, tree: &Tree) -> Result<(Vec<u8>, bool), Problem> {

@@ -3,10 +3,10 @@
 use std::{collections::BTreeMap, rc::Rc};
 
 use kube::ResourceExt;
-use quorate_crds::{ConfigRef, DistributedConfig, Layer};
+use quorate_crds::{ConfigRef, DistributedConfig, Layer, Types};
 
 use crate::{
-    document, graph,
+    Notes, document, graph,
     limits::{MAX_CONFIGS, MAX_DEPTH, MAX_HOPS, MAX_LAYERS},
     pointer,
     problem::{Location, Observer, Problem, ProblemKind, Problems, invalid, missing},
@@ -14,6 +14,7 @@ use crate::{
     rules, schema,
     sources::{SourceKind, SourceRef, Sources},
     tree::Tree,
+    types::Overrides,
     weight::{Budget, LimitError, Place},
 };
 
@@ -62,6 +63,15 @@ pub fn validate(
     let Some(validation) = &config.spec.validation else {
         return Vec::new();
     };
+    validate_value(validation, merged, observer)
+}
+
+/// Returns the violations of a schema and of rules.
+pub fn validate_value(
+    validation: &quorate_crds::Validation,
+    merged: &Merged,
+    observer: Observer<'_>,
+) -> Vec<Problem> {
     observer(if validation.schema.is_some() {
         Location::Schema
     } else {
@@ -106,15 +116,24 @@ impl Merger<'_> {
             tree: Tree::empty(),
             layers: Vec::new(),
             hops: 0,
+            notes: Notes::default(),
         };
-        let mut problems = Vec::new();
+        let (mut problems, mut converted) = (Vec::new(), Vec::new());
         for layer in &config.spec.layers {
+            let first = merged.layers.len();
             self.open_layers.push(layer.name.clone());
             self.announce(Location::Whole);
             if let Err(found) = self.layer(config, layer, &mut merged) {
                 problems.extend(found.into_iter().map(|problem| problem.layer(&layer.name)));
             }
             self.open_layers.pop();
+            if layer.types == Some(Types::Auto) {
+                converted.extend(first..merged.layers.len());
+            }
+        }
+        if let Some(schema) = schema_of(config).filter(|_| !converted.is_empty()) {
+            self.announce(Location::Schema);
+            schema::convert(schema, &mut merged.tree, &converted);
         }
         self.chain.pop();
         if problems.is_empty() {
@@ -141,6 +160,16 @@ impl Merger<'_> {
                 "a layer needs exactly one of inline, configMapRef, secretRef, configRef",
             )]);
         }
+        let object = layer.config_map_ref.as_ref().or(layer.secret_ref.as_ref());
+        let describes_a_key = layer.format.is_some()
+            || layer.document.is_some()
+            || !layer.profiles.is_empty()
+            || layer.variables.is_some();
+        if describes_a_key && object.is_none_or(|object| object.key.is_none()) {
+            return Err(vec![invalid(
+                "format, document, profiles and variables describe one key; name it in configMapRef or secretRef",
+            )]);
+        }
         let at = layer.at.as_deref().unwrap_or_default();
         let tokens = pointer::tokens(at).ok_or_else(|| {
             let reason = format!("at: {at:?} is not a JSON pointer; write it as /a/b");
@@ -152,13 +181,14 @@ impl Merger<'_> {
             ]);
         }
         let index = u16::try_from(merged.layers.len()).unwrap_or(u16::MAX);
-        let patch = if let Some(target) = &layer.config_ref {
+        let patches = if let Some(target) = &layer.config_ref {
             if layer.keys.is_some() {
                 let reason = "keys has no effect on a configRef; set it in the layers of the \
                               config that this one refers to";
                 return Err(vec![invalid(reason).within(Location::Field("keys"))]);
             }
             let Some(target) = self.referenced(config, target)? else {
+                merged.notes.absent.push(layer.name.clone());
                 return Ok(());
             };
             self.budget
@@ -169,31 +199,56 @@ impl Merger<'_> {
             merged
                 .layers
                 .extend(names.map(|inner| format!("{}/{inner}", layer.name)));
-            target
-                .tree
-                .with_layer_offset(index)
-                .nested_at(&tokens, index)
+            merged.notes.include(&layer.name, &target.notes);
+            vec![
+                target
+                    .tree
+                    .with_layer_offset(index)
+                    .nested_at(&tokens, index),
+            ]
         } else {
-            let reader = document::Reader {
-                namespace: &config.namespace().unwrap_or_default(),
+            let earlier = merged.tree.at(&tokens);
+            let mut reader = document::Reader {
+                config,
+                layer,
+                earlier: earlier.as_deref(),
                 sources: self.sources,
                 budget: &self.budget,
                 index,
                 tokens: &tokens,
                 keeps_nulls: is_first_at(&tokens, config, layer, merged),
+                notes: &mut merged.notes,
             };
-            let Some(patch) = reader.patch(layer).map_err(|problem| vec![problem])? else {
-                return Ok(());
-            };
-            merged.layers.push(layer.name.clone());
-            patch
+            let patches = reader.patches().map_err(|problem| vec![problem])?;
+            if patches.is_empty() {
+                merged.notes.absent.push(layer.name.clone());
+            }
+            merged
+                .layers
+                .extend(patches.iter().map(|_| layer.name.clone()));
+            patches
         };
-        if merged.layers.len() > MAX_LAYERS {
+        if merged.layers.len().max(merged.notes.absent.len()) > MAX_LAYERS {
             return Err(vec![invalid(format!(
                 "there are more than {MAX_LAYERS} layers, referenced ones included"
             ))]);
         }
-        merged.tree.merge(patch);
+        for mut patch in patches {
+            let mut overrides = Overrides {
+                types: layer.types,
+                has_schema: schema_of(config).is_some(),
+                earlier: &merged.tree,
+                found: Vec::new(),
+            };
+            overrides.adapt(&mut patch, &merged.tree, &mut Vec::new());
+            if layer.types.is_some() && !overrides.found.is_empty() {
+                return Err(overrides.found);
+            }
+            for warning in overrides.found {
+                merged.notes.warn(warning.layer(&layer.name));
+            }
+            merged.tree.merge(patch);
+        }
         Ok(())
     }
 
@@ -296,4 +351,8 @@ fn is_first_at(
 
 fn namespaced_name(reference: &SourceRef) -> String {
     format!("{}/{}", reference.namespace, reference.name)
+}
+
+fn schema_of(config: &DistributedConfig) -> Option<&quorate_crds::Object> {
+    config.spec.validation.as_ref()?.schema.as_ref()
 }

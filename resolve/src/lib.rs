@@ -9,7 +9,9 @@
 //! can still take hours, so programs resolve what others wrote through `quorate-resolver`.
 
 mod bundle;
+pub mod change;
 mod document;
+mod file_rules;
 mod files;
 mod flat;
 mod format;
@@ -17,6 +19,7 @@ mod graph;
 pub mod keys;
 mod layers;
 pub mod limits;
+mod notes;
 pub mod output;
 mod parse;
 mod paths;
@@ -28,17 +31,20 @@ mod rules;
 mod schema;
 mod secret_keys;
 mod sources;
+mod spellings;
 mod template;
 mod tree;
+mod types;
 mod value;
 mod weight;
 pub mod yaml;
 
-pub use bundle::{has_same_values, resolve, resolve_observed};
+pub use bundle::{Resolution, has_same_values, resolve, resolve_observed};
 pub use flat::{Entry, Part, entries};
 pub use format::{FormatError, FormatOptions, render, to_yaml};
 pub use graph::{references, required};
 pub use layers::merge;
+pub use notes::Notes;
 pub use parse::{ParseError, Syntax, parse, position_of, variables};
 pub use paths::check as check_paths;
 pub use position::Position;

@@ -16,6 +16,8 @@ pub const MAX_CONFIGS: usize = 64;
 pub const MAX_LAYERS: usize = 1024;
 /// Problems that are listed. The rest is only counted.
 pub const MAX_PROBLEMS: usize = 32;
+/// Warnings that are listed.
+pub const MAX_WARNINGS: usize = 8;
 /// Characters of a problem's reason.
 pub const MAX_REASON: usize = 600;
 /// Bytes of a file's path.

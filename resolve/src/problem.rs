@@ -40,6 +40,10 @@ pub enum ProblemKind {
     TooLarge,
     /// Resolving needs more CPU time, memory or stack than a worker process has.
     LimitExceeded,
+    /// The change from the published files violates a transition rule, or empties a document.
+    TransitionDenied,
+    /// No problem, but something that is probably not meant.
+    Warning,
     /// Not a problem by itself, but the number of problems that are not listed.
     Omitted,
 }
@@ -62,6 +66,8 @@ impl ProblemKind {
             Self::FormatFailed => "FormatFailed",
             Self::TooLarge => "TooLarge",
             Self::LimitExceeded => "LimitExceeded",
+            Self::TransitionDenied => "TransitionDenied",
+            Self::Warning => "Warning",
             Self::Omitted => "Omitted",
         }
     }
@@ -92,7 +98,15 @@ pub type Observer<'o> = &'o dyn Fn(Location);
 type FieldName = &'static str;
 
 fn field_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<FieldName, D::Error> {
-    const FIELDS: [&str; 6] = ["at", "files", "keys", "layers", "mode", "path"];
+    const FIELDS: [&str; 7] = [
+        "validation",
+        "at",
+        "files",
+        "keys",
+        "layers",
+        "mode",
+        "path",
+    ];
     let name = String::deserialize(deserializer)?;
     Ok(FIELDS
         .into_iter()

@@ -15,6 +15,7 @@ pub struct Merged {
     pub layers: Vec<String>,
     /// The hops of the longest chain of configRefs below.
     pub(crate) hops: usize,
+    pub(crate) notes: crate::Notes,
 }
 
 impl Merged {

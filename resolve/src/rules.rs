@@ -38,25 +38,7 @@ pub fn check(
     context.add_variable_from_value("self", cel_value(value));
     let problem = |index: usize, rule: &ValidationRule| {
         observer(Location::Rule(index));
-        let outcome = catch_unwind(AssertUnwindSafe(|| evaluate(&rule.rule, &context)));
-        let (kind, reason) = match outcome {
-            Ok(Ok(())) => return None,
-            Ok(Err(RuleError::False)) => {
-                let message = rule
-                    .message
-                    .clone()
-                    .unwrap_or_else(|| format!("{} is not true", rule.rule));
-                (ProblemKind::ValidationFailed, message)
-            }
-            Ok(Err(RuleError::Invalid(reason))) => (ProblemKind::RuleInvalid, reason),
-            Ok(Err(RuleError::Failed(error))) => {
-                (ProblemKind::RuleInvalid, failure(&error, secret))
-            }
-            Err(_) => (
-                ProblemKind::RuleInvalid,
-                "the evaluator fails on it; rewrite it".to_owned(),
-            ),
-        };
+        let (kind, reason) = violation(&rule.rule, rule.message.as_ref(), &context, secret)?;
         // The pointer of the whole value.
         let problem = Problem::new(kind, format!("rule {}: {reason}", index + 1));
         Some(problem.within(Location::Rule(index)).pointer(""))
@@ -68,17 +50,38 @@ pub fn check(
         .collect()
 }
 
+/// Returns why a rule is not true.
+pub fn violation(
+    rule: &str,
+    message: Option<&String>,
+    context: &Context<'_, '_>,
+    secret: bool,
+) -> Option<(ProblemKind, String)> {
+    let reason = match catch_unwind(AssertUnwindSafe(|| evaluate(rule, context))) {
+        Ok(Ok(())) => return None,
+        Ok(Err(RuleError::False)) => {
+            let message = message
+                .cloned()
+                .unwrap_or_else(|| format!("{rule} is not true"));
+            return Some((ProblemKind::ValidationFailed, message));
+        }
+        Ok(Err(RuleError::Invalid(reason))) => reason,
+        Ok(Err(RuleError::Failed(error))) => failure(&error, secret),
+        Err(_) => "the evaluator fails on it; rewrite it".to_owned(),
+    };
+    Some((ProblemKind::RuleInvalid, reason))
+}
+
 enum RuleError {
     False,
     Invalid(String),
     Failed(ExecutionError),
 }
 
-fn evaluate(rule: &str, context: &Context<'_>) -> Result<(), RuleError> {
+/// Parses a rule.
+pub fn compile(rule: &str) -> Result<IdedExpr, String> {
     if rule.chars().count() > MAX_RULE_LENGTH {
-        return Err(RuleError::Invalid(format!(
-            "it has more than {MAX_RULE_LENGTH} characters"
-        )));
+        return Err(format!("it has more than {MAX_RULE_LENGTH} characters"));
     }
     let parsed = Parser::new()
         .max_recursion_depth(MAX_RULE_DEPTH)
@@ -90,13 +93,16 @@ fn evaluate(rule: &str, context: &Context<'_>) -> Result<(), RuleError> {
                 .take(3)
                 .map(|error| error.msg.clone())
                 .collect();
-            RuleError::Invalid(format!("it does not compile: {}", messages.join("; ")))
+            format!("it does not compile: {}", messages.join("; "))
         })?;
     if !fits(&parsed, MAX_RULE_DEPTH) {
-        return Err(RuleError::Invalid(format!(
-            "it is nested deeper than {MAX_RULE_DEPTH} levels"
-        )));
+        return Err(format!("it is nested deeper than {MAX_RULE_DEPTH} levels"));
     }
+    Ok(parsed)
+}
+
+fn evaluate(rule: &str, context: &Context<'_, '_>) -> Result<(), RuleError> {
+    let parsed = compile(rule).map_err(RuleError::Invalid)?;
     match Cel::resolve(&parsed, context) {
         Ok(Cel::Bool(true)) => Ok(()),
         Ok(Cel::Bool(false)) => Err(RuleError::False),
@@ -142,7 +148,7 @@ fn fits(expr: &IdedExpr, depth: u16) -> bool {
 }
 
 /// Converts a value for CEL. Integers are `int` if they fit.
-fn cel_value(value: &Value) -> Cel {
+pub fn cel_value(value: &Value) -> Cel {
     match value {
         Value::Null => Cel::Null,
         Value::Bool(bool) => Cel::Bool(*bool),

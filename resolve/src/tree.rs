@@ -59,6 +59,8 @@ pub struct KeyTraits {
     pub is_variable: bool,
     /// Only documents in Secrets have it, so it is as secret as a value.
     pub is_secret: bool,
+    /// The syntax whose quotes or references the value still has. An override ends this trait.
+    pub verbatim: Option<crate::Syntax>,
 }
 
 impl BitOrAssign for KeyTraits {
@@ -149,6 +151,35 @@ impl Tree {
                     key.is_variable = true;
                 }
             }
+        }
+    }
+
+    /// Marks all values as being written in a syntax.
+    pub(crate) fn mark_verbatim(&mut self, syntax: crate::Syntax) {
+        match self {
+            Self::Object { members, .. } => members
+                .values_mut()
+                .for_each(|member| member.mark_verbatim(syntax)),
+            Self::Leaf { key, .. } => key.verbatim = Some(syntax),
+            Self::Deleted { .. } => {}
+        }
+    }
+
+    /// Returns the leaf that a pointer's tokens lead to or into, and the tokens that are left.
+    pub(crate) fn leaf_mut<'p>(
+        &mut self,
+        tokens: &'p [String],
+    ) -> Option<(&mut Self, &'p [String])> {
+        if matches!(self, Self::Leaf { .. }) {
+            return Some((self, tokens));
+        }
+        match (self, tokens) {
+            (Self::Object { members, own, .. }, [first, rest @ ..]) => members
+                .get_mut(first)
+                .or(own.as_deref_mut().filter(|_| first.is_empty()))?
+                .leaf_mut(rest),
+            (Self::Object { own: Some(own), .. }, []) => Some((own, tokens)),
+            _ => None,
         }
     }
 

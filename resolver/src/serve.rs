@@ -8,7 +8,7 @@ use std::{
     sync::Once,
 };
 
-use quorate_resolve::{Bundle, Problem, ProblemKind, Problems, resolve_observed};
+use quorate_resolve::{Bundle, Problem, ProblemKind, Problems, Resolution, resolve_observed};
 
 use crate::{
     ARGUMENT, Job, Limits, kernel,
@@ -46,23 +46,26 @@ fn serve() -> io::Result<Infallible> {
         let began = kernel::cpu_time();
         let result = resolve(Job(wire::read_bytes(input)?));
         let done = Reply::Done {
-            problems: result.as_ref().err().cloned(),
+            result: result
+                .as_ref()
+                .map(|done| done.notes.clone())
+                .map_err(Clone::clone),
             cpu_time: kernel::cpu_time().saturating_sub(began),
             is_spent: kernel::address_space() > at_start.map(|bytes| bytes + MAX_GROWTH),
         };
-        send(&done, result.as_ref().ok())?;
+        send(&done, result.as_ref().ok().map(|done| &done.bundle))?;
     }
 }
 
-fn resolve(job: Job) -> Result<Bundle, Problems> {
+fn resolve(job: Job) -> Result<Resolution, Problems> {
     // Nothing but depth keeps JSON that this program wrote from being read.
-    let (config, sources) = job.decode().map_err(|_| {
+    let (config, sources, published) = job.decode().map_err(|_| {
         let reason = "an inline layer or the schema is nested deeper than 64 levels";
         Problems(vec![Problem::new(ProblemKind::SourceInvalid, reason)])
     })?;
     // If the parent is gone, the last reply fails too.
-    resolve_observed(&config, &sources, &|part| {
-        drop(send(&Reply::At(part), None))
+    resolve_observed(&config, &sources, published.as_ref(), &|part| {
+        drop(send(&Reply::At(part), None));
     })
 }
 

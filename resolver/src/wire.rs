@@ -8,7 +8,7 @@ use std::{
 };
 
 use quorate_crds::{DistributedConfig, head::BundleFile};
-use quorate_resolve::{Bundle, Keys, Location, Problems, SourceRef, Sources, references};
+use quorate_resolve::{Bundle, Keys, Location, Notes, Problems, SourceRef, Sources, references};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
 
@@ -20,6 +20,8 @@ pub struct Job(pub(crate) Vec<u8>);
 enum Source {
     Config(SourceRef),
     Keys(SourceRef, Vec<String>),
+    /// The published files, from which the change is checked.
+    Published,
     End,
 }
 
@@ -30,7 +32,7 @@ pub enum Reply {
     At(Location),
     /// It has finished. Without problems, the bundle follows.
     Done {
-        problems: Option<Problems>,
+        result: Result<Notes, Problems>,
         cpu_time: Duration,
         /// Whether the process has grown so much that a new one should take the next job.
         is_spent: bool,
@@ -38,11 +40,16 @@ pub enum Reply {
 }
 
 impl Job {
-    /// Encodes a config, and those of the sources that it depends on.
+    /// Encodes a config, and those of the sources that it depends on. With `published`, the job
+    /// also checks the change from these files.
     ///
     /// # Errors
     /// A part has 4 GiB or more.
-    pub fn new(config: &DistributedConfig, sources: &Sources) -> io::Result<Self> {
+    pub fn new(
+        config: &DistributedConfig,
+        sources: &Sources,
+        published: Option<&Bundle>,
+    ) -> io::Result<Self> {
         let mut job = Vec::new();
         write_config(&mut job, config)?;
         for reference in references(config, sources) {
@@ -59,6 +66,10 @@ impl Job {
                     .try_for_each(|bytes| write_bytes(&mut job, bytes))?;
             }
         }
+        if let Some(bundle) = published {
+            write(&mut job, &Source::Published)?;
+            write_bundle(&mut job, bundle)?;
+        }
         write(&mut job, &Source::End)?;
         Ok(Self(job))
     }
@@ -69,7 +80,7 @@ impl Job {
         Sha256::digest(&self.0).into()
     }
 
-    pub(crate) fn decode(self) -> io::Result<(DistributedConfig, Sources)> {
+    pub(crate) fn decode(self) -> io::Result<(DistributedConfig, Sources, Option<Bundle>)> {
         let from = &mut self.0.as_slice();
         let (root, mut sources) = (read_config(from)?, Sources::default());
         loop {
@@ -84,7 +95,8 @@ impl Job {
                     let keys = Keys(keys.collect::<io::Result<_>>()?);
                     sources.keys.insert(reference, Some(Arc::new(keys)));
                 }
-                Source::End => return Ok((root, sources)),
+                Source::Published => return Ok((root, sources, Some(read_bundle(from)?))),
+                Source::End => return Ok((root, sources, None)),
             }
         }
     }

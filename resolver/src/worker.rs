@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_resolve::{Bundle, Location, Problem, ProblemKind, Problems};
+use quorate_resolve::{Location, Problem, ProblemKind, Problems, Resolution};
 
 use crate::{
     ARGUMENT, Job, Limits, kernel,
@@ -24,7 +24,7 @@ pub struct Worker {
 /// The result of a job.
 pub struct Outcome {
     /// The files, or the problems. A job past a limit has one of [`ProblemKind::LimitExceeded`].
-    pub result: Result<Bundle, Problems>,
+    pub result: Result<Resolution, Problems>,
     /// The CPU time of the job; `None` if it went past a limit.
     pub cpu_time: Option<Duration>,
 }
@@ -100,8 +100,8 @@ impl Worker {
 /// A problem names its layer or file by itself.
 fn subject(at: &Location) -> String {
     match at {
-        Location::Layer(_, part) => subject(part),
-        Location::File(..) => "rendering it".to_owned(),
+        Location::File(_, part) if **part == Location::Whole => "rendering it".to_owned(),
+        Location::File(_, part) | Location::Layer(_, part) => subject(part),
         Location::Schema => "validation.schema".to_owned(),
         Location::Rule(index) => format!("rule {}", index + 1),
         Location::Field(field) => format!("spec.{field}"),
@@ -141,13 +141,16 @@ impl Process {
             match wire::read(output)? {
                 Reply::At(part) => *at = part,
                 Reply::Done {
-                    problems,
+                    result,
                     cpu_time,
                     is_spent,
                 } => {
-                    let result = match problems {
-                        Some(problems) => Err(problems),
-                        None => Ok(wire::read_bundle(output)?),
+                    let result = match result {
+                        Err(problems) => Err(problems),
+                        Ok(notes) => Ok(Resolution {
+                            bundle: wire::read_bundle(output)?,
+                            notes,
+                        }),
                     };
                     return Ok((
                         Outcome {

@@ -54,4 +54,35 @@ spec:
     reason: Forbidden
 ---
 {{ include "quorate.policyBinding" (list . "pauses") }}
+---
+# Transition rules wait for the same approver, so an editor can neither skip nor weaken them.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "quorate.fullname" . }}-transitions
+  {{- include "quorate.annotations" (list .) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [quorate.io], apiVersions: ["*"], operations: [UPDATE], resources: [distributedconfigs]}
+  matchConditions:
+  - name: has-transitions
+    expression: dyn(oldObject.spec).?validation.?transitions.orValue([]).size() > 0
+  validations:
+  # With spec.agreement, content can come from a cluster without these rules.
+  - expression: >-
+      object.metadata.?annotations[?'quorate.io/allow'].orValue('') in ['', oldObject.metadata.?annotations[?'quorate.io/allow'].orValue('')] &&
+      dyn(oldObject.spec).validation.transitions.all(rule, rule in dyn(object.spec).?validation.?transitions.orValue([])) &&
+      (!has(object.spec.pin) || object.spec.?pin == oldObject.spec.?pin) &&
+      object.spec.?agreement == oldObject.spec.?agreement ||
+      authorizer.requestResource.check('resume').allowed()
+    message: >-
+      this config has transition rules, so changing them or spec.agreement, allowing a change and setting spec.pin require the
+      verb resume on distributedconfigs: ask somebody with the ClusterRole admin or {{ include "quorate.fullname" . }}-approver
+    reason: Forbidden
+---
+{{ include "quorate.policyBinding" (list . "transitions") }}
 {{- end }}

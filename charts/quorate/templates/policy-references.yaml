@@ -48,6 +48,7 @@ spec:
       has(object.spec.agreement) && (oldObject == null || object.spec.?agreement != oldObject.spec.?agreement) ||
       has(object.spec.outputs) && (oldObject == null || object.spec.?outputs != oldObject.spec.?outputs) ||
       has(object.spec.restart) && (oldObject == null || object.spec.?restart != oldObject.spec.?restart) ||
+      object.spec.?validation.?transitions.hasValue() && (oldObject == null || object.spec.?validation != oldObject.spec.?validation) ||
       has(object.spec.pin) && (oldObject == null || object.spec.?pin != oldObject.spec.?pin)
   - name: ownHead
     expression: "variables.exposesHead ? [object.metadata.?name.orValue('') + '.quorate'] : []"

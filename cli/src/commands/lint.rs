@@ -18,7 +18,7 @@ use crate::{
     },
     options,
     printer::{Printer, note},
-    resolver::resolve,
+    resolver::resolve_change,
 };
 
 /// The result of `lint`.
@@ -86,6 +86,7 @@ pub fn check(
         allow_missing,
         notes: Vec::new(),
         past_a_limit: BTreeSet::new(),
+        warnings: Vec::new(),
     };
     let mut warnings = Vec::new();
     let lines: Vec<Lines<'_>> = texts.iter().map(|file| Lines::of(&file.text)).collect();
@@ -105,6 +106,15 @@ pub fn check(
             warnings.extend(warnings::of(&subject, &manifests, lines));
         }
     }
+    // Both know the words of YAML 1.1, and the manifests have more details.
+    let is_new = |new: &Finding| {
+        !new.reason.contains("Yaml11")
+            || warnings
+                .iter()
+                .all(|old| (old.file, old.position) != (new.file, new.position))
+    };
+    linter.warnings.retain(is_new);
+    warnings.append(&mut linter.warnings);
     let sorted = |mut findings: Vec<Finding>| {
         findings.sort_by_key(|finding| (finding.file, finding.position));
         findings
@@ -164,6 +174,8 @@ struct Linter<'m> {
     notes: Vec<String>,
     /// The configs that the worker process could not finish.
     past_a_limit: BTreeSet<SourceRef>,
+    /// The warnings that the operator would give too.
+    warnings: Vec<Finding>,
 }
 
 impl Linter<'_> {
@@ -213,8 +225,18 @@ impl Linter<'_> {
         // A malformed source has a problem of its own.
         let exists = |source: &_| self.manifests.find(source).is_some();
         let ignores_missing = self.allow_missing || !absent.is_empty() && absent.iter().all(exists);
-        let resolved = resolve(&config, &self.sources);
-        for violation in output_violations(&config.spec, resolved.as_ref().ok()) {
+        let resolved = resolve_change(&config, &self.sources, None);
+        for warning in resolved.iter().flat_map(|done| &done.notes.warnings) {
+            let located = locate::locate(warning, object, &config, self.manifests);
+            self.warnings.push(Finding {
+                file: located.file,
+                ..object.finding(located.position, warning.to_string())
+            });
+        }
+        for violation in output_violations(
+            &config.spec,
+            resolved.as_ref().ok().map(|done| &done.bundle),
+        ) {
             findings.push(violation_finding(object, &violation));
         }
         let Err(problems) = resolved else {

@@ -1,6 +1,7 @@
 //! The commands, a file each.
 
 pub mod adopt;
+pub mod allow;
 pub mod check;
 pub mod cluster_quorum;
 pub mod completion;

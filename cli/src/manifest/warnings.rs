@@ -132,7 +132,7 @@ fn yaml_document<'m>(
         name: reference.name.clone(),
     })?;
     let document = source.document(key)?;
-    (Syntax::of(key) == Syntax::Yaml).then_some((source, document))
+    (Syntax::of(key) == Syntax::Yaml && layer.format.is_none()).then_some((source, document))
 }
 
 /// The way to a layer's value in the merged one.

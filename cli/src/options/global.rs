@@ -225,6 +225,7 @@ impl Command {
                 | Self::Promote(_)
                 | Self::Abort(_)
                 | Self::Retry(_)
+                | Self::Allow(_)
                 | Self::Pause(_)
                 | Self::Resume(_)
         )

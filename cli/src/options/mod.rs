@@ -97,6 +97,8 @@ pub enum Command {
     Abort(ConfigFollowArgs),
     /// Retry the rollout that was last rolled back or aborted.
     Retry(ConfigFollowArgs),
+    /// Let the change pass that a transition rule, or an emptied document, holds back.
+    Allow(ConfigArgs),
     /// Pause the rollouts of a config with strategy Quorum or Canary.
     Pause(ConfigArgs),
     /// Resume the rollouts of a config, or continue a Canary after its pause step.

@@ -4,5 +4,6 @@
 mod cases;
 mod cluster;
 mod conflict;
+mod held;
 mod limits;
 mod secrets;

@@ -3,11 +3,8 @@
 mod cluster;
 mod generate;
 
-use quorate_cli::{
-    commands::lint,
-    manifest::{files::ManifestText, objects::Manifests},
-};
-use quorate_resolve::{output, resolve};
+use quorate_cli::manifest::{files::ManifestText, objects::Manifests};
+use quorate_resolve::{Resolution, output, resolve_observed};
 
 use generate::{Generator, has_marker};
 
@@ -17,9 +14,10 @@ fn public_parts(text: &str) -> [String; 4] {
     let (sources, mut parts) = (manifests.sources().0, <[String; 4]>::default());
     for object in manifests.configs() {
         let config = object.config().unwrap();
-        match resolve(&config, &sources) {
+        match resolve_observed(&config, &sources, None, &|_| {}) {
             Err(problems) => parts[0] += &format!("{problems:?}"),
-            Ok(bundle) => {
+            Ok(Resolution { bundle, notes }) => {
+                parts[0] += &format!("{notes:?}");
                 let public = bundle.files.values().filter(|file| !file.secret);
                 parts[1].extend(public.map(|file| String::from_utf8_lossy(&file.bytes)));
                 parts[2] += &String::from_utf8_lossy(&bundle.provenance);
@@ -45,9 +43,8 @@ fn no_marker_of_a_secret_becomes_public() {
     let (generator, mut controls) = (Generator::new(), [0; 4]);
     for case in 0..3000 {
         let manifests = generator.manifests("c");
-        let mut public = public_parts(&manifests).join("\n");
+        let public = public_parts(&manifests).join("\n");
         if case % 10 == 0 {
-            public += &format!("{:?}", lint::check(&texts(&manifests), "shop", false));
             // The control: from ConfigMaps, the same markers reach each of these places.
             for (count, part) in controls
                 .iter_mut()

@@ -6,6 +6,7 @@ mod deliver;
 mod evaluate;
 mod failure;
 mod gates;
+mod hold;
 pub mod leader;
 mod orphans;
 mod polling;

@@ -8,7 +8,12 @@ use quorate_crds::{ConfigRef, DistributedConfig, head::Head, names};
 use quorate_resolve::{Problem, ProblemKind, Problems, SourceRef, has_same_values};
 use quorate_telemetry::Category;
 
-use super::{RunError, evaluate::decide_run, failure::Attempt, resolve::resolve};
+use super::{
+    RunError,
+    evaluate::decide_run,
+    failure::Attempt,
+    hold::{self, Screening},
+};
 use crate::{
     Key, Operator, agreement,
     apply::{Applier, archive_published, emit_events},
@@ -24,6 +29,7 @@ pub(super) struct Run {
     pub outcome: ApplyOutcome,
     pub progress: Option<Progress>,
     pub problems: Option<Problems>,
+    pub findings: status::Findings,
     /// Whether the run ends with its head, and leaves log entry and report to the next one.
     pub is_deferred: bool,
 }
@@ -59,11 +65,22 @@ pub(super) async fn publish(
     .await
     .map_err(RunError::Report)?;
     attempt.step(super::run_error::RESOLVING);
+    let mut findings = status::Findings::default();
     let desired = if let Some(problems) = unknown_configs(operator, config, &unknown) {
         Err(problems)
     } else {
-        resolve(store, config, sources).await?
+        let screening = Screening {
+            operator,
+            config,
+            sources,
+            findings: &mut findings,
+        };
+        screening.desired(&snapshot).await?
     };
+    let own = desired
+        .as_ref()
+        .ok()
+        .map(|own| (own.hash.clone(), own.inputs.clone()));
     if let Err(problems) = &desired {
         for _ in &problems.0 {
             operator.metrics.error(Category::Config);
@@ -124,11 +141,15 @@ pub(super) async fn publish(
         ApplyOutcome::Published { .. } => !has_successor,
         ApplyOutcome::NoOp(_) | ApplyOutcome::Blocked(_) => true,
     };
+    if !config.spec.files.is_empty() {
+        store.set_verdict(&Key::of(&**config), hold::verdict(&snapshot, own.as_ref()));
+    }
     Ok(is_over.then_some(Run {
         snapshot,
         outcome,
         progress: decision.progress,
         problems: decision.problems,
+        findings,
         is_deferred,
     }))
 }

@@ -231,6 +231,7 @@ fn next_run(config: &DistributedConfig, run: &Run) -> Duration {
     [
         next_step,
         next_archiving,
+        run.findings.recheck_after,
         next_evaluation,
         next_listing,
         next_agreement,
@@ -291,6 +292,7 @@ mod tests {
                 },
                 progress: None,
                 problems: None,
+                findings: status::Findings::default(),
                 is_deferred: false,
             };
             assert_eq!(next_run(&config, &run), next);

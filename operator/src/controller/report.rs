@@ -101,7 +101,11 @@ impl Report<'_> {
                 .and_then(|with| operator.agreements.status(&Key::of(config), with)),
             now,
         };
-        status::new_status(config, &inputs)
+        let new = status::new_status(config, &inputs);
+        match self.run {
+            Some(run) => run.findings.add_to(config, new),
+            None => new,
+        }
     }
 }
 
@@ -136,6 +140,11 @@ pub(super) async fn write_status(
             events.extend(status::health_warning(&newest, head, inputs, now));
         }
         events.extend(report.warnings(&newest, now));
+        events.extend(
+            report
+                .run
+                .and_then(|run| status::layer_warnings(&newest, &run.findings.warnings, now)),
+        );
     }
     let emitted = emit_events(operator, config, events);
     if report.run.is_some() {

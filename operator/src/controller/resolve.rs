@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate_crds::{DistributedConfig, DistributedConfigSpec};
-use quorate_resolve::{Bundle, Problems};
+use quorate_resolve::{Bundle, Notes, Problems, Resolution};
 use quorate_resolver::Job;
 use serde_json::Value;
 use tokio::task::spawn_blocking;
@@ -21,14 +21,19 @@ const SMALL: usize = 32 * 1024;
 /// The weight of a value, beside its text and its path.
 const VALUE_WEIGHT: usize = 64;
 
+pub(super) type Resolved = Result<(Desired, Notes), Problems>;
+
+/// With `published`, also checks the change from these files.
 pub(super) async fn resolve(
     store: &Store,
     config: &Arc<DistributedConfig>,
-    sources: SourceSnapshot,
-) -> Result<Result<Desired, Problems>, RunError> {
+    sources: &SourceSnapshot,
+    published: Option<Bundle>,
+) -> Result<Resolved, RunError> {
     let input = Arc::new(Input {
         config: Arc::clone(config),
-        sources,
+        sources: sources.clone(),
+        published,
     });
     if is_small(&config.spec) {
         return Ok(input.resolve_here());
@@ -43,20 +48,29 @@ pub(super) async fn resolve(
 struct Input {
     config: Arc<DistributedConfig>,
     sources: SourceSnapshot,
+    published: Option<Bundle>,
 }
 
 impl Input {
-    fn resolve_here(&self) -> Result<Desired, Problems> {
-        quorate_resolve::resolve(&self.config, &self.sources.content)
-            .map(|bundle| self.desired(bundle))
+    fn resolve_here(&self) -> Resolved {
+        quorate_resolve::resolve_observed(
+            &self.config,
+            &self.sources.content,
+            self.published.as_ref(),
+            &|_| {},
+        )
+        .map(|done| self.desired(done))
     }
 
-    fn job(&self) -> Result<Job, RunError> {
-        Job::new(&self.config, &self.sources.content).map_err(RunError::Worker)
+    fn job(&self) -> std::io::Result<Job> {
+        Job::new(&self.config, &self.sources.content, self.published.as_ref())
     }
 
-    fn desired(&self, bundle: Bundle) -> Desired {
-        Desired::new(bundle, Some(inputs_hash(&self.config, &self.sources)))
+    fn desired(&self, Resolution { bundle, notes }: Resolution) -> (Desired, Notes) {
+        (
+            Desired::new(bundle, Some(inputs_hash(&self.config, &self.sources))),
+            notes,
+        )
     }
 }
 
@@ -64,36 +78,25 @@ async fn in_worker(
     store: &Store,
     pool: &Resolvers,
     input: Arc<Input>,
-) -> Result<Result<Desired, Problems>, RunError> {
+) -> Result<Resolved, RunError> {
     let key = Key::of(&*input.config);
     let digest = async || {
         let input = Arc::clone(&input);
-        spawn_blocking(move || input.job().map(|job| job.digest())).await?
+        spawn_blocking(move || input.job().map(|job| job.digest()))
+            .await?
+            .map_err(RunError::Worker)
     };
-    let refuse = |refusal: Refusal| {
-        pool.remember(key.clone(), refusal.clone(), |key| {
-            store.config(key).is_some()
-        });
-        Ok(Err(refusal.problems))
-    };
-    if let Some(refusal) = pool.take_refusal(&key)
+    if let Some(refusal) = pool.refusal(&key)
         && refusal.digest == digest().await?
     {
-        return refuse(refusal);
+        return Ok(Err(refusal.problems));
     }
     let (mut turn, owned) = (pool.take(&key.namespace).await, Arc::clone(&input));
     let (turn, outcome) = spawn_blocking(move || {
-        let outcome = owned
-            .job()
-            .and_then(|job| turn.worker.run(&job).map_err(RunError::Worker));
+        let outcome = owned.job().and_then(|job| turn.worker.run(&job));
         (
             turn,
-            outcome.map(|done| {
-                (
-                    done.result.map(|bundle| owned.desired(bundle)),
-                    done.cpu_time,
-                )
-            }),
+            outcome.map(|done| (done.result.map(|done| owned.desired(done)), done.cpu_time)),
         )
     })
     .await?;
@@ -102,13 +105,15 @@ async fn in_worker(
         &key.namespace,
         outcome.as_ref().ok().and_then(|(_, cpu_time)| *cpu_time),
     );
-    match outcome? {
+    match outcome.map_err(RunError::Worker)? {
         (Err(problems), None) => {
             tracing::warn!(config = %key, %problems, "a worker was stopped at a limit");
-            refuse(Refusal {
+            let refusal = Refusal {
                 digest: digest().await?,
-                problems,
-            })
+                problems: problems.clone(),
+            };
+            pool.remember(key, refusal, |key| store.config(key).is_some());
+            Ok(Err(problems))
         }
         (desired, _) => Ok(desired),
     }

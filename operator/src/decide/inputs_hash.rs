@@ -30,6 +30,9 @@ struct Inputs {
     files: Value,
     /// The digest of each key that is read, by object. An object that does not exist has no entry.
     keys: BTreeMap<String, BTreeMap<String, String>>,
+    /// The schemas from which layers take their types.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    schemas: BTreeMap<String, Value>,
 }
 
 /// The hash of the layers, files and referenced keys that determine a config's files.
@@ -43,6 +46,7 @@ pub fn inputs_hash(config: &DistributedConfig, snapshot: &SourceSnapshot) -> Str
         layers: BTreeMap::new(),
         files: canonical(&config.spec.files),
         keys: BTreeMap::new(),
+        schemas: BTreeMap::new(),
     };
     for (source, key) in keys_of_files(config) {
         inputs.read(snapshot, &source, Some(key));
@@ -50,6 +54,17 @@ pub fn inputs_hash(config: &DistributedConfig, snapshot: &SourceSnapshot) -> Str
     for config in iter::once(config).chain(referenced) {
         let layers = canonical(&config.spec.layers);
         inputs.layers.insert(Key::of(config).to_string(), layers);
+        if config
+            .spec
+            .layers
+            .iter()
+            .any(|layer| layer.types == Some(quorate_crds::Types::Auto))
+        {
+            let schema = config.spec.validation.as_ref().map(|of| &of.schema);
+            inputs
+                .schemas
+                .insert(Key::of(config).to_string(), canonical(&schema));
+        }
         for (source, key) in keys_of_layers(config) {
             inputs.read(snapshot, &source, key);
         }

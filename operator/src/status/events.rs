@@ -69,6 +69,32 @@ pub fn publication_events(
         .collect()
 }
 
+/// The event for those warnings about layers that the status does not show yet.
+#[must_use]
+pub fn layer_warnings(
+    config: &DistributedConfig,
+    warnings: &[String],
+    now: Timestamp,
+) -> Option<Event> {
+    let is_new = |warning: &&String| {
+        config
+            .status
+            .as_ref()
+            .is_none_or(|status| !status.warnings.contains(warning))
+    };
+    let note = warnings
+        .iter()
+        .filter(is_new)
+        .cloned()
+        .collect::<Vec<_>>()
+        .join("; ");
+    (!note.is_empty()).then(|| {
+        Draft::warning(0, "SuspiciousValue", &note)
+            .of_step(&note)
+            .build(config, now)
+    })
+}
+
 /// The events of all rollout steps that the status does not show yet. There may be several, since
 /// an earlier operator may have exited before it emitted theirs.
 #[must_use]

@@ -5,6 +5,7 @@
 mod conditions;
 mod delivery;
 mod events;
+mod findings;
 mod gates;
 mod health;
 mod pods;
@@ -31,10 +32,12 @@ use crate::{
 
 pub use conditions::{ConditionSet, conditions, run_failed};
 pub use delivery::DeliveryInputs;
+pub use events::layer_warnings;
 pub use events::{
     access_warning, archive_warning, condition_warning, health_warning, publication_events,
     restart_events, rollout_events, volume_refresh_warning,
 };
+pub use findings::Findings;
 pub use health::with_health;
 pub use withheld::withheld;
 

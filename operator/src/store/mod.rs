@@ -18,6 +18,7 @@ mod delivery;
 mod failures;
 mod heads;
 pub mod health;
+mod holds;
 mod pods;
 mod replicas;
 mod resolvers;
@@ -56,6 +57,7 @@ pub(crate) use budget::is_same_spec;
 pub use budget::{DEFAULT_BUDGET_MIB, Withheld, WithheldReason};
 pub use delivery::{Delivery, OUTPUT_INTERVAL, OutputPass, SteadyClock};
 pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
+pub use holds::Verdict;
 pub use pods::{Pod, Reload, ReplicaReport};
 pub use replicas::ReplicaListing;
 pub use resolvers::{PoolSize, Refusal, Resolvers, Turn};
@@ -136,6 +138,8 @@ struct ConfigEntry {
     access_changed_at: Option<Instant>,
     triggered_at: Option<Instant>,
     status_pace: StatusPace,
+    verdict: Verdict,
+    vanished: Option<(Vec<String>, Instant)>,
     failures: Option<Failures>,
 }
 
@@ -456,7 +460,9 @@ pub(crate) fn has_same_spec(a: &DistributedConfig, b: &DistributedConfig) -> boo
 pub(crate) fn has_same_intent(a: &DistributedConfig, b: &DistributedConfig) -> bool {
     let control =
         |config: &DistributedConfig| RolloutControl::from_annotations(config.annotations());
-    has_same_spec(a, b) && control(a) == control(b)
+    has_same_spec(a, b)
+        && control(a) == control(b)
+        && a.annotations().get(names::ALLOW) == b.annotations().get(names::ALLOW)
 }
 
 /// Whether `config` has a higher resourceVersion than `than`.

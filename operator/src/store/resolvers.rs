@@ -108,9 +108,9 @@ impl Resolvers {
         }
     }
 
-    /// Removes and returns the last refusal of a config.
-    pub fn take_refusal(&self, key: &Key) -> Option<Refusal> {
-        self.refusals.lock().remove(key)
+    /// The last refusal of a config.
+    pub fn refusal(&self, key: &Key) -> Option<Refusal> {
+        self.refusals.lock().get(key).cloned()
     }
 
     /// Remembers a refusal, and forgets those of configs that no longer exist.

@@ -33,14 +33,17 @@ pub fn write(tree: &Tree, options: FormatOptions) -> Result<String, FormatError>
             continue;
         };
         let name = variable_name(entry, options.key_case);
+        let path: Vec<_> = entry.path.iter().map(ToString::to_string).collect();
+        let has_references = tree.nearest(&path).key().verbatim == Some(crate::Syntax::Env);
         let line = match dialect {
+            Dialect::Dotenv | Dialect::Shell if has_references => format!("{name}=\"{text}\"\n"),
             Dialect::Dotenv => format!("{name}='{text}'\n"),
             Dialect::Shell => format!("{name}='{}'\n", text.replace('\'', r"'\''")),
             Dialect::Docker => format!("{name}={text}\n"),
         };
         let shown = || flat::shown_name(tree, entry, &name);
         let reason = problem_of_name(&name, shown, dialect)
-            .or_else(|| problem_of_text(&text, &line, dialect));
+            .or_else(|| problem_of_text(&text, &line, dialect).filter(|_| !has_references));
         if let Some(reason) = reason {
             return Err(FormatError::at(&entry.path, reason));
         }
@@ -81,7 +84,13 @@ fn problem_of_name<'n>(
     shown: impl Fn() -> &'n str,
     dialect: Dialect,
 ) -> Option<String> {
-    if !is_identifier(name) {
+    let suits_docker = is_identifier(&name.replace(['.', '-'], "_"));
+    if !(is_identifier(name) || suits_docker && dialect == Dialect::Docker) {
+        let or_docker = if suits_docker {
+            "; `dialect: Docker` keeps such names, which shells cannot have"
+        } else {
+            ""
+        };
         let way_out = if is_identifier(&name.replace(['.', '[', ']'], "_")) {
             "set `keys: Nested` on its layer, so that its parts are joined with underscores"
         } else {
@@ -90,7 +99,7 @@ fn problem_of_name<'n>(
         let name = shown();
         return Some(format!(
             "{name:?} is not a valid name of a variable, for which .env files have letters, digits \
-             and underscores: {way_out}"
+             and underscores: {way_out}{or_docker}"
         ));
     }
     let is_of_bash = name.starts_with("BASH") || OF_BASH.split(' ').any(|own| own == name);
@@ -137,7 +146,7 @@ fn problem_of_text(text: &str, line: &str, dialect: Dialect) -> Option<String> {
         _ => return None,
     };
     let variables = if part == "${" {
-        "; no dialect replaces variables"
+        "; no dialect replaces variables, so set `variables` on an .env layer if it is one"
     } else {
         ""
     };

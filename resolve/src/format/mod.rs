@@ -4,6 +4,7 @@
 
 mod env;
 mod flat;
+mod ini;
 mod json;
 mod properties;
 #[cfg(test)]
@@ -92,6 +93,7 @@ fn of_path(path: &str) -> Format {
         Some("toml") => Format::Toml,
         Some("properties") => Format::Properties,
         Some("env") => Format::Env,
+        Some("ini" | "cnf") => Format::Ini,
         _ => Format::Text,
     }
 }
@@ -112,6 +114,10 @@ pub fn render(tree: &Tree, options: FormatOptions) -> Result<Vec<u8>, FormatErro
         Format::Toml => toml::write(nested(tree, "TOML")?)?,
         Format::Properties => properties::write(tree)?,
         Format::Env => env::write(tree, options)?,
+        Format::Ini => match nested(tree, "INI")? {
+            Value::Object(members) => ini::write(tree, &members)?,
+            other => text(other)?,
+        },
         Format::Text => text(nested(tree, "text")?)?,
     };
     Ok(text.into_bytes())

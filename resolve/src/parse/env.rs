@@ -12,6 +12,37 @@ const BLANKS: [char; 3] = [' ', '\t', '\r'];
 
 /// Parses the text to its keys and values.
 pub fn lines(text: &str) -> Result<Vec<Line>, ParseError> {
+    let all = assignments(text, false)?.into_iter();
+    Ok(all
+        .map(
+            |Assignment {
+                 position,
+                 key,
+                 value,
+                 ..
+             }| Line {
+                position,
+                key,
+                value,
+            },
+        )
+        .collect())
+}
+
+/// A variable and its value.
+pub struct Assignment {
+    pub position: Position,
+    pub key: String,
+    pub value: String,
+    /// The offsets in the value at which a shell would see a reference.
+    pub references: Vec<usize>,
+}
+
+/// Parses the text to its assignments.
+pub fn assignments(text: &str, allows_references: bool) -> Result<Vec<Assignment>, ParseError> {
+    if text.contains('\r') && !text.contains('\n') {
+        return assignments(&text.replace('\r', "\n"), allows_references);
+    }
     let mut parsed = Vec::new();
     let mut names = HashSet::new();
     let mut position = Position::START;
@@ -35,9 +66,9 @@ pub fn lines(text: &str) -> Result<Vec<Line>, ParseError> {
             .strip_prefix("export")
             .filter(|key| key.starts_with(BLANKS));
         let key = exported.unwrap_or(head).trim_matches(BLANKS);
-        if !is_identifier(&key.replace('.', "_")) {
+        if !is_identifier(&key.replace(['.', '-'], "_")) {
             return Err(error(format!(
-                "key {key:?} must consist of letters, digits, underscores and dots, and not begin \
+                "key {key:?} must consist of letters, digits, underscores, dashes and dots, and not begin \
                  with a digit"
             )));
         }
@@ -47,14 +78,16 @@ pub fn lines(text: &str) -> Result<Vec<Line>, ParseError> {
         } else {
             value.as_str()
         };
-        if let Some(name) = reference(written, &names) {
+        if let Some(name) = reference(written, &names).filter(|_| !allows_references) {
             return Err(error(format!(
                 "the value refers to {name}, which shells and Compose replace, but others do not; \
-                 write the value of {name} there, or put it in single quotes"
+                 set the layer's `variables: Expand` or `Keep`, write the value of {name} there, \
+                 or put it in single quotes"
             )));
         }
         names.insert(key);
-        parsed.push(Line {
+        parsed.push(Assignment {
+            references: references(written, &value),
             position,
             key: key.to_owned(),
             value,
@@ -89,6 +122,28 @@ fn reference<'t>(written: &str, names: &HashSet<&'t str>) -> Option<&'t str> {
         let name = &name[..end.unwrap_or(name.len())];
         names.get(name).copied().filter(|_| !before.ends_with('\\'))
     })
+}
+
+/// Returns the offsets of the references in a value. Escapes neither add nor remove a dollar sign,
+/// so those of the written text and of the value correspond.
+fn references(written: &str, value: &str) -> Vec<usize> {
+    if written.trim_start().starts_with('\'') {
+        return Vec::new();
+    }
+    let is_reference = |at: usize| {
+        let backslashes = written[..at]
+            .bytes()
+            .rev()
+            .take_while(|byte| *byte == b'\\');
+        backslashes.count() % 2 == 0
+            && written[at + 1..]
+                .starts_with(|c: char| c.is_ascii_alphabetic() || matches!(c, '_' | '{'))
+    };
+    let signs = written.match_indices('$').zip(value.match_indices('$'));
+    signs
+        .filter(|((at, _), _)| is_reference(*at))
+        .map(|(_, (at, _))| at)
+        .collect()
 }
 
 /// Whether a shell accepts the key as the name of a variable.

@@ -16,8 +16,24 @@ use super::{
 };
 use crate::{Position, pointer, value::Value};
 
-/// Parses the text. An empty one is null.
+/// Parses the text. An empty one is null. It may have comments and trailing commas.
 pub fn parse(text: &str) -> Result<Value, ParseError> {
+    strict(text).or_else(|error| {
+        // They become spaces, so lines keep their numbers.
+        let mut plain = if text.contains('\n') {
+            text.to_owned()
+        } else {
+            text.replace('\r', "\n")
+        };
+        // A text that was cut off in its first comment is no empty document.
+        if json_strip_comments::strip(&mut plain).is_err() || plain.trim().is_empty() {
+            return Err(error);
+        }
+        strict(&plain)
+    })
+}
+
+fn strict(text: &str) -> Result<Value, ParseError> {
     if text.trim().is_empty() {
         return Ok(Value::Null);
     }
@@ -100,14 +116,8 @@ impl Visit {
             .map_or(message.as_str(), |(reason, _)| reason);
         let is_beyond_double = reason == "number out of range";
         let position = position(text, error);
-        let line = text.lines().nth(position.line - 1).unwrap_or_default();
         let reason = if is_beyond_double {
             NumberError::BeyondDouble.to_string()
-        } else if error.is_syntax() && line.chars().nth(position.column - 1) == Some('/') {
-            // .NET and many editors accept them.
-            "JSON has no comments; remove them, or copy the whole text with a file's \
-             configMapKeyRef or secretKeyRef"
-                .to_owned()
         } else {
             reason.to_owned()
         };

@@ -2,14 +2,17 @@
 //! rejected with the position and the pointer of what cannot be kept.
 
 mod env;
+mod ini;
 mod json;
 pub mod number;
 mod properties;
 mod toml;
 
-pub use env::{is_identifier, variables};
+pub use env::{Assignment, assignments, is_identifier, variables};
 
 use indexmap::{IndexMap, map::Entry};
+
+use quorate_crds::LayerFormat;
 
 use crate::{Position, keys, pointer, value::Value, yaml};
 
@@ -26,30 +29,61 @@ pub enum Syntax {
     Properties,
     /// Lines of KEY=value. Keys stay as they are, and variables are not expanded.
     Env,
+    /// YAML with the booleans and integers of version 1.1.
+    Yaml11,
+    /// Sections with lines of key = value. Values are strings, exactly as they are written.
+    Ini,
+    /// One string.
+    Text,
+}
+
+impl From<LayerFormat> for Syntax {
+    fn from(format: LayerFormat) -> Self {
+        match format {
+            LayerFormat::Yaml => Self::Yaml,
+            LayerFormat::Yaml11 => Self::Yaml11,
+            LayerFormat::Json => Self::Json,
+            LayerFormat::Toml => Self::Toml,
+            LayerFormat::Properties => Self::Properties,
+            LayerFormat::Env => Self::Env,
+            LayerFormat::Ini => Self::Ini,
+            LayerFormat::Text => Self::Text,
+        }
+    }
 }
 
 impl Syntax {
     /// Returns the syntax of the key's extension. The default is YAML, which includes JSON.
     #[must_use]
     pub fn of(key: &str) -> Self {
-        match key
-            .rsplit_once('.')
-            .map(|(_, extension)| extension.to_ascii_lowercase())
-            .as_deref()
-        {
-            Some("json") => Self::Json,
-            Some("toml") => Self::Toml,
-            Some("properties") => Self::Properties,
-            Some("env") => Self::Env,
-            _ => Self::Yaml,
-        }
+        Self::of_extension(key).unwrap_or(Self::Yaml)
+    }
+
+    pub(crate) fn of_extension(key: &str) -> Option<Self> {
+        Some(
+            match key
+                .rsplit_once('.')
+                .map(|(_, extension)| extension.to_ascii_lowercase())
+                .as_deref()
+            {
+                Some("yaml" | "yml") => Self::Yaml,
+                Some("ini" | "cnf") => Self::Ini,
+                Some("json" | "jsonc") => Self::Json,
+                Some("toml") => Self::Toml,
+                Some("properties") => Self::Properties,
+                Some("env") => Self::Env,
+                _ => return None,
+            },
+        )
     }
 
     /// Returns the name for people.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
-            Self::Yaml => "YAML",
+            Self::Yaml | Self::Yaml11 => "YAML",
+            Self::Ini => "INI",
+            Self::Text => "text",
             Self::Json => "JSON",
             Self::Toml => "TOML",
             Self::Properties => "properties",
@@ -103,7 +137,33 @@ pub fn parse(bytes: &[u8], syntax: Syntax) -> Result<Value, ParseError> {
         Syntax::Toml => toml::parse(text),
         Syntax::Properties => object(properties::lines(text)?),
         Syntax::Env => object(env::lines(text)?),
+        Syntax::Yaml11 => Ok(yaml::documents(text, true, true)?
+            .0
+            .pop()
+            .unwrap_or(Value::Null)),
+        Syntax::Ini => ini::parse(text),
+        Syntax::Text => Ok(Value::String(String::from_utf8_lossy(bytes).into_owned())),
     }
+}
+
+/// Parses the documents of a text, of which YAML and properties can have several. Also returns
+/// where YAML 1.1 and 1.2 differ.
+pub(crate) fn documents(
+    bytes: &[u8],
+    syntax: Syntax,
+    is_single: bool,
+) -> Result<(Vec<Value>, Vec<Position>), ParseError> {
+    let values = match syntax {
+        Syntax::Yaml | Syntax::Yaml11 => {
+            return yaml::documents(text(bytes)?, syntax == Syntax::Yaml11, is_single);
+        }
+        Syntax::Properties => properties::documents(text(bytes)?, is_single)?
+            .into_iter()
+            .map(object)
+            .collect::<Result<_, _>>()?,
+        _ => vec![parse(bytes, syntax)?],
+    };
+    Ok((values, Vec::new()))
 }
 
 /// Returns the position of a value in a document that parses, or else of its nearest ancestor. Keys
@@ -111,7 +171,8 @@ pub fn parse(bytes: &[u8], syntax: Syntax) -> Result<Value, ParseError> {
 #[must_use]
 pub fn position_of(bytes: &[u8], syntax: Syntax, path: &[String]) -> Position {
     let found = text(bytes).ok().and_then(|text| match syntax {
-        Syntax::Yaml | Syntax::Json => yaml::position(text, path),
+        Syntax::Ini | Syntax::Text => None,
+        Syntax::Yaml | Syntax::Yaml11 | Syntax::Json => yaml::position(text, path),
         Syntax::Toml => toml::position(text, path),
         Syntax::Properties => line_position(&properties::lines(text).ok()?, path),
         Syntax::Env => line_position(&env::lines(text).ok()?, path),
@@ -125,7 +186,7 @@ fn line_position(lines: &[Line], path: &[String]) -> Option<Position> {
     lines.iter().find(has_path).map(|line| line.position)
 }
 
-fn text(bytes: &[u8]) -> Result<&str, ParseError> {
+pub(crate) fn text(bytes: &[u8]) -> Result<&str, ParseError> {
     let text = std::str::from_utf8(bytes).map_err(|error| {
         let valid = String::from_utf8_lossy(&bytes[..error.valid_up_to()]);
         let position = Position::of(&valid, valid.len());

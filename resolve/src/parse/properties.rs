@@ -7,6 +7,12 @@ use crate::Position;
 
 /// Parses the text to its keys and values.
 pub fn lines(text: &str) -> Result<Vec<Line>, ParseError> {
+    Ok(documents(text, true)?.pop().unwrap_or_default())
+}
+
+/// Parses the documents that Spring Boot sees in the text.
+pub fn documents(text: &str, is_single: bool) -> Result<Vec<Vec<Line>>, ParseError> {
+    let mut documents = Vec::new();
     let text = if text.contains('\r') {
         Cow::Owned(text.replace("\r\n", "\n"))
     } else {
@@ -26,11 +32,15 @@ pub fn lines(text: &str) -> Result<Vec<Line>, ParseError> {
         }
         let separator = std::mem::take(&mut comments).separator;
         if let Some(line) = separator.filter(|_| !parsed.is_empty()) {
-            return Err(ParseError::new(
-                Position { line, column: 1 },
-                "to Spring Boot, a second document begins here; keep each in a key of its own, copy \
+            if is_single {
+                return Err(ParseError::new(
+                    Position { line, column: 1 },
+                    "to Spring Boot, a second document begins here; choose by the layer's `document` or \
+                 `profiles`, keep each in a key of its own, copy \
                  the whole text with a file's configMapKeyRef or secretKeyRef, or remove the line",
-            ));
+                ));
+            }
+            documents.push(std::mem::take(&mut parsed));
         }
         let mut logical = Cow::Borrowed(start);
         while continues(&logical) {
@@ -53,7 +63,8 @@ pub fn lines(text: &str) -> Result<Vec<Line>, ParseError> {
             value: unescaped(value)?,
         });
     }
-    Ok(parsed)
+    documents.push(parsed);
+    Ok(documents)
 }
 
 const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];

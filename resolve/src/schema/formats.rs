@@ -22,25 +22,21 @@ pub fn options(schema: &Object) -> ValidationOptions<'static> {
             let validator = checked(jsonschema::options())
                 .with_draft(draft)
                 .build(&schema)?;
-            Ok(Box::new(Format {
-                name: name.clone(),
-                validator,
-            }) as _)
+            Ok(Box::new(Format { validator }) as _)
         },
     )
 }
 
 struct Format {
-    name: Value,
     validator: Validator,
 }
 
 impl<'i> Keyword<'i> for Format {
     fn validate(&self, instance: &'i Value) -> Result<(), ValidationError<'i>> {
-        if self.validator.is_valid(instance) {
-            return Ok(());
-        }
-        Err(ValidationError::custom(format!("is not a {}", self.name)))
+        // The value may be secret, so the message begins after it.
+        self.validator.validate(instance).map_err(|error| {
+            ValidationError::custom(error.masked_with("").to_string().trim_start())
+        })
     }
 
     fn is_valid(&self, instance: &'i Value) -> bool {

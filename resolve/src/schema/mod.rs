@@ -1,13 +1,15 @@
 //! Validates the merged value against a JSON Schema, which cannot refer to anything outside itself.
 
 mod formats;
+mod types;
 mod violations;
 
 pub use formats::is_known_format;
+pub use types::convert;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use jsonschema::{PatternOptions, Retrieve, Uri, Validator};
+use jsonschema::{PatternOptions, Retrieve, Uri, Validator, error::ValidationErrorKind};
 use quorate_crds::Object;
 use serde_json::Value;
 
@@ -40,6 +42,7 @@ fn validator(schema: &Object) -> Result<Validator, String> {
         .with_pattern_options(patterns)
         .build(&Value::Object(schema.clone()))
         .map_err(|error| match error.instance_path().as_str() {
+"" if matches!(error.kind(), ValidationErrorKind::Referencing(_)) => format!("validation.schema cannot be used: $ref must point within the schema, so copy its target into $defs: {error}"),
             "" => format!("validation.schema cannot be used: {error}"),
             at => format!("validation.schema cannot be used: at {at}: {error}"),
         })
@@ -49,6 +52,6 @@ struct NoRetrieval;
 
 impl Retrieve for NoRetrieval {
     fn retrieve(&self, _: &Uri<String>) -> Result<Value, Box<dyn std::error::Error + Send + Sync>> {
-        Err("$ref must point within the schema; copy its target into $defs".into())
+        Err("nothing is downloaded".into())
     }
 }

@@ -69,7 +69,7 @@ fn problem(error: &ValidationError<'_>, merged: &Merged) -> Problem {
         .iter()
         .zip(&shown)
         .map(|(key, shown)| if keywords.contains(key) { key } else { shown });
-    let problem = Problem::new(
+    let mut problem = Problem::new(
         ProblemKind::ValidationFailed,
         reason(error, &merged.tree, &path),
     )
@@ -77,7 +77,12 @@ fn problem(error: &ValidationError<'_>, merged: &Merged) -> Problem {
     // The layer that gave the value can fix it; for an object, that is the last layer that gave
     // members.
     match merged.winner(merged.tree.nearest(&path)) {
-        Some(layer) => problem.layer(layer),
+        Some(layer) => {
+            if super::types::is_curable(error) {
+                problem.reason += "; the layer's `types: Auto` converts strings";
+            }
+            problem.layer(layer)
+        }
         None => problem.within(Location::Schema),
     }
 }

@@ -6,7 +6,7 @@ use std::error::Error as _;
 use minijinja::{Error, ErrorKind};
 
 use crate::{
-    Position,
+    Position, Tree,
     problem::{Problem, ProblemKind},
 };
 
@@ -23,6 +23,11 @@ pub struct Refused;
 /// Returns the error of a filter that rejects a value.
 pub fn refused(reason: impl Into<String>) -> Error {
     Error::new(ErrorKind::InvalidOperation, reason.into()).with_source(Refused)
+}
+
+/// Returns the error of binary data that is used like text.
+pub fn binary() -> Error {
+    refused("the decoded bytes are not text, so they must be all that the template writes")
 }
 
 /// Returns the problem of a template as a whole.
@@ -123,4 +128,31 @@ fn shortened(text: &str) -> String {
         short.push('…');
     }
     short
+}
+
+/// Adds how to reach a key such as `log-level`, if the failed line has it like a variable.
+pub fn with_key_hint(mut problem: Problem, template: &str, tree: &Tree) -> Problem {
+    fn hint(tree: &Tree, line: &str, parent: &str) -> Option<String> {
+        let mut named = tree
+            .live_members()
+            .filter(|(key, _)| !key.is_empty() && line.contains(key));
+        named.find_map(|(key, member)| {
+            let way = format!("{parent}[{key:?}]");
+            let is_quoted = ['"', '\'']
+                .iter()
+                .any(|quote| line.contains(&format!("{quote}{key}")));
+            if crate::parse::is_identifier(key) || is_quoted {
+                hint(member, line, &way)
+            } else {
+                Some(way)
+            }
+        })
+    }
+    let line = problem
+        .position
+        .and_then(|at| template.lines().nth(at.line.saturating_sub(1)));
+    if let Some(way) = line.and_then(|line| hint(tree, line, "self")) {
+        problem.reason += &format!("; write {way:.200} to reach that key");
+    }
+    problem
 }

@@ -20,6 +20,7 @@ pub fn add_to(environment: &mut Environment<'_>) {
     environment.add_filter(meter::CHARGE, meter::charge);
     environment.add_filter(meter::TEXT, to_text);
     environment.add_filter("string", to_text);
+    environment.add_filter("bool", to_bool);
     environment.add_filter("default", or_default);
     environment.add_filter("tojson", to_json);
     environment.add_filter("toyaml", to_yaml);
@@ -31,9 +32,9 @@ pub fn add_to(environment: &mut Environment<'_>) {
 }
 
 /// Returns a filter that takes a string, a number or a boolean.
-fn of_text(
-    convert: fn(&str) -> Result<String, Error>,
-) -> impl Fn(&State<'_, '_>, &Value) -> Result<String, Error> + Send + Sync + 'static {
+fn of_text<T: 'static>(
+    convert: fn(&str) -> Result<T, Error>,
+) -> impl Fn(&State<'_, '_>, &Value) -> Result<T, Error> + Send + Sync + 'static {
     move |state, value| {
         defined(state, value)?;
         match value.kind() {
@@ -89,15 +90,23 @@ fn to_text(state: &State<'_, '_>, value: &Value) -> Result<Value, Error> {
     text(value).map(Value::from)
 }
 
-fn base64_decoded(text: &str) -> Result<String, Error> {
+/// For MiniJinja, every string but the empty one is true.
+fn to_bool(state: &State<'_, '_>, value: &Value) -> Result<bool, Error> {
+    defined(state, value)?;
+    match value.as_str() {
+        None | Some("") => Ok(value.is_true()),
+        Some(text) => crate::types::boolean(text).ok_or_else(|| refused("the string is none of true, false, yes, no, on, off, 1 and 0; compare it with != ''")),
+    }
+}
+
+fn base64_decoded(text: &str) -> Result<Value, Error> {
     // Programs break long lines.
     let text: String = text.split_ascii_whitespace().collect();
     let bytes = BASE64
         .decode(text)
         .map_err(|_| refused("the string is not base64"))?;
-    String::from_utf8(bytes).map_err(|_| {
-        refused("the decoded bytes are not text; copy them with configMapKeyRef or secretKeyRef")
-    })
+    Ok(String::from_utf8(bytes)
+        .map_or_else(|binary| Value::from_bytes(binary.into_bytes()), Value::from))
 }
 
 fn shell_quoted(text: &str) -> Result<String, Error> {

@@ -41,6 +41,10 @@ struct Meter<'s, 't, 'e> {
 
 impl Meter<'_, '_, '_> {
     fn take(&mut self, value: &Value, depth: usize) -> Result<(), Error> {
+        // Filters and operators would replace what is not UTF-8.
+        if value.kind() == minijinja::value::ValueKind::Bytes {
+            return Err(super::errors::binary());
+        }
         self.unpaid += VALUE_COST + value.as_str().map_or(0, str::len);
         let fuel = self.unpaid / BYTES_PER_FUEL;
         self.unpaid %= BYTES_PER_FUEL;

@@ -6,6 +6,8 @@ mod errors;
 mod filters;
 mod meter;
 
+use std::sync::{Arc, OnceLock};
+
 use minijinja::{
     AutoEscape, Environment, Error, Output, State, UndefinedBehavior, Value, escape_formatter,
     machinery::{CodeGenerator, Token, eval, make_string_output, parse, tokenize},
@@ -20,6 +22,9 @@ use crate::{
 };
 use context::Context;
 
+/// Stands in the output for binary data, since MiniJinja writes only text.
+const BINARY: &str = "\0";
+
 /// Renders the templates of one config, which share a context.
 #[derive(Default)]
 pub struct Templates {
@@ -33,17 +38,29 @@ impl Templates {
         let context = self.context.get_or_insert_with(|| Context::new(tree));
         let result = evaluate(template, context.begin());
         let secret = context.secret_read();
-        let text = result.map_err(|error| errors::failed(&error, template, secret))?;
+        let text = result.map_err(|error| {
+            errors::with_key_hint(errors::failed(&error, template, secret), template, tree)
+        })?;
         if text.len() > MAX_BYTES {
             let reason = format!("the template writes more than {MAX_BYTES} bytes");
             return Err(errors::whole(reason));
         }
-        Ok((text.into_bytes(), secret))
+        Ok((text, secret))
     }
 }
 
-fn evaluate(template: &str, context: Value) -> Result<String, Error> {
-    let environment = environment();
+fn evaluate(template: &str, context: Value) -> Result<Vec<u8>, Error> {
+    let mut environment = environment();
+    environment.add_global("self", context.clone());
+    let binary = Arc::new(OnceLock::new());
+    let written = Arc::clone(&binary);
+    environment.set_formatter(move |output, state, value| match value.as_bytes() {
+        Some(bytes) if value.as_str().is_none() => {
+            written.set(bytes.to_vec()).map_err(|_| errors::binary())?;
+            Ok(output.write_str(BINARY)?)
+        }
+        _ => write(output, state, value),
+    });
     let mut generator = CodeGenerator::new("template", template);
     generator.compile_stmt(&meter::metered(&parse(template, "template", syntax())?));
     let (instructions, blocks) = generator.finish();
@@ -56,7 +73,11 @@ fn evaluate(template: &str, context: Value) -> Result<String, Error> {
         &mut make_string_output(&mut text),
         AutoEscape::None,
     )?;
-    Ok(text)
+    match binary.get() {
+        None => Ok(text.into_bytes()),
+        Some(bytes) if text.trim() == BINARY => Ok(bytes.clone()),
+        Some(_) => Err(errors::binary()),
+    }
 }
 
 fn environment() -> Environment<'static> {
@@ -67,7 +88,6 @@ fn environment() -> Environment<'static> {
     // Debug output must not be shown.
     environment.set_debug(true);
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
-    environment.set_formatter(write);
     environment.set_syntax(syntax());
     environment.set_fuel(Some(TEMPLATE_FUEL));
     environment.set_recursion_limit(TEMPLATE_DEPTH);

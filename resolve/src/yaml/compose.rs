@@ -6,11 +6,11 @@ use granit_parser::{Event, ScalarStyle, Span, Tag};
 
 use super::{
     node::{Entry, Kind, Node},
-    scalar::{ScalarError, Schema, is_non_specific, is_null},
+    scalar::{ScalarError, Schema, is_non_specific, is_null, only_in_11},
 };
 use crate::{
     ParseError, Position,
-    limits::MAX_DEPTH,
+    limits::{MAX_DEPTH, MAX_WARNINGS},
     pointer,
     weight::{LimitError, NODE_WEIGHT},
 };
@@ -24,6 +24,10 @@ pub struct Composer {
     pub documents: Vec<Node>,
     /// What is wrong with the text, apart from its syntax.
     pub errors: Vec<ParseError>,
+    /// The first values that YAML 1.1 reads differently.
+    pub ambiguous: Vec<Position>,
+    /// Whether a second document is an error.
+    pub is_single: bool,
     schema: Schema,
     /// Start of the current document.
     document: Position,
@@ -62,6 +66,8 @@ impl Composer {
         Self {
             documents: Vec::new(),
             errors: Vec::new(),
+            ambiguous: Vec::new(),
+            is_single: false,
             schema,
             document: Position::START,
             open: Vec::new(),
@@ -85,6 +91,13 @@ impl Composer {
                 let is_plain = style == ScalarStyle::Plain && tag.is_none();
                 if is_plain && text == "<<" && self.awaits_key() {
                     return self.begin_merge(position);
+                }
+                if is_plain
+                    && self.ambiguous.len() < MAX_WARNINGS
+                    && !self.awaits_key()
+                    && only_in_11(&text).is_some()
+                {
+                    self.ambiguous.push(position);
                 }
                 let weight = NODE_WEIGHT + text.len();
                 let kind = self
@@ -163,7 +176,7 @@ impl Composer {
             Some(tag) => self.schema.resolve_tagged(text, tag),
             None if style != ScalarStyle::Plain => Ok(None),
             // Keys are strings: the text of a number stays as it is.
-            None if self.schema == Schema::Core12 && self.awaits_key() => {
+            None if self.schema != Schema::Kubectl && self.awaits_key() => {
                 Ok(is_null(text).then_some(Kind::Null))
             }
             None => Ok(self.schema.resolve(text)?),
@@ -184,7 +197,7 @@ impl Composer {
         let is_second = !map.merged.is_empty();
         map.key = Some(OpenKey::Merge);
         // Readers disagree about which of them wins.
-        if is_second && self.schema == Schema::Core12 {
+        if is_second && self.schema != Schema::Kubectl {
             self.error(position, "a second <<; write both as a list: <<: [*a, *b]");
         }
     }
@@ -299,10 +312,11 @@ impl Composer {
 
     /// Rejects the second document of a layer, as soon as it turns out not to be empty.
     fn check_single_document(&mut self) {
-        if self.schema == Schema::Core12 && self.open.is_empty() && !self.documents.is_empty() {
+        if self.is_single && self.open.is_empty() && !self.documents.is_empty() {
             self.error(
                 self.document,
-                "a second document begins here; keep each in a key of its own, or copy the whole \
+                "a second document begins here; choose by the layer's `document` or `profiles`, \
+                 keep each in a key of its own, or copy the whole \
                  text with a file's configMapKeyRef or secretKeyRef",
             );
         }

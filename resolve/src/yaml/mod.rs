@@ -29,8 +29,32 @@ pub(crate) fn position(text: &str, path: &[String]) -> Option<Position> {
     Some(compose(text).ok()??.walk(path).0)
 }
 
+/// Parses a layer's documents, without empty ones. Also returns where YAML 1.1 and 1.2 differ.
+pub(crate) fn documents(
+    text: &str,
+    is_11: bool,
+    is_single: bool,
+) -> Result<(Vec<Value>, Vec<Position>), ParseError> {
+    let composer = composed(
+        text,
+        if is_11 {
+            Schema::Core11
+        } else {
+            Schema::Core12
+        },
+        is_single,
+    )?;
+    let values = composer.documents.into_iter().map(Node::into_document);
+    Ok((values.collect::<Result<_, _>>()?, composer.ambiguous))
+}
+
 fn compose(text: &str) -> Result<Option<Node>, ParseError> {
-    let mut composer = Composer::new(Schema::Core12, MAX_DOCUMENT_WEIGHT);
+    Ok(composed(text, Schema::Core12, true)?.documents.pop())
+}
+
+fn composed(text: &str, schema: Schema, is_single: bool) -> Result<Composer, ParseError> {
+    let mut composer = Composer::new(schema, MAX_DOCUMENT_WEIGHT);
+    composer.is_single = is_single;
     for event in parser(text) {
         let (event, span) = event.map_err(|error| syntax_error(&error))?;
         composer.handle(event, &span);
@@ -38,7 +62,7 @@ fn compose(text: &str) -> Result<Option<Node>, ParseError> {
             return Err(error);
         }
     }
-    Ok(composer.documents.pop())
+    Ok(composer)
 }
 
 /// Parses the documents of a manifest as kubectl does, without empty ones. After a syntax error,

@@ -11,6 +11,8 @@ use crate::parse::number::{self, NumberError};
 pub enum Schema {
     /// The core schema of YAML 1.2, for documents in ConfigMaps and Secrets: `no` is a string.
     Core12,
+    /// Documents as PyYAML and SnakeYAML read their values: `no` is false, but `n` a string.
+    Core11,
     /// YAML 1.1 as kubectl reads manifests: `no` is false, and `0440` is 288.
     Kubectl,
 }
@@ -37,6 +39,7 @@ impl Schema {
     pub fn resolve(self, text: &str) -> Result<Option<Kind>, NumberError> {
         match self {
             Self::Core12 => core(text),
+            Self::Core11 => only_in_11(text).map_or_else(|| core(text), |kind| Ok(Some(kind))),
             Self::Kubectl => kubectl(text),
         }
     }
@@ -72,6 +75,23 @@ pub fn is_non_specific(tag: &Tag) -> bool {
 /// Whether a plain scalar is null, for all schemas.
 pub fn is_null(text: &str) -> bool {
     matches!(text, "" | "~" | "null" | "Null" | "NULL")
+}
+
+/// Returns the boolean or integer that only YAML 1.1 sees in a plain scalar.
+pub fn only_in_11(text: &str) -> Option<Kind> {
+    match text {
+        "yes" | "Yes" | "YES" | "on" | "On" | "ON" => return Some(Kind::Bool(true)),
+        "no" | "No" | "NO" | "off" | "Off" | "OFF" => return Some(Kind::Bool(false)),
+        _ => {}
+    }
+    let (sign, digits) = text
+        .strip_prefix('-')
+        .map_or(("", text), |rest| ("-", rest));
+    if !digits.starts_with(|c: char| c.is_ascii_digit()) || matches!(core_number(text), Ok(Some(_)))
+    {
+        return None;
+    }
+    kubectl_integer(sign, &digits.replace('_', "")).map(|integer| Kind::Number(integer.into()))
 }
 
 fn core(text: &str) -> Result<Option<Kind>, NumberError> {

@@ -91,7 +91,7 @@ fn unusable_documents_are_rejected() {
             "[1, 2]".into(),
             "not an object; place it below one with `at`",
         ),
-        ("v.json", "{\"a\": 1,}".into(), "JSON at line 1 column"),
+        ("v.json", "{\"a\": 1,".into(), "JSON at line 1 column"),
         (
             "v.json",
             "{\"a\": 1, \"a\": 2}".into(),
@@ -103,11 +103,6 @@ fn unusable_documents_are_rejected() {
             "duplicate key \"b\"",
         ),
         ("v.json", "{} {}".into(), "trailing"),
-        (
-            "v.json",
-            "{\"a\": \"é//\", // b\n\"c\": 1}".into(),
-            "line 1 column 14: JSON has no comments",
-        ),
         (
             "v.json",
             "{\"a\": 18446744073709551616}".into(),
@@ -150,7 +145,7 @@ fn unusable_documents_are_rejected() {
             "line 2 column 1: duplicate key \"A\"",
         ),
         ("v.env", "A".into(), "no \"=\""),
-        ("v.env", "A-B=1".into(), "key \"A-B\""),
+        ("v.env", "A+B=1".into(), "key \"A+B\""),
         (
             "v.env",
             "A=1\nB=\"http://${A}:80\"".into(),
@@ -181,10 +176,10 @@ fn text_must_be_utf8() {
             "not UTF-8",
         ],
     );
-    test_sources.assert_rejected(
-        "layers: [{name: all, configMapRef: {name: m}}]",
-        SourceInvalid,
-        &["layer all", "\"v.yaml\"", "not UTF-8"],
+    let warnings = test_sources.warnings("layers: [{name: all, configMapRef: {name: m}}]");
+    assert!(
+        warnings.contains("\"v.yaml\" of ConfigMap shop/m is not UTF-8"),
+        "{warnings}"
     );
     // Copied files may have any bytes.
     let bundle = test_sources

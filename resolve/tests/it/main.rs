@@ -9,13 +9,15 @@
 )]
 
 mod bad_input;
+mod changes;
 mod depth;
 mod documents;
 mod hostile;
+mod layer_formats;
+mod layer_types;
 mod properties;
 mod readers;
 mod secret_leaks;
-mod suites;
 mod support;
 mod templates;
 mod values;

@@ -31,7 +31,7 @@ fn parse_errors_hide_secrets() {
         ("v.properties", "a=CANARY\\u1"),
         ("v.env", "CANARY"),
         ("v.env", "A='CANARY"),
-        ("v.env", "CANARY-x=1"),
+        ("v.env", "CANARY+x=1"),
     ] {
         let text = text.replace("CANARY", CANARY);
         let spec = format!("layers: [{{name: l, secretRef: {{name: s, key: {key}}}}}]");
@@ -49,7 +49,7 @@ fn parse_errors_hide_secrets() {
     bytes.push(0xff);
     assert_hides_secret(
         &TestSources::default().secret("s", &[("k", &bytes)]),
-        "layers: [{name: l, secretRef: {name: s}}]",
+        "layers: [{name: l, secretRef: {name: s, key: k}}]",
     );
     let quoting = TestSources::default().map(
         "s",

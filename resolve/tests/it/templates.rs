@@ -170,8 +170,8 @@ fn errors_name_the_filter_line_and_cause() {
             "`b64decode` in line 2: the string is not base64",
         ),
         (
-            "{{ '/w=='|b64decode }}",
-            "`b64decode` in line 1: the decoded bytes are not text",
+            "{{ '/w=='|b64decode|upper }}",
+            "in line 1: the decoded bytes are not text",
         ),
         (
             "{{ hosts|b64encode }}",

@@ -4,7 +4,8 @@
 # starts them.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-snakeyaml=org.yaml:snakeyaml:2.7
+jars=(org.yaml:snakeyaml:2.7 org.springframework.boot:spring-boot:3.5.16
+  org.springframework:spring-{core,beans,context,jcl}:6.2.12)
 
 quiet() { # COMMAND…
   local log status=0
@@ -25,9 +26,12 @@ case ${1:-} in
     PIP_ROOT_USER_ACTION=ignore quiet python3 -m pip install --no-deps --only-binary :all: \
       --require-hashes --target "$2/python" --requirement "$here/python/requirements.txt"
     quiet npm ci --prefix "$2/node" --ignore-scripts --no-audit --no-fund
-    quiet again mvn --quiet --batch-mode --update-snapshots dependency:copy \
-      "-Dartifact=$snakeyaml" "-DoutputDirectory=$2/java"
-    quiet javac -encoding UTF-8 -cp "$2/java/*" -d "$2/java" "$here/java/Read.java"
+    node "$2/node/suite.mjs" >"$2/yaml-test-suite.jsonl"
+    for jar in "${jars[@]}"; do
+      quiet again mvn --quiet --batch-mode --update-snapshots dependency:copy \
+        "-Dartifact=$jar" "-DoutputDirectory=$2/java"
+    done
+    quiet javac -encoding UTF-8 -cp "$2/java/*" -d "$2/java" "$here"/java/*.java
     cd "$here/go"
     ../../../../hack/go.sh "the readers' program in Go" "half a minute" build -trimpath -ldflags="-s -w" \
       -o "$2/go/read" .

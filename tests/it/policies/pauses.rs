@@ -38,3 +38,43 @@ async fn passing_a_pause_needs_the_verb_resume() {
         patch("--as=", change).unwrap();
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn passing_a_transition_needs_the_verb_resume() {
+    let cluster = &shared().await.cluster;
+    let env = TestEnv::new(cluster);
+    let rights = "{apiGroups: [quorate.io], resources: [distributedconfigs], verbs: [get, patch]}";
+    grant(&env, "editors", rights, &["--user=editor", "--user=blind"]);
+    grant(
+        &env,
+        "head",
+        "{apiGroups: [''], resources: [secrets], verbs: [get]}",
+        &["--user=editor"],
+    );
+    env.apply(&env.config("web", "{layers: [{name: a, inline: {}}], files: [{path: f.yaml}], validation: {transitions: [{rule: 'false'}]}}"));
+    let patch = |user, patch| {
+        env.kubectl(&[
+            "patch",
+            "dcfg/web",
+            "--dry-run=server",
+            "--type=merge",
+            user,
+            "-p",
+            patch,
+        ])
+    };
+    // A rule could reveal the published files bit by bit.
+    let added =
+        r#"{"spec": {"validation": {"transitions": [{"rule": "false"}, {"rule": "true"}]}}}"#;
+    assert_denied("references", patch("--as=blind", added));
+    patch("--as=editor", added).unwrap();
+    for change in [
+        r#"{"metadata": {"annotations": {"quorate.io/allow": "a..b"}}}"#,
+        r#"{"spec": {"validation": null}}"#,
+        r#"{"spec": {"validation": {"transitions": [{"rule": "true"}]}}}"#,
+        r#"{"spec": {"pin": {"revision": 1}}}"#,
+    ] {
+        assert_denied("transitions", patch("--as=editor", change));
+        patch("--as=", change).unwrap();
+    }
+}

@@ -60,7 +60,7 @@ async fn foreign_objects_of_any_shape_are_admitted() {
     create(
         &env,
         &env.namespace,
-        &[],
+        &["--validate=false"],
         &json!({"apiVersion": "v1", "kind": "List", "items": items}),
     )
     .unwrap();

@@ -31,6 +31,7 @@ const POLICIES: &[&str] = &[
     "pins",
     "references",
     "replica-identity",
+    "transitions",
     "writers",
 ];
 

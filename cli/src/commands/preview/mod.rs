@@ -16,7 +16,7 @@ use quorate_crds::{
     head::{Bundle, Head},
     names,
 };
-use quorate_resolve::{SourceKind, SourceRef, Sources, output, references};
+use quorate_resolve::{SourceKind, SourceRef, Sources, change, output, references};
 use serde::Serialize;
 
 use self::pods::Stage;
@@ -31,7 +31,7 @@ use crate::{
     manifest::{files, objects::Manifests},
     options::DiffArgs,
     printer::{Printer, note},
-    resolver::resolve,
+    resolver::resolve_change,
     revision_store, sources,
 };
 
@@ -220,6 +220,21 @@ async fn preview(
     )
     .await?;
     (preview.effect, preview.message) = effect(config, head.as_ref(), &bundle.hash());
+    let mut denial = None;
+    if let (Effect::RolledOut, Some(head)) = (preview.effect, &head) {
+        let name = change::name(&head.hash, &bundle.hash());
+        if !live
+            .into_iter()
+            .chain([config])
+            .any(|of| change::is_allowed(of, &name))
+        {
+            let sources = sources::complete(cluster, config, sources.clone()).await?;
+            denial = resolve_change(config, &sources, Some(&head.bundle)).err();
+        }
+    }
+    if let Some(problems) = denial {
+        (preview.effect, preview.message) = (Effect::Invalid, problems.to_string());
+    }
     preview.files = compare_files(&head.map(|head| head.bundle).unwrap_or_default(), &bundle);
     if matches!(preview.effect, Effect::Unchanged | Effect::Held)
         && !config.spec.suspend
@@ -292,7 +307,15 @@ async fn content(
         return Err(CliError::failed(problem.to_string()));
     }
     let sources = sources::complete(cluster, config, sources.clone()).await?;
-    resolve(config, &sources).map_err(|problems| CliError::failed(problems.to_string()))
+    let resolution = resolve_change(config, &sources, None)
+        .map_err(|problems| CliError::failed(problems.to_string()))?;
+    for warning in &resolution.notes.warnings {
+        note(&printable(&format!(
+            "warning: {}: {warning}",
+            config.name_any()
+        )));
+    }
+    Ok(resolution.bundle)
 }
 
 /// Passes the files on, if all outputs can be made of them.

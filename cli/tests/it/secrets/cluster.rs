@@ -72,6 +72,7 @@ async fn public_places(
     vec![
         ("diff", diff),
         ("render", printed(&["render", "-f", &file]).await),
+        ("lint", printed(&["lint", "-f", &file]).await),
         ("explain", explained),
         ("dashboard", responses),
         ("status", get("dcfg")),

@@ -5,12 +5,12 @@ use std::{fs, path::Path};
 
 use quorate_resolve::{Syntax, Value, parse};
 
+use super::suites;
 use super::{
     check::Case,
     read::Match,
     targets::{Kind, TARGETS},
 };
-use crate::suites;
 
 /// All valid documents of the test suites for YAML and TOML.
 pub fn of_suites() -> Vec<Case> {

@@ -9,6 +9,8 @@ mod corpus;
 mod documents;
 mod random;
 mod read;
+mod spring;
+mod suites;
 mod targets;
 
 use std::{

@@ -188,7 +188,7 @@ impl Reader {
 }
 
 /// The folder with the readers' programs, which are built once per machine.
-static PROGRAMS: LazyLock<PathBuf> = LazyLock::new(|| {
+pub static PROGRAMS: LazyLock<PathBuf> = LazyLock::new(|| {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/interop/readers/build.sh");
     let output = Command::new(script)
         .stderr(Stdio::inherit())

@@ -75,6 +75,18 @@ impl TestSources {
         resolve(&config(spec), &self.0)
     }
 
+    /// All warnings, a line for each.
+    pub fn warnings(&self, spec: &str) -> String {
+        let resolution =
+            quorate_resolve::resolve_observed(&config(spec), &self.0, None, &|_| {}).unwrap();
+        resolution
+            .notes
+            .warnings
+            .iter()
+            .map(|warning| format!("{warning}\n"))
+            .collect()
+    }
+
     /// The text of file `path`.
     pub fn file(&self, spec: &str, path: &str) -> String {
         let bundle = self

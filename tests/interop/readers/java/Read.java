@@ -28,6 +28,7 @@ class Read {
 
   static final Map<String, Load> READERS =
       Map.of(
+          "Spring", SpringBinding::read,
           "SnakeYAML", Read::snakeYaml,
           "Properties-stream", Read::fromStream,
           "Properties-reader", Read::fromReader);

@@ -21,7 +21,8 @@ pub struct YamlCase {
 }
 
 pub fn yaml() -> impl Iterator<Item = YamlCase> {
-    let lines = include_str!("../data/yaml-test-suite.jsonl").lines();
+    let path = super::read::PROGRAMS.join("yaml-test-suite.jsonl");
+    let lines = std::fs::read_to_string(path).unwrap().leak().lines();
     lines.map(|line| serde_json::from_str(line).unwrap())
 }
 

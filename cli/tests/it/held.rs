@@ -1,0 +1,3 @@
+//! Changes that the operator holds back.
+
+mod cluster;

@@ -1,0 +1,50 @@
+//! Constraints on the files of a config, and on their changes.
+
+use kube::KubeSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{LayerFormat, Object, ValidationRule, config::any_object};
+
+/// Constraints on one file. Without schema and rules, it only has to parse.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FileValidation {
+    /// A path of spec.files.
+    #[schemars(length(min = 1, max = 1024))]
+    pub path: String,
+
+    /// How the file is parsed, also for transitions. A file of unknown format is a string.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format: Option<LayerFormat>,
+
+    /// A JSON Schema for the file's value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "any_object")]
+    pub schema: Option<Object>,
+
+    /// CEL rules over the file's value, which is named `self`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), extend("x-kubernetes-list-type" = "atomic"))]
+    pub rules: Vec<ValidationRule>,
+}
+
+/// A rule for changes. It does not apply to the first revision, to pins, or to rollbacks.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Transition {
+    /// A path of spec.files, whose new and published values are `self` and `oldSelf`. The rule is
+    /// skipped while the file is not published.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 1024))]
+    pub file: Option<String>,
+
+    /// A CEL expression that must be true, such as `self.id == oldSelf.id`. `files` and `oldFiles`
+    /// map each path to its size in bytes.
+    #[schemars(length(min = 1, max = 4096))]
+    pub rule: String,
+
+    /// The message for a violation; by default the rule itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1024))]
+    pub message: Option<String>,
+}

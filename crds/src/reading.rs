@@ -1,0 +1,47 @@
+//! How a layer's source is read.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The format of a key. By default, its extension determines it: .yaml, .yml, .json, .jsonc, .toml,
+/// .properties, .env, .ini, .cnf. Other keys are YAML, unless they hold a single value that YAML
+/// would change. Yaml11 reads yes, no, on and off as booleans. Text is one string, unchanged.
+#[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LayerFormat {
+    /// YAML 1.2.
+    Yaml,
+    /// YAML with the booleans and integers of version 1.1.
+    Yaml11,
+    /// JSON, also with comments and trailing commas.
+    Json,
+    /// TOML.
+    Toml,
+    /// Java properties.
+    Properties,
+    /// Lines of KEY=value.
+    Env,
+    /// Sections with lines of key = value.
+    Ini,
+    /// One string.
+    Text,
+}
+
+/// What becomes of references such as $HOST in an .env document. Expand: they are replaced by the
+/// values of earlier lines and layers. Keep: .env files have them for their reader to replace.
+#[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Variables {
+    /// They are replaced.
+    Expand,
+    /// They are left to the reader.
+    Keep,
+}
+
+/// Auto: a string becomes a number or a boolean if it overrides one, or if the schema asks for one.
+/// Keep: strings stay. By default they stay, with a warning if they override a number or a boolean.
+#[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Types {
+    /// Strings are converted.
+    Auto,
+    /// Strings stay.
+    Keep,
+}

@@ -1,0 +1,56 @@
+//! What holding a change back needs beyond a single reconcile.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Store;
+use crate::Key;
+
+/// What has become of a config's layers, by the hashes of their inputs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Verdict {
+    /// The inputs that are published, and past their bake time.
+    pub accepted: Option<String>,
+    /// The inputs that were rolled back.
+    pub rejected: Option<String>,
+}
+
+impl Store {
+    /// The verdict of a config's last reconcile.
+    #[must_use]
+    pub fn verdict(&self, key: &Key) -> Verdict {
+        self.lock()
+            .entries
+            .get(key)
+            .map(|entry| entry.verdict.clone())
+            .unwrap_or_default()
+    }
+
+    /// Records a verdict. A new one triggers the configs that refer to this one.
+    pub fn set_verdict(&self, key: &Key, verdict: Verdict) {
+        let mut inner = self.lock();
+        if let Some(entry) = inner
+            .live_entry(key)
+            .filter(|entry| entry.verdict != verdict)
+        {
+            entry.verdict = verdict;
+            let due = inner.referrers_of(key);
+            self.trigger(&mut inner, due);
+        }
+    }
+
+    /// Records which of a config's sources have vanished, and returns for how long these have.
+    pub fn vanished_for(&self, key: &Key, sources: &[String]) -> Duration {
+        let mut inner = self.lock();
+        let Some(entry) = inner.live_entry(key) else {
+            return Duration::ZERO;
+        };
+        entry.vanished.take_if(|(known, _)| known != sources);
+        entry
+            .vanished
+            .get_or_insert_with(|| (sources.to_vec(), Instant::now()))
+            .1
+            .elapsed()
+    }
+}

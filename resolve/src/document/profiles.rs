@@ -1,0 +1,107 @@
+//! Chooses documents as Spring Boot does, by `spring.config.activate`.
+
+use crate::{Value, limits::MAX_DEPTH};
+
+/// Returns the documents that apply on Kubernetes with these profiles, without their conditions.
+pub fn active(documents: Vec<Value>, profiles: &[String]) -> Result<Vec<Value>, String> {
+    let mut active = Vec::new();
+    for (index, mut document) in documents.into_iter().enumerate() {
+        let [expressions, legacy, platforms] = [
+            "spring.config.activate.onprofile",
+            "spring.profiles",
+            "spring.config.activate.oncloudplatform",
+        ]
+        .map(|name| take(&mut document, name));
+        let expressions = expressions
+            .iter()
+            .chain(&legacy)
+            .flat_map(|list| list.split(','));
+        let results: Option<Vec<_>> = expressions
+            .map(|mut rest| expression(&mut rest, profiles, MAX_DEPTH).filter(|_| rest.is_empty()))
+            .collect();
+        let results = results.ok_or_else(|| {
+            format!(
+                "on-profile of document {index} is malformed; write it like `prod & (eu | !test)`"
+            )
+        })?;
+        if (results.is_empty() || results.contains(&true))
+            && platforms
+                .iter()
+                .all(|name| name.eq_ignore_ascii_case("kubernetes"))
+        {
+            active.push(document);
+        }
+    }
+    Ok(active)
+}
+
+/// Removes a property, however it is nested and spelt, and returns its values.
+fn take(document: &mut Value, name: &str) -> Vec<String> {
+    let (Value::Object(members), mut found) = (document, Vec::new()) else {
+        return Vec::new();
+    };
+    let text = |value: &Value| match value {
+        Value::String(text) => text.clone(),
+        other => other.to_json().to_string(),
+    };
+    members.retain(|key, member| {
+        let key = key
+            .split('[')
+            .next()
+            .unwrap_or_default()
+            .to_lowercase()
+            .replace(['-', '_'], "");
+        match (name.strip_prefix(&key), &*member) {
+            (Some(""), Value::Object(_) | Value::Null) | (None, _) => return true,
+            (Some(""), Value::List(items)) => found.extend(items.iter().map(text)),
+            (Some(""), one) => found.push(text(one)),
+            (Some(rest), _) => {
+                let below = rest
+                    .strip_prefix('.')
+                    .map(|rest| take(member, rest))
+                    .unwrap_or_default();
+                let is_emptied =
+                    !below.is_empty() && matches!(member, Value::Object(left) if left.is_empty());
+                found.extend(below);
+                return !is_emptied;
+            }
+        }
+        false
+    });
+    found
+}
+
+/// Evaluates the beginning of `rest`. Spring allows no mix of `&` and `|` without parentheses.
+fn expression(rest: &mut &str, profiles: &[String], depth: usize) -> Option<bool> {
+    let mut result = operand(rest, profiles, depth)?;
+    let operator = if rest.starts_with('&') { '&' } else { '|' };
+    while skip(rest, operator) {
+        let next = operand(rest, profiles, depth)?;
+        result = if operator == '&' {
+            result && next
+        } else {
+            result || next
+        };
+    }
+    Some(result)
+}
+
+fn operand(rest: &mut &str, profiles: &[String], depth: usize) -> Option<bool> {
+    let depth = depth.checked_sub(1)?;
+    if skip(rest, '!') {
+        return Some(!operand(rest, profiles, depth)?);
+    }
+    if skip(rest, '(') {
+        return expression(rest, profiles, depth).filter(|_| skip(rest, ')'));
+    }
+    let (name, after) = rest.split_at(rest.find(['&', '|', '!', '(', ')']).unwrap_or(rest.len()));
+    *rest = after;
+    let name = name.trim();
+    (!name.is_empty()).then(|| profiles.iter().any(|profile| profile == name))
+}
+
+fn skip(rest: &mut &str, sign: char) -> bool {
+    let after = rest.trim_start().strip_prefix(sign);
+    *rest = after.unwrap_or(rest).trim_start();
+    after.is_some()
+}

@@ -1,0 +1,104 @@
+//! Parses finished files again, for `validation.files` and for transitions.
+
+use quorate_crds::{DistributedConfigSpec, Validation, head::BundleFile};
+
+use crate::{
+    Bundle, Location, Merged, Notes, Observer, Origin, Problem, ProblemKind, Syntax, Tree, files,
+    layers, parse, rules,
+};
+
+/// Returns the violations of `validation.files`, and the transitions that could never apply.
+pub fn check(
+    spec: &DistributedConfigSpec,
+    bundle: &Bundle,
+    observer: Observer<'_>,
+) -> Vec<Problem> {
+    let Some(validation) = &spec.validation else {
+        return Vec::new();
+    };
+    observer(Location::Field("validation"));
+    let transitions = validation.transitions.iter();
+    let paths = validation
+        .files
+        .iter()
+        .map(|of| &of.path)
+        .chain(transitions.clone().filter_map(|of| of.file.as_ref()));
+    let unknown = paths
+        .filter(|path| spec.files.iter().all(|file| file.path != **path))
+        .map(|path| {
+            format!("validation names the file {path}, which spec.files lacks; correct the path")
+        });
+    let malformed = transitions.zip(1..).filter_map(|(of, number)| {
+        Some(format!(
+            "transition {number}: {}",
+            rules::compile(&of.rule).err()?
+        ))
+    });
+    let mut problems: Vec<_> = unknown
+        .chain(malformed)
+        .map(|reason| {
+            Problem::new(ProblemKind::RuleInvalid, reason).within(Location::Field("validation"))
+        })
+        .collect();
+    for of in &validation.files {
+        let Some(file) = bundle.files.get(&of.path) else {
+            continue;
+        };
+        let found = match value(spec, &of.path, file) {
+            Err(reason) => vec![Problem::new(ProblemKind::ValidationFailed, reason)],
+            Ok(tree) => {
+                let validation = Validation {
+                    schema: of.schema.clone(),
+                    rules: of.rules.clone(),
+                    ..Validation::default()
+                };
+                let merged = Merged {
+                    tree,
+                    layers: Vec::new(),
+                    hops: 0,
+                    notes: Notes::default(),
+                };
+                layers::validate_value(&validation, &merged, &|part| {
+                    observer(Location::File(of.path.clone(), Box::new(part)));
+                })
+            }
+        };
+        problems.extend(found.into_iter().map(|problem| problem.file(&of.path)));
+    }
+    problems
+}
+
+/// Returns the value of a file, all of which is secret if the file is.
+pub fn value(spec: &DistributedConfigSpec, path: &str, file: &BundleFile) -> Result<Tree, String> {
+    let mut validations = spec
+        .validation
+        .iter()
+        .flat_map(|validation| &validation.files);
+    let named = validations
+        .find(|of| of.path == path)
+        .and_then(|of| of.format.map(Syntax::from));
+    let own = spec
+        .files
+        .iter()
+        .find(|of| of.path == path)
+        .map(files::syntax_of);
+    let syntax = named.or(own).unwrap_or(Syntax::Text);
+    let value = parse(&file.bytes, syntax).map_err(|mut error| {
+        if file.secret {
+            "details are withheld because the file is secret".clone_into(&mut error.reason);
+        }
+        format!("it is not usable as {} at {error}", syntax.name())
+    })?;
+    let mut tree = Tree::patch(
+        value,
+        Origin {
+            secret: file.secret,
+            keeps_nulls: true,
+            ..Origin::default()
+        },
+    );
+    if file.secret {
+        tree.mark_secret_keys();
+    }
+    Ok(tree)
+}

@@ -1,0 +1,38 @@
+//! What resolving finds out beside the files.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Problem, ProblemKind, limits::MAX_WARNINGS};
+
+/// Findings that do not keep files from being made. Layers are named as in the provenance.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notes {
+    /// What is valid, but probably not meant.
+    pub warnings: Vec<Problem>,
+    /// The optional layers whose source is missing.
+    pub absent: Vec<String>,
+    /// The layers whose document has nothing but white space.
+    pub blank: Vec<String>,
+}
+
+impl Notes {
+    pub(crate) fn warn(&mut self, warning: Problem) {
+        if self.warnings.len() < MAX_WARNINGS && !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+    }
+
+    /// Adds the notes of the config that a layer refers to.
+    pub(crate) fn include(&mut self, layer: &str, inner: &Self) {
+        for warning in &inner.warnings {
+            self.warn(warning.clone().layer(layer));
+        }
+        let below = |name| format!("{layer}/{name}");
+        self.absent.extend(inner.absent.iter().map(below));
+        self.blank.extend(inner.blank.iter().map(below));
+    }
+}
+
+pub fn warning(reason: impl AsRef<str>) -> Problem {
+    Problem::new(ProblemKind::Warning, reason)
+}

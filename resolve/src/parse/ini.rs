@@ -1,0 +1,94 @@
+//! Parses the structure of INI files. Their readers disagree about quotes, escapes and comments
+//! after a value, so values stay exactly as they are written.
+
+use indexmap::{IndexMap, map::Entry};
+
+use super::ParseError;
+use crate::{Position, value::Value};
+
+type Members = IndexMap<String, Value>;
+
+/// Parses the text. A repeated key or section is a list, and a line without a value an empty list.
+pub fn parse(text: &str) -> Result<Value, ParseError> {
+    let (mut root, mut sections) = (Members::new(), Vec::<(Position, String, Members)>::new());
+    for (position, line) in logical_lines(&text.replace("\r\n", "\n")) {
+        if let Some(header) = line.strip_prefix('[') {
+            let mut ends = header.match_indices(']').map(|(at, _)| at);
+            let end = ends.find(|at| is_blank(header[at + 1..].trim()));
+            let end = end.ok_or_else(|| {
+                ParseError::new(position, "the name of a section must end with ]")
+            })?;
+            sections.push((position, header[..end].to_owned(), Members::new()));
+            continue;
+        }
+        let (key, value) = match line.split_once('=') {
+            // Python's `key: value` stays whole.
+            Some((key, value)) if !key.contains('\n') && !key.contains(": ") => (
+                key.trim_end(),
+                Value::String(value.trim_start_matches([' ', '\t']).to_owned()),
+            ),
+            _ => (line.as_str(), Value::List(Vec::new())),
+        };
+        let members = sections
+            .last_mut()
+            .map_or(&mut root, |section| &mut section.2);
+        add(members, key.to_owned(), value, position)?;
+    }
+    for (position, name, members) in sections {
+        add(&mut root, name, Value::Object(members), position)?;
+    }
+    Ok(Value::Object(root))
+}
+
+fn is_blank(line: &str) -> bool {
+    line.is_empty() || line.starts_with(['#', ';'])
+}
+
+/// Returns the lines without comments. One continues after a backslash, and on deeper lines.
+fn logical_lines(text: &str) -> Vec<(Position, String)> {
+    let (mut lines, mut gap) = (Vec::<(Position, String)>::new(), 0);
+    for (line, number) in text.split(['\n', '\r']).zip(1..) {
+        let (content, column) = (line.trim(), line.len() - line.trim_start().len() + 1);
+        match lines.last_mut().filter(|(_, last)| !last.starts_with('[')) {
+            Some((at, last))
+                if last.ends_with('\\') || column > at.column && !is_blank(content) =>
+            {
+                *last += &"\n".repeat(gap + 1);
+                *last += line.trim_end();
+            }
+            _ if is_blank(content) => {
+                gap += usize::from(content.is_empty());
+                continue;
+            }
+            _ => lines.push((
+                Position {
+                    line: number,
+                    column,
+                },
+                content.to_owned(),
+            )),
+        }
+        gap = 0;
+    }
+    lines
+}
+
+fn add(members: &mut Members, key: String, value: Value, at: Position) -> Result<(), ParseError> {
+    let mut known = match members.entry(key) {
+        Entry::Occupied(known) => known,
+        Entry::Vacant(vacant) => {
+            vacant.insert(value);
+            return Ok(());
+        }
+    };
+    let is_alike = |other: &Value| std::mem::discriminant(other) == std::mem::discriminant(&value);
+    match known.get_mut() {
+        Value::List(items) if items.first().is_some_and(is_alike) => items.push(value),
+        bare @ Value::List(_) if *bare == value => {}
+        first @ (Value::String(_) | Value::Object(_)) if is_alike(first) => {
+            *first = Value::List(vec![first.clone(), value]);
+        }
+        _ => return Err(ParseError::duplicate(at, known.key())),
+    }
+    Ok(())
+}

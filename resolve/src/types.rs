@@ -1,0 +1,94 @@
+//! Strings that stand where a number or a boolean is expected.
+
+use quorate_crds::Types;
+
+use crate::{Problem, Syntax, Tree, Value, notes::warning, parse, pointer, problem::invalid};
+
+/// Reads the usual words for booleans.
+pub fn boolean(text: &str) -> Option<bool> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" | "1" => Some(true),
+        "false" | "no" | "off" | "0" => Some(false),
+        _ => None,
+    }
+}
+
+/// Reads a number as JSON writes it.
+pub fn number(text: &str) -> Option<Value> {
+    text.trim().parse::<f64>().ok()?;
+    parse(text.as_bytes(), Syntax::Json).ok()
+}
+
+/// Compares the strings of a patch with the values that they override.
+pub struct Overrides<'o> {
+    pub types: Option<Types>,
+    /// A schema may allow both, as in `5` and `50%`.
+    pub has_schema: bool,
+    pub earlier: &'o Tree,
+    /// The warnings, or with [`Types::Auto`] the problems.
+    pub found: Vec<Problem>,
+}
+
+impl Overrides<'_> {
+    /// Converts the strings of a part of the patch, or warns of them.
+    pub fn adapt(&mut self, patch: &mut Tree, old: &Tree, path: &mut Vec<String>) {
+        match (patch, old) {
+            (Tree::Object { members, .. }, Tree::Object { .. }) => {
+                for (key, member) in members {
+                    if let Some(old) = old.member(key) {
+                        path.push(key.clone());
+                        self.adapt(member, old, path);
+                        path.pop();
+                    }
+                }
+            }
+            (Tree::Leaf { value, .. }, Tree::Leaf { value: old, .. }) => {
+                self.value(value, old, path);
+            }
+            _ => {}
+        }
+    }
+
+    fn value(&mut self, new: &mut Value, old: &Value, path: &[String]) {
+        let (name, converted) = match (&mut *new, old) {
+            (Value::String(text), Value::Bool(_)) => ("boolean", boolean(text).map(Value::Bool)),
+            (Value::String(text), Value::Number(_)) => ("number", number(text)),
+            (Value::List(items), Value::List(old)) => {
+                // Only a list of one type says what a new item should be.
+                if let [first, rest @ ..] = &old[..]
+                    && rest
+                        .iter()
+                        .all(|item| std::mem::discriminant(item) == std::mem::discriminant(first))
+                {
+                    for item in items {
+                        self.value(item, first, path);
+                    }
+                }
+                return;
+            }
+            (Value::Object(members), Value::Object(old)) => {
+                for (key, member) in members {
+                    if let Some(old) = old.get(key) {
+                        self.value(member, old, path);
+                    }
+                }
+                return;
+            }
+            _ => return,
+        };
+        let found = match (self.types, converted) {
+            (Some(Types::Auto), Some(converted)) => return *new = converted,
+            (Some(Types::Auto), None) if !self.has_schema => invalid(format!(
+                "the string overrides a {name}, and is none; correct it, or set the layer's `types: Keep`"
+            )),
+            (Some(_), _) => return,
+            (None, _) => warning(format!(
+                "a string overrides a {name}; set the layer's `types: Auto` to convert it, or `types: Keep`"
+            )),
+        };
+        if self.found.len() <= crate::limits::MAX_PROBLEMS {
+            self.found
+                .push(found.pointer(&pointer::of(self.earlier.shown_path(path))));
+        }
+    }
+}
