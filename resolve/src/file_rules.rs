@@ -89,6 +89,15 @@ pub fn value(spec: &DistributedConfigSpec, path: &str, file: &BundleFile) -> Res
         }
         format!("it is not usable as {} at {error}", syntax.name())
     })?;
+    // A trailing comma is the usual mistake of a template, and most readers reject it.
+    if (named, syntax) == (None, Syntax::Json)
+        && let Err(error) = serde_json::from_slice::<serde::de::IgnoredAny>(&file.bytes)
+    {
+        return Err(format!(
+            "line {} is not strict JSON; if the reader accepts comments and trailing commas, set `format: Json` in validation.files",
+            error.line()
+        ));
+    }
     let mut tree = Tree::patch(
         value,
         Origin {

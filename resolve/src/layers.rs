@@ -241,10 +241,14 @@ impl Merger<'_> {
                 found: Vec::new(),
             };
             overrides.adapt(&mut patch, &merged.tree, &mut Vec::new());
-            if layer.types.is_some() && !overrides.found.is_empty() {
-                return Err(overrides.found);
+            let (warnings, problems): (Vec<_>, Vec<_>) = overrides
+                .found
+                .into_iter()
+                .partition(|found| found.kind == ProblemKind::Warning);
+            if !problems.is_empty() {
+                return Err(problems);
             }
-            for warning in overrides.found {
+            for warning in warnings {
                 merged.notes.warn(warning.layer(&layer.name));
             }
             merged.tree.merge(patch);

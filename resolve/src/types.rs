@@ -25,13 +25,34 @@ pub struct Overrides<'o> {
     /// A schema may allow both, as in `5` and `50%`.
     pub has_schema: bool,
     pub earlier: &'o Tree,
-    /// The warnings, or with [`Types::Auto`] the problems.
+    /// The warnings and problems.
     pub found: Vec<Problem>,
 }
 
 impl Overrides<'_> {
     /// Converts the strings of a part of the patch, or warns of them.
     pub fn adapt(&mut self, patch: &mut Tree, old: &Tree, path: &mut Vec<String>) {
+        if let Tree::Leaf { value, key, .. } = old
+            && key.verbatim == Some(Syntax::Ini)
+        {
+            let lost = match (value, &*patch) {
+                (Value::List(_), Tree::Object { .. }) => {
+                    Some("all sections of this name; write a list of sections, or join them")
+                }
+                (Value::String(text), _)
+                    if text
+                        .lines()
+                        .skip(1)
+                        .any(|line| line.starts_with([' ', '\t']) && line.contains('=')) =>
+                {
+                    Some("the deeper lines after this key too; if they are keys, indent them alike")
+                }
+                _ => None,
+            };
+            if let Some(lost) = lost {
+                self.report(warning(format!("the override replaces {lost}")), path);
+            }
+        }
         match (patch, old) {
             (Tree::Object { members, .. }, Tree::Object { .. }) => {
                 for (key, member) in members {
@@ -53,6 +74,7 @@ impl Overrides<'_> {
         let (name, converted) = match (&mut *new, old) {
             (Value::String(text), Value::Bool(_)) => ("boolean", boolean(text).map(Value::Bool)),
             (Value::String(text), Value::Number(_)) => ("number", number(text)),
+            (Value::String(_), Value::List(_)) if self.types == Some(Types::Auto) => ("list", None),
             (Value::List(items), Value::List(old)) => {
                 // Only a list of one type says what a new item should be.
                 if let [first, rest @ ..] = &old[..]
@@ -79,13 +101,17 @@ impl Overrides<'_> {
         let found = match (self.types, converted) {
             (Some(Types::Auto), Some(converted)) => return *new = converted,
             (Some(Types::Auto), None) if !self.has_schema => invalid(format!(
-                "the string overrides a {name}, and is none; correct it, or set the layer's `types: Keep`"
+                "the string overrides a {name}, but is none as JSON writes them; correct it, or set the layer's `types: Keep`"
             )),
             (Some(_), _) => return,
             (None, _) => warning(format!(
                 "a string overrides a {name}; set the layer's `types: Auto` to convert it, or `types: Keep`"
             )),
         };
+        self.report(found, path);
+    }
+
+    fn report(&mut self, found: Problem, path: &[String]) {
         if self.found.len() <= crate::limits::MAX_PROBLEMS {
             self.found
                 .push(found.pointer(&pointer::of(self.earlier.shown_path(path))));

@@ -104,6 +104,9 @@ fn expanded(
 ) -> Result<Variable, String> {
     let (mut result, mut done) = (Variable::default(), 0);
     for &at in &line.references {
+        if line.value[..at].ends_with('$') {
+            return Err("readers disagree about $$; put the value in single quotes".to_owned());
+        }
         let (name, default, length) = reference(&line.value[at + 1..]).ok_or(
             "a reference must be $NAME, ${NAME} or ${NAME:-default}, without another one inside",
         )?;

@@ -35,6 +35,23 @@ pub fn write(tree: &Tree, options: FormatOptions) -> Result<String, FormatError>
         let name = variable_name(entry, options.key_case);
         let path: Vec<_> = entry.path.iter().map(ToString::to_string).collect();
         let has_references = tree.nearest(&path).key().verbatim == Some(crate::Syntax::Env);
+        let is_out_of_reach = |after: &str| {
+            let mut words = after
+                .trim_start_matches('{')
+                .split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+            let target = words.next().unwrap_or_default();
+            // `PATH=$PATH:/bin` refers to the reader's environment, unless it overrides a layer.
+            !names.contains_key(target)
+                && tree
+                    .member(target)
+                    .is_some_and(|known| target != name || known.layers().len() > 1)
+        };
+        if has_references && text.split('$').skip(1).any(is_out_of_reach) {
+            return Err(FormatError::at(
+                &entry.path,
+                "it refers to a value that the .env file has later, under another name or not at all: set its layer's `variables: Expand`",
+            ));
+        }
         let line = match dialect {
             Dialect::Dotenv | Dialect::Shell if has_references => format!("{name}=\"{text}\"\n"),
             Dialect::Dotenv => format!("{name}='{text}'\n"),

@@ -63,7 +63,7 @@ fn lines(tree: &Tree, path: &[String], value: &Value) -> Result<String, FormatEr
         Value::Bool(_) | Value::Number(_) => Ok(format!("{key} = {}\n", value.to_json())),
         Value::List(_) | Value::Object(_) => Err(FormatError::at(
             path,
-            "INI has one level of sections: give the section a name with dots, such as auth.ldap",
+            "INI has one level of sections: give the section a name with dots, as by `at: /auth.ldap` in place of `keys: Nested`",
         )),
     };
     match repeated(value) {

@@ -8,7 +8,8 @@ use crate::{Position, value::Value};
 
 type Members = IndexMap<String, Value>;
 
-/// Parses the text. A repeated key or section is a list, and a line without a value an empty list.
+/// Parses the text. A repeated key is a list, as is a section that repeats its keys, and a line
+/// without a value an empty list.
 pub fn parse(text: &str) -> Result<Value, ParseError> {
     let (mut root, mut sections) = (Members::new(), Vec::<(Position, String, Members)>::new());
     for (position, line) in logical_lines(&text.replace("\r\n", "\n")) {
@@ -27,6 +28,10 @@ pub fn parse(text: &str) -> Result<Value, ParseError> {
                 key.trim_end(),
                 Value::String(value.trim_start_matches([' ', '\t']).to_owned()),
             ),
+            _ if !line.contains([':', '\n']) => (
+                line.split(" #").next().unwrap_or_default().trim_end(),
+                Value::List(Vec::new()),
+            ),
             _ => (line.as_str(), Value::List(Vec::new())),
         };
         let members = sections
@@ -44,12 +49,15 @@ fn is_blank(line: &str) -> bool {
     line.is_empty() || line.starts_with(['#', ';'])
 }
 
-/// Returns the lines without comments. One continues after a backslash, and on deeper lines.
+/// Returns the lines without comments. One continues after a backslash, on deeper lines, and within
+/// triple quotes.
 fn logical_lines(text: &str) -> Vec<(Position, String)> {
     let (mut lines, mut gap) = (Vec::<(Position, String)>::new(), 0);
+    let mut is_quoted = false;
     for (line, number) in text.split(['\n', '\r']).zip(1..) {
         let (content, column) = (line.trim(), line.len() - line.trim_start().len() + 1);
         match lines.last_mut().filter(|(_, last)| !last.starts_with('[')) {
+            Some((_, last)) if is_quoted => last.extend(["\n", line]),
             Some((at, last))
                 if last.ends_with('\\') || column > at.column && !is_blank(content) =>
             {
@@ -69,11 +77,27 @@ fn logical_lines(text: &str) -> Vec<(Position, String)> {
             )),
         }
         gap = 0;
+        is_quoted ^= line.matches("\"\"\"").count() % 2 == 1;
     }
     lines
 }
 
 fn add(members: &mut Members, key: String, value: Value, at: Position) -> Result<(), ParseError> {
+    // Repeated keys are written together, which must not move one across an include.
+    let mut later = members.keys().skip(
+        members
+            .get_index_of(&key)
+            .map_or(members.len(), |first| first + 1),
+    );
+    if later.any(|key| key.starts_with("%include") || key.starts_with("!include")) {
+        return Err(ParseError::duplicate(at, &key));
+    }
+    if let (Some(Value::Object(first)), Value::Object(more)) = (members.get_mut(&key), &value)
+        && more.keys().all(|key| !first.contains_key(key))
+    {
+        first.extend(more.clone());
+        return Ok(());
+    }
     let mut known = match members.entry(key) {
         Entry::Occupied(known) => known,
         Entry::Vacant(vacant) => {

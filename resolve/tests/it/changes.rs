@@ -79,6 +79,7 @@ fn copied_files_are_validated() {
     for (text, part) in [
         ("[", "not usable as JSON"),
         ("[]", "rule 1"),
+        ("[1,]", "not strict JSON"),
         ("\"hidden\"", "value is not of type"),
     ] {
         with(Some(text)).assert_rejected(&spec, ValidationFailed, &["file f.json", part]);

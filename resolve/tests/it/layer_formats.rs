@@ -244,3 +244,49 @@ fn off_becomes_no_string_silently() {
         assert_eq!(sources.warnings(&layer("v.yaml", format)), "");
     }
 }
+
+#[test]
+fn an_ini_override_loses_no_line_silently() {
+    let spec =
+        layer("v.ini", "") + "- {name: o, inline: {a: {x: 2, flag: null}}}\nfiles: [{path: v.ini}]";
+    let quoted = "k = \"\"\"A\n\n#\nQQ==\nZ\"\"\"\n";
+    let sources = with("v.ini", &format!("[a]\nflag # c\n{quoted}[a]\nx=1"));
+    assert_eq!(
+        sources.file(&spec, "v.ini"),
+        format!("[a]\n{quoted}x = 2\n")
+    );
+    assert_eq!(sources.warnings(&spec), "");
+    for text in ["[a]\nx=1\n  y=1", "[a]\ny=1\n[a]\ny=2"] {
+        assert!(
+            with("v.ini", text)
+                .warnings(&spec)
+                .contains("the override replaces")
+        );
+    }
+    with("v.ini", "y=1\n%include f\ny=2").assert_rejected(&spec, SourceInvalid, &["duplicate key"]);
+}
+
+#[test]
+fn a_kept_reference_must_find_its_value() {
+    let spec = |fields| {
+        layer("v.env", fields).replace("layers:", "layers:\n- {name: b, inline: {U: a, host: h}}")
+            + "files: [{path: .env}]"
+    };
+    for text in ["Z=z\nU=$Z", "U=${U}b", "V=$host"] {
+        with("v.env", text).assert_rejected(
+            &spec("variables: Keep"),
+            FormatFailed,
+            &["`variables: Expand`"],
+        );
+        assert!(
+            !with("v.env", text)
+                .file(&spec("variables: Expand"), ".env")
+                .contains('$')
+        );
+    }
+    assert!(
+        with("v.env", "PATH=$PATH:$U")
+            .file(&spec("variables: Keep"), ".env")
+            .ends_with("PATH=\"$PATH:$U\"\n")
+    );
+}

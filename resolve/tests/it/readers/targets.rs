@@ -223,7 +223,9 @@ impl Target {
             if keys.len() < entries.len() {
                 return Some("two values with the same key");
             }
-            if self.is_env() && !keys.iter().all(|key| is_name(key)) {
+            let suits_docker =
+                |key: &str| self.kind == Kind::Docker && is_name(&key.replace(['.', '-'], "_"));
+            if self.is_env() && !keys.iter().all(|key| is_name(key) || suits_docker(key)) {
                 return Some("a key that is no variable's name");
             }
             let is_of_bash = |key: &str| key == "_" || key == "UID" && self.kind != Kind::Dotenv;
