@@ -42,7 +42,8 @@ async fn lead(operator: &Arc<Operator>) {
         name: "web".into(),
     };
     operator.store.invalidate_head(&key);
-    for _ in 0..5 {
+    // A deleted source counts only after its grace time of 10 s.
+    for _ in 0..15 {
         run(operator, &key).await.unwrap();
         pass(1).await;
     }
