@@ -27,7 +27,7 @@ operator.podDisruptionBudget.maxUnavailable: {to: podDisruptionBudget.maxUnavail
 operator.podLabels: {to: podLabels}
 operator.priorityClassName: {to: priorityClassName}
 operator.replicas: {to: replicaCount, default: 2}
-operator.resources.limits: {to: resources.limits, default: {memory: 256Mi}}
+operator.resources.limits: {to: resources.limits, default: {memory: 512Mi}}
 operator.resources.requests: {to: resources.requests, default: {cpu: 50m, memory: 64Mi}}
 operator.tolerations: {to: tolerations}
 operator.topologySpreadConstraints:
