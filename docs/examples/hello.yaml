@@ -11,11 +11,10 @@ spec:
   - path: app.yaml                        # or .json, .toml, .properties, .env, or a template
   access: {serviceAccounts: [default]}    # whose pods may read it
   selector: {matchLabels: {app: hello}}
-  rollout:                                # one pod tries a change for 5 s, and must be ready then
+  rollout:                                # one pod tries a change for 15 s, and must stay healthy
     strategy: Canary
-    steps: [{pods: 1, bakeTime: 5s}]
+    steps: [{pods: 1, bakeTime: 15s}]
     gates: [{name: ready, podsReady: {}}]
-    progressDeadline: 10s
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -38,4 +37,5 @@ spec:
         readinessProbe:
           exec: {command: [grep, hello, /etc/quorate/hello/app.yaml]}
           periodSeconds: 1
+          failureThreshold: 1
           timeoutSeconds: 10                # a busy node is slow to start a program

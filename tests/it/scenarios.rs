@@ -278,8 +278,8 @@ fn bad_input() -> Vec<Bad> {
         (
             "cel",
             rules(&doubling),
-            "RuleInvalid",
-            &["rule 1", "costs too much"],
+            "LimitExceeded",
+            &["rule 1 needs more than the limit"],
         ),
         (
             "regex",
@@ -288,10 +288,10 @@ fn bad_input() -> Vec<Bad> {
             &[],
         ),
         (
-            "circle",
-            schema(json!({"$ref": "#"})),
+            "outside",
+            schema(json!({"$ref": "other.json"})),
             "SchemaInvalid",
-            &["in a cycle"],
+            &["must point within the schema"],
         ),
         (
             "undefined",

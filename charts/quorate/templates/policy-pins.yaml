@@ -35,8 +35,10 @@ spec:
       .map(part, type(dyn(part)) == map && has(part.{{ . }}) ? dyn(part.{{ . }}) : dyn({}))
       {{- end }}
       .map(found, type(dyn(found)) == map ? dyn(found) : dyn({}))
+  # The API server needs quadratic time for a loop, so a huge map is searched as text first.
   - name: newPins
     expression: >-
+      variables.annotations[0].size() > 1000 && !'%s'.format([variables.annotations[0]]).contains('quorate.io/revision.') ? [] :
       variables.annotations[0].filter(key, key.startsWith('quorate.io/revision.') && variables.annotations[0][?key] != variables.annotations[1][?key])
   - name: restartOn
     expression: >-

@@ -66,3 +66,7 @@ metadata: {name: settings-test, namespace: quorate-system}
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: quorate-test, namespace: shop}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: quorate-test, namespace: default}

@@ -44,7 +44,8 @@ async fn an_import_publishes_the_same_files() {
     plugin(&env, "import secret/db --layers --name values --apply")
         .says(0, "broken.json is copied");
     env.reason("values", "Published").await;
-    plugin(&env, "explain values").says(0, "/a.yaml/password");
+    plugin(&env, "explain values").says(0, "/a.yaml/«key 1»");
+    plugin(&env, "explain values /a.yaml/password").says(0, "/a.yaml/password");
     plugin(&env, "import secret/db --apply").says(1, "already exists");
     plugin(&env, "import cm/db").says(2, "does not exist");
     plugin(&env, "import pod/db").says(1, "expected configmap/NAME");

@@ -28,6 +28,13 @@ async fn foreign_objects_of_any_shape_are_admitted() {
         "pins",
         create(&env, &env.namespace, &DRY, &with_invalid_pin()),
     );
+    let mut crowded: Value = (0..1001).map(|n| (n.to_string(), "")).collect();
+    crowded["quorate.io/revision.web"] = json!("x");
+    let message = assert_denied(
+        "pins",
+        create(&env, &env.namespace, &DRY, &revision(&WAY, crowded)),
+    );
+    assert!(message.contains("must be a revision"), "{message}");
     let mut items = vec![revision(
         &WAY,
         (0..50_000).map(|n| (format!("{n:x}"), 0)).collect(),
