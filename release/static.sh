@@ -14,8 +14,11 @@ mkdir -p "$out"
 for name in "${!CARGO_MANIFEST@}" "${!CARGO_PKG@}" RUSTC_BOOTSTRAP; do unset "$name"; done
 export QUORATE_LINK=static RUSTC_WRAPPER=$PWD/release/static-rustc.sh
 
-# Selects the whole workspace, so that the features of libraries equal those of its other builds.
-built=$(cargo build --locked --quiet --workspace $(printf -- '--bin %s ' $programs) --profile "${PROFILE:-dev}" \
+# A release selects only the shipped packages, which leaves out the features that tests add. Images
+# for tests select the whole workspace, and so reuse the libraries of its other builds.
+packages=(-p quorate-operator -p quorate-sidecar -p quorate-cli)
+[ "${PROFILE:-dev}" != dev ] || packages=(--workspace)
+built=$(cargo build --locked --quiet "${packages[@]}" $(printf -- '--bin %s ' $programs) --profile "${PROFILE:-dev}" \
   --message-format=json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p')
 for program in $programs; do
   cp "$(grep "/$program\$" <<<"$built")" "$out/$program.new"

@@ -18,6 +18,21 @@ fn shell(folder: &Path, commands: &str) -> String {
 }
 
 #[test]
+fn a_release_has_no_features_of_tests() {
+    let test_features = |packages: &str| {
+        let tree =
+            format!("cargo tree --locked --offline -e normal --format '{{p}} {{f}}' {packages}");
+        let tree = shell(root(), &tree);
+        ["test-util", "simulation"].map(|part| tree.contains(part))
+    };
+    let script = fs::read_to_string(root().join("release/static.sh")).unwrap();
+    let (_, rest) = script.split_once("\npackages=(").unwrap();
+    let (shipped, _) = rest.split_once(')').unwrap();
+    assert_eq!(test_features(shipped), [false; 2]);
+    assert_eq!(test_features("--workspace"), [true; 2]);
+}
+
+#[test]
 fn a_release_names_its_images_by_digest() {
     tools::debian("skopeo").unwrap();
     tools::debian("jq").unwrap();
