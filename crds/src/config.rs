@@ -1,11 +1,15 @@
 //! DistributedConfig: the configuration of an application, written by its users.
 
+mod files_from;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::{Agreement, DistributedConfigStatus, Freshness, Output, Restart, Rollout};
+
+pub use self::files_from::{ConfigMapSelection, FilesFrom, WholeObjectRef};
 
 /// A JSON object of any shape, stored as written.
 pub type Object = Map<String, Value>;
@@ -33,13 +37,17 @@ pub type Object = Map<String, Value>;
     printcolumn = r#"{"name":"Hash","type":"string","priority":1,"description":"The SHA-256 hash of the published files.","jsonPath":".status.hash"}"#,
     printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#,
     validation = Rule::new("self.metadata.name.size() <= 63").message("metadata.name must have at most 63 characters, because it is used as a directory name and a label"),
-    validation = Rule::new("has(self.spec.files) || !has(self.spec.selector) && !has(self.spec.access)").message("a config for pods (spec.selector, spec.access) needs spec.files, or the pods would lose theirs"),
+    validation = Rule::new("has(self.spec.files) || has(self.spec.filesFrom) || !has(self.spec.selector) && !has(self.spec.access)").message("a config for pods (spec.selector, spec.access) needs spec.files or spec.filesFrom, or the pods would lose their files"),
+    validation = Rule::new("has(self.spec.layers) || has(self.spec.filesFrom)").message("a config needs spec.layers or spec.filesFrom"),
+    validation = Rule::new("!has(self.spec.compression) || !has(self.spec.agreement)").message("spec.compression cannot be combined with spec.agreement: clusters exchange at most 1 MiB"),
     validation = Rule::new("has(self.spec.selector) || !has(self.spec.rollout) || !has(self.spec.rollout.strategy) || self.spec.rollout.strategy == 'Immediate'").message("Quorum and Canary need spec.selector, which selects the pods that vote").field_path(".spec.rollout.strategy")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DistributedConfigSpec {
     /// The sources of values, lowest precedence first. Each layer is merged over the previous ones
-    /// by RFC 7396: objects merge, null deletes, everything else replaces.
+    /// by RFC 7396: objects merge, null deletes, everything else replaces. A config with filesFrom
+    /// needs none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 64), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub layers: Vec<Layer>,
 
@@ -48,6 +56,16 @@ pub struct DistributedConfigSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 128), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["path"]))]
     pub files: Vec<File>,
+
+    /// ConfigMaps and Secrets whose keys all become files, unchanged. Two files with one name are
+    /// an error, unless a file of spec.files takes the place of a key that the config reads itself.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(min = 1, max = 16), extend("x-kubernetes-list-type" = "atomic"))]
+    pub files_from: Vec<FilesFrom>,
+
+    /// How files are stored that do not fit into 1 MiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compression: Option<Compression>,
 
     /// Constraints that the merged value must satisfy before it is published. Every violation is
     /// reported.
@@ -113,6 +131,22 @@ pub struct DistributedConfigSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 63), regex(pattern = r"^(\*|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$")), extend("x-kubernetes-list-type" = "set"))]
     pub shared_with: Vec<String>,
+}
+
+impl DistributedConfigSpec {
+    /// Whether the config has files for pods, and not only values for other configs.
+    #[must_use]
+    pub fn has_files(&self) -> bool {
+        !self.files.is_empty() || !self.files_from.is_empty()
+    }
+}
+
+/// Gzip lets a config hold 4 MiB of files, if they compress to 1 MiB. Smaller content is stored as
+/// it is. Only sidecars read compressed content: plain volumes cannot.
+#[derive(schemars::JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Compression {
+    /// A gzip member for each file.
+    Gzip,
 }
 
 /// The pods that may read a config and its candidate, and report on them.

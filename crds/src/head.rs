@@ -3,7 +3,10 @@
 //! Head, candidate and log entry share one format. Files are data keys, so that a plain kubelet
 //! volume can mount them too. A manifest names each file's path, key, mode and SHA-256. Annotations
 //! hold the revision, the hash and the chain value. The hash covers the manifest, and the manifest
-//! covers the files, so a reader can verify everything ([`Head::from_secret`]).
+//! covers the files, so a reader can verify everything ([`Head::from_secret`]). Files that do not
+//! fit are compressed into one key ([`Bundle::is_compressed`]).
+
+mod packed;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,6 +26,8 @@ use crate::{
     Cause, DistributedConfig, Freshness, HeadMetadata, RolloutState, freshness_text, names,
     unknown_field,
 };
+
+pub use self::packed::{COMPRESSED_KEY, MAX_PLAIN_BYTES, compressed_size};
 
 /// The limit for the data of a Secret (kube-apiserver's `MaxSecretSize`).
 pub const MAX_BYTES: usize = 1024 * 1024;
@@ -116,9 +121,7 @@ impl Bundle {
     #[must_use]
     pub fn size(&self) -> usize {
         // All digests have the same length.
-        self.files.values().map(|f| f.bytes.len()).sum::<usize>()
-            + self.manifest_with(|_| [0; 32]).to_json().len()
-            + self.provenance.len()
+        self.file_bytes() + self.manifest_with(|_| [0; 32]).to_json().len() + self.provenance.len()
     }
 }
 
@@ -362,16 +365,18 @@ impl Head {
             ),
         };
         let manifest = self.bundle.manifest();
-        let mut data: BTreeMap<String, ByteString> = manifest
-            .files
-            .iter()
-            .filter_map(|entry| {
-                Some((
-                    entry.key.clone(),
-                    ByteString(self.bundle.files.get(&entry.path)?.bytes.clone()),
-                ))
-            })
-            .collect();
+        let mut data: BTreeMap<String, ByteString> = if self.bundle.is_compressed() {
+            [(
+                COMPRESSED_KEY.into(),
+                ByteString(packed::pack(&self.bundle)),
+            )]
+            .into()
+        } else {
+            let files = manifest.files.iter().zip(self.bundle.files.values());
+            files
+                .map(|(entry, file)| (entry.key.clone(), ByteString(file.bytes.clone())))
+                .collect()
+        };
         data.insert(names::MANIFEST_KEY.into(), ByteString(manifest.to_json()));
         data.insert(
             names::PROVENANCE_KEY.into(),
@@ -462,23 +467,25 @@ impl Head {
             .ok()
             .and_then(|stored| unknown_field(stored, &manifest))
             .map(|field| format!("the field {field} in {}", names::MANIFEST_KEY));
+        let mut members = packed::Members::of(data, &manifest);
         let mut files = BTreeMap::new();
         for entry in manifest.files {
             let fault = |reason| HeadError::File {
                 path: entry.path.clone(),
                 reason,
             };
-            let bytes = &data
-                .get(&entry.key)
-                .ok_or_else(|| fault("its data key is missing"))?
-                .0;
-            if hex(&Sha256::digest(bytes)) != entry.sha256 {
+            let bytes = match (&mut members, data.get(&entry.key)) {
+                (Some(members), _) => members.inflate().map_err(fault)?,
+                (None, Some(plain)) => plain.0.clone(),
+                (None, None) => return Err(fault("its data key is missing")),
+            };
+            if hex(&Sha256::digest(&bytes)) != entry.sha256 {
                 return Err(fault("its bytes are not those of the manifest"));
             }
             let file = BundleFile {
                 mode: entry.mode,
                 secret: entry.secret,
-                bytes: bytes.clone(),
+                bytes,
             };
             files.insert(entry.path, file);
         }

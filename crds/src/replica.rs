@@ -97,6 +97,11 @@ pub struct ConfigReplicaSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub reload_error: Option<String>,
+
+    /// What the sidecar can do that older ones cannot. gzip: it reads compressed files.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(max = 63)), extend("x-kubernetes-list-type" = "atomic"))]
+    pub features: Vec<String>,
 }
 
 /// The state of a revision in a pod.
@@ -121,6 +126,9 @@ pub enum ReplicaState {
 }
 
 impl ConfigReplica {
+    /// The item of `spec.features` by which a sidecar says that it reads compressed files.
+    pub const GZIP: &str = "gzip";
+
     /// Returns the name of a pod's ConfigReplica. An admission policy computes the same name, so
     /// that no pod can take that of another.
     #[must_use]

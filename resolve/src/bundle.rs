@@ -1,14 +1,14 @@
 //! Resolves a config and its sources to a bundle of files.
 
 use quorate_crds::{
-    DistributedConfig, File,
+    DistributedConfig, DistributedConfigSpec, File,
     head::{Bundle, MAX_BYTES},
 };
 
 use crate::{
     Notes, change, file_rules,
     files::{self, Renderer},
-    layers, paths,
+    files_from, layers, paths,
     problem::{Location, Observer, Problem, ProblemKind, Problems},
     provenance::Provenance,
     sources::Sources,
@@ -68,8 +68,7 @@ pub fn resolve_observed(
     };
     for (index, file) in root.spec.files.iter().enumerate() {
         // Some excess is rendered, so that the problem can name the largest files.
-        let bytes: usize = bundle.files.values().map(|file| file.bytes.len()).sum();
-        if bytes > 2 * MAX_BYTES {
+        if bundle.file_bytes() > files_from::capacity(&root.spec) + MAX_BYTES {
             rendered = format!("the first {index} of {} files", root.spec.files.len());
             break;
         }
@@ -80,8 +79,17 @@ pub fn resolve_observed(
             Err(problem) => problems.push(problem),
         }
     }
-    problems.extend(too_large(&bundle, &rendered));
-    problems.extend(file_rules::check(&root.spec, &bundle, observer));
+    let mut notes = Notes::default();
+    if !root.spec.files_from.is_empty() {
+        observer(Location::Field("filesFrom"));
+        problems.extend(files_from::add(root, sources, &mut bundle, &mut notes));
+    }
+    let stored = match root.spec.compression {
+        Some(_) => bundle.stored_size(),
+        None => bundle.size(),
+    };
+    problems.extend(too_large(&root.spec, &bundle, stored, &rendered));
+    problems.extend(file_rules::check(&root.spec, &bundle, &mut notes, observer));
     if !problems.is_empty() {
         return Err(Problems::new(problems));
     }
@@ -91,12 +99,13 @@ pub fn resolve_observed(
         .map(|merged| Provenance::of(merged).to_json())
         .unwrap_or_default();
     // Provenance only explains values, so a lack of space for it must not prevent publishing.
-    if bundle.size() + provenance.len() <= MAX_BYTES {
+    if stored + provenance.len() <= MAX_BYTES {
         bundle.provenance = provenance;
     }
     let misspelt = merged.as_ref().map(spellings::check).unwrap_or_default();
-    let mut notes = merged.map(|merged| merged.notes).unwrap_or_default();
-    for warning in misspelt {
+    let of_layers = merged.map(|merged| merged.notes).unwrap_or_default();
+    (notes.absent, notes.blank) = (of_layers.absent, of_layers.blank);
+    for warning in of_layers.warnings.into_iter().chain(misspelt) {
         notes.warn(warning);
     }
     if let Some(published) = published {
@@ -125,30 +134,62 @@ pub fn has_same_values(files: &[File], one: &Bundle, other: &Bundle) -> bool {
             _ => false,
         }
     };
-    one.files.keys().eq(other.files.keys()) && files.iter().all(is_same)
+    let mut copies = one
+        .files
+        .iter()
+        .filter(|(path, _)| files.iter().all(|file| file.path != **path));
+    one.files.keys().eq(other.files.keys())
+        && files.iter().all(is_same)
+        && copies.all(|(path, file)| other.files.get(path) == Some(file))
 }
 
 /// Returns the problem of files that do not fit into a Secret, with the largest of them.
-fn too_large(bundle: &Bundle, rendered: &str) -> Option<Problem> {
-    let size = bundle.size();
+fn too_large(
+    spec: &DistributedConfigSpec,
+    bundle: &Bundle,
+    size: usize,
+    rendered: &str,
+) -> Option<Problem> {
     if size <= MAX_BYTES {
         return None;
     }
+    // Readers of the status may not know the keys of a Secret.
+    let is_declared = |path: &String| spec.files.iter().any(|file| file.path == *path);
     let mut largest: Vec<_> = bundle
         .files
         .iter()
-        .map(|(path, file)| (file.bytes.len(), path))
+        .map(|(path, file)| {
+            let is_public = !file.secret || is_declared(path);
+            let name = if is_public {
+                path.as_str()
+            } else {
+                "a key of a Secret"
+            };
+            (file.bytes.len(), name)
+        })
         .collect();
     largest.sort_unstable_by(|a, b| b.0.cmp(&a.0).then(a.1.cmp(b.1)));
     let largest: Vec<_> = largest
         .iter()
         .take(3)
-        .map(|(bytes, path)| format!("{:.60} ({bytes})", path.as_str()))
+        .map(|(bytes, path)| format!("{path:.60} ({bytes})"))
         .collect();
-    let reason = format!(
-        "{rendered} with their manifest have {size} bytes, but at most {MAX_BYTES} fit; the \
-         largest: {}",
-        largest.join(", ")
-    );
-    Some(Problem::new(ProblemKind::TooLarge, reason).within(Location::Field("files")))
+    let (plain, capacity) = (bundle.file_bytes(), files_from::capacity(spec));
+    let excess = match spec.compression {
+        None if spec.files_from.is_empty() => {
+            format!("with their manifest have {size} bytes, but at most {MAX_BYTES} fit")
+        }
+        None => format!(
+            "with their manifest have {size} bytes, but at most {MAX_BYTES} fit without `compression: Gzip`"
+        ),
+        Some(_) if plain > capacity => format!("have {plain} bytes, but at most {capacity} fit"),
+        Some(_) => format!("have {size} bytes after compression, but at most {MAX_BYTES} fit"),
+    };
+    let reason = format!("{rendered} {excess}; the largest: {}", largest.join(", "));
+    let field = if spec.files.is_empty() {
+        "filesFrom"
+    } else {
+        "files"
+    };
+    Some(Problem::new(ProblemKind::TooLarge, reason).within(Location::Field(field)))
 }

@@ -58,8 +58,11 @@ pub fn vanished(
         .files
         .iter()
         .filter(|file| old.files.contains_key(&file.path) && !new.files.contains_key(&file.path));
+    let loses_files = old.files.keys().any(|path| !new.files.contains_key(path));
+    let objects = notes.absent_objects.iter().filter(|_| loses_files);
     layers
         .chain(files.map(|file| format!("file {}", file.path)))
+        .chain(objects.map(|object| format!("filesFrom ({object})")))
         .collect()
 }
 

@@ -1,16 +1,17 @@
 //! Parses finished files again, for `validation.files` and for transitions.
 
-use quorate_crds::{DistributedConfigSpec, Validation, head::BundleFile};
+use quorate_crds::{DistributedConfigSpec, File, Validation, head::BundleFile};
 
 use crate::{
     Bundle, Location, Merged, Notes, Observer, Origin, Problem, ProblemKind, Syntax, Tree, files,
-    layers, parse, rules,
+    layers, notes::warning, parse, rules,
 };
 
 /// Returns the violations of `validation.files`, and the transitions that could never apply.
 pub fn check(
     spec: &DistributedConfigSpec,
     bundle: &Bundle,
+    notes: &mut Notes,
     observer: Observer<'_>,
 ) -> Vec<Problem> {
     let Some(validation) = &spec.validation else {
@@ -23,11 +24,18 @@ pub fn check(
         .iter()
         .map(|of| &of.path)
         .chain(transitions.clone().filter_map(|of| of.file.as_ref()));
-    let unknown = paths
-        .filter(|path| spec.files.iter().all(|file| file.path != **path))
-        .map(|path| {
-            format!("validation names the file {path}, which spec.files lacks; correct the path")
-        });
+    let mut unknown = Vec::new();
+    for path in paths.filter(|path| spec.files.iter().all(|file| file.path != **path)) {
+        let lacks = |part| {
+            format!("validation names the file {path}, which {part} lacks; correct the path")
+        };
+        if spec.files_from.is_empty() {
+            unknown.push(lacks("spec.files"));
+        } else if !bundle.files.contains_key(path) {
+            // The key may come later.
+            notes.warn(warning(lacks("the config")).within(Location::Field("validation")));
+        }
+    }
     let malformed = transitions.zip(1..).filter_map(|(of, number)| {
         Some(format!(
             "transition {number}: {}",
@@ -35,6 +43,7 @@ pub fn check(
         ))
     });
     let mut problems: Vec<_> = unknown
+        .into_iter()
         .chain(malformed)
         .map(|reason| {
             Problem::new(ProblemKind::RuleInvalid, reason).within(Location::Field("validation"))
@@ -82,7 +91,12 @@ pub fn value(spec: &DistributedConfigSpec, path: &str, file: &BundleFile) -> Res
         .iter()
         .find(|of| of.path == path)
         .map(files::syntax_of);
-    let syntax = named.or(own).unwrap_or(Syntax::Text);
+    let syntax = named.or(own).unwrap_or_else(|| {
+        files::syntax_of(&File {
+            path: path.to_owned(),
+            ..File::default()
+        })
+    });
     let value = parse(&file.bytes, syntax).map_err(|mut error| {
         if file.secret {
             "details are withheld because the file is secret".clone_into(&mut error.reason);

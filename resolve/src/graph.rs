@@ -6,6 +6,7 @@ use kube::ResourceExt;
 use quorate_crds::{ConfigRef, DistributedConfig, Layer};
 
 use crate::{
+    files_from,
     limits::{MAX_CONFIGS, MAX_HOPS},
     sources::{SourceKind, SourceRef, Sources},
 };
@@ -86,6 +87,7 @@ fn key_references(config: &DistributedConfig) -> impl Iterator<Item = SourceRef>
         .chain(files)
         .flatten()
         .map(move |(kind, name)| SourceRef::new(kind, &namespace, name))
+        .chain(files_from::named(config))
 }
 
 fn target_of(config: &DistributedConfig, layer: &Layer) -> Option<SourceRef> {

@@ -13,6 +13,7 @@ pub mod change;
 mod document;
 mod file_rules;
 mod files;
+pub mod files_from;
 mod flat;
 mod format;
 mod graph;

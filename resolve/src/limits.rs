@@ -20,6 +20,8 @@ pub const MAX_PROBLEMS: usize = 32;
 pub const MAX_WARNINGS: usize = 8;
 /// Characters of a problem's reason.
 pub const MAX_REASON: usize = 600;
+/// Files of a config.
+pub const MAX_FILES: usize = 1024;
 /// Bytes of a file's path.
 pub const MAX_PATH: usize = 1024;
 /// Bytes of a path component (Linux's `NAME_MAX`).

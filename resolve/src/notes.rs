@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Problem, ProblemKind, limits::MAX_WARNINGS};
+use crate::{Problem, ProblemKind, SourceRef, limits::MAX_WARNINGS};
 
 /// Findings that do not keep files from being made. Layers are named as in the provenance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,6 +13,11 @@ pub struct Notes {
     pub absent: Vec<String>,
     /// The layers whose document has nothing but white space.
     pub blank: Vec<String>,
+    /// The optional objects of `spec.filesFrom` that are missing.
+    pub absent_objects: Vec<SourceRef>,
+    /// Whether a selected ConfigMap is held back, so that the result depends on
+    /// [`Sources::published`](crate::Sources::published).
+    pub holds_back: bool,
 }
 
 impl Notes {

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use quorate_crds::{Dialect, DistributedConfigSpec, Output, OutputKind, head::Bundle};
+use quorate_crds::{
+    Dialect, DistributedConfigSpec, Output, OutputKind,
+    head::{Bundle, MAX_BYTES},
+};
 
 /// Why an output cannot be made. No variant has a part of a file's content.
 #[derive(Debug, thiserror::Error)]
@@ -24,6 +27,9 @@ pub enum ContentError {
         "the config reads this object, so each revision could cause another: rename the output"
     )]
     Cycle,
+    /// The files of a compressed revision do not fit.
+    #[error("an output is never compressed, and holds at most 1 MiB: give it fewer files")]
+    TooLarge,
 }
 
 /// The keys of an output, and their values.
@@ -61,6 +67,9 @@ pub fn keys(
             return Err(ContentError::KeyTaken(file.path.clone()));
         }
     }
+    if keys.values().map(Vec::len).sum::<usize>() > MAX_BYTES {
+        return Err(ContentError::TooLarge);
+    }
     Ok(keys)
 }
 
@@ -73,6 +82,12 @@ fn is_source(spec: &DistributedConfigSpec, output: &Output) -> bool {
         OutputKind::ConfigMap => file.config_map_key_ref.as_ref(),
         OutputKind::Secret => file.secret_key_ref.as_ref(),
     });
-    let mut sources = layers.map(|of| &of.name).chain(files.map(|of| &of.name));
-    sources.any(|name| *name == output.name)
+    let whole = spec.files_from.iter().filter_map(|item| match output.kind {
+        OutputKind::ConfigMap => item.config_map_ref.as_ref(),
+        OutputKind::Secret => item.secret_ref.as_ref(),
+    });
+    let sources = layers.map(|of| &of.name).chain(files.map(|of| &of.name));
+    sources
+        .chain(whole.map(|of| &of.name))
+        .any(|name| *name == output.name)
 }

@@ -41,7 +41,7 @@ pub fn check<'p>(paths: impl Iterator<Item = &'p str> + Clone) -> Vec<Problem> {
 }
 
 /// Returns what is wrong with a path, if anything.
-fn path_error(path: &str) -> Option<String> {
+pub fn path_error(path: &str) -> Option<String> {
     let text = |reason: &str| Some(reason.to_owned());
     if path.len() > MAX_PATH {
         return Some(format!(

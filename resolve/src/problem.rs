@@ -98,10 +98,11 @@ pub type Observer<'o> = &'o dyn Fn(Location);
 type FieldName = &'static str;
 
 fn field_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<FieldName, D::Error> {
-    const FIELDS: [&str; 7] = [
+    const FIELDS: [&str; 8] = [
         "validation",
         "at",
         "files",
+        "filesFrom",
         "keys",
         "layers",
         "mode",

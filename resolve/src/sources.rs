@@ -3,7 +3,9 @@
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use quorate_crds::DistributedConfig;
+use quorate_crds::{DistributedConfig, head::Bundle};
+
+use crate::files_from::Labelled;
 
 /// The kind of a referenced object.
 #[derive(
@@ -105,6 +107,10 @@ pub struct Sources {
     pub configs: BTreeMap<SourceRef, Option<Arc<DistributedConfig>>>,
     /// ConfigMaps and Secrets.
     pub keys: BTreeMap<SourceRef, Option<Arc<Keys>>>,
+    /// ConfigMaps with their labels. All that the config's selectors match must be among them.
+    pub labelled: BTreeMap<SourceRef, Labelled>,
+    /// The published files, which a selected ConfigMap keeps while it is held back.
+    pub published: Option<Arc<Bundle>>,
 }
 
 impl Sources {

@@ -8,7 +8,11 @@ use std::{
 };
 
 use quorate_crds::{DistributedConfig, head::BundleFile};
-use quorate_resolve::{Bundle, Keys, Location, Notes, Problems, SourceRef, Sources, references};
+use quorate_resolve::{
+    Bundle, Keys, Location, Notes, Problems, SourceRef, Sources,
+    files_from::{Labelled, Labels, selections},
+    references,
+};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
 
@@ -20,6 +24,9 @@ pub struct Job(pub(crate) Vec<u8>);
 enum Source {
     Config(SourceRef),
     Keys(SourceRef, Vec<String>),
+    Labelled(SourceRef, Labels, Result<Vec<String>, String>),
+    /// The published files, for the ConfigMaps that are held back.
+    Kept,
     /// The published files, from which the change is checked.
     Published,
     End,
@@ -57,14 +64,26 @@ impl Job {
                 write(&mut job, &Source::Config(reference))?;
                 write_config(&mut job, config)?;
             } else if let Some(Some(keys)) = sources.keys.get(&reference) {
+                write(&mut job, &Source::Keys(reference, names_of(keys)))?;
+                write_values(&mut job, keys)?;
+            }
+        }
+        let selections = selections(config).unwrap_or_default();
+        for (reference, Labelled { labels, keys }) in &sources.labelled {
+            if selections.iter().any(|of| of.selects(reference, labels)) {
+                let names = keys.as_deref().map(names_of).map_err(String::clone);
                 write(
                     &mut job,
-                    &Source::Keys(reference, keys.0.keys().cloned().collect()),
+                    &Source::Labelled(reference.clone(), labels.clone(), names),
                 )?;
-                keys.0
-                    .values()
-                    .try_for_each(|bytes| write_bytes(&mut job, bytes))?;
+                if let Ok(keys) = keys {
+                    write_values(&mut job, keys)?;
+                }
             }
+        }
+        if let Some(bundle) = &sources.published {
+            write(&mut job, &Source::Kept)?;
+            write_bundle(&mut job, bundle)?;
         }
         if let Some(bundle) = published {
             write(&mut job, &Source::Published)?;
@@ -91,15 +110,38 @@ impl Job {
                         .insert(reference, Some(Arc::new(read_config(from)?)));
                 }
                 Source::Keys(reference, names) => {
-                    let keys = names.into_iter().map(|name| Ok((name, read_bytes(from)?)));
-                    let keys = Keys(keys.collect::<io::Result<_>>()?);
-                    sources.keys.insert(reference, Some(Arc::new(keys)));
+                    sources
+                        .keys
+                        .insert(reference, Some(read_values(from, names)?));
                 }
+                Source::Labelled(reference, labels, names) => {
+                    let keys = match names {
+                        Ok(names) => Ok(read_values(from, names)?),
+                        Err(reason) => Err(reason),
+                    };
+                    sources
+                        .labelled
+                        .insert(reference, Labelled { labels, keys });
+                }
+                Source::Kept => sources.published = Some(Arc::new(read_bundle(from)?)),
                 Source::Published => return Ok((root, sources, Some(read_bundle(from)?))),
                 Source::End => return Ok((root, sources, None)),
             }
         }
     }
+}
+
+fn names_of(keys: &Keys) -> Vec<String> {
+    keys.0.keys().cloned().collect()
+}
+
+fn write_values(to: &mut impl Write, keys: &Keys) -> io::Result<()> {
+    keys.0.values().try_for_each(|bytes| write_bytes(to, bytes))
+}
+
+fn read_values(from: &mut impl Read, names: Vec<String>) -> io::Result<Arc<Keys>> {
+    let keys = names.into_iter().map(|name| Ok((name, read_bytes(from)?)));
+    Ok(Arc::new(Keys(keys.collect::<io::Result<_>>()?)))
 }
 
 fn write_config(to: &mut impl Write, config: &DistributedConfig) -> io::Result<()> {

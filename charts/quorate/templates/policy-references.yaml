@@ -27,9 +27,11 @@ spec:
   {{- end }}
   variables:
   - name: layerSecrets
-    expression: object.spec.layers.filter(layer, has(layer.secretRef)).map(layer, layer.secretRef.name)
+    expression: object.spec.?layers.orValue([]).filter(layer, has(layer.secretRef)).map(layer, layer.secretRef.name)
   - name: fileSecrets
     expression: object.spec.?files.orValue([]).filter(file, has(file.secretKeyRef)).map(file, file.secretKeyRef.name)
+  - name: wholeSecrets
+    expression: object.spec.?filesFrom.orValue([]).filter(item, has(item.secretRef)).map(item, item.secretRef.name)
   # The operator sends these credentials to an address that the writer chooses.
   - name: gateSecrets
     expression: object.spec.?rollout.?gates.orValue([]).filter(gate, has(gate.secretRef)).map(gate, gate.secretRef.name)
@@ -37,7 +39,7 @@ spec:
   # policy cannot see which Secrets these are. A config in another namespace consents by sharedWith.
   - name: includesNeighbour
     expression: >-
-      object.spec.layers.exists(layer, has(layer.configRef) && layer.configRef.?namespace.orValue(request.namespace) == request.namespace)
+      object.spec.?layers.orValue([]).exists(layer, has(layer.configRef) && layer.configRef.?namespace.orValue(request.namespace) == request.namespace)
   # Sharing the head or restoring old content requires `get` on the head, which may contain values
   # of Secrets that the spec no longer names.
   - name: exposesHead
@@ -53,7 +55,7 @@ spec:
   - name: ownHead
     expression: "variables.exposesHead ? [object.metadata.?name.orValue('') + '.quorate'] : []"
   - name: references
-    expression: variables.ownHead + variables.layerSecrets + variables.fileSecrets + variables.gateSecrets
+    expression: variables.ownHead + variables.layerSecrets + variables.fileSecrets + variables.wholeSecrets + variables.gateSecrets
   {{- include "quorate.distinct" (list "secretNames" "references" $maxSecrets) | nindent 2 }}
   - name: accessToSecrets
     expression: authorizer.group('').resource('secrets').namespace(request.namespace)

@@ -1,4 +1,4 @@
-//! `import`: a config that publishes the keys of a ConfigMap or Secret as files.
+//! `import`: a config that publishes all keys of a ConfigMap or Secret as files, also later ones.
 //!
 //! The config refers to its source, and so contains no value of it.
 
@@ -75,39 +75,30 @@ impl Import<'_> {
 
     /// The config that reads `documents` as layers, and copies all other keys.
     fn manifest(&self, documents: &[&String]) -> Value {
-        let (layer_ref, file_ref) = match self.source.kind {
-            SourceKind::Secret => ("secretRef", "secretKeyRef"),
-            _ => ("configMapRef", "configMapKeyRef"),
+        let field = match self.source.kind {
+            SourceKind::Secret => "secretRef",
+            _ => "configMapRef",
         };
         let (mut layers, mut files) = (Vec::new(), Vec::new());
-        for key in self.keys.0.keys() {
-            let (reference, at) = (
-                json!({"name": self.source.name, "key": key}),
-                format!("/{key}"),
-            );
-            if documents.contains(&key) {
-                let name = format!("imported-{}", layers.len() + 1);
-                layers.push(json!({"name": name, "at": at, layer_ref: reference}));
-                files.push(json!({"path": key, "from": at}));
-            } else {
-                files.push(json!({"path": key, file_ref: reference}));
-            }
+        for key in documents {
+            let (name, at) = (format!("imported-{}", layers.len() + 1), format!("/{key}"));
+            let reference = json!({"name": self.source.name, "key": key});
+            layers.push(json!({"name": name, "at": at, field: reference}));
+            files.push(json!({"path": key, "from": at}));
         }
-        if layers.is_empty() {
-            layers.push(json!({"name": "base", "inline": {}}));
+        let mut spec = json!({"filesFrom": [{field: {"name": self.source.name}}]});
+        if !layers.is_empty() {
+            (spec["layers"], spec["files"]) = (layers.into(), files.into());
         }
         json!({
             "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig",
             "metadata": {"name": self.name, "namespace": self.source.namespace},
-            "spec": {"layers": layers, "files": files},
+            "spec": spec,
         })
     }
 
-    /// Checks the limits of the CRD, such as those for the name and the number of files.
+    /// Checks the limits of the CRD, such as those for the name and the number of layers.
     fn validate(&self, yaml: &str) -> Result<()> {
-        if self.keys.0.is_empty() {
-            return Err(self.failure("it has no keys"));
-        }
         let text = ManifestText {
             name: String::new(),
             text: yaml.to_owned(),

@@ -4,7 +4,7 @@
 use std::{iter, sync::Arc, time::Duration};
 
 use quorate_crds::{DistributedConfig, head::Head};
-use quorate_resolve::{Notes, Problem, ProblemKind, Problems, change};
+use quorate_resolve::{Bundle, Notes, Problem, ProblemKind, Problems, change};
 
 use super::{RunError, resolve::resolve};
 use crate::{
@@ -35,18 +35,29 @@ impl Screening<'_> {
         snapshot: &HeadSnapshot,
     ) -> Result<Result<Desired, Problems>, RunError> {
         let (store, config) = (&self.operator.store, self.config);
-        let (desired, notes) = match resolve(store, config, &self.sources, None).await? {
+        let published = match &snapshot.observed {
+            ObservedHead::Owned(published) => Some(published),
+            _ => None,
+        };
+        let mut resolved = resolve(store, config, &self.sources, None).await?;
+        if resolved.as_ref().is_ok_and(|(_, notes)| notes.holds_back) {
+            // These files lack those of the ConfigMaps that are held back.
+            let kept = Box::pin(self.last_files(snapshot)).await?;
+            if let Some(kept) = kept {
+                self.sources.content.published = Some(Arc::new(kept));
+                resolved = resolve(store, config, &self.sources, None).await?;
+            }
+        }
+        let (desired, notes) = match resolved {
             Ok(resolved) => resolved,
             Err(problems) => return Ok(Err(problems)),
         };
         self.findings.warnings = notes.warnings.iter().map(ToString::to_string).collect();
         let awaited = self.awaited_configs();
-        let lacks_sources =
-            !notes.absent.is_empty() || desired.bundle.files.len() < config.spec.files.len();
-        let published = match &snapshot.observed {
-            ObservedHead::Owned(published) => Some(published),
-            _ => None,
-        };
+        let mut declared = config.spec.files.iter();
+        let lacks_sources = !notes.absent.is_empty()
+            || !notes.absent_objects.is_empty()
+            || declared.any(|file| !desired.bundle.files.contains_key(&file.path));
         let is_change = config.spec.pin.is_none()
             && published.is_none_or(|published| is_new(&desired, &published.head));
         if !is_change || !lacks_sources {
@@ -70,6 +81,35 @@ impl Screening<'_> {
         !notes.blank.is_empty() || !change::transitions(&self.config.spec).is_empty()
     }
 
+    /// Reads the published files or, if the head is lost, those of the newest log entry.
+    async fn last_files(&self, snapshot: &HeadSnapshot) -> Result<Option<Bundle>, RunError> {
+        if let ObservedHead::Owned(published) = &snapshot.observed {
+            return Ok(Some(self.published_files(published).await?));
+        }
+        let Some(revision) = snapshot.log.keys().next_back() else {
+            return Ok(None);
+        };
+        let entry = revisions::log::read(&self.operator.client, self.config, *revision).await;
+        Ok(entry.map_err(ReadError::Head)?.map(|entry| entry.bundle))
+    }
+
+    async fn published_files(&self, published: &PublishedHead) -> Result<Bundle, RunError> {
+        // The next write of the head names this version, so it replaces exactly these files.
+        match revisions::head::observe(&self.operator.client, self.config)
+            .await
+            .map_err(ReadError::Head)?
+        {
+            (ObservedHead::Owned(read), Some(bundle)) if read.version == published.version => {
+                Ok(bundle)
+            }
+            _ => {
+                let key = Key::of(&**self.config);
+                self.operator.store.invalidate_head(&key);
+                Err(ApplyError::Conflict.into())
+            }
+        }
+    }
+
     async fn compare(
         &mut self,
         published: &PublishedHead,
@@ -77,19 +117,7 @@ impl Screening<'_> {
         notes: &Notes,
     ) -> Result<Vec<Problem>, RunError> {
         let (store, config, key) = (&self.operator.store, self.config, Key::of(&**self.config));
-        // The next write of the head names this version, so it replaces exactly these files.
-        let old = match revisions::head::observe(&self.operator.client, config)
-            .await
-            .map_err(ReadError::Head)?
-        {
-            (ObservedHead::Owned(read), Some(bundle)) if read.version == published.version => {
-                bundle
-            }
-            _ => {
-                store.invalidate_head(&key);
-                return Err(ApplyError::Conflict.into());
-            }
-        };
+        let old = self.published_files(published).await?;
         let vanished = change::vanished(&config.spec, [&old, &desired.bundle], notes);
         let wait = GRACE.saturating_sub(store.vanished_for(&key, &vanished));
         if !vanished.is_empty() && !wait.is_zero() {
@@ -118,7 +146,7 @@ impl Screening<'_> {
         let reached = || self.sources.content.configs.values().flatten();
         let mut problems = Vec::new();
         // A config without files has no pods.
-        for target in reached().filter(|target| !target.spec.files.is_empty()) {
+        for target in reached().filter(|target| target.spec.has_files()) {
             let key = Key::of(&**target);
             let is_awaited = iter::once(self.config)
                 .chain(reached())
@@ -175,10 +203,11 @@ pub(super) fn verdict(snapshot: &HeadSnapshot, own: Option<&(String, Option<Stri
     let is_published = head.hash == *hash || head.inputs == *inputs;
     let mut rolled_back = head.rollout_state.rolled_back.iter();
     let is_rejected = rolled_back.any(|entry| entry.hash == *hash || entry.inputs == *inputs);
+    let inputs = inputs.as_deref().map(Desired::without_selected);
     Verdict {
         accepted: inputs
             .clone()
             .filter(|_| is_published && snapshot.baking_since().is_none()),
-        rejected: inputs.clone().filter(|_| is_rejected && !is_published),
+        rejected: inputs.filter(|_| is_rejected && !is_published),
     }
 }

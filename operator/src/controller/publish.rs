@@ -141,7 +141,7 @@ pub(super) async fn publish(
         ApplyOutcome::Published { .. } => !has_successor,
         ApplyOutcome::NoOp(_) | ApplyOutcome::Blocked(_) => true,
     };
-    if !config.spec.files.is_empty() {
+    if config.spec.has_files() {
         store.set_verdict(&Key::of(&**config), hold::verdict(&snapshot, own.as_ref()));
     }
     Ok(is_over.then_some(Run {

@@ -67,10 +67,9 @@ impl Input {
     }
 
     fn desired(&self, Resolution { bundle, notes }: Resolution) -> (Desired, Notes) {
-        (
-            Desired::new(bundle, Some(inputs_hash(&self.config, &self.sources))),
-            notes,
-        )
+        let inputs = inputs_hash(&self.config, &self.sources);
+        let desired = Desired::new(bundle, Some(inputs));
+        (desired.with_selected(&self.config.spec), notes)
     }
 }
 
@@ -123,6 +122,7 @@ async fn in_worker(
 fn is_small(spec: &DistributedConfigSpec) -> bool {
     let mut room = SMALL / spec.files.len().max(1);
     spec.validation.is_none()
+        && spec.files_from.is_empty()
         && spec.files.iter().all(|file| {
             file.template.is_none()
                 && file.config_map_key_ref.is_none()

@@ -11,12 +11,13 @@
 
 use std::{collections::BTreeMap, iter};
 
-use quorate_crds::{DistributedConfig, head::hex};
-use quorate_resolve::{SourceKind, SourceRef, references};
+use quorate_crds::{DistributedConfig, DistributedConfigSpec, head::hex};
+use quorate_resolve::{SourceKind, SourceRef, files_from, references};
 use serde::Serialize;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
+use super::Desired;
 use crate::{Key, store::SourceSnapshot};
 
 /// The definition of the hash. Hashes of different definitions are never equal.
@@ -33,6 +34,8 @@ struct Inputs {
     /// The schemas from which layers take their types.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     schemas: BTreeMap<String, Value>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    files_from: Vec<Value>,
 }
 
 /// The hash of the layers, files and referenced keys that determine a config's files.
@@ -47,7 +50,11 @@ pub fn inputs_hash(config: &DistributedConfig, snapshot: &SourceSnapshot) -> Str
         files: canonical(&config.spec.files),
         keys: BTreeMap::new(),
         schemas: BTreeMap::new(),
+        files_from: config.spec.files_from.iter().map(canonical).collect(),
     };
+    for source in files_from::named(config) {
+        inputs.read(snapshot, &source, None);
+    }
     for (source, key) in keys_of_files(config) {
         inputs.read(snapshot, &source, Some(key));
     }
@@ -72,6 +79,31 @@ pub fn inputs_hash(config: &DistributedConfig, snapshot: &SourceSnapshot) -> Str
     // Strings and JSON values: serializing them cannot fail.
     let text = serde_json::to_vec(&inputs).unwrap_or_default();
     format!("{DEFINITION}:{}", hex(&Sha256::digest(text)))
+}
+
+impl Desired {
+    /// Appends a hash of the files that selectors gave to that of the inputs. The files are copies,
+    /// so all versions agree on them.
+    #[must_use]
+    pub fn with_selected(mut self, spec: &DistributedConfigSpec) -> Self {
+        if let Some(inputs) = &mut self.inputs
+            && spec.files_from.iter().any(|of| of.config_maps.is_some())
+        {
+            let mut copies = self.bundle.manifest();
+            copies
+                .files
+                .retain(|copy| !copy.secret && spec.files.iter().all(|of| of.path != copy.path));
+            *inputs += &format!("+{}", hex(&Sha256::digest(copies.to_json())));
+        }
+        self
+    }
+
+    /// Returns the [`inputs_hash`] again. A config that takes in another one can compute only that,
+    /// since it does not read what the other one selects.
+    #[must_use]
+    pub fn without_selected(inputs: &str) -> String {
+        inputs.split('+').next().unwrap_or_default().to_owned()
+    }
 }
 
 impl Inputs {

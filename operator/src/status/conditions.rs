@@ -330,9 +330,11 @@ fn referring_items(config: &DistributedConfig, source: &SourceRef) -> String {
             file.secret_key_ref.as_ref().map(|r| &r.name),
         )
     });
+    let whole = quorate_resolve::files_from::named(config).find(|named| named == source);
     let layers = layers.map(|layer| format!("layer {}", layer.name));
     let items: Vec<String> = layers
         .chain(files.map(|file| format!("file {}", file.path)))
+        .chain(whole.map(|_| "filesFrom".to_owned()))
         .collect();
     if own && !items.is_empty() {
         items.join(", ") + ": "

@@ -48,6 +48,12 @@ pub(crate) fn documents(
     Ok((values.collect::<Result<_, _>>()?, composer.ambiguous))
 }
 
+/// Returns the first line that is not well-formed. Expands no alias, and reads no value.
+pub(crate) fn malformed_line(text: &str) -> Option<usize> {
+    let error = parser(text).find_map(Result::err)?;
+    Some(error.marker().line())
+}
+
 fn compose(text: &str) -> Result<Option<Node>, ParseError> {
     Ok(composed(text, Schema::Core12, true)?.documents.pop())
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
-use quorate_crds::{ConfigReplicaSpec, ContentRef, ReplicaState};
+use quorate_crds::{ConfigReplica, ConfigReplicaSpec, ContentRef, ReplicaState};
 
 /// The longest message, in bytes.
 const MAX_MESSAGE: usize = 1024;
@@ -200,6 +200,7 @@ impl ReplicaReport {
             applied_at: self.delivery.applied_at.map(MicroTime),
             reloading_revision: self.delivery.reloading,
             reload_error: self.delivery.error.as_deref().and_then(shortened),
+            features: vec![ConfigReplica::GZIP.into()],
         }
     }
 }
