@@ -3,14 +3,19 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use kube::Api;
+use kube::{Api, ResourceExt, api::ListParams};
 use quorate_client::ApiError;
-use quorate_crds::DistributedConfig;
-use quorate_resolve::{Keys, SourceKind, SourceRef, Sources, required};
+use quorate_crds::{DistributedConfig, names};
+use quorate_resolve::{
+    Keys, SourceKind, SourceRef, Sources,
+    files_from::{Labelled, selections},
+    required,
+};
 
 use crate::{
-    cluster::{Cluster, call},
+    cluster::{Cluster, call, list_readable},
     exit::CliError,
+    revision_store,
 };
 
 /// Reads all objects that a config depends on.
@@ -33,12 +38,89 @@ pub async fn complete(
     loop {
         let missing = required(config, &sources);
         if missing.is_empty() {
+            select(cluster, config, &mut sources).await?;
             return Ok(sources);
         }
         for reference in missing {
             fetch(cluster, &reference, &mut sources).await?;
         }
     }
+}
+
+/// Adds the ConfigMaps that the config selects, and the files that they keep if they are held back.
+async fn select(
+    cluster: &Cluster,
+    config: &DistributedConfig,
+    sources: &mut Sources,
+) -> Result<(), CliError> {
+    let selections = selections(config).unwrap_or_default();
+    if selections.is_empty() {
+        return Ok(());
+    }
+    for selection in &selections {
+        let params = ListParams::default().labels(&selection.selector.to_string());
+        let client = || cluster.client.clone();
+        let apis: Vec<Api<ConfigMap>> = match &selection.namespaces {
+            Some(named) => named
+                .iter()
+                .map(|of| Api::namespaced(client(), of))
+                .collect(),
+            None => vec![Api::all(client())],
+        };
+        for api in apis {
+            for map in list_readable(&api, &params).await? {
+                let reference = SourceRef {
+                    kind: SourceKind::ConfigMap,
+                    namespace: map.namespace().unwrap_or_default(),
+                    name: map.name_any(),
+                };
+                sources
+                    .labelled
+                    .entry(reference)
+                    .or_insert_with(|| Labelled {
+                        labels: map.labels().clone(),
+                        keys: Ok(Arc::new(Keys::from(&map))),
+                    });
+            }
+        }
+    }
+    // The caller reports a head that cannot be read.
+    let name = names::head_name(&config.name_any());
+    let head = revision_store::read(cluster, config, &name, names::HEAD_TYPE).await;
+    sources.published = head.ok().flatten().map(|head| Arc::new(head.bundle));
+    Ok(())
+}
+
+/// Whether a config selects one of the given ConfigMaps, with its new labels or with those in the
+/// cluster.
+///
+/// # Errors
+/// Fails when such a ConfigMap cannot be read.
+pub async fn selects_any(
+    cluster: &Cluster,
+    config: &DistributedConfig,
+    given: &Sources,
+) -> Result<bool, CliError> {
+    for selection in selections(config).unwrap_or_default() {
+        for (reference, new) in &given.labelled {
+            if selection.selects(reference, &new.labels) {
+                return Ok(true);
+            }
+            if selection.covers(&reference.namespace) {
+                let api: Api<ConfigMap> =
+                    Api::namespaced(cluster.client.clone(), &reference.namespace);
+                let live = call(
+                    &format!("get {reference}"),
+                    api.get_metadata_opt(&reference.name),
+                )
+                .await?;
+                if live.is_some_and(|live| selection.selects(reference, live.labels())) {
+                    return Ok(true);
+                }
+            }
+        }
+    }
+    Ok(false)
 }
 
 /// Reads the keys of a ConfigMap or Secret.

@@ -14,7 +14,7 @@ use crate::{
     Key,
     controller::leader::Election,
     egress::Allowlist,
-    store::{DEFAULT_BUDGET_MIB, PoolSize},
+    store::{Collector, DEFAULT_BUDGET_MIB, PoolSize},
     webhook,
 };
 
@@ -39,6 +39,16 @@ pub struct Options {
     /// `Deployment`, `StatefulSet`, `DaemonSet`, `Rollout`. Default: none.
     #[arg(long, env = "QUORATE_WORKLOAD_KINDS", value_delimiter = ',')]
     pub workload_kinds: Vec<WorkloadKind>,
+
+    /// Let the configs of a namespace select the ConfigMaps with a label in all other namespaces.
+    /// Repeat it, or separate several by commas.
+    #[arg(
+        long = "collector",
+        env = "QUORATE_COLLECTORS",
+        value_name = "NAMESPACE:LABEL",
+        value_delimiter = ','
+    )]
+    pub collectors: Vec<Collector>,
 
     /// Neither clean up queues nor release the locks of ended processes.
     #[arg(long, env = "QUORATE_DISABLE_COORDINATION")]

@@ -166,6 +166,7 @@ mod tests {
             proposal: None,
             message: None,
             lamport: 0,
+            reads_gzip: true,
             created_at: jiff::Timestamp::UNIX_EPOCH,
             reload: crate::store::Reload::default(),
         };

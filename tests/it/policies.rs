@@ -892,6 +892,8 @@ async fn configs_cannot_reference_unreadable_secrets() {
         let mut file = config("new", plain);
         file["spec"]["files"][0] =
             json!({"path": "a", "secretKeyRef": {"name": "theirs", "key": "k"}});
+        let mut whole = config("new", plain);
+        whole["spec"] = json!({"filesFrom": [{"secretRef": {"name": "theirs"}}]});
         let mut second = config("new", &[layer("m", "secretRef", "mine")]);
         second["spec"]["layers"]
             .as_array_mut()
@@ -905,6 +907,7 @@ async fn configs_cannot_reference_unreadable_secrets() {
             ),
             ("a second layer", new(&second)),
             ("a file", new(&file)),
+            ("all its keys", new(&whole)),
             (
                 "another config that reads it",
                 new(&config("new", &[layer("c", "configRef", "theirs")])),

@@ -59,6 +59,9 @@ spec:
         {{- range .Values.operator.namespaces }}
         - --namespace={{ . }}
         {{- end }}
+        {{- range .Values.collectors }}
+        - --collector={{ .namespace }}:{{ .label }}
+        {{- end }}
         {{- if .Values.workloads.enabled }}
         - --workload-kinds={{ join "," .Values.workloads.kinds }}
         {{- end }}

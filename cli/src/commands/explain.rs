@@ -1,4 +1,5 @@
-//! `explain`: which layer sets each value, and which layers it overrides.
+//! `explain`: which layer sets each value, and which layers it overrides; and which object each
+//! file of `spec.filesFrom` is copied from.
 //!
 //! The published Secret (head) stores this provenance without values. The command gets the values
 //! by resolving the layers with the user's own permissions, and shows them only if the result is
@@ -8,7 +9,9 @@ use std::collections::BTreeMap;
 
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, Layer, head::Head, names};
-use quorate_resolve::{Bundle, Merged, Provenance, SourceKind, SourceRef, Sources, Tree, merge};
+use quorate_resolve::{
+    Bundle, Merged, Provenance, SourceKind, SourceRef, Sources, Tree, files_from, merge,
+};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -42,6 +45,9 @@ pub struct Explanation {
     pub layers: Vec<LayerSource>,
     /// The requested values.
     pub keys: Vec<ExplainedKey>,
+    /// The requested files of `spec.filesFrom`, each with the object that has its key.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<String, String>,
     /// The reason why values or the revision are missing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
@@ -87,7 +93,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &options::Explain
     let prefix = pointer::tokens(options.key.as_deref().unwrap_or_default())
         .map_err(|error| CliError::new(error.to_string()))?;
     let explanation = fetch(cluster, &options.name, &pointer::of(&prefix)).await?;
-    if explanation.keys.is_empty() {
+    if explanation.keys.is_empty() && explanation.files.is_empty() {
         return Err(CliError::not_found(format!(
             "DistributedConfig {}/{} has no value at {}",
             explanation.namespace,
@@ -126,10 +132,14 @@ fn explain(
     sources: Result<Sources>,
     prefix: &str,
 ) -> Result<Explanation> {
+    let published = head.as_ref().ok().and_then(Option::as_ref);
+    let mut files = copied_files(config, published, sources.as_ref().ok());
+    files.retain(|path, _| prefix.is_empty() || prefix == format!("/{path}"));
     let resolved = sources.and_then(|sources| resolve_layers(config, &sources));
     let (mut provenance, revision, mut merged, note) = match (head, resolved) {
         (Ok(Some(head)), resolved) => {
             let stored: Option<Provenance> = serde_json::from_slice(&head.bundle.provenance).ok();
+            let stored = stored.or_else(|| config.spec.layers.is_empty().then(Provenance::default));
             let provenance = stored.ok_or_else(|| {
                 CliError::not_found(format!(
                     "revision {} has no provenance: its files left no room for it in the Secret",
@@ -179,9 +189,39 @@ fn explain(
             .iter()
             .map(|name| layer_source(config, name))
             .collect(),
-        keys: keys(&provenance, merged.as_ref(), prefix),
+        keys: if provenance.layers.is_empty() && !config.spec.files_from.is_empty() {
+            Vec::new()
+        } else {
+            keys(&provenance, merged.as_ref(), prefix)
+        },
+        files,
         note,
     })
+}
+
+/// The origin of each published file of `spec.filesFrom` or, without a head, of each current one.
+fn copied_files(
+    config: &DistributedConfig,
+    head: Option<&Head>,
+    sources: Option<&Sources>,
+) -> BTreeMap<String, String> {
+    let origins = sources
+        .into_iter()
+        .flat_map(|sources| files_from::origins(config, sources));
+    let mut origins: BTreeMap<_, _> = origins
+        .map(|(path, source)| (path, source.to_string()))
+        .collect();
+    let Some(head) = head.filter(|_| !config.spec.files_from.is_empty()) else {
+        return origins;
+    };
+    let paths = head.bundle.files.keys();
+    paths
+        .filter(|path| config.spec.files.iter().all(|file| file.path != **path))
+        .map(|path| {
+            let unknown = || "(a key that is gone, or that you may not read)".to_owned();
+            (path.clone(), origins.remove(path).unwrap_or_else(unknown))
+        })
+        .collect()
 }
 
 fn resolve_layers(config: &DistributedConfig, sources: &Sources) -> Result<(Bundle, Merged)> {
@@ -324,6 +364,17 @@ fn text(style: Style, explanation: &Explanation) -> String {
         ),
         None => format!("{}/{}\n\n", explanation.namespace, explanation.name),
     };
+    if !explanation.files.is_empty() {
+        let files = explanation.files.iter();
+        let files: Vec<Vec<Cell>> = files
+            .map(|(path, source)| vec![path.into(), source.into()])
+            .collect();
+        text += &table(style, &["FILE", "COPIED FROM"], &files);
+        if rows.is_empty() {
+            return text;
+        }
+        text.push('\n');
+    }
     text += &table(style, &["KEY", "VALUE", "LAYER", "OVERRIDES"], &rows);
     let layers: Vec<Vec<Cell>> = explanation
         .layers

@@ -187,7 +187,7 @@ fn waits_for(config: &DistributedConfig, target: &Key) -> bool {
 }
 
 /// Whether content is neither published nor in a rollout, before which it was checked.
-fn is_new(desired: &Desired, head: &Head) -> bool {
+pub(super) fn is_new(desired: &Desired, head: &Head) -> bool {
     let mut active = head.rollout_state.rollout.iter();
     !desired.is_known_as(&head.hash, head.inputs.as_ref())
         && !active.any(|active| desired.is_known_as(&active.proposal.hash, active.inputs.as_ref()))

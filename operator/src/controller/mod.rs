@@ -2,6 +2,7 @@
 //!
 //! Calls the API server, mostly through the other modules.
 
+mod compression;
 mod deliver;
 mod evaluate;
 mod failure;
@@ -37,7 +38,7 @@ use crate::{
     inventory, lock_reclaim,
     observe::watches,
     server::{self, health::Health, metrics::Metrics},
-    store::{PoolSize, Priority, Resolvers, Store},
+    store::{Collector, PoolSize, Priority, Resolvers, Store},
     webhook::{self, Webhook},
     workloads,
 };
@@ -60,6 +61,8 @@ pub struct Settings {
     pub refresh_volumes: bool,
     /// The kinds of workloads that are watched and restarted.
     pub workload_kinds: Vec<WorkloadKind>,
+    /// Who may select ConfigMaps in other namespaces.
+    pub collectors: Vec<Collector>,
     /// Whether queues and locks are left alone.
     pub disable_coordination: bool,
     /// Where gates and the members of ClusterQuorums may be.
@@ -102,6 +105,7 @@ pub async fn run(
         namespaces,
         refresh_volumes,
         workload_kinds,
+        collectors,
         disable_coordination,
         allowed_destinations,
         member_network,
@@ -113,6 +117,7 @@ pub async fn run(
     } = settings.into();
     let mut store = namespace_budget_mib.map_or_else(Store::default, Store::with_budget);
     store.resolvers = resolvers.map(Resolvers::new);
+    store.collectors = collectors;
     let client = bounded(client, MAX_RESPONSE_MIB);
     let leader = Arc::new(leader::Leader::default());
     let operator = Arc::new(Operator {

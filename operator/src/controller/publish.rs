@@ -9,7 +9,7 @@ use quorate_resolve::{Problem, ProblemKind, Problems, SourceRef, has_same_values
 use quorate_telemetry::Category;
 
 use super::{
-    RunError,
+    RunError, compression,
     evaluate::decide_run,
     failure::Attempt,
     hold::{self, Screening},
@@ -66,17 +66,20 @@ pub(super) async fn publish(
     .map_err(RunError::Report)?;
     attempt.step(super::run_error::RESOLVING);
     let mut findings = status::Findings::default();
-    let desired = if let Some(problems) = unknown_configs(operator, config, &unknown) {
-        Err(problems)
-    } else {
-        let screening = Screening {
-            operator,
-            config,
-            sources,
-            findings: &mut findings,
+    let unread = unknown_configs(operator, config, &unknown);
+    let desired =
+        if let Some(problems) = unread.or_else(|| observe::selected::denial(operator, config)) {
+            Err(problems)
+        } else {
+            let screening = Screening {
+                operator,
+                config,
+                sources,
+                findings: &mut findings,
+            };
+            let desired = screening.desired(&snapshot).await?;
+            Box::pin(compression::screen(operator, config, &snapshot, desired)).await?
         };
-        screening.desired(&snapshot).await?
-    };
     let own = desired
         .as_ref()
         .ok()

@@ -434,6 +434,7 @@ fn restored(strategy: Strategy, running: &[i64]) -> i64 {
             proposal: None,
             message: None,
             lamport: 0,
+            reads_gzip: true,
             created_at: Timestamp::UNIX_EPOCH,
             reload: crate::store::Reload::default(),
         };

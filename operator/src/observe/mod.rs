@@ -8,6 +8,7 @@ mod health;
 pub mod logs;
 pub mod pods;
 mod reporting_pods;
+pub mod selected;
 mod sources;
 mod view;
 mod volumes;

@@ -8,7 +8,7 @@ use kube::{Api, Client, ResourceExt};
 use quorate_crds::DistributedConfig;
 use quorate_resolve::{Keys, SourceKind, SourceRef, references, required};
 
-use super::{ReadError, configs};
+use super::{ReadError, configs, selected};
 use crate::{
     Key, Operator,
     api::{ApiError, call, found},
@@ -47,6 +47,12 @@ pub(super) async fn read_sources(
         store.set_references(&key, references(config, &sources.content));
         let needed: BTreeSet<SourceRef> = required(config, &sources.content);
         if needed.is_empty() {
+            let room = limit - sources.bytes;
+            if let Some(members) =
+                Box::pin(selected::read(operator, config, consistency, room)).await?
+            {
+                sources.add_selected(&members);
+            }
             return Ok((sources, unknown_configs));
         }
         let unfetched = match consistency {

@@ -25,7 +25,7 @@ use quorate_resolve::{SourceKind, SourceRef};
 use quorate_telemetry::Category;
 use serde::Deserialize;
 
-use super::configs;
+use super::{configs, selected};
 use crate::{
     Key, Operator,
     api::{describe, in_scope, scopes},
@@ -119,16 +119,21 @@ impl<'a> Watch<'a> {
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + 'static,
     {
-        let identity =
-            |raw: Raw<PartialObjectMeta<K>>| raw.identity().clone().into_response_partial();
-        let events = self.events(listed).map_ok(move |event| match event {
-            Event::Init => Event::Init,
-            Event::InitApply(raw) => Event::InitApply(identity(raw)),
-            Event::InitDone => Event::InitDone,
-            Event::Apply(raw) => Event::Apply(identity(raw)),
-            Event::Delete(raw) => Event::Delete(identity(raw)),
-        });
-        events.boxed()
+        self.events(listed).map_ok(identity_only).boxed()
+    }
+}
+
+fn identity_only<K>(event: Event<Raw<PartialObjectMeta<K>>>) -> Event<PartialObjectMeta<K>>
+where
+    K: Resource<DynamicType = ()>,
+{
+    let identity = |raw: Raw<PartialObjectMeta<K>>| raw.identity().clone().into_response_partial();
+    match event {
+        Event::Init => Event::Init,
+        Event::InitApply(raw) => Event::InitApply(identity(raw)),
+        Event::InitDone => Event::InitDone,
+        Event::Apply(raw) => Event::Apply(identity(raw)),
+        Event::Delete(raw) => Event::Delete(identity(raw)),
     }
 }
 
@@ -324,6 +329,7 @@ pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
         proposal: spec.proposal,
         message: spec.message,
         lamport: spec.lamport,
+        reads_gzip: spec.features.iter().any(|name| name == ConfigReplica::GZIP),
         reload: Reload {
             applied_at: spec.applied_at.map(|time| time.0),
             since: Some(spec.since.0),
@@ -340,9 +346,12 @@ pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
 
 async fn config_maps(operator: &Arc<Operator>, namespace: Option<&str>, on_first_list: &impl Fn()) {
     let watch = Watch::new(operator, "ConfigMaps", namespace);
-    let events = watch.identities::<ConfigMap>(ListParams::default());
+    let events = watch.events::<PartialObjectMeta<ConfigMap>>(ListParams::default());
     let mut sources = SourceListing::new(operator, SourceKind::ConfigMap, namespace);
-    let handle = |event| sources.handle(&event);
+    let handle = |event| {
+        selected::notice(&operator.store, namespace, &event);
+        sources.handle(&identity_only(event));
+    };
     consume(&watch, events, handle, on_first_list).await;
 }
 

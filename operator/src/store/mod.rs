@@ -23,6 +23,7 @@ mod pods;
 mod replicas;
 mod resolvers;
 mod rollout;
+mod selected;
 mod snapshot;
 mod sources;
 pub mod volume_pods;
@@ -62,6 +63,7 @@ pub use pods::{Pod, Reload, ReplicaReport};
 pub use replicas::ReplicaListing;
 pub use resolvers::{PoolSize, Refusal, Resolvers, Turn};
 pub use rollout::{GateState, StepState};
+pub use selected::{Collector, Member, Members, Size};
 pub use snapshot::{
     ArchiveFailure, Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead,
     PublishedHead, Version,
@@ -83,6 +85,8 @@ pub struct Store {
     pub resolutions: NamespaceLimit<1>,
     /// The worker processes. Without them, layers are resolved in this process, with no limits.
     pub resolvers: Option<Resolvers>,
+    /// Who may select ConfigMaps in other namespaces.
+    pub collectors: Vec<Collector>,
     /// The turns to list logs.
     pub log_lists: NamespaceLimit<1>,
     /// The turns to assess published revisions in the background.
@@ -110,6 +114,8 @@ struct Inner {
     access_watches: BTreeMap<AccessWatch, Instant>,
     /// Only configs with outputs or restarts have one. Events search those of their namespace.
     deliveries: BTreeMap<Key, Delivery>,
+    /// Only configs that select ConfigMaps by label have an entry.
+    selected: BTreeMap<Key, selected::Selected>,
     workloads: workloads::Workloads,
     /// A counter for epochs and cache uses.
     ticks: u64,
@@ -245,6 +251,7 @@ impl Store {
         self.charge(&mut inner, key, (0, None));
         inner.set_references(key, BTreeSet::new());
         inner.deliveries.remove(key);
+        inner.selected.remove(key);
         let entry = inner.entry(key);
         *entry = ConfigEntry {
             replicas: std::mem::take(&mut entry.replicas),
@@ -418,6 +425,7 @@ impl Inner {
 fn compact(mut config: DistributedConfig) -> Arc<DistributedConfig> {
     config.spec.layers.shrink_to_fit();
     config.spec.files.shrink_to_fit();
+    config.spec.files_from.shrink_to_fit();
     if let Some(status) = &mut config.status {
         status.conditions.shrink_to_fit();
         status.history.shrink_to_fit();

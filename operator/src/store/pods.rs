@@ -47,6 +47,8 @@ pub struct ReplicaReport {
     pub message: Option<String>,
     /// The Lamport stamp of the report.
     pub lamport: i64,
+    /// Whether the sidecar reads compressed files.
+    pub reads_gzip: bool,
     /// The creation time of the ConfigReplica, by the API server's clock.
     pub created_at: Timestamp,
     /// The last switch of the pod's files.

@@ -11,7 +11,7 @@ use kube::ResourceExt;
 use quorate_crds::{Cause, DistributedConfig, ObjectVersion};
 use quorate_resolve::{Keys, SourceKind, SourceRef, Sources};
 
-use super::{Inner, Store, config_ref, key_of};
+use super::{Inner, Members, Store, config_ref, key_of};
 use crate::Key;
 
 /// The limit for cached ConfigMaps and Secrets, in bytes. Beyond it, content is fetched again when
@@ -32,9 +32,29 @@ pub struct SourceSnapshot {
     pub secret_uids: BTreeMap<SourceRef, String>,
     /// The versions of the ConfigMaps and Secrets.
     versions: BTreeMap<SourceRef, ObjectVersion>,
+    /// One version for all ConfigMaps that the config selects.
+    selected: Option<ObjectVersion>,
 }
 
 impl SourceSnapshot {
+    /// Adds the ConfigMaps that the config selects. Their version is a digest of all, so a view
+    /// that lacks one of them, or has another version of it, proves nothing.
+    pub fn add_selected(&mut self, members: &Members) {
+        let (mut all, mut newest) = (String::new(), 0_u128);
+        for (source, member) in members {
+            let (uid, version) = &member.version;
+            all += &format!("{uid} {version}\n");
+            newest = newest.max(version.parse().unwrap_or_default());
+            let labelled = member.labelled.clone();
+            self.content.labelled.insert(source.clone(), labelled);
+        }
+        self.selected = Some(ObjectVersion::new(
+            Some(&all),
+            None,
+            Some(&newest.to_string()),
+        ));
+    }
+
     /// The versions of a config and of these sources.
     #[must_use]
     pub fn view(&self, config: &DistributedConfig) -> Cause {
@@ -56,6 +76,11 @@ impl SourceSnapshot {
             .chain(self.versions.clone())
             .chain([(config_ref(&Key::of(config)), own)])
             .map(|(source, version)| (source.to_string(), version))
+            .chain(
+                self.selected
+                    .clone()
+                    .map(|version| (format!("SelectedConfigMaps {}", Key::of(config)), version)),
+            )
             .collect()
     }
 }
@@ -279,7 +304,10 @@ impl Store {
         };
         let references = inner.entries.get(key).map(|entry| &entry.references);
         let sources = references.into_iter().flatten().filter_map(of_source);
+        let selected = inner.selected.get(key).into_iter();
+        let members = selected.flat_map(|selected| selected.members.values());
         sources
+            .chain(members.filter_map(|member| member.changed.clone()))
             .chain(of_config(key))
             .max_by_key(|change| change.at)
             .map(|change| change.changed_by)

@@ -361,6 +361,7 @@ fn report(pod: &str, lamport: i64) -> ReplicaReport {
         proposal: None,
         message: None,
         lamport,
+        reads_gzip: true,
         created_at: Timestamp::UNIX_EPOCH,
         reload: crate::store::Reload::default(),
     }

@@ -482,6 +482,7 @@ impl Simulation {
                 proposal: Some(proposal),
                 message: None,
                 lamport: 0,
+                reads_gzip: true,
                 created_at: created_at.unwrap_or(self.now.max(pod_model.created_at)),
                 reload: quorate_operator::store::Reload::default(),
             };

@@ -104,6 +104,20 @@ impl Selection {
         })
     }
 
+    /// Whether this label can decide if a ConfigMap is selected.
+    #[must_use]
+    pub fn depends_on(&self, label: &str) -> bool {
+        let mut keys = self.selector.clone().into_iter().map(|term| match term {
+            Expression::Equal(key, _)
+            | Expression::NotEqual(key, _)
+            | Expression::In(key, _)
+            | Expression::NotIn(key, _)
+            | Expression::Exists(key)
+            | Expression::DoesNotExist(key) => key,
+        });
+        label == names::LABEL_KIND || keys.any(|key| key == label)
+    }
+
     /// The most bytes of files from a namespace.
     #[must_use]
     pub fn max_bytes(&self, namespace: &str) -> usize {

@@ -12,6 +12,7 @@ mod bad_input;
 mod changes;
 mod depth;
 mod documents;
+mod files_from;
 mod hostile;
 mod layer_formats;
 mod layer_types;

@@ -92,7 +92,8 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &DiffArgs) -> Res
         let is_affected = inputs
             .iter()
             .chain([reference])
-            .any(|input| manifests.find(input).is_some());
+            .any(|input| manifests.find(input).is_some())
+            || sources::selects_any(cluster, config, &sources).await?;
         if is_affected
             && options
                 .name
