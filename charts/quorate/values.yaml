@@ -326,6 +326,11 @@ outputs:
   # ordinary Secrets that a config owns.
   enabled: false
 
+# Lets the configs of a namespace select the ConfigMaps with a label in all served namespaces, such
+# as {namespace: monitoring, label: grafana_dashboard}: docs/config/files-from.md. Everybody who may
+# label a ConfigMap can then send files to the pods of these configs.
+collectors: []
+
 workloads:
   # Restarts workloads, and keeps the revisions that they pin: docs/config/workloads.md. Gives the operator
   # the right to read workloads, and to change the pins of their pod templates.

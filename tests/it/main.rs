@@ -14,6 +14,7 @@ mod coordination_lock;
 mod coordination_queue;
 mod crashes;
 mod etcd_members;
+mod files_from;
 mod injection;
 mod leadership;
 mod local_api;

@@ -1,6 +1,7 @@
 //! Mixed versions: the programs of the commit in `hack/skew-base` beside the current ones, and the
 //! current ones with what a later version may write.
 
+mod compression;
 mod helm_upgrade;
 
 use std::{

@@ -3,6 +3,7 @@ commonAnnotations: {example.com/owner: platform}
 injection: {mode: webhook}
 volumeRefresh: {enabled: true}
 outputs: {enabled: true}
+collectors: [{namespace: monitoring, label: grafana_dashboard}]
 workloads: {enabled: true, kinds: [Deployment, StatefulSet, DaemonSet, Rollout]}
 resources: {requests: {cpu: 1, memory: 1Gi}, limits: {cpu: 2, memory: 1Gi}}
 podSecurityContext: {fsGroup: 65532}

@@ -268,7 +268,8 @@ fn output_violations(spec: &DistributedConfigSpec, files: Option<&Bundle>) -> Ve
             .iter()
             .map(|file| &file.path)
             .chain(&of.variables_from);
-        let error = match paths.find(|path| spec.files.iter().all(|file| file.path != **path)) {
+        let unknown = paths.find(|path| spec.files.iter().all(|file| file.path != **path));
+        let error = match unknown.filter(|_| spec.files_from.is_empty()) {
             Some(path) => output::ContentError::NoFile(path.clone()),
             None => output::keys(spec, of, files?).err()?,
         };

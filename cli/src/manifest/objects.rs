@@ -5,7 +5,7 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use quorate_coordination::lock::object_name;
 use quorate_crds::DistributedConfig;
-use quorate_resolve::{Keys, SourceKind, SourceRef, Sources};
+use quorate_resolve::{Keys, SourceKind, SourceRef, Sources, files_from::Labelled};
 
 use super::{
     files::ManifestText,
@@ -153,9 +153,16 @@ impl Manifests {
                         .insert(object.reference.clone(), Some(Arc::new(config)));
                 }),
                 SourceKind::ConfigMap | SourceKind::Secret => object.keys().map(|keys| {
-                    sources
-                        .keys
-                        .insert(object.reference.clone(), Some(Arc::new(keys)));
+                    let (reference, keys) = (object.reference.clone(), Arc::new(keys));
+                    if reference.kind == SourceKind::ConfigMap {
+                        let labels = object.node.value()["metadata"]["labels"].take();
+                        let labelled = Labelled {
+                            labels: serde_json::from_value(labels).unwrap_or_default(),
+                            keys: Ok(Arc::clone(&keys)),
+                        };
+                        sources.labelled.insert(reference.clone(), labelled);
+                    }
+                    sources.keys.insert(reference, Some(keys));
                 }),
             };
             // Schema validation reports malformed configs, with better positions.

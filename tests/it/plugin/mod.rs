@@ -3,6 +3,7 @@
 mod check;
 mod dashboard;
 mod dry_run;
+mod files_from;
 mod flags;
 mod gitops;
 mod migration;
