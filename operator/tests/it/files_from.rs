@@ -60,7 +60,7 @@ async fn keys_come_and_go_with_their_config_map() {
     );
     let _operator = shop.operator().await;
     shop.api.edit(&(maps("shop") + "/m"), |map| {
-        map["data"] = json!({"second": "x"})
+        map["data"] = json!({"second": "x"});
     });
     pass(1).await;
     assert_eq!(files(&shop), "o=2 second=x");
@@ -94,7 +94,7 @@ async fn files_follow_labels_in_batches() {
     assert_eq!(shop.api.calls("list configmaps"), lists);
 
     shop.api.edit(&(maps("a") + "/m"), |map| {
-        map["metadata"]["labels"] = json!({})
+        map["metadata"]["labels"] = json!({});
     });
     pass(3).await;
     assert_eq!(files(&shop), "b_m_b.json=2 c_m_b.json=2");
@@ -257,7 +257,7 @@ async fn compression_waits_for_pods_that_cannot_read_it() {
     shop.shows("Ready", "give them a sidecar): plain");
 
     shop.api.edit(&format!("{REPLICAS}/web.old"), |report| {
-        report["spec"]["features"] = json!(["gzip"])
+        report["spec"]["features"] = json!(["gzip"]);
     });
     pass(3).await;
     assert_eq!(shop.head().revision, 1);
