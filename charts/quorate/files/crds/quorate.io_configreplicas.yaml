@@ -69,6 +69,14 @@ spec:
                 maxLength: 63
                 minLength: 1
                 type: string
+              features:
+                description: 'What the sidecar can do that older ones cannot. gzip: it reads compressed files.'
+                items:
+                  maxLength: 63
+                  type: string
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: atomic
               hash:
                 description: The content hash of `revision` (sha256:…).
                 maxLength: 80

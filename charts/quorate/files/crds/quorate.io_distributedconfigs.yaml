@@ -104,6 +104,13 @@ spec:
                 required:
                 - clusterQuorumRef
                 type: object
+              compression:
+                description: |-
+                  Gzip lets a config hold 4 MiB of files, if they compress to 1 MiB. Smaller content is stored as
+                  it is. Only sidecars read compressed content: plain volumes cannot.
+                enum:
+                - Gzip
+                type: string
               files:
                 description: |-
                   The files that pods read, rendered from the merged value. A config that only other configs
@@ -230,6 +237,129 @@ spec:
                 x-kubernetes-list-map-keys:
                 - path
                 x-kubernetes-list-type: map
+              filesFrom:
+                description: |-
+                  ConfigMaps and Secrets whose keys all become files, unchanged. Two files with one name are
+                  an error, unless a file of spec.files takes the place of a key that the config reads itself.
+                items:
+                  description: Objects whose keys all become files, including binary keys and those that are added later.
+                  properties:
+                    configMapRef:
+                      description: A ConfigMap of this namespace. Each file has the name of its key.
+                      properties:
+                        name:
+                          description: The object's name.
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                          type: string
+                        optional:
+                          description: Whether the object may be missing; its files are then left out.
+                          type: boolean
+                      required:
+                      - name
+                      type: object
+                    configMaps:
+                      description: |-
+                        ConfigMaps by their labels. The files are named `NAMESPACE_NAME_KEY`. A ConfigMap that does
+                        not parse or fit keeps its published files, and status.warnings names it.
+                      properties:
+                        maxBytesPerNamespace:
+                          description: |-
+                            The most bytes of files from each namespace other than the config's. By default, half of
+                            what the config can hold.
+                          format: int32
+                          maximum: 4194304.0
+                          minimum: 1.0
+                          type: integer
+                        namespaces:
+                          description: |-
+                            Where to look, by default in the config's namespace; "*" is every namespace that the
+                            operator serves. Other namespaces require a grant in the chart's value collectors.
+                          items:
+                            maxLength: 63
+                            minLength: 1
+                            pattern: ^(\*|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                            type: string
+                          maxItems: 64
+                          type: array
+                          x-kubernetes-list-type: set
+                        optional:
+                          description: Whether it is valid that nothing matches.
+                          type: boolean
+                        selector:
+                          description: The labels of the ConfigMaps.
+                          properties:
+                            matchExpressions:
+                              description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
+                              items:
+                                description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
+                                properties:
+                                  key:
+                                    description: key is the label key that the selector applies to.
+                                    maxLength: 32768
+                                    type: string
+                                  operator:
+                                    description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
+                                    maxLength: 32768
+                                    type: string
+                                  values:
+                                    description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
+                                    items:
+                                      maxLength: 32768
+                                      type: string
+                                    maxItems: 256
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 256
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                maxLength: 32768
+                                type: string
+                              description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              maxProperties: 256
+                              type: object
+                          type: object
+                      required:
+                      - selector
+                      type: object
+                    mode:
+                      description: |-
+                        Permission bits of the files, 0 to 0777 (0 to 511 in JSON). By default 0444, or 0440 for a
+                        Secret.
+                      format: int32
+                      maximum: 511.0
+                      minimum: 0.0
+                      type: integer
+                    secretRef:
+                      description: |-
+                        A Secret of this namespace. Each file has the name of its key, and its content never appears
+                        in logs, events, status or errors.
+                      properties:
+                        name:
+                          description: The object's name.
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                          type: string
+                        optional:
+                          description: Whether the object may be missing; its files are then left out.
+                          type: boolean
+                      required:
+                      - name
+                      type: object
+                  type: object
+                  x-kubernetes-validations:
+                  - message: an item of filesFrom has exactly one of configMapRef, secretRef, configMaps
+                    rule: '[has(self.configMapRef), has(self.secretRef), has(self.configMaps)].filter(x, x).size() == 1'
+                maxItems: 16
+                minItems: 1
+                type: array
+                x-kubernetes-list-type: atomic
               freshness:
                 description: The maximum age of a pod's configuration, and what a pod does with an older one.
                 properties:
@@ -292,7 +422,8 @@ spec:
               layers:
                 description: |-
                   The sources of values, lowest precedence first. Each layer is merged over the previous ones
-                  by RFC 7396: objects merge, null deletes, everything else replaces.
+                  by RFC 7396: objects merge, null deletes, everything else replaces. A config with filesFrom
+                  needs none.
                 items:
                   description: One source of values.
                   properties:
@@ -1104,8 +1235,6 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                 type: object
-            required:
-            - layers
             type: object
           status:
             default:
@@ -1641,8 +1770,12 @@ spec:
         x-kubernetes-validations:
         - message: metadata.name must have at most 63 characters, because it is used as a directory name and a label
           rule: self.metadata.name.size() <= 63
-        - message: a config for pods (spec.selector, spec.access) needs spec.files, or the pods would lose theirs
-          rule: has(self.spec.files) || !has(self.spec.selector) && !has(self.spec.access)
+        - message: a config for pods (spec.selector, spec.access) needs spec.files or spec.filesFrom, or the pods would lose their files
+          rule: has(self.spec.files) || has(self.spec.filesFrom) || !has(self.spec.selector) && !has(self.spec.access)
+        - message: a config needs spec.layers or spec.filesFrom
+          rule: has(self.spec.layers) || has(self.spec.filesFrom)
+        - message: 'spec.compression cannot be combined with spec.agreement: clusters exchange at most 1 MiB'
+          rule: '!has(self.spec.compression) || !has(self.spec.agreement)'
         - fieldPath: .spec.rollout.strategy
           message: Quorum and Canary need spec.selector, which selects the pods that vote
           rule: has(self.spec.selector) || !has(self.spec.rollout) || !has(self.spec.rollout.strategy) || self.spec.rollout.strategy == 'Immediate'
