@@ -1,6 +1,7 @@
 //! The sidecar's local API on a real API server. Sidecars run as processes with the permissions of
 //! `docs/examples/`.
 
+mod backlog;
 mod clients;
 mod document;
 

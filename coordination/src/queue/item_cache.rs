@@ -15,8 +15,9 @@ use quorate_crds::{MAX_QUEUE_LENGTH, QueueItemState};
 use super::item::{Heartbeat, Item};
 use crate::{Version, Versioned, lock::observer_ttl};
 
-/// The most bytes of cached payloads. Claiming an item beyond them begins with a read.
-const PAYLOADS: usize = 16 << 20;
+/// The most bytes of cached payloads. Claiming an item beyond them begins with a read. A sidecar
+/// has 64 MiB for all its queues.
+const PAYLOADS: usize = 1 << 20;
 /// The most cached items. Only a program that ignores `spec.maxLength` creates more.
 pub(super) const MAX_ITEMS: usize = 2 * MAX_QUEUE_LENGTH as usize;
 
@@ -103,6 +104,8 @@ impl<V: Version> ItemCache<V> {
             }
             _ => (at.state.spec.payload, at.state.spec.binary_payload) = (None, None),
         }
+        // The reason for a release is long, and the next write replaces it.
+        at.state.status.message = None;
         let place = (at.state.spec.sequence, Arc::clone(&name));
         let entry = Entry {
             at,
@@ -472,8 +475,8 @@ mod tests {
             );
         }
         assert_eq!((cache.payloads, cache.live()), (PAYLOADS, 300));
-        assert!(pick(&mut cache, seconds(0), 255).unwrap().known.is_some());
-        assert!(pick(&mut cache, seconds(0), 255).unwrap().known.is_none());
+        assert!(pick(&mut cache, seconds(0), 15).unwrap().known.is_some());
+        assert!(pick(&mut cache, seconds(0), 15).unwrap().known.is_none());
         for number in 1..=300 {
             cache.remove(&format!("i{number}"));
         }

@@ -1,16 +1,16 @@
 //! A queue stored as a DistributedQueue and its QueueItems.
 
-use std::time::Duration;
+use std::{pin::pin, time::Duration};
 
 use futures::{StreamExt, future, stream, stream::BoxStream};
 use kube::{
     Api,
     api::{DeleteParams, ListParams, Preconditions, WatchEvent, WatchParams},
-    core::{ObjectList, Request},
+    core::Request,
 };
-use quorate_client::{Raw, describe};
+use quorate_client::{MAX_OBJECT_WEIGHT, Raw, describe};
 use quorate_crds::QueueItem;
-use tokio::time::sleep;
+use tokio::{sync::Notify, time::sleep};
 
 use super::{
     item::Item,
@@ -22,9 +22,6 @@ use crate::{
     KubeNamespace, KubeRegister, ObjectVersion, RegisterError, Version, Versioned,
     register::kube_register::watch_seconds, restore::RecordingRegister,
 };
-
-/// The number of items per page of a list. Payloads may be large.
-const PAGE: u32 = 250;
 
 /// A queue on a Kubernetes API server.
 pub struct KubeStore {
@@ -46,15 +43,6 @@ impl KubeStore {
             name: name.to_owned(),
             limit,
         }
-    }
-
-    /// Reads a page of items without parsing them, so that an unreadable one hides no other.
-    async fn page(&self, params: &ListParams) -> kube::Result<ObjectList<Raw<ListedItem>>> {
-        let request = Request::new(self.items.resource_url()).list(params);
-        let client = self.items.clone().into_client();
-        client
-            .request(request.map_err(kube::Error::BuildRequest)?)
-            .await
     }
 
     /// Selects by fields, because users can change labels.
@@ -85,32 +73,35 @@ impl Store for KubeStore {
         filter: MessageFilter,
         each: &mut (dyn FnMut(String, Versioned<Item, ObjectVersion>) + Send),
     ) -> Result<u64, RegisterError> {
-        let mut params = ListParams::default()
-            .fields(&self.selector(filter))
-            .limit(PAGE);
-        let throttle = self.namespace.throttle();
-        loop {
-            let page = (throttle.call(self.limit, "list", self.page(&params)))
-                .await
-                .map_err(|failure| match failure {
-                    // The list took too long, and the API server has dropped its snapshot. A new
-                    // list succeeds.
-                    RegisterError::Refused(why) if params.continue_token.is_some() => {
-                        RegisterError::Unknown(why)
-                    }
-                    failure => failure,
-                })?;
-            for object in page.items.iter().flat_map(Raw::parse) {
-                let (name, at) = object.into_parts();
+        let params = ListParams::default().fields(&self.selector(filter));
+        let (throttle, arrived) = (self.namespace.throttle(), Notify::new());
+        // A page of large messages has tens of megabytes, so only one item is in memory at a time.
+        let mut list = pin!(quorate_client::list(&self.items, &params, |raw| {
+            if let Some((name, at)) = readable(&raw).map(ListedItem::into_parts) {
                 each(name, at);
             }
-            params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
-            if params.continue_token.is_none() {
-                return Ok(page
-                    .metadata
-                    .resource_version
-                    .and_then(|v| v.parse().ok())
-                    .unwrap_or_default());
+            arrived.notify_one();
+        }));
+        let mut has_begun = false;
+        // The time limit applies to each item, so that a long list ends on a slow network too.
+        loop {
+            let step = async {
+                tokio::select! {
+                    // No random order, so that a simulation repeats exactly.
+                    biased;
+                    () = arrived.notified() => Ok(None),
+                    version = &mut list => version.map(Some),
+                }
+            };
+            match throttle.call(self.limit, "list", step).await {
+                Ok(Some(version)) => return Ok(version.parse().unwrap_or_default()),
+                Ok(None) => has_begun = true,
+                // The list took too long, and the API server has dropped its snapshot. A new list
+                // succeeds.
+                Err(RegisterError::Refused(why)) if has_begun => {
+                    return Err(RegisterError::Unknown(why));
+                }
+                Err(failure) => return Err(failure),
             }
         }
     }
@@ -161,6 +152,12 @@ impl Store for KubeStore {
         let throttle = self.namespace.throttle();
         throttle.call(self.limit, "delete", deleted).await
     }
+}
+
+/// Parses an item of a list. An unreadable one must hide no other.
+fn readable(raw: &Raw<QueueItem>) -> Option<ListedItem> {
+    let json = (raw.weight() <= MAX_OBJECT_WEIGHT).then(|| raw.json())?;
+    serde_json::from_str(json).ok()
 }
 
 fn event(event: kube::Result<WatchEvent<ListedItem>>) -> Event<ObjectVersion> {

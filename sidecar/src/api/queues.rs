@@ -32,6 +32,8 @@ use super::{
 const MAX_RECEIVED: usize = 16;
 /// The most messages that one call peeks at.
 const MAX_PEEKED: usize = 100;
+/// The most bytes of JSON in those messages. Only text that is mostly escaped has more.
+const MAX_PEEKED_BYTES: usize = 8 << 20;
 /// The most characters of the reason for a release.
 const MAX_REASON: usize = 1024;
 /// Base64 with padding, whose unused bits are zero.
@@ -352,8 +354,16 @@ async fn peek<B: Backend>(
         MessageFilter::Live
     };
     let peeked = queue(&api, &name)?.peek(which, request.limit).await?;
+    let mut bytes = 0;
+    let messages = peeked
+        .into_iter()
+        .map(peeked_message)
+        .take_while(|message| {
+            bytes += serde_json::to_vec(message).map_or(0, |json| json.len());
+            bytes <= MAX_PEEKED_BYTES
+        });
     Ok(Json(PeekedMessages {
-        messages: peeked.into_iter().map(peeked_message).collect(),
+        messages: messages.collect(),
     }))
 }
 

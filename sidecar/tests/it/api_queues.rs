@@ -1,0 +1,30 @@
+//! Large and delayed messages in the local API.
+
+use serde_json::json;
+
+use crate::support::local_api::LocalApi;
+
+#[tokio::test(start_paused = true)]
+async fn a_peek_is_limited_by_the_size_of_its_response() {
+    let local = LocalApi::new(&[]).await;
+    // JSON has six bytes for this character. A queue of these tests takes 20 messages, and one more
+    // for each dead letter.
+    let sent = json!({"payload": "\u{1}".repeat(1 << 16)});
+    for _ in 0..22 {
+        local.post("/v1/queues/q/messages", &sent).await.is(201);
+        for _ in 0..2 {
+            let received = local.post("/v1/queues/q/receive", &json!({})).await.json;
+            let receipt = received["messages"][0]["receipt"].as_str().unwrap();
+            local
+                .post(&format!("/v1/queues/q/{receipt}/release"), &json!({}))
+                .await
+                .is(204);
+        }
+    }
+    let peeked = local
+        .get("/v1/queues/q/messages?dead=true&limit=100")
+        .await
+        .is(200);
+    assert_eq!(peeked.json["messages"].as_array().unwrap().len(), 21);
+    assert!(peeked.text.len() <= 8 << 20);
+}
