@@ -1,7 +1,7 @@
 //! DistributedQueue and QueueItem: messages that are redelivered until a consumer acknowledges
 //! them.
 
-use k8s_openapi::ByteString;
+use k8s_openapi::{ByteString, apimachinery::pkg::apis::meta::v1::Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,6 +16,8 @@ pub const MAX_QUEUE_BYTES: i64 = 1 << 30;
 pub const MAX_QUEUE_PAYLOAD: usize = 64 * 1024;
 /// The longest visibility timeout in seconds: 12 hours.
 pub const MAX_VISIBILITY_SECONDS: i64 = 43_200;
+/// The longest delay of a message in seconds: 7 days.
+pub const MAX_DELAY_SECONDS: i64 = 604_800;
 
 /// A queue that delivers each message at least once.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -80,6 +82,40 @@ pub struct DistributedQueueSpec {
     /// purges or redrives them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_dead: Option<Span>,
+
+    /// Delays the redelivery of a released message, unless its consumer chooses a delay. Without
+    /// it, the message is redelivered at once, and a short failure can use up all its attempts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backoff: Option<QueueBackoff>,
+}
+
+/// The delays after the releases of a message, which double with each attempt.
+#[derive(KubeSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(
+    validation = Rule::new("duration(self.initial) >= duration('1s') && duration(self.initial) <= duration('168h')").message("spec.backoff.initial must be from 1s to 168h"),
+    validation = Rule::new("!has(self.max) || (duration(self.max) >= duration(self.initial) && duration(self.max) <= duration('168h'))").message("spec.backoff.max must be from spec.backoff.initial to 168h")
+)]
+pub struct QueueBackoff {
+    /// The delay after the first attempt, from 1s to 168h. It doubles with each further attempt.
+    pub initial: Span,
+
+    /// The longest delay, up to 168h. By default it is 5m, or the initial delay if that is longer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max: Option<Span>,
+}
+
+/// A time for which a ready message is not delivered.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct QueueDelay {
+    /// The length of the delay in seconds.
+    #[schemars(range(min = 1, max = 604_800))]
+    pub seconds: i64,
+
+    /// Its end by the API server's clock, for consumers that have not seen its beginning.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<Time>,
 }
 
 const fn thirty_seconds() -> Span {
@@ -111,6 +147,7 @@ impl Default for DistributedQueueSpec {
             max_bytes: default_max_bytes(),
             keep_acknowledged: one_hour(),
             keep_dead: None,
+            backoff: None,
         }
     }
 }
@@ -151,7 +188,7 @@ pub struct DistributedQueueStatus {
 #[derive(JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct QueueCounts {
-    /// Messages ready for delivery.
+    /// Messages ready for delivery, including delayed ones.
     #[schemars(range(min = 0))]
     pub ready: i64,
 
@@ -248,6 +285,10 @@ pub struct QueueItemSpec {
     )]
     pub binary_payload: Option<ByteString>,
 
+    /// The delay before the first delivery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delay: Option<QueueDelay>,
+
     /// The sender's name, which is the pod's name.
     #[serde(default)]
     #[schemars(length(max = 253))]
@@ -271,7 +312,7 @@ pub struct QueueItemSpec {
 /// The state of a message.
 #[derive(JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum QueueItemState {
-    /// Ready for delivery.
+    /// Ready for delivery, after its delay if it has one.
     #[default]
     Ready,
     /// Delivered. Without a heartbeat within the visibility timeout, it is redelivered.
@@ -356,4 +397,8 @@ pub struct QueueItemStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub message: Option<String>,
+
+    /// The delay before the next delivery of a released message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delay: Option<QueueDelay>,
 }

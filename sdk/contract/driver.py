@@ -26,6 +26,8 @@ def handle(message: quorate.Message) -> None:
     say("message", message.attempts, message.payload.hex())
     if message.payload == b"flaky" and message.attempts == 1:
         raise OSError("the database is down")
+    if message.payload == b"early":
+        raise quorate.Retry(7200)
 
 
 def show(config: quorate.Config) -> None:
@@ -73,6 +75,8 @@ def perform() -> None:
             say("result", client.counter(NAME).add(key=VALUE or None))
         case "send":
             say("result", client.queue(NAME).send(b"\xff\0", name=VALUE or None))
+        case "schedule":
+            say("result", client.queue(NAME).send("scheduled", delay=3600))
         case "consume":
             client.queue(NAME).work(toil if VALUE == "slow" else handle, stop=stop)
         case "watch":
@@ -120,6 +124,8 @@ async def perform_async() -> None:
             say("result", await aio.counter(NAME).add(key=VALUE or None))
         case "send":
             say("result", await aio.queue(NAME).send(b"\xff\0", name=VALUE or None))
+        case "schedule":
+            say("result", await aio.queue(NAME).send("scheduled", delay=3600))
         case "consume":
             await aio.queue(NAME).work(toil_async if VALUE == "slow" else handle_async)
         case "watch":

@@ -2,6 +2,8 @@
 
 import re
 import sys
+import time
+from datetime import datetime
 
 from world import FOLDER, MODELS, ROOT, Case, apply, go_build, kubectl, publish, until
 
@@ -35,7 +37,7 @@ class Operations(Case):
             self.assertEqual(program.expect("error"), ["gone"])
 
     def test_shutdown_gives_everything_back(self) -> None:
-        apply("Queue", "shutdown", visibilityTimeout="1h")
+        apply("Queue", "shutdown", visibilityTimeout="1h", backoff={"initial": "1h"})
         for model in MODELS:
             self.pod.call("POST", "queues/shutdown/messages", payload=model)
         holders = self.drive_all(self.url, "hold", "shutdown", "shared")
@@ -51,6 +53,27 @@ class Operations(Case):
             self.pod.expect_claims("shutdown", left, 0)
         self.assertNotIn("a lock is lost", self.pod.log.read_text())
         until(lambda: self.states("shutdown") == ["Ready"] * 4, "released messages")
+        self.assertEqual(self.delays("shutdown"), {})
+
+    def delays(self, queue: str) -> dict[str, int]:
+        """Returns the hours for which each payload is delayed."""
+        hours = {}
+        for message in self.pod.call("GET", f"queues/{queue}/messages")["messages"]:
+            if end := message.get("delayedUntil"):
+                seconds = datetime.strptime(end, "%Y-%m-%dT%H:%M:%S%z").timestamp() - time.time()
+                hours[message["payload"]] = round(seconds / 3600)
+        return hours
+
+    def test_senders_handlers_and_queues_choose_delays(self) -> None:
+        queues = {model: f"delays-{model}" for model in MODELS}
+        apply("Queue", *queues.values(), backoff={"initial": "3h"})
+        for model, queue in queues.items():
+            for payload in "early", "flaky":
+                self.pod.call("POST", f"queues/{queue}/messages", payload=payload)
+            for task in "schedule", "consume":
+                self.drive(self.url, model, task, queue)
+        expected = [{"scheduled": 1, "early": 2, "flaky": 3}] * len(queues)
+        until(lambda: list(map(self.delays, queues.values())) == expected, "the delays")
 
     def states(self, queue: str) -> list[str]:
         messages = self.pod.call("GET", f"queues/{queue}/messages")["messages"]

@@ -1,8 +1,10 @@
 package quorate
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math"
 	"net/http"
@@ -12,7 +14,7 @@ import (
 
 const (
 	receiveWait = time.Minute
-	// The delay after a failure doubles up to 256 s.
+	// Unless the queue has a back-off, the delay after a failure doubles up to 256 s.
 	mostDoublings = 8
 )
 
@@ -20,6 +22,7 @@ const (
 type Queue struct {
 	client *Client
 	name   string
+	delay  time.Duration
 }
 
 // Message is a received message.
@@ -39,7 +42,28 @@ type Message struct {
 type Handler func(ctx context.Context, message Message) error
 
 // Queue returns the DistributedQueue of this name.
-func (c *Client) Queue(name string) Queue { return Queue{c, name} }
+func (c *Client) Queue(name string) Queue { return Queue{client: c, name: name} }
+
+// After returns the same queue, whose sends are not delivered until delay has passed.
+func (q Queue) After(delay time.Duration) Queue { return Queue{q.client, q.name, delay} }
+
+// RetryAfter returns an error with which a handler gets its message again after delay, as the next
+// attempt. The cause may be nil.
+func RetryAfter(delay time.Duration, cause error) error { return &retryError{max(delay, 0), cause} }
+
+type retryError struct {
+	delay time.Duration
+	cause error
+}
+
+func (e *retryError) Error() string {
+	if e.cause == nil {
+		return fmt.Sprintf("retry after %v", e.delay)
+	}
+	return fmt.Sprintf("retry after %v: %v", e.delay, e.cause)
+}
+
+func (e *retryError) Unwrap() error { return e.cause }
 
 // Send sends a message and returns its id.
 func (q Queue) Send(ctx context.Context, payload []byte) (string, error) {
@@ -57,13 +81,17 @@ func (q Queue) SendOnce(ctx context.Context, name string, payload []byte) (strin
 	if name != "" {
 		r.body["name"] = name
 	}
+	if q.delay > 0 {
+		r.body["delay"] = q.delay.Seconds()
+	}
 	var sent struct{ ID string }
 	err := q.client.retry(ctx, name != "", func() error { return q.client.call(ctx, r, &sent) })
 	return sent.ID, err
 }
 
 // Work handles one message after the other, until ctx ends. A message is acknowledged when handle
-// returns nil. An error is logged, and the message is redelivered after a growing delay.
+// returns nil. An error is logged, and the message is redelivered after a growing delay, or after
+// that of [RetryAfter].
 func (q Queue) Work(ctx context.Context, handle Handler) error {
 	r := q.post("receive")
 	r.body["wait"], r.wait = receiveWait.Seconds(), receiveWait
@@ -92,7 +120,15 @@ type delivery struct {
 	BinaryPayload              []byte
 	Attempts                   int
 	Token                      uint64
-	ValidFor                   float64
+	ValidFor, Backoff          float64
+}
+
+// delayAfter returns the seconds after which a message that has failed comes again.
+func (d delivery) delayAfter(failure error) float64 {
+	if retry := (*retryError)(nil); errors.As(failure, &retry) {
+		return retry.delay.Seconds()
+	}
+	return cmp.Or(d.Backoff, math.Exp2(float64(min(d.Attempts, mostDoublings))))
 }
 
 func (q Queue) post(path ...string) request {
@@ -111,6 +147,10 @@ func (q Queue) process(ctx context.Context, d delivery, asked time.Time, handle 
 	}
 	// Renewals name their timeout, so that a change of the queue cannot cut a promise short.
 	held.renewal.body["visibility"] = ttl.Seconds()
+	if d.Backoff > 0 {
+		// Unfinished work has not failed, so the queue's back-off does not apply.
+		held.release.body["delay"] = 0
+	}
 	held.promise(asked, d.ValidFor)
 	if err := held.confirm(ctx); err != nil {
 		return err
@@ -122,10 +162,9 @@ func (q Queue) process(ctx context.Context, d delivery, asked time.Time, handle 
 	case loss != nil || err != nil && ctx.Err() != nil:
 		held.giveBack()
 	case err != nil:
-		// A release would redeliver at once, and a short outage would use up all attempts.
-		delay := q.post(d.Receipt, "extend")
-		delay.body["visibility"] = 1 << min(d.Attempts, mostDoublings)
-		err = errors.Join(err, q.client.call(lasting, delay, nil))
+		release := q.post(d.Receipt, "release")
+		release.body["delay"] = d.delayAfter(err)
+		err = errors.Join(err, q.client.call(lasting, release, nil))
 	default:
 		ack := q.post(d.Receipt, "ack")
 		err = q.client.retry(lasting, true, func() error { return q.client.call(lasting, ack, nil) })

@@ -365,6 +365,14 @@ async fn invalid_queues_are_rejected() {
             "spec.visibilityTimeout must be from 1s to 12h",
         ),
         (json!({"maxAttempts": 0}), "spec.maxAttempts"),
+        (
+            json!({"backoff": {"initial": "0s"}}),
+            "spec.backoff.initial must be from 1s to 168h",
+        ),
+        (
+            json!({"backoff": {"initial": "1m", "max": "59s"}}),
+            "spec.backoff.max must be from",
+        ),
         (json!({"maxLength": 10_001}), "spec.maxLength"),
         (
             json!({"keepAcknowledged": "60s"}),

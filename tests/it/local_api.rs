@@ -3,6 +3,7 @@
 
 mod backlog;
 mod clients;
+mod delays;
 mod document;
 
 use std::{

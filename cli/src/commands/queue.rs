@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use quorate_coordination::{
     KubeNamespace, Queue,
@@ -76,9 +77,11 @@ pub async fn run(cluster: &Cluster, printer: Printer, command: &options::QueueCo
         }
         options::QueueCommand::Release(options) => {
             let received = &options.received;
-            let released = queue
-                .release(&received.id, &received.receipt, options.message.as_deref())
-                .await;
+            let (id, receipt, why) = (&received.id, &received.receipt, options.message.as_deref());
+            let released = match options.delay {
+                Some(delay) => queue.release_after((id, receipt), why, delay).await,
+                None => queue.release(id, receipt, why).await,
+            };
             released.map_err(|error| failure(&error))?;
             format!("{} is released", printable(&received.id))
         }
@@ -120,8 +123,9 @@ async fn send(queue: &KubeQueue, printer: Printer, options: &QueueSendArgs) -> R
         }
         _ => read(io::stdin().lock()).map_err(|error| unreadable(&"standard input", &error))?,
     };
+    let delay = options.delay.unwrap_or_default();
     let sent = queue
-        .send(payload, options.item_name.as_deref())
+        .send_after(payload, options.item_name.as_deref(), delay)
         .await
         .map_err(|error| failure(&error))?;
     if sent.duplicate {
@@ -205,7 +209,7 @@ async fn peek(
     which: MessageFilter,
 ) -> Result {
     let peeked = queue
-        .peek(which, options.limit)
+        .peek_with_delays(which, options.limit)
         .await
         .map_err(|error| failure(&error))?;
     let items: Vec<ItemView> = peeked.into_iter().map(ItemView::from).collect();
@@ -384,6 +388,8 @@ struct ItemView {
     claimed_by: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    delayed_until: Option<String>,
     sent_by: String,
     #[serde(flatten)]
     content: PayloadFields,
@@ -395,8 +401,8 @@ struct List<'a> {
     messages: &'a [ItemView],
 }
 
-impl From<Peeked> for ItemView {
-    fn from(peeked: Peeked) -> Self {
+impl From<(Peeked, Option<Timestamp>)> for ItemView {
+    fn from((peeked, delayed_until): (Peeked, Option<Timestamp>)) -> Self {
         let Peeked {
             id,
             name,
@@ -416,6 +422,7 @@ impl From<Peeked> for ItemView {
             attempts,
             claimed_by,
             message,
+            delayed_until: delayed_until.map(|end| end.to_string()),
             sent_by,
             content: PayloadFields::from(&payload),
         }
@@ -442,10 +449,14 @@ fn items_text(style: Style, items: &[ItemView]) -> String {
                 crate::format::bytes(bytes.as_ref().map_or(0, |bytes| bytes.0.len()))
             ),
         };
+        let state = match &item.delayed_until {
+            Some(end) => format!("{:?} from {end}", item.state),
+            None => format!("{:?}", item.state),
+        };
         vec![
             item.sequence.to_string().into(),
             item.id.as_str().into(),
-            Cell::toned(format!("{:?}", item.state), tone),
+            Cell::toned(state, tone),
             item.attempts.to_string().into(),
             item.claimed_by.as_deref().unwrap_or_default().into(),
             item.message.as_deref().unwrap_or_default().into(),
@@ -470,7 +481,7 @@ mod tests {
     use crate::testing::PLAIN;
 
     fn item(state: QueueItemState, payload: Payload) -> ItemView {
-        ItemView::from(Peeked {
+        let peeked = Peeked {
             id: "mails.order-7".into(),
             name: Some("order-7".into()),
             sequence: 3,
@@ -480,7 +491,8 @@ mod tests {
             message: None,
             sent_by: "web-1".into(),
             payload,
-        })
+        };
+        ItemView::from((peeked, None))
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! The options of `queue`.
 
-use std::path::PathBuf;
+use std::{error::Error, path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
+use quorate_coordination::queue::Delay;
 use quorate_crds::Span;
 
 /// The commands of `queue`.
@@ -23,7 +24,7 @@ pub enum QueueCommand {
     Ack(ReceiptArgs),
     /// Extend the visibility timeout of a received message.
     Extend(QueueExtendArgs),
-    /// Release a received message: it is redelivered at once.
+    /// Release a received message: it is redelivered, after a delay if there is one.
     Release(QueueReleaseArgs),
     /// List the dead letters: messages without an acknowledgement after spec.maxAttempts
     /// deliveries.
@@ -76,6 +77,10 @@ pub struct QueueSendArgs {
     /// keeps a message of this name. A send with an unknown result can thus be repeated.
     #[arg(long = "name", value_name = "NAME")]
     pub item_name: Option<String>,
+
+    /// Time before which the message is not delivered, such as 90s or 5m; at most 168h.
+    #[arg(long, value_parser = delay)]
+    pub delay: Option<Delay>,
 }
 
 /// Arguments of queue receive.
@@ -151,6 +156,11 @@ pub struct QueueReleaseArgs {
     /// Reason for the release, stored in the message's status.
     #[arg(long)]
     pub message: Option<String>,
+
+    /// Time before which the message is not redelivered, from 0s to 168h; by default the queue's
+    /// back-off, if it has one.
+    #[arg(long, value_parser = delay)]
+    pub delay: Option<Delay>,
 }
 
 /// Arguments of commands on dead letters.
@@ -174,6 +184,10 @@ pub struct QueuePurgeArgs {
     /// Confirm the deletion (required): the payloads are lost.
     #[arg(long)]
     pub force: bool,
+}
+
+fn delay(text: &str) -> Result<Delay, Box<dyn Error + Send + Sync>> {
+    Ok(Duration::from(text.parse::<Span>()?).try_into()?)
 }
 
 impl QueueCommand {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use quorate_crds::{QueueCounts, QueueItemState};
 use tokio::time::{Instant, sleep};
 
@@ -38,7 +39,7 @@ pub struct Peeked {
 /// The number of messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Length {
-    /// Ready for delivery.
+    /// Ready for delivery, including delayed ones.
     pub ready: usize,
     /// Delivered and not acknowledged yet.
     pub claimed: usize,
@@ -56,6 +57,20 @@ impl<S: Store> Queue<S> {
         filter: MessageFilter,
         limit: usize,
     ) -> Result<Vec<Peeked>, QueueError> {
+        let peeked = self.peek_with_delays(filter, limit).await?;
+        Ok(peeked.into_iter().map(|(peeked, _)| peeked).collect())
+    }
+
+    /// Returns the first messages like [`Queue::peek`]. A ready one that has a delay comes with its
+    /// end by the API server's clock, which may have passed.
+    ///
+    /// # Errors
+    /// See [`QueueError`].
+    pub async fn peek_with_delays(
+        &self,
+        filter: MessageFilter,
+        limit: usize,
+    ) -> Result<Vec<(Peeked, Option<Timestamp>)>, QueueError> {
         let first: BTreeMap<(i64, String), Item> = self
             .fold_items(filter, |first: &mut BTreeMap<_, _>, name, at| {
                 first.insert((at.state.spec.sequence, name), at.state);
@@ -64,9 +79,10 @@ impl<S: Store> Queue<S> {
                 }
             })
             .await?;
-        let peeked = first
-            .into_iter()
-            .map(|((sequence, id), Item { spec, status, .. })| Peeked {
+        let peeked = first.into_iter().map(|((sequence, id), item)| {
+            let until = item.delay().and_then(|delay| Some(delay.until.as_ref()?.0));
+            let Item { spec, status, .. } = item;
+            let peeked = Peeked {
                 id,
                 sequence,
                 payload: Payload::of(&spec),
@@ -76,7 +92,9 @@ impl<S: Store> Queue<S> {
                 attempts: status.attempts - status.attempts_before_redrive,
                 claimed_by: status.claimed_by,
                 message: status.message,
-            });
+            };
+            (peeked, until)
+        });
         Ok(peeked.collect())
     }
 

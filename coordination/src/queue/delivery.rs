@@ -4,7 +4,7 @@ use std::{fmt, time::Duration};
 
 use crate::Stamp;
 
-use super::{Queue, QueueError, item::Item, payload::Payload, store::Store};
+use super::{Delay, Queue, QueueError, item::Item, payload::Payload, store::Store};
 
 /// A delivered message. It is hidden from other consumers for the visibility timeout, which can be
 /// extended. Dropping it has no effect: the message is redelivered after the timeout.
@@ -15,6 +15,7 @@ pub struct Delivery<S: Store> {
     pub(super) receipt: String,
     pub(super) token: u64,
     pub(super) until: Duration,
+    pub(super) backoff: Option<Delay>,
 }
 
 impl<S: Store> fmt::Debug for Delivery<S> {
@@ -102,6 +103,12 @@ impl<S: Store> Delivery<S> {
         self.until.saturating_sub(self.queue.clock().now())
     }
 
+    /// Returns the delay that [`Delivery::release`] would have, if the queue has a back-off.
+    #[must_use]
+    pub const fn backoff(&self) -> Option<Delay> {
+        self.backoff
+    }
+
     /// Extends the visibility timeout to this long from now, or to the queue's default.
     ///
     /// # Errors
@@ -121,12 +128,22 @@ impl<S: Store> Delivery<S> {
         self.queue.acknowledge(&self.id, &self.receipt).await
     }
 
-    /// Releases the message: it is redelivered at once, or dead-lettered if it has no attempts
-    /// left. The reason is shown to users.
+    /// Releases the message: it is redelivered after the queue's back-off, or at once if there is
+    /// none. If it has no attempts left, it is dead-lettered. The reason is shown to users.
     ///
     /// # Errors
     /// [`QueueError::Stale`] if the message was redelivered; see [`QueueError`] for the rest.
     pub async fn release(self, why: Option<&str>) -> Result<(), QueueError> {
         self.queue.release(&self.id, &self.receipt, why).await
+    }
+
+    /// Releases the message like [`Delivery::release`], with this delay instead of the back-off.
+    ///
+    /// # Errors
+    /// [`QueueError::Stale`] if the message was redelivered; see [`QueueError`] for the rest.
+    pub async fn release_after(self, why: Option<&str>, delay: Delay) -> Result<(), QueueError> {
+        (self.queue)
+            .release_after((&self.id, &self.receipt), why, delay)
+            .await
     }
 }

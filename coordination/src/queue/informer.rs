@@ -323,8 +323,9 @@ impl<S: Store> QueueWatcher<S> {
             .list(MessageFilter::Live, &mut each)
             .await
             .map_err(of_read)?;
+        self.with_cache(|cache| cache.items.retain_listed(&names, token));
+        self.shorten_delays().await;
         self.with_cache(|cache| {
-            cache.items.retain_listed(&names, token);
             (cache.synced, cache.is_partial, cache.error) = (true, false, None);
         });
         self.shared.changed.notify_waiters();
@@ -348,10 +349,11 @@ impl<S: Store> QueueWatcher<S> {
                             return;
                         }
                         match self.refresh_queue(&mut previous_sequence).await {
-                            Ok(true) => continue,
+                            Ok(true) => self.shorten_delays().await,
                             Ok(false) => return,
                             Err(error) => return self.fail(error),
                         }
+                        continue;
                     }
                     event = timeout_at(heard + WATCH_SILENCE, events.next()) => match event {
                         Ok(Some(Event::Updated(name, at))) => {
@@ -401,6 +403,22 @@ impl<S: Store> QueueWatcher<S> {
             cache.queue = Some(queue);
             same && before <= cache.highest_sequence && !cache.items.needs_list()
         }))
+    }
+
+    /// Reads the store's clock if an item is delayed. After a failure, the next poll tries again.
+    async fn shorten_delays(&self) {
+        let clock = &self.session.clock;
+        if !self.with_cache(|cache| cache.items.has_delays(clock.now())) {
+            return;
+        }
+        match Box::pin(self.store.time()).await {
+            Ok(Some(server)) => {
+                self.with_cache(|cache| cache.items.shorten_delays(server, clock.now()));
+                self.shared.changed.notify_waiters();
+            }
+            Ok(None) => {}
+            Err(error) => tracing::debug!("the time of the API server cannot be read: {error}"),
+        }
     }
 
     fn record(&self, name: &str, at: Versioned<Item, VersionOf<S>>) {

@@ -7,7 +7,7 @@
 
 use std::fmt;
 
-use quorate_crds::{QueueItemSpec, QueueItemState, QueueItemStatus};
+use quorate_crds::{QueueDelay, QueueItemSpec, QueueItemState, QueueItemStatus};
 
 use crate::{Stamped, Stamps, Step};
 
@@ -144,6 +144,26 @@ impl Item {
         )
     }
 
+    /// Returns the delay before the next delivery of a ready item. It may have ended.
+    #[must_use]
+    pub const fn delay(&self) -> Option<&QueueDelay> {
+        match (self.status.state, self.status.attempts) {
+            (QueueItemState::Ready, 0) => self.spec.delay.as_ref(),
+            (QueueItemState::Ready, _) => self.status.delay.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// Returns the sequence number and the attempts, which tell one delay from the next.
+    pub(super) const fn progress(&self) -> (i64, i64) {
+        (self.spec.sequence, self.status.attempts)
+    }
+
+    /// Returns the delivery count since the item was sent or redriven.
+    pub(super) const fn counted_attempts(&self) -> i64 {
+        (self.status.attempts).saturating_sub(self.status.attempts_before_redrive)
+    }
+
     /// Returns the heartbeat of the current claim.
     #[must_use]
     pub fn heartbeat(&self) -> Option<Heartbeat> {
@@ -173,7 +193,7 @@ impl Item {
         })
     }
 
-    /// Claims the item if it is ready, or if its claim has expired.
+    /// Claims the item if it is ready, or if its claim has expired. The caller waits for a delay.
     #[must_use]
     pub fn claim(&self, claim: &Claim) -> Step<Self, Claimed> {
         if self.status.receipt == Some(receipt(self.status.attempts, &claim.id)) {
@@ -301,10 +321,7 @@ impl Item {
     /// Returns whether the item has no attempts left.
     #[must_use]
     pub fn is_exhausted(&self, max_attempts: u32) -> bool {
-        self.status
-            .attempts
-            .saturating_sub(self.status.attempts_before_redrive)
-            >= i64::from(max_attempts)
+        self.counted_attempts() >= i64::from(max_attempts)
     }
 
     fn held_by(&self, receipt: &str) -> Result<(), StaleReason> {

@@ -2,7 +2,8 @@
 //! pass in what was seen, and when.
 //!
 //! A claim has expired if its heartbeat has not changed for its whole visibility timeout, plus a
-//! margin, by the local clock. Wall clocks play no part.
+//! margin, by the local clock. A delay ends in the same way, or earlier by the API server's clock.
+//! Local wall clocks play no part.
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -10,9 +11,13 @@ use std::{
     time::Duration,
 };
 
+use jiff::Timestamp;
 use quorate_crds::{MAX_QUEUE_LENGTH, QueueItemState};
 
-use super::item::{Heartbeat, Item};
+use super::{
+    delay::{end_by_clock, end_by_length},
+    item::{Heartbeat, Item},
+};
 use crate::{Version, Versioned, lock::observer_ttl};
 
 /// The most bytes of cached payloads. Claiming an item beyond them begins with a read. A sidecar
@@ -40,6 +45,8 @@ struct Entry<V> {
     at: Versioned<Item, V>,
     /// Since when its heartbeat has not changed.
     since: Duration,
+    /// When its delay has certainly ended; zero if it has none.
+    delay_end: Duration,
     /// Whether a consumer of this handle is claiming it.
     claiming: bool,
 }
@@ -52,6 +59,8 @@ pub(super) struct Pick<V> {
     pub known: Option<Versioned<Item, V>>,
     /// The expired claim, if there is one.
     pub expired: Option<Heartbeat>,
+    /// The [`Item::progress`] of the item, whose delay has ended if it had one.
+    pub progress: (i64, i64),
 }
 
 impl<V: Version> ItemCache<V> {
@@ -83,7 +92,7 @@ impl<V: Version> ItemCache<V> {
 
     /// Records an item, unless a newer version is known.
     pub fn upsert(&mut self, name: &str, mut at: Versioned<Item, V>, now: Duration) {
-        let (name, since, claiming) = match self.entries.get_key_value(name) {
+        let (name, kept, claiming) = match self.entries.get_key_value(name) {
             Some((_, old)) if old.at.version.token() >= at.version.token() => return,
             Some((name, old)) => {
                 let (before, after) = (&old.at.state, &at.state);
@@ -91,13 +100,17 @@ impl<V: Version> ItemCache<V> {
                     self.order.remove(&(before.spec.sequence, Arc::clone(name)));
                 }
                 self.payloads -= payload_bytes(before).unwrap_or_default();
-                let is_same =
-                    before.state() == after.state() && before.heartbeat() == after.heartbeat();
-                let since = if is_same { old.since } else { now };
-                (Arc::clone(name), since, old.claiming)
+                let is_same = before.state() == after.state()
+                    && before.heartbeat() == after.heartbeat()
+                    && before.progress() == after.progress()
+                    && before.delay() == after.delay();
+                let kept = is_same.then_some((old.since, old.delay_end));
+                (Arc::clone(name), kept, old.claiming)
             }
-            None => (name.into(), now, false),
+            None => (name.into(), None, false),
         };
+        let delay_end = at.state.delay().map(|delay| end_by_length(delay, now));
+        let (since, delay_end) = kept.unwrap_or((now, delay_end.unwrap_or_default()));
         match payload_bytes(&at.state) {
             Some(size) if at.state.is_live() && self.payloads + size <= PAYLOADS => {
                 self.payloads += size;
@@ -110,6 +123,7 @@ impl<V: Version> ItemCache<V> {
         let entry = Entry {
             at,
             since,
+            delay_end,
             claiming,
         };
         self.order.insert(place, entry.due());
@@ -119,6 +133,27 @@ impl<V: Version> ItemCache<V> {
         {
             self.remove(&last);
             self.overflowed = true;
+        }
+    }
+
+    /// Returns whether the delay of an item may not have ended.
+    pub fn has_delays(&self, now: Duration) -> bool {
+        self.entries.values().any(|entry| entry.delay_end > now)
+    }
+
+    /// Shortens the delays that began before they were seen, by a reading of the API server's
+    /// clock.
+    pub fn shorten_delays(&mut self, server: Timestamp, now: Duration) {
+        for (name, entry) in &mut self.entries {
+            let item = &entry.at.state;
+            if let Some(end) = item
+                .delay()
+                .and_then(|delay| end_by_clock(delay, server, now))
+                && end < entry.delay_end
+            {
+                entry.delay_end = end;
+                (self.order).insert((item.spec.sequence, Arc::clone(name)), entry.due());
+            }
         }
     }
 
@@ -162,6 +197,7 @@ impl<V: Version> ItemCache<V> {
         let known = payload_bytes(&entry.at.state).map(|_| entry.at.clone());
         Some(Pick {
             expired: entry.at.state.heartbeat(),
+            progress: entry.at.state.progress(),
             known,
             name,
         })
@@ -181,11 +217,10 @@ impl<V: Version> ItemCache<V> {
         entry.is_some_and(|entry| !entry.claiming && entry.due().is_some_and(|due| due <= now))
     }
 
-    /// Returns whether an item has a claim, which may have expired.
-    pub fn is_claimed(&self, name: &str) -> bool {
-        self.entries
-            .get(name)
-            .is_some_and(|entry| entry.at.state.state() == QueueItemState::Claimed)
+    /// Returns whether an item has a claim or a delay, whose end each consumer times by itself.
+    pub fn is_timed(&self, name: &str) -> bool {
+        let item = self.entries.get(name).map(|entry| &entry.at.state);
+        item.is_some_and(|item| item.state() == QueueItemState::Claimed || item.delay().is_some())
     }
 
     /// Returns whether this handle is claiming an item.
@@ -222,6 +257,12 @@ impl<V: Version> ItemCache<V> {
         claimed.filter_map(Entry::due).min()
     }
 
+    /// Returns from when on the next item can be claimed.
+    pub fn next_due(&self) -> Option<Duration> {
+        let unpicked = self.entries.values().filter(|entry| !entry.claiming);
+        unpicked.filter_map(Entry::due).min()
+    }
+
     /// Returns the number of ready and claimed items.
     pub fn live(&self) -> usize {
         self.entries
@@ -251,7 +292,7 @@ impl<V> Entry<V> {
                 .unsigned_abs()
         };
         match self.at.state.state() {
-            QueueItemState::Ready => Some(Duration::ZERO),
+            QueueItemState::Ready => Some(self.delay_end),
             QueueItemState::Claimed => Some(
                 self.since
                     .saturating_add(observer_ttl(Duration::from_secs(seconds()))),

@@ -3,6 +3,7 @@
 use std::{pin::pin, time::Duration};
 
 use futures::{StreamExt, future, stream, stream::BoxStream};
+use jiff::Timestamp;
 use kube::{
     Api,
     api::{DeleteParams, ListParams, Preconditions, WatchEvent, WatchParams},
@@ -21,6 +22,7 @@ use super::{
 use crate::{
     KubeNamespace, KubeRegister, ObjectVersion, RegisterError, Version, Versioned,
     register::kube_register::watch_seconds, restore::RecordingRegister,
+    time::server_time::server_time,
 };
 
 /// A queue on a Kubernetes API server.
@@ -151,6 +153,12 @@ impl Store for KubeStore {
         };
         let throttle = self.namespace.throttle();
         throttle.call(self.limit, "delete", deleted).await
+    }
+
+    async fn time(&self) -> Result<Option<Timestamp>, RegisterError> {
+        server_time(self.namespace.client(), self.limit)
+            .await
+            .map(Some)
     }
 }
 

@@ -4,7 +4,8 @@
 //! All consumers watch the same events in the same order. A consumer joins the line when it has
 //! finished an item, and leaves it by its next claim. **The n-th in line claims the n-th ready
 //! item.** A claim removes one such pair, and new consumers and items come last. So the other pairs
-//! stay the same, and consumers agree on them even if their watches lag.
+//! stay the same, and consumers agree on them even if their watches lag. A delayed item is in no
+//! pair, because each consumer sees its delay end at another moment.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -68,6 +69,8 @@ type Arrival = (bool, u64);
 #[derive(PartialEq)]
 enum WatchedItem {
     Ready(Arrival),
+    /// The number of attempts so far.
+    Delayed(i64),
     /// The number of the attempt, and its consumer.
     Claimed(i64, Option<String>),
 }
@@ -104,7 +107,7 @@ pub(super) enum Choice<T> {
     Claim(T, Claimant),
     /// Leaves the available items to other consumers, until a change or this time.
     Yield(Duration),
-    /// Waits for an item, or for the claim that expires at this time.
+    /// Waits for an item, or for the claim or delay that ends at this time.
     Nothing(Option<Duration>),
 }
 
@@ -124,7 +127,9 @@ impl Line {
     /// Records a live item from the list or the watch.
     pub fn updated<V: Version>(&mut self, name: &str, at: &Versioned<Item, V>) {
         let status = &at.state.status;
-        let item = if at.state.is_ready() {
+        let item = if at.state.delay().is_some() {
+            WatchedItem::Delayed(status.attempts)
+        } else if at.state.is_ready() {
             WatchedItem::Ready((status.attempts == 0, at.version.token()))
         } else {
             WatchedItem::Claimed(status.attempts, status.consumer.clone())
@@ -141,6 +146,7 @@ impl Line {
                 self.watched.join(before);
                 self.watched.ready.insert(*arrival, name.to_owned());
             }
+            WatchedItem::Delayed(_) => self.watched.join(before),
             WatchedItem::Claimed(_, consumer) => {
                 if consumer
                     .as_ref()
@@ -187,7 +193,7 @@ impl Line {
     ) -> Choice<String> {
         let Some(lowest) = cache.available(now).next() else {
             self.first = None;
-            return Choice::Nothing(cache.next_expiry());
+            return Choice::Nothing(cache.next_due());
         };
         self.busy.retain(|own, name| {
             cache.is_picked(name)
@@ -202,8 +208,8 @@ impl Line {
         let Watched { places, ready, .. } = &self.watched;
         let ready = || ready.values().map(String::as_str);
         let is_available = |name: &&str| cache.is_available(name, now);
-        // An expired claim comes before all ready items.
-        let expired = Some(lowest).filter(|name| cache.is_claimed(name));
+        // An expired claim or delay comes before all ready items.
+        let expired = Some(lowest).filter(|name| cache.is_timed(name));
         let first = expired
             .or_else(|| ready().find(is_available))
             .unwrap_or(lowest);
@@ -295,6 +301,7 @@ impl Watched {
                 self.ready.remove(&arrival);
                 None
             }
+            WatchedItem::Delayed(_) => None,
             WatchedItem::Claimed(_, consumer) => consumer,
         }
     }

@@ -24,9 +24,13 @@
 //! that do not overlap. Concurrent consumers may finish in any order. To avoid conflicts, consumers
 //! in different processes take turns, and leave the first messages to each other.
 //!
+//! [`Queue::send_after`], [`Delivery::release_after`] and the queue's `spec.backoff` keep a message
+//! from consumers for a [`Delay`]. Later messages do not wait for it.
+//!
 //! Each message is stored in a QueueItem. Its id is the name of that object.
 
 mod admin;
+mod delay;
 mod delivery;
 mod error;
 pub mod gc;
@@ -51,9 +55,14 @@ mod turn_order;
 
 use std::{sync::Arc, time::Duration};
 
-use tokio::sync::mpsc;
+use jiff::Timestamp;
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep},
+};
 
 pub use admin::{Length, Peeked};
+pub use delay::{Delay, InvalidDelay, LONGEST_DELAY};
 pub use delivery::Delivery;
 pub use error::QueueError;
 pub use item::Item;
@@ -67,7 +76,10 @@ pub use sim_store::{SimItem, SimQueue, SimStore, Written};
 pub use state::{QueueState, SequenceRange};
 pub use store::{Event, MessageFilter, Store, VersionOf};
 
-use crate::{Clock, Driver, KubeNamespace, Session, time::clock::LONGEST_LIMIT};
+use crate::{
+    Clock, Driver, KubeNamespace, Register, RegisterError, RetryPolicy, Session,
+    time::clock::LONGEST_LIMIT,
+};
 use informer::QueueInformer;
 use sequencer::{SequenceRequest, Sequencer};
 
@@ -146,6 +158,23 @@ impl<S: Store> Queue<S> {
 
     fn driver(&self) -> Driver<'_> {
         self.session().driver(self.0.limit)
+    }
+
+    /// Returns the time by the store's clock, at which a delay begins.
+    async fn store_time(&self) -> Result<Option<Timestamp>, QueueError> {
+        let (store, limit) = (&self.0.informer.store, self.0.limit);
+        let (until, mut retry) = (Instant::now() + limit, RetryPolicy::default());
+        loop {
+            let failure = match Box::pin(store.time()).await {
+                Ok(time) => return Ok(time),
+                Err(failure) => failure,
+            };
+            let wait = retry.after_failure(&self.session().random);
+            if matches!(failure, RegisterError::Refused(_)) || Instant::now() + wait >= until {
+                return Err(QueueError::of_read(failure, store.queue().name(), limit));
+            }
+            sleep(wait).await;
+        }
     }
 
     /// Returns the participant's name, cut to the length that items have room for.

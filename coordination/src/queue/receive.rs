@@ -6,7 +6,7 @@ use quorate_crds::DistributedQueueSpec;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    Delivery, Queue, QueueError,
+    Delay, Delivery, Queue, QueueError,
     informer::QueueInformer,
     item::{Claim, Claimed, Item, StaleReason},
     item_cache::Pick,
@@ -108,6 +108,10 @@ impl<S: Store> Queue<S> {
         };
         let register = informer.store.item(&guard.1);
         let operation = |at: &Versioned<Item, VersionOf<S>>| {
+            // Another consumer has had the item since it was picked, and has delayed it.
+            if at.state.delay().is_some() && at.state.progress() != picked.progress {
+                return Step::Answer(Claimed::Taken);
+            }
             self.session().stamped(&at.state, at.state.claim(&claim))
         };
         let began = self.clock().now();
@@ -139,6 +143,7 @@ impl<S: Store> Queue<S> {
             receipt: item.status.receipt.clone().unwrap_or_default(),
             token: version.token(),
             until: sent + consumer_ttl(claim.visibility_seconds),
+            backoff: backoff_of(&spec, &item),
             item,
         }))
     }
@@ -199,8 +204,8 @@ impl<S: Store> Queue<S> {
     }
 
     /// Releases a message, identified by its id and its receipt, from any process. It is
-    /// redelivered at once, or dead-lettered if it has no attempts left. The reason is shown to
-    /// users.
+    /// redelivered after the queue's `spec.backoff`, or at once if there is none. If it has no
+    /// attempts left, it is dead-lettered. The reason is shown to users.
     ///
     /// # Errors
     /// [`QueueError::Stale`] if the message was redelivered; see [`QueueError`] for the rest.
@@ -210,9 +215,45 @@ impl<S: Store> Queue<S> {
         receipt: &str,
         why: Option<&str>,
     ) -> Result<(), QueueError> {
-        let max_attempts = self.spec().await?.max_attempts;
+        self.release_with((id, receipt), why, None).await
+    }
+
+    /// Releases a message like [`Queue::release`], but it is not redelivered until `delay` has
+    /// passed since this call, whatever the queue's back-off is.
+    ///
+    /// # Errors
+    /// [`QueueError::Stale`] if the message was redelivered; see [`QueueError`] for the rest.
+    pub async fn release_after(
+        &self,
+        (id, receipt): (&str, &str),
+        why: Option<&str>,
+        delay: Delay,
+    ) -> Result<(), QueueError> {
+        self.release_with((id, receipt), why, Some(delay)).await
+    }
+
+    async fn release_with(
+        &self,
+        (id, receipt): (&str, &str),
+        why: Option<&str>,
+        delay: Option<Delay>,
+    ) -> Result<(), QueueError> {
+        let spec = self.spec().await?;
+        let server = match (delay, spec.backoff) {
+            (Some(Delay::NONE), _) | (None, None) => None,
+            _ => self.store_time().await?,
+        };
         let known = self.cached_claim(id, receipt);
-        let release = |item: &Item| item.release(receipt, max_attempts, why);
+        let release = |item: &Item| {
+            let mut step = item.release(receipt, spec.max_attempts, why);
+            if let Step::Write(next, _) = &mut step
+                && next.is_ready()
+            {
+                let delay = delay.or_else(|| backoff_of(&spec, item));
+                next.status.delay = delay.and_then(|delay| delay.stored(server));
+            }
+            step
+        };
         let done = self.run_on_item(id, known, release).await?;
         // After a write without a reply, the message was released or has expired. Both are a
         // success, unless the message was acknowledged with this receipt.
@@ -286,6 +327,11 @@ fn visibility_of(spec: &DistributedQueueSpec) -> i64 {
     let time = Duration::from(spec.visibility_timeout);
     limits::visibility(time.clamp(limits::SHORTEST_VISIBILITY, limits::LONGEST_VISIBILITY))
         .unwrap_or(1)
+}
+
+/// Returns the queue's delay after a release of the item's current attempt.
+fn backoff_of(spec: &DistributedQueueSpec, item: &Item) -> Option<Delay> {
+    Some(Delay::of_backoff(spec.backoff?, item.counted_attempts()))
 }
 
 /// Returns how long a consumer may consider a message hidden from others.

@@ -4,7 +4,7 @@ use quorate_crds::{QueueItemSpec, QueueItemState};
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{
-    Item, Payload, Queue, QueueError,
+    Delay, Item, Payload, Queue, QueueError,
     item::SendOutcome,
     name::message_id,
     sequencer::{SequenceNumber, SequenceRequest},
@@ -60,6 +60,20 @@ impl<S: Store> Queue<S> {
         payload: impl Into<Payload>,
         name: Option<&str>,
     ) -> Result<Sent, QueueError> {
+        self.send_after(payload, name, Delay::NONE).await
+    }
+
+    /// Sends a message like [`Queue::send`], which is not delivered until `delay` has passed since
+    /// this call. It counts towards the queue's length meanwhile. A duplicate changes no delay.
+    ///
+    /// # Errors
+    /// [`QueueError::Full`] if the queue is full; see [`QueueError`] for the rest.
+    pub async fn send_after(
+        &self,
+        payload: impl Into<Payload>,
+        name: Option<&str>,
+        delay: Delay,
+    ) -> Result<Sent, QueueError> {
         let payload = payload.into();
         payload.check()?;
         let operation = self.session().random.id();
@@ -69,11 +83,16 @@ impl<S: Store> Queue<S> {
         {
             return Ok(Sent::of(id, &at, true));
         }
+        let delay = match delay {
+            Delay::NONE => None,
+            delay => delay.stored(self.store_time().await?),
+        };
         let number = self.next_sequence(payload.stored_bytes()).await?;
         let mut spec = QueueItemSpec {
             queue: self.0.name.clone(),
             sequence: number.sequence,
             name: name.map(str::to_owned),
+            delay,
             sent_by: self.identity(),
             operation,
             lamport: number.stamps.lamport,

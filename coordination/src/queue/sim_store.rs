@@ -7,6 +7,7 @@ use std::{
 };
 
 use futures::{StreamExt, stream, stream::BoxStream};
+use jiff::Timestamp;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::{
     sync::watch,
@@ -70,6 +71,8 @@ struct Simulation {
     compacted: u64,
     /// The time between two items of a list.
     page_time: Duration,
+    /// When the store's clock showed the beginning of 1970.
+    began: Instant,
 }
 
 #[derive(Clone)]
@@ -97,6 +100,7 @@ impl SimStore {
             stalled: None,
             compacted: 0,
             page_time: Duration::ZERO,
+            began: Instant::now(),
         };
         let (simulation, revisions) = (
             Arc::new(Mutex::new(simulation)),
@@ -468,6 +472,14 @@ impl Store for SimStore {
                 Some(_) => Err(RegisterError::Conflict),
             })
             .await
+    }
+
+    async fn time(&self) -> Result<Option<Timestamp>, RegisterError> {
+        let link = &self.0.0;
+        let seconds = link.call(|simulation| Ok(simulation.began.elapsed().as_secs()));
+        Ok(Some(
+            Timestamp::UNIX_EPOCH + Duration::from_secs(seconds.await?),
+        ))
     }
 }
 

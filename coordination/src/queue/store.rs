@@ -1,9 +1,10 @@
 //! The store of a queue: the queue and each item are registers, and all items can be listed and
 //! watched.
 
-use std::future::Future;
+use std::future::{Future, ready};
 
 use futures::stream::BoxStream;
+use jiff::Timestamp;
 
 use super::{item::Item, state::QueueState};
 use crate::{Register, RegisterError, Version, Versioned};
@@ -45,6 +46,15 @@ pub trait Store: Send + Sync + 'static {
         name: &str,
         version: &VersionOf<Self>,
     ) -> impl Future<Output = Result<(), RegisterError>> + Send;
+
+    /// Returns the time by a clock that all clients of the store share, rounded down to a second.
+    /// If there is none, each consumer waits for a whole delay from when it first sees the message.
+    ///
+    /// # Errors
+    /// See [`RegisterError`].
+    fn time(&self) -> impl Future<Output = Result<Option<Timestamp>, RegisterError>> + Send {
+        ready(Ok(None))
+    }
 }
 
 /// The version of an item.

@@ -3,6 +3,7 @@
 
 mod broken;
 mod consumers;
+mod delays;
 mod limits;
 mod machine;
 

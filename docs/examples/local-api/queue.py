@@ -51,8 +51,8 @@ def handle(message):
         work(message)
     except Exception:
         done.set()
-        # Redelivers it after a delay. A release would use up its attempts within a short outage.
-        ask(f"{receipt}/extend", visibility=2 ** min(message["attempts"], 8))
+        # Without a delay, a short outage would use up its attempts.
+        ask(f"{receipt}/release", delay=2 ** min(message["attempts"], 8))
         raise
     done.set()
     ask(f"{receipt}/ack")

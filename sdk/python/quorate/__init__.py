@@ -9,7 +9,7 @@ from ._counter import Counter
 from ._errors import Busy, Error, Lost, Unavailable, Uncertain
 from ._grant import Grant
 from ._lock import Lock
-from ._queue import Message, Queue
+from ._queue import Message, Queue, Retry
 
 __all__ = [
     "Busy",
@@ -22,6 +22,7 @@ __all__ = [
     "Lost",
     "Message",
     "Queue",
+    "Retry",
     "Unavailable",
     "Uncertain",
     "Watch",

@@ -16,8 +16,16 @@ from ._grant import Grant, Terms
 from ._http import CALL_LIMIT, Backoff, Request, Sidecar, log, path_of, retry
 
 RECEIVE_WAIT = 60.0
-# The delay after a failure doubles up to 256 s.
+# Unless the queue has a back-off, the delay after a failure doubles up to 256 s.
 MOST_DOUBLINGS = 8
+
+
+class Retry(Exception):
+    """Raised by a handler to get its message again after `delay` seconds, as the next attempt."""
+
+    def __init__(self, delay: float) -> None:
+        super().__init__(delay)
+        self.delay = max(delay, 0)
 
 
 class Message(Grant):
@@ -31,6 +39,9 @@ class Message(Grant):
             fields.get("binaryPayload", "")
         )
         self._path = path_of("queues", queue, fields["receipt"])
+        self._backoff: float = fields.get("backoff", 2 ** min(self.attempts, MOST_DOUBLINGS))
+        # Unfinished work has not failed, so the queue's back-off does not apply.
+        at_once = {"delay": 0} if "backoff" in fields else {}
         # Renewals name their timeout, so that a change of the queue cannot cut a promise short.
         ttl = max(ceil(fields["validFor"]), 1)
         terms = Terms(
@@ -39,7 +50,7 @@ class Message(Grant):
             ttl=ttl,
             longest_pause=inf,
             renewal=Request("POST", f"{self._path}/extend", {"visibility": ttl}),
-            release=Request("POST", f"{self._path}/release"),
+            release=Request("POST", f"{self._path}/release", at_once),
         )
         super().__init__(terms, fields["token"], asked + fields["validFor"])
 
@@ -54,9 +65,8 @@ class Message(Grant):
             if error is None:
                 retry(lambda: sidecar.call(Request("POST", f"{self._path}/ack")), idempotent=True)
             elif isinstance(error, Exception) and not isinstance(error, Lost):
-                # A release would redeliver at once, and a short outage would use up all attempts.
-                delay = 2 ** min(self.attempts, MOST_DOUBLINGS)
-                sidecar.call(replace(self._terms.renewal, body={"visibility": delay}))
+                delay = error.delay if isinstance(error, Retry) else self._backoff
+                sidecar.call(replace(self._terms.release, body={"delay": delay}))
             else:
                 self._release()
         except Error as failure:
@@ -69,9 +79,14 @@ class Queue:
     def __init__(self, sidecar: Sidecar, name: str, stop: Event | None = None) -> None:
         self._sidecar, self._name, self._stop = sidecar, name, stop
 
-    def send(self, payload: str | bytes, *, name: str | None = None) -> str:
-        """Sends a message and returns its id. One with a `name` is in the queue only once."""
-        body = {"name": name}
+    def send(self, payload: str | bytes, *, name: str | None = None, delay: float = 0) -> str:
+        """Sends a message and returns its id. One with a `name` is in the queue only once.
+
+        The message is not delivered until `delay` has passed.
+        """
+        body: dict[str, Any] = {"name": name}
+        if delay > 0:
+            body["delay"] = delay
         if isinstance(payload, str):
             body["payload"] = payload
         else:
@@ -90,7 +105,7 @@ class Queue:
         """Handles one message after the other, until `stop` is set.
 
         A message is acknowledged when `handle` returns. If it raises an exception, that is logged,
-        and the message is redelivered after a growing delay.
+        and the message is redelivered after a growing delay, or after that of a `Retry`.
         """
         require_plain(handle)
         with suppress(Stopped):

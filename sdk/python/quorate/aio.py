@@ -41,9 +41,9 @@ class Queue:
     def __init__(self, sidecar: Sidecar, name: str) -> None:
         self._queue = partial(_queue.Queue, sidecar, name)
 
-    async def send(self, payload: str | bytes, *, name: str | None = None) -> str:
-        """Sends a message and returns its id. One with a `name` is in the queue only once."""
-        return await in_pool(lambda stop: self._queue(stop).send(payload, name=name))
+    async def send(self, payload: str | bytes, *, name: str | None = None, delay: float = 0) -> str:
+        """Sends a message like `quorate.Queue.send`, and returns its id."""
+        return await in_pool(lambda stop: self._queue(stop).send(payload, name=name, delay=delay))
 
     async def work(self, handle: Callable[[_queue.Message], Awaitable[object]]) -> None:
         """Handles messages like `quorate.Queue.work`, until the task is cancelled."""

@@ -9,12 +9,13 @@ use axum::{
     routing::{get, post},
 };
 use http::StatusCode;
+use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use quorate_coordination::{
     Delivery, Payload, Queue, QueueError, Sent,
-    queue::{Invalid, LONGEST_VISIBILITY, MessageFilter, Peeked},
+    queue::{Delay, Invalid, LONGEST_DELAY, LONGEST_VISIBILITY, MessageFilter, Peeked},
 };
-use quorate_crds::{MAX_QUEUE_PAYLOAD, MAX_VISIBILITY_SECONDS};
+use quorate_crds::{MAX_DELAY_SECONDS, MAX_QUEUE_PAYLOAD, MAX_VISIBILITY_SECONDS};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +64,9 @@ pub struct Send {
     /// duplicate.
     #[schemars(length(min = 1, max = 255))]
     name: Option<String>,
+    /// The seconds before which the message is not delivered, rounded up.
+    #[schemars(range(min = 0, max = MAX_DELAY_SECONDS))]
+    delay: Option<f64>,
 }
 
 /// A message that was sent.
@@ -118,6 +122,9 @@ pub struct Message {
     token: u64,
     /// The seconds for which no other receiver gets the message.
     valid_for: f64,
+    /// The seconds by which a release delays the message, if the queue has a back-off.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backoff: Option<f64>,
     /// The message.
     #[serde(flatten)]
     sent: Content,
@@ -166,6 +173,10 @@ pub struct PeekedMessage {
     /// Why the message was released or dead-lettered.
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<String>,
+    /// The end of a ready message's delay by the API server's clock, in RFC 3339. It may have
+    /// passed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    delayed_until: Option<String>,
     /// The message.
     #[serde(flatten)]
     sent: Content,
@@ -212,6 +223,10 @@ pub struct Release {
     /// The reason, for people.
     #[schemars(length(max = MAX_REASON))]
     message: Option<String>,
+    /// The seconds before which the message is not redelivered, rounded up. Defaults to the queue's
+    /// back-off, or to 0 if it has none.
+    #[schemars(range(min = 0, max = MAX_DELAY_SECONDS))]
+    delay: Option<f64>,
 }
 
 /// The routes of queues.
@@ -263,7 +278,7 @@ pub fn routes<B: Backend>() -> [Route<B>; 6] {
         Route::new(
             ("post", "/v1/queues/{name}/{receipt}/release"),
             "releaseMessage",
-            "Release a message: it is redelivered at once, or dead-lettered after its last attempt",
+            "Release a message: it is redelivered after its delay, or dead-lettered after its last attempt",
             post(release::<B>),
         )
         .body::<Release>()
@@ -288,13 +303,14 @@ async fn send<B: Backend>(
             ));
         }
     };
+    let delay = delay(request.delay)?.unwrap_or_default();
     let Sent {
         id,
         sequence,
         duplicate,
         ..
     } = queue(&api, &name)?
-        .send(payload, request.name.as_deref())
+        .send_after(payload, request.name.as_deref(), delay)
         .await?;
     Ok((
         StatusCode::CREATED,
@@ -353,7 +369,9 @@ async fn peek<B: Backend>(
     } else {
         MessageFilter::Live
     };
-    let peeked = queue(&api, &name)?.peek(which, request.limit).await?;
+    let peeked = queue(&api, &name)?
+        .peek_with_delays(which, request.limit)
+        .await?;
     let mut bytes = 0;
     let messages = peeked
         .into_iter()
@@ -406,9 +424,11 @@ async fn release<B: Backend>(
             "message must have at most {MAX_REASON} characters"
         )));
     }
-    queue(&api, &name)?
-        .release(id, receipt, request.message.as_deref())
-        .await?;
+    let (queue, why) = (queue(&api, &name)?, request.message.as_deref());
+    match delay(request.delay)? {
+        Some(delay) => queue.release_after((id, receipt), why, delay).await?,
+        None => queue.release(id, receipt, why).await?,
+    }
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -432,12 +452,21 @@ fn visibility(request: Option<f64>) -> Result<Option<Duration>, Problem> {
         .transpose()
 }
 
+fn delay(request: Option<f64>) -> Result<Option<Delay>, Problem> {
+    let checked = |request| {
+        let delay = Delay::try_from(seconds("delay", request, LONGEST_DELAY)?);
+        delay.map_err(|error| Problem::invalid(error.to_string()))
+    };
+    request.map(checked).transpose()
+}
+
 fn received_message<B: quorate_coordination::queue::Store>(delivery: &Delivery<B>) -> Message {
     let (payload, binary_payload) = split_payload(delivery.payload());
     Message {
         receipt: format!("{}:{}", delivery.id(), delivery.receipt()),
         token: delivery.token(),
         valid_for: as_seconds(delivery.valid_for()),
+        backoff: delivery.backoff().map(|delay| as_seconds(delay.into())),
         sent: Content {
             id: delivery.id().to_owned(),
             name: delivery.name().map(str::to_owned),
@@ -450,7 +479,7 @@ fn received_message<B: quorate_coordination::queue::Store>(delivery: &Delivery<B
     }
 }
 
-fn peeked_message(peeked: Peeked) -> PeekedMessage {
+fn peeked_message((peeked, delayed_until): (Peeked, Option<Timestamp>)) -> PeekedMessage {
     let Peeked {
         id,
         name,
@@ -476,6 +505,7 @@ fn peeked_message(peeked: Peeked) -> PeekedMessage {
         state: format!("{state:?}"),
         claimed_by,
         message,
+        delayed_until: delayed_until.map(|end| end.to_string()),
         sent,
     }
 }

@@ -1,6 +1,7 @@
 //! Large and delayed messages in the local API.
 
 use serde_json::json;
+use tokio::time::Instant;
 
 use crate::support::local_api::LocalApi;
 
@@ -27,4 +28,32 @@ async fn a_peek_is_limited_by_the_size_of_its_response() {
         .is(200);
     assert_eq!(peeked.json["messages"].as_array().unwrap().len(), 21);
     assert!(peeked.text.len() <= 8 << 20);
+}
+
+#[tokio::test(start_paused = true)]
+async fn sends_and_releases_can_be_delayed() {
+    let local = LocalApi::new(&[]).await;
+    let (mut path, mut body) = ("/v1/queues/q/messages".to_owned(), json!({"payload": "x"}));
+    for (status, delay, seconds) in [(201, 4.5, 5), (204, 9.0, 9)] {
+        for wrong in [-1, 604_801] {
+            body["delay"] = json!(wrong);
+            let rejected = local.post(&path, &body).await.is(400);
+            assert_eq!(rejected.detail(), "delay must be 0 to 604800 seconds");
+        }
+        body["delay"] = json!(delay);
+        let began = Instant::now();
+        local.post(&path, &body).await.is(status);
+        let peeked = local.get("/v1/queues/q/messages").await.json;
+        assert!(
+            peeked["messages"][0]["delayedUntil"].is_string(),
+            "{peeked}"
+        );
+        let received = local
+            .post("/v1/queues/q/receive", &json!({"wait": 60}))
+            .await
+            .json;
+        assert_eq!(began.elapsed().as_secs(), seconds);
+        let receipt = received["messages"][0]["receipt"].as_str().unwrap();
+        (path, body) = (format!("/v1/queues/q/{receipt}/release"), json!({}));
+    }
 }

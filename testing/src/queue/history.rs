@@ -10,6 +10,9 @@ use quorate_coordination::queue::Item;
 use quorate_crds::QueueItemState;
 use serde::{Deserialize, Serialize};
 
+/// The reason for a release with a delay. It shows that the release has landed, and not an expiry.
+pub const DELAYED: &str = "later";
+
 /// An action or an observation of a producer or consumer. All times are by one shared clock.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Event {
@@ -30,6 +33,13 @@ pub enum Event {
         item: String,
         receipt: String,
         at: Duration,
+    },
+    /// The client is about to send the message, or to release it under this receipt with the reason
+    /// [`DELAYED`], with a delay that lasts until then.
+    Delays {
+        payload: String,
+        receipt: Option<String>,
+        until: Duration,
     },
     /// An acknowledgement was confirmed.
     Acknowledged { item: String, receipt: String },
@@ -69,6 +79,8 @@ struct Inside {
     deliveries: Vec<Delivered>,
     /// The items and receipts of confirmed acknowledgements.
     acknowledged: Vec<(String, String)>,
+    /// The ends of delays, by payload and receipt. The first try of a send counts.
+    delays: BTreeMap<(String, Option<String>), Duration>,
 }
 
 /// A write of an item, in the order of the store.
@@ -96,7 +108,7 @@ pub enum Violation {
     Altered(String),
     /// A later delivery has no higher token.
     Token(String),
-    /// A message was redelivered while its consumer considered it hidden.
+    /// A message was delivered during its delay, or while its consumer considered it hidden.
     Early(String),
     /// A message was delivered too often, or dead-lettered too early.
     Attempts(String),
@@ -134,7 +146,8 @@ impl History {
         lawful(changes, max_attempts)?;
         inside.sends(changes)?;
         inside.acknowledgements(changes)?;
-        inside.hand_outs(changes)
+        inside.hand_outs(changes)?;
+        inside.delays(changes)
     }
 
     /// Checks that first deliveries are in the order of the sequence numbers.
@@ -175,6 +188,13 @@ impl Inside {
                 Event::Releases { item, receipt, at } => {
                     let of = &mut inside.deliveries[index[&(item, receipt)]];
                     of.until = of.until.min(at);
+                }
+                Event::Delays {
+                    payload,
+                    receipt,
+                    until,
+                } => {
+                    inside.delays.entry((payload, receipt)).or_insert(until);
                 }
                 Event::Acknowledged { item, receipt } => inside.acknowledged.push((item, receipt)),
             }
@@ -232,6 +252,28 @@ impl Inside {
             let mut done = of_item.filter(|item| item.state() == QueueItemState::Acknowledged);
             if !done.any(|done| done.status.receipt.as_ref() == Some(receipt)) {
                 return Err(Violation::Acknowledged(item.clone()));
+            }
+        }
+        Ok(())
+    }
+
+    fn delays(&self, changes: &[ItemChange]) -> Result<(), Violation> {
+        for ((payload, receipt), until) in &self.delays {
+            let all = || self.deliveries.iter().filter(|one| one.payload == *payload);
+            let has_landed = |change: &ItemChange| {
+                let (Some(before), Some(after)) = (&change.before, &change.after) else {
+                    return false;
+                };
+                before.status.receipt == *receipt
+                    && after.status.message.as_deref() == Some(DELAYED)
+            };
+            if receipt.is_some() && !changes.iter().any(has_landed) {
+                continue;
+            }
+            let released = all().find(|one| Some(&one.receipt) == receipt.as_ref());
+            let mut later = all().filter(|one| released.is_none_or(|old| one.token > old.token));
+            if let Some(early) = later.find(|one| one.at < *until) {
+                return Err(Violation::Early(early.item.clone()));
             }
         }
         Ok(())
@@ -422,6 +464,32 @@ mod tests {
             item: "q.a".into(),
             receipt: receipt.into(),
         }
+    }
+
+    #[test]
+    fn the_checker_rejects_deliveries_during_a_delay() {
+        use QueueItemState::{Claimed, Ready};
+        let check = |receipt: Option<&str>, until: u64, why: &str| {
+            let mut back = of(Ready, 1, "");
+            back.status.message = Some(why.into());
+            let states = [ready(), of(Claimed, 1, "r"), back, of(Claimed, 2, "s")];
+            let events = vec![
+                Event::Delays {
+                    payload: "p".into(),
+                    receipt: receipt.map(Into::into),
+                    until: Duration::from_secs(until),
+                },
+                Event::Delivered(delivered(1, "r", 5, 6)),
+                Event::Delivered(delivered(2, "s", 10, 20)),
+            ];
+            History::of(events).check(&changes(&states.map(Some)), 2)
+        };
+        let early = Err(Violation::Early("q.a".into()));
+        assert_eq!(check(None, 5, ""), Ok(()));
+        assert_eq!(check(None, 6, ""), early);
+        assert_eq!(check(Some("1-r"), 10, DELAYED), Ok(()));
+        assert_eq!(check(Some("1-r"), 11, DELAYED), early);
+        assert_eq!(check(Some("1-r"), 11, "expired"), Ok(()));
     }
 
     #[test]

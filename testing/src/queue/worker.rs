@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 use quorate_coordination::{Clock, Queue, QueueError, Random, queue::Store};
 use tokio::time::sleep;
 
-use super::history::{Delivered, Event, Notes};
+use super::history::{DELAYED, Delivered, Event, Notes};
 
 /// The shared clock.
 pub type Shared = Arc<dyn Fn() -> Duration + Send + Sync>;
@@ -20,7 +20,7 @@ pub struct Habits {
     pub work: Duration,
     /// The percentage of messages they abandon.
     pub abandons: u64,
-    /// The percentage of messages they release.
+    /// The percentage of messages they release, half of them with a delay.
     pub releases: u64,
     /// The percentage of messages they extend.
     pub extends: u64,
@@ -98,10 +98,11 @@ pub async fn consume<S: Store>(consumer: Consumer<'_, S>, done: impl Fn() -> boo
         };
         let at = now();
         let (item, receipt) = (delivery.id().to_owned(), delivery.receipt().to_owned());
+        let payload = delivery.payload().as_text().unwrap_or_default().to_owned();
         note(Event::Delivered(Delivered {
             item: item.clone(),
             receipt: receipt.clone(),
-            payload: delivery.payload().as_text().unwrap_or_default().to_owned(),
+            payload: payload.clone(),
             attempt: delivery.attempts(),
             token: delivery.token(),
             sequence: delivery.sequence(),
@@ -115,10 +116,22 @@ pub async fn consume<S: Store>(consumer: Consumer<'_, S>, done: impl Fn() -> boo
         if roll < habits.abandons + habits.releases {
             note(Event::Releases {
                 item,
-                receipt,
+                receipt: receipt.clone(),
                 at: now(),
             });
-            let _ = delivery.release(Some("not now")).await;
+            if roll.is_multiple_of(2) {
+                let _ = delivery.release(Some("not now")).await;
+                continue;
+            }
+            let delay = habits.visibility / 2;
+            note(Event::Delays {
+                payload,
+                receipt: Some(receipt),
+                until: now() + delay,
+            });
+            let _ = delivery
+                .release_after(Some(DELAYED), delay.try_into().unwrap())
+                .await;
             continue;
         }
         sleep(random.up_to(habits.work)).await;

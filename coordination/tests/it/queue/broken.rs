@@ -1,6 +1,7 @@
 //! Stores that each break one guarantee which the queue relies on. The checks must detect it.
 
 use futures::stream::BoxStream;
+use jiff::Timestamp;
 use quorate_coordination::{
     Register, RegisterError, Versioned,
     queue::{Event, Item, MessageFilter, SimItem, SimQueue, SimStore, Store},
@@ -102,5 +103,9 @@ impl Store for Broken {
 
     async fn remove(&self, name: &str, version: &u64) -> Result<(), RegisterError> {
         self.0.remove(name, version).await
+    }
+
+    async fn time(&self) -> Result<Option<Timestamp>, RegisterError> {
+        self.0.time().await
     }
 }

@@ -184,3 +184,24 @@ async fn a_slower_newcomer_gets_a_place() {
         crowd.tasks.iter().for_each(JoinHandle::abort);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn delayed_messages_do_not_disturb_the_line() {
+    let crowd = Crowd::new(16, 1);
+    crowd.pass(320, 64).await;
+    let delay = seconds(60).try_into().unwrap();
+    for _ in 0..100 {
+        crowd.producer.send_after("x", None, delay).await.unwrap();
+    }
+    let (began, conflicts) = (Instant::now(), crowd.store.conflicts());
+    crowd.pass(320, 64).await;
+    assert!(began.elapsed() < seconds(2), "{:?}", began.elapsed());
+    crowd.done.acquire_many(100).await.unwrap().forget();
+    assert!(
+        (60..66).contains(&began.elapsed().as_secs()),
+        "{:?}",
+        began.elapsed()
+    );
+    let conflicts = crowd.store.conflicts() - conflicts;
+    assert!(conflicts < 50, "{conflicts}");
+}

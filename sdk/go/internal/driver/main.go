@@ -64,6 +64,8 @@ func perform(ctx context.Context, task, name, value string) error {
 		return show(client.Counter(name).Once(value).Add(ctx, 1))
 	case "send":
 		return show(client.Queue(name).SendOnce(ctx, value, []byte{0xff, 0}))
+	case "schedule":
+		return show(client.Queue(name).After(time.Hour).Send(ctx, []byte("scheduled")))
 	case "consume":
 		return client.Queue(name).Work(ctx, func(ctx context.Context, m quorate.Message) error {
 			if value == "slow" {
@@ -72,6 +74,9 @@ func perform(ctx context.Context, task, name, value string) error {
 			fmt.Printf("message %d %x\n", m.Attempts, m.Payload)
 			if string(m.Payload) == "flaky" && m.Attempts == 1 {
 				return errors.New("the database is down")
+			}
+			if string(m.Payload) == "early" {
+				return fmt.Errorf("not yet: %w", quorate.RetryAfter(2*time.Hour, nil))
 			}
 			return nil
 		})

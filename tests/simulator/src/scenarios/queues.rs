@@ -1,5 +1,6 @@
 //! Producers, consumers that fail and die, and the operator that looks after their queue.
 
+mod delays;
 mod model;
 mod receipts;
 
@@ -46,15 +47,19 @@ const HABITS: Habits = Habits {
 type Sends = RefCell<BTreeMap<String, Duration>>;
 
 pub fn run(world: &mut World) {
+    let mut spec = json!({"maxAttempts": 3});
+    if dice::chance(0.5) {
+        spec["backoff"] = json!({"initial": "2s"});
+    }
     world
         .api("DistributedQueue")
-        .apply("queue", json!({"spec": {"maxAttempts": 3}}));
+        .apply("queue", json!({"spec": spec}));
     world.start_operators(&Settings::default());
     let (sends, consumers) = (Rc::<Sends>::default(), dice::pick(&[1, 3, 3]));
     for number in 0..2 {
         let (next, sends) = (Cell::new(0), Rc::clone(&sends));
         world.supervise(&format!("producer-{number}"), async move |link| {
-            produce(&link, &next, &sends).await;
+            produce(&link, &next, &sends, consumers > 1).await;
         });
     }
     for number in 0..consumers {
@@ -92,6 +97,9 @@ pub fn run(world: &mut World) {
     }
     stop_all(world);
     receipts::run(world);
+    if dice::chance(0.5) {
+        delays::run(world);
+    }
 }
 
 /// Of two sends that do not overlap, the later one has the higher sequence number. A single
@@ -141,8 +149,8 @@ fn notes(link: Link) -> Notes {
 }
 
 /// Sends messages from `next` on. One with a name is repeated until it is confirmed, also by the
-/// next process. One without is tried once.
-async fn produce(link: &Link, next: &Cell<u32>, sends: &Sends) {
+/// next process. One without is tried once. Delays change the order of deliveries.
+async fn produce(link: &Link, next: &Cell<u32>, sends: &Sends, has_delays: bool) {
     let (queue, note) = (open(link), notes(link.clone()));
     while let number @ ..5 = next.get() {
         sleep(dice::skewed(8.0)).await;
@@ -153,7 +161,18 @@ async fn produce(link: &Link, next: &Cell<u32>, sends: &Sends) {
             .or_insert_with(now);
         let name = (number % 2 == 0).then_some(payload.as_str());
         next.set(number + u32::from(name.is_none()));
-        if let Ok(sent) = Box::pin(queue.send(payload.as_str(), name)).await {
+        let delay = Duration::from_secs(if has_delays {
+            [0, 3, 12][number as usize % 3]
+        } else {
+            0
+        });
+        note(history::Event::Delays {
+            payload: payload.clone(),
+            receipt: None,
+            until: now() + delay,
+        });
+        let sent = queue.send_after(payload.as_str(), name, delay.try_into().unwrap());
+        if let Ok(sent) = Box::pin(sent).await {
             next.set(number + 1);
             note(history::Event::Sent {
                 payload,
