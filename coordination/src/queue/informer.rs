@@ -426,7 +426,7 @@ impl<S: Store> QueueWatcher<S> {
         self.with_cache(|cache| {
             cache.highest_sequence = cache.highest_sequence.max(at.state.spec.sequence);
             cache.items.watched = cache.items.watched.max(at.version.token());
-            cache.line.updated(name, &at);
+            (cache.line).updated(name, &at, (!cache.is_partial).then_some(now));
             cache.items.upsert(name, at, now);
         });
     }

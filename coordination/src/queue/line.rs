@@ -6,6 +6,9 @@
 //! item.** A claim removes one such pair, and new consumers and items come last. So the other pairs
 //! stay the same, and consumers agree on them even if their watches lag. A delayed item is in no
 //! pair, because each consumer sees its delay end at another moment.
+//!
+//! Nothing shows that a consumer has ended, so it keeps its place until it misses its turn. A
+//! consumer therefore passes over an item only while it sees others claim.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -24,6 +27,8 @@ const MAX_PLACES: usize = 1024;
 const MAX_SPREAD: usize = 64;
 /// After this many claims without one by another consumer, a consumer is alone.
 const ALONE_AFTER: u32 = 8;
+/// After this time without a claim by another consumer, all others may have ended.
+const QUIET_AFTER: Duration = Duration::from_secs(2);
 /// A turn lasts as long as this many claims, within the next two limits.
 const CLAIMS_PER_TURN: u32 = 4;
 const SHORTEST_TURN: Duration = Duration::from_millis(50);
@@ -47,6 +52,8 @@ pub(super) struct Line {
     spread: usize,
     /// Its claims since the last one by another consumer.
     in_a_row: u32,
+    /// Until when other consumers count as present.
+    company_until: Duration,
     /// The average duration of its claims, and when the last one ended.
     claim_time: Duration,
     claimed_at: Duration,
@@ -124,8 +131,13 @@ impl Line {
         self.watched = Watched::default();
     }
 
-    /// Records a live item from the list or the watch.
-    pub fn updated<V: Version>(&mut self, name: &str, at: &Versioned<Item, V>) {
+    /// Records a live item from the list, or from an event of the watch that arrived at `event`.
+    pub fn updated<V: Version>(
+        &mut self,
+        name: &str,
+        at: &Versioned<Item, V>,
+        event: Option<Duration>,
+    ) {
         let status = &at.state.status;
         let item = if at.state.delay().is_some() {
             WatchedItem::Delayed(status.attempts)
@@ -154,6 +166,9 @@ impl Line {
                     .is_none()
                 {
                     self.in_a_row = 0;
+                    if let Some(now) = event {
+                        self.company_until = now + QUIET_AFTER;
+                    }
                 }
                 self.watched.leave(consumer.as_ref(), status.out_of_turn);
             }
@@ -210,8 +225,9 @@ impl Line {
         let is_available = |name: &&str| cache.is_available(name, now);
         // An expired claim or delay comes before all ready items.
         let expired = Some(lowest).filter(|name| cache.is_timed(name));
+        let has_company = now < self.company_until;
         let first = expired
-            .or_else(|| ready().find(is_available))
+            .or_else(|| ready().find(is_available).filter(|_| has_company))
             .unwrap_or(lowest);
         self.first.take_if(|(name, _)| name != first);
         let since = self.first.get_or_insert_with(|| (first.to_owned(), now)).1;
@@ -223,6 +239,7 @@ impl Line {
             Some((own, before, item.filter(is_available)))
         });
         let (before, item) = match own {
+            Some((_, 0, _)) if !has_company => (0, Some(first)),
             Some((_, 0, item)) => (0, expired.or(item)),
             Some((_, before, item)) => (before, item),
             None if cache.watched < caller.replied => (places.len(), None),
@@ -245,7 +262,9 @@ impl Line {
         let own = own.map_or(idle, |(own, ..)| own);
         let until = since + self.time_for(before, now);
         match item {
-            Some(item) if item == first || now < until => self.claim(own, item.to_owned(), false),
+            Some(item) if item == first || (has_company && now < until) => {
+                self.claim(own, item.to_owned(), false)
+            }
             _ if now < until => Choice::Yield(until),
             _ => self.claim(own, first.to_owned(), true),
         }

@@ -205,3 +205,38 @@ async fn delayed_messages_do_not_disturb_the_line() {
     let conflicts = crowd.store.conflicts() - conflicts;
     assert!(conflicts < 50, "{conflicts}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_last_consumer_receives_in_order() {
+    for (consumers, passed) in (2..8).flat_map(|all| (1..12).map(move |passed| (all, passed))) {
+        let crowd = Crowd::new(consumers, 1);
+        sleep(seconds(1)).await;
+        crowd.pass(passed, 1).await;
+        crowd.tasks[1..].iter().for_each(JoinHandle::abort);
+        sleep(seconds(2)).await;
+        let writes = crowd.store.log().len();
+        crowd.pass(12, 12).await;
+        let items =
+            (crowd.store.log().into_iter().skip(writes)).filter_map(|written| written.after);
+        let claims = items.filter(|item| item.state() == QueueItemState::Claimed);
+        let order: Vec<_> = claims.map(|item| item.spec.sequence).collect();
+        assert!(
+            order.len() == 12 && order.is_sorted(),
+            "{consumers}, {passed}: {order:?}"
+        );
+        crowd.tasks[0].abort();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rare_messages_cause_no_conflicts() {
+    let crowd = Crowd::new(8, 1);
+    crowd.pass(320, 32).await;
+    let (conflicts, writes) = (crowd.store.conflicts(), crowd.store.log().len());
+    for _ in 0..16 {
+        sleep(seconds(5)).await;
+        crowd.pass(3, 3).await;
+    }
+    assert_eq!(crowd.store.conflicts(), conflicts);
+    assert_eq!(crowd.shares(8, writes), (6, 6));
+}

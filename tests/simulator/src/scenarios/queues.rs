@@ -1,6 +1,7 @@
 //! Producers, consumers that fail and die, and the operator that looks after their queue.
 
 mod delays;
+mod last_consumer;
 mod model;
 mod receipts;
 
@@ -99,6 +100,8 @@ pub fn run(world: &mut World) {
     receipts::run(world);
     if dice::chance(0.5) {
         delays::run(world);
+    } else {
+        last_consumer::run(world);
     }
 }
 
