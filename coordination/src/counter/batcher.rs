@@ -31,6 +31,10 @@ const MAX_KEYED: usize = 64;
 /// How long the state after the last write may be reused. Later, others have probably written, or
 /// this writer may have been removed.
 const REMEMBERED: Duration = Duration::from_secs(60);
+/// The same for a writer that was alone between its last two writes. Others keep its entry longer.
+const REMEMBERED_ALONE: Duration = Duration::from_secs(50 * 60);
+/// The watch for turns ends after this time without a call, since it takes a connection.
+const IDLE_WATCH: Duration = Duration::from_secs(2);
 
 /// A caller's request.
 pub(super) struct Call {
@@ -57,6 +61,8 @@ pub(super) struct Batcher<R: Register<State = CounterState>, B> {
     has_turn: bool,
     /// The state after the last write, and its time.
     known: Option<(At<R>, Duration)>,
+    /// How long that state may be reused.
+    remembered: Duration,
     turn_timer: TurnTimer,
     congestion: Congestion,
     /// Reports the turns of the writer with this id.
@@ -93,6 +99,7 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
             may_be_anonymous: true,
             has_turn: false,
             known: None,
+            remembered: REMEMBERED,
             turn_timer: TurnTimer::default(),
             congestion: Congestion::default(),
             next_turn: None,
@@ -101,25 +108,48 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
 
     /// Runs until the last handle is dropped.
     pub async fn run(mut self) {
-        while let Some(first) = self.calls.recv().await {
-            // Callers that were just answered often call again at once.
-            tokio::task::yield_now().await;
-            let mut calls = vec![first];
-            self.gather(&mut calls);
-            let done = if calls.iter().all(|call| call.operation == Operation::Get) {
-                self.read(calls.len()).await
-            } else {
-                self.write(&mut calls).await
-            };
-            self.answer(calls, done);
-            if let Err(error) = self.move_keys().await {
-                tracing::warn!(
-                    counter = self.register.name(),
-                    "its idempotency keys cannot be moved to their buckets: {error}"
-                );
+        // A process may have hundreds of idle handles, which need no room for these large futures.
+        while let Some(first) = self.next_call().await {
+            Box::pin(self.serve(first)).await;
+        }
+        Box::pin(self.leave()).await;
+    }
+
+    /// Waits for a call, and meanwhile drops what is of no use to a late one.
+    async fn next_call(&mut self) -> Option<Call> {
+        if self.next_turn.is_some() {
+            match timeout(IDLE_WATCH, self.calls.recv()).await {
+                Ok(call) => return call,
+                Err(_) => self.next_turn = None,
             }
         }
-        self.leave().await;
+        if self.known.is_some() {
+            match timeout(self.remembered, self.calls.recv()).await {
+                Ok(call) => return call,
+                Err(_) => self.known = None,
+            }
+        }
+        self.calls.recv().await
+    }
+
+    /// Answers this call, and those that can share its write.
+    async fn serve(&mut self, first: Call) {
+        // Callers that were just answered often call again at once.
+        tokio::task::yield_now().await;
+        let mut calls = vec![first];
+        self.gather(&mut calls);
+        let done = if calls.iter().all(|call| call.operation == Operation::Get) {
+            self.read(calls.len()).await
+        } else {
+            self.write(&mut calls).await
+        };
+        self.answer(calls, done);
+        if let Err(error) = self.move_keys().await {
+            tracing::warn!(
+                counter = self.register.name(),
+                "its idempotency keys cannot be moved to their buckets: {error}"
+            );
+        }
     }
 
     /// Adds all waiting calls, and fails those whose time has passed.
@@ -155,7 +185,7 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
         let Some((mut seen, since)) = self
             .known
             .take()
-            .filter(|(_, since)| *since + REMEMBERED > now)
+            .filter(|(_, since)| *since + self.remembered > now)
         else {
             return;
         };
@@ -176,7 +206,9 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
                 .next_read(before, self.limit, &self.session.random))
         .saturating_sub(now);
         loop {
-            if let Ok(at) = timeout(wait, self.notified_turn(id, &seen.version)).await {
+            if (!wait.is_zero() || self.next_turn.is_some())
+                && let Ok(at) = timeout(wait, self.notified_turn(id, &seen.version)).await
+            {
                 if at.state.is_gap_due() {
                     // Those without a turn read first, so they rarely get between two turns.
                     sleep(self.congestion.fastest_write()).await;
@@ -468,11 +500,13 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
             return;
         }
         let now = self.session.clock.now();
-        self.turn_timer.wrote(
-            now,
-            now.saturating_sub(began),
-            at.state.others_since(writer.last, &writer.id),
-        );
+        let others = at.state.others_since(writer.last, &writer.id);
+        (self.turn_timer).wrote(now, now.saturating_sub(began), others);
+        self.remembered = if others == 0 {
+            REMEMBERED_ALONE
+        } else {
+            REMEMBERED
+        };
         if let Some(written) = &mut self.writer {
             written.last = entry.lamport;
         }

@@ -91,6 +91,22 @@ async fn results_carry_rising_tokens_and_stamps() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn rare_adds_of_a_lone_writer_need_no_read() {
+    let register = free();
+    let counter = handle(register.clone(), "a");
+    counter.add(1).await.unwrap();
+    register.lose_reads([true; 100_000]);
+    for pause in [1, 100, 2_900] {
+        sleep(Duration::from_secs(pause)).await;
+        counter.add(1).await.unwrap();
+    }
+    assert_eq!((value(&register), register.now().version), (4, 5));
+    // Others may have removed this writer by now.
+    sleep(Duration::from_secs(3_600)).await;
+    assert!(counter.add(1).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
 async fn reads_write_nothing() {
     let register = free();
     assert_eq!(handle(register.clone(), "a").get().await.unwrap().after, 0);

@@ -3,15 +3,22 @@
 
 use parking_lot::Mutex;
 
-/// The most handles of a kind. The least recently used ones are dropped first.
+/// The most handles by default. The least recently used ones are dropped first.
 const MAX_HANDLES: usize = 32;
 
-/// Handles by name, the least recently used first.
-pub struct HandleCache<H>(Mutex<Vec<(String, H)>>);
+/// Handles by name, the least recently used first, and the most that are kept.
+pub struct HandleCache<H>(Mutex<Vec<(String, H)>>, usize);
 
 impl<H> Default for HandleCache<H> {
     fn default() -> Self {
-        Self(Mutex::default())
+        Self::with_room(MAX_HANDLES)
+    }
+}
+
+impl<H> HandleCache<H> {
+    /// Creates a cache for this many handles.
+    pub fn with_room(handles: usize) -> Self {
+        Self(Mutex::default(), handles)
     }
 }
 
@@ -26,7 +33,7 @@ impl<H: Clone> HandleCache<H> {
             Some(index) => handles.remove(index).1,
             None => make()?,
         };
-        if handles.len() >= MAX_HANDLES {
+        if handles.len() >= self.1 {
             handles.remove(0);
         }
         handles.push((name.to_owned(), handle.clone()));

@@ -26,7 +26,7 @@ mod routes;
 use std::{sync::Arc, time::Duration};
 
 use axum::Router;
-use futures::future::{join, join_all};
+use futures::{StreamExt, future::join, stream};
 use quorate_coordination::{Counter, Lock, Process, Queue, Session};
 use tokio::time::timeout;
 
@@ -40,6 +40,11 @@ pub use lock_manager::MAX_LOCKS;
 
 /// How long locks and counters may delay the sidecar's end. What is left by then expires.
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(2);
+/// The most counters whose handles are kept. An idle one takes some kilobytes and no connection,
+/// whereas a new one costs a read and two more writes.
+const MAX_COUNTERS: usize = 1024;
+/// The most counters that are left at a time, since each of them needs a connection for it.
+const CLOSED_AT_A_TIME: usize = 32;
 
 /// The state of the local API.
 pub struct Api<B: Backend> {
@@ -64,7 +69,7 @@ impl<B: Backend> Api<B> {
             session,
             locks,
             lock_handles: HandleCache::default(),
-            counters: HandleCache::default(),
+            counters: HandleCache::with_room(MAX_COUNTERS),
             queues: HandleCache::default(),
         })
     }
@@ -83,7 +88,8 @@ impl<B: Backend> Api<B> {
                 lock.drained().await;
             }
         };
-        let counters = join_all(self.counters.drain().map(Counter::close));
+        let counters = stream::iter(self.counters.drain())
+            .for_each_concurrent(CLOSED_AT_A_TIME, Counter::close);
         let _ = timeout(SHUTDOWN_LIMIT, join(locks, counters)).await;
     }
 

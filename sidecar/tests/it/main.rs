@@ -3,6 +3,7 @@
 
 mod api;
 mod api_configs;
+mod api_counters;
 mod api_listen;
 mod api_queues;
 mod atomicity;
