@@ -39,6 +39,7 @@ soak EXAMPLES=1000 quorate-tests local_api::document::schemathesis
 soak QUORATE_SOAK=600 quorate-tests \
   coordination_lock:: coordination_election:: coordination_queue:: etcd_members:: quorum_chaos::
 soak QUORATE_BACKLOG=1000 quorate-tests local_api::backlog::
+soak QUORATE_LATENCY_MS=30 quorate-tests coordination_ local_api:: plugin_coordination::
 soak REQUESTS=5000 quorate-sim-api-server cluster::
 make simulate SEEDS=10000 || failed+=("make simulate SEEDS=10000")
 tests/fuzz/run.sh 120 || failed+=("make fuzz")

@@ -89,6 +89,8 @@ pub struct Cluster {
     folder: TempDir,
     binaries: PathBuf,
     objects: Objects,
+    /// The proxies that add `QUORATE_LATENCY_MS` to the API servers.
+    latencies: Vec<Lag>,
     /// The number of test environments created so far.
     test_envs: AtomicUsize,
 }
@@ -169,6 +171,7 @@ impl Cluster {
             folder,
             binaries,
             objects: Objects::default(),
+            latencies: Vec::new(),
             test_envs: AtomicUsize::new(0),
         };
         cluster.start_etcd(&options)?;
@@ -399,9 +402,9 @@ impl Cluster {
     /// # Errors
     /// When it does not become ready.
     pub async fn add_lagging_api_server(&mut self, resource: &str) -> Result<Lag> {
-        let lag = Lag::start(&self.etcd_urls[0], resource).await?;
+        let lag = Lag::start(&self.etcd_urls[0], resource)?;
         let index = self.api_servers.len();
-        self.start_api_server(index, &lag.url)?;
+        self.start_api_server(index, &format!("http://127.0.0.1:{}", lag.port))?;
         self.ready(index).await?;
         Ok(lag)
     }
@@ -507,7 +510,11 @@ impl Cluster {
         )?;
         let server = self.launch("kube-apiserver", &format!("apiserver{index}"), &arguments)?;
         self.api_servers.push(server);
-        fs::write(self.kubeconfig(index), self.kubeconfig_text(port, "admin"))?;
+        let clients_port = self.behind_latency(port)?;
+        fs::write(
+            self.kubeconfig(index),
+            self.kubeconfig_text(clients_port, "admin"),
+        )?;
         if index == 0 {
             for (user, ..) in COMPONENTS {
                 fs::write(
@@ -517,6 +524,19 @@ impl Cluster {
             }
         }
         Ok(())
+    }
+
+    /// Returns the port at which tests and programs reach an API server. With `QUORATE_LATENCY_MS`,
+    /// each of their round trips takes that much longer.
+    fn behind_latency(&mut self, port: u16) -> Result<u16> {
+        let Ok(millis) = std::env::var("QUORATE_LATENCY_MS") else {
+            return Ok(port);
+        };
+        let millis = (millis.parse()).context("QUORATE_LATENCY_MS must be a whole number")?;
+        let lag = Lag::with_latency(&self.address(), port, Duration::from_millis(millis))?;
+        let port = lag.port;
+        self.latencies.push(lag);
+        Ok(port)
     }
 
     /// Returns the address of the API servers. Pods, if there are any, can reach it.
