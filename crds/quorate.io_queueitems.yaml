@@ -59,6 +59,23 @@ spec:
                 maxLength: 87384
                 pattern: ^[A-Za-z0-9+/]*={0,2}$
                 type: string
+              delay:
+                description: The delay before the first delivery.
+                properties:
+                  seconds:
+                    description: The length of the delay in seconds.
+                    format: int64
+                    maximum: 604800.0
+                    minimum: 1.0
+                    type: integer
+                  until:
+                    description: Its end by the API server's clock, for consumers that have not seen its beginning.
+                    format: date-time
+                    pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
+                required:
+                - seconds
+                type: object
               hlc:
                 default: '0000000000000000'
                 description: |-
@@ -142,6 +159,23 @@ spec:
                 description: The random id of the consumer. Consumers take turns by it.
                 maxLength: 64
                 type: string
+              delay:
+                description: The delay before the next delivery of a released message.
+                properties:
+                  seconds:
+                    description: The length of the delay in seconds.
+                    format: int64
+                    maximum: 604800.0
+                    minimum: 1.0
+                    type: integer
+                  until:
+                    description: Its end by the API server's clock, for consumers that have not seen its beginning.
+                    format: date-time
+                    pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
+                required:
+                - seconds
+                type: object
               extensions:
                 default: 0
                 description: How many times the current attempt was extended.

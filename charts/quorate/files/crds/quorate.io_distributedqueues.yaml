@@ -56,6 +56,29 @@ spec:
           spec:
             description: A queue that delivers each message at least once.
             properties:
+              backoff:
+                description: |-
+                  Delays the redelivery of a released message, unless its consumer chooses a delay. Without
+                  it, the message is redelivered at once, and a short failure can use up all its attempts.
+                properties:
+                  initial:
+                    description: The delay after the first attempt, from 1s to 168h. It doubles with each further attempt.
+                    maxLength: 32
+                    pattern: ^([0-9]{1,6}[hms]){1,3}$
+                    type: string
+                  max:
+                    description: The longest delay, up to 168h. By default it is 5m, or the initial delay if that is longer.
+                    maxLength: 32
+                    pattern: ^([0-9]{1,6}[hms]){1,3}$
+                    type: string
+                required:
+                - initial
+                type: object
+                x-kubernetes-validations:
+                - message: spec.backoff.initial must be from 1s to 168h
+                  rule: duration(self.initial) >= duration('1s') && duration(self.initial) <= duration('168h')
+                - message: spec.backoff.max must be from spec.backoff.initial to 168h
+                  rule: '!has(self.max) || (duration(self.max) >= duration(self.initial) && duration(self.max) <= duration(''168h''))'
               keepAcknowledged:
                 default: 1h
                 description: |-
@@ -143,7 +166,7 @@ spec:
                     minimum: 0.0
                     type: integer
                   ready:
-                    description: Messages ready for delivery.
+                    description: Messages ready for delivery, including delayed ones.
                     format: int64
                     minimum: 0.0
                     type: integer
