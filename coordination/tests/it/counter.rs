@@ -95,7 +95,7 @@ async fn rare_adds_of_a_lone_writer_need_no_read() {
     let register = free();
     let counter = handle(register.clone(), "a");
     counter.add(1).await.unwrap();
-    register.lose_reads([true; 100_000]);
+    register.lose_reads(std::iter::repeat_n(true, 100_000));
     for pause in [1, 100, 2_900] {
         sleep(Duration::from_secs(pause)).await;
         counter.add(1).await.unwrap();
