@@ -1,7 +1,9 @@
 //! The sidecar's local API on a real API server. Sidecars run as processes with the permissions of
 //! `docs/examples/`.
 
+mod backlog;
 mod clients;
+mod delays;
 mod document;
 
 use std::{

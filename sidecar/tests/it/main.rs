@@ -3,7 +3,9 @@
 
 mod api;
 mod api_configs;
+mod api_counters;
 mod api_listen;
+mod api_queues;
 mod atomicity;
 mod companion;
 mod costs;
