@@ -63,6 +63,10 @@ def perform() -> None:
         case "hold":
             with client.lock(NAME, wait=0, shared=VALUE == "shared", permits=PERMITS) as lock:
                 toil(lock)
+        case "once":
+            with client.lock(NAME, wait=0, min_hold=3600):
+                pass
+            say("result", "ran")
         case "contend":
             client.counter(NAME).get()  # the client is in use before it is shared
             fork = multiprocessing.get_context("fork").Process
@@ -114,6 +118,10 @@ async def perform_async() -> None:
         case "hold":
             async with aio.lock(NAME, wait=0, shared=VALUE == "shared", permits=PERMITS) as lock:
                 await toil_async(lock)
+        case "once":
+            async with aio.lock(NAME, wait=0, min_hold=3600):
+                pass
+            say("result", "ran")
         case "contend":
             await asyncio.gather(*(increment_async() for _ in range(WORKERS)))
         case "add":

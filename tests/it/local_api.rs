@@ -498,7 +498,7 @@ async fn bad_input_returns_problem_details() {
     let pod = pod(&env, "web-1").await;
     let (mut stream, granted) = pod.hold("job", &json!({"ttl": 15})).await;
     for (method, path, body, status) in [
-        ("POST", "/v1/locks/Job", json!({}), 400),
+        ("POST", "/v1/locks/%FF", json!({}), 400),
         ("POST", "/v1/locks/job", json!({"ttl": 0}), 400),
         ("POST", "/v1/locks/job", json!({"ttl": 31_536_000}), 400),
         (

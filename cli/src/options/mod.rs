@@ -18,7 +18,7 @@ use crate::exit::Exit;
 pub use cluster_quorum::{ClusterQuorumCommand, Members, MembersChange, MembersForget, MembersOf};
 pub use coordination::{
     CounterAddArgs, CounterArgs, CounterCommand, CounterSetArgs, LockArgs, LockCommand,
-    LockListArgs, LockReleaseArgs, LockRunArgs, Permits,
+    LockListArgs, LockPruneArgs, LockReleaseArgs, LockRunArgs, Permits,
 };
 pub use global::{DryRun, ListArgs, Output, Target};
 pub use migration::{AdoptArgs, ImportArgs, Source, Workload, WorkloadKind};

@@ -71,12 +71,14 @@ class Client:
         ttl: float = DEFAULT_TTL,
         shared: bool = False,
         permits: int | None = None,
+        min_hold: float = 0,
     ) -> AbstractAsyncContextManager[Lock]:
         """Holds a lock, or one of a semaphore's `permits`, during an `async with` block.
 
         Raises `Busy` after `wait`. A loss cancels the block, which then raises `Lost`.
+        The lock stays taken for `min_hold` seconds after its grant, even if the block ends sooner.
         """
-        return TaskBlock(Claim(self._sidecar, name, ttl, wait, shared, permits).acquire)
+        return TaskBlock(Claim(self._sidecar, name, ttl, wait, shared, permits, min_hold).acquire)
 
     async def lead(
         self, name: str, work: Callable[[Lock], Awaitable[object]], *, ttl: float = DEFAULT_TTL

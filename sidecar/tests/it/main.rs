@@ -4,6 +4,7 @@
 mod api;
 mod api_configs;
 mod api_listen;
+mod api_locks;
 mod atomicity;
 mod companion;
 mod costs;

@@ -54,6 +54,9 @@ func perform(ctx context.Context, task, name, value string) error {
 			"shared": {quorate.Shared()}, "permits": {quorate.Permits(2)},
 		}
 		return client.WithLock(ctx, name, work, append(options[value], quorate.Wait(0))...)
+	case "once":
+		job := func(context.Context, quorate.Lock) error { return nil }
+		return show("ran", client.WithLock(ctx, name, job, quorate.Wait(0), quorate.MinHold(time.Hour)))
 	case "wind-down":
 		return client.WithLock(ctx, name, func(ctx context.Context, lock quorate.Lock) error {
 			return errors.Join(work(ctx, lock), work(context.Background(), lock))
