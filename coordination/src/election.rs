@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::{
     Held, KubeNamespace, KubeRegister, Lock, LockError, LockState, Mode, Register, Session,
-    lock::{call_limit, object_name},
+    lock::lease_register,
 };
 
 /// A candidate. Clones are the same candidate.
@@ -24,23 +24,18 @@ impl Election<KubeRegister<LockState>> {
     /// Creates a candidate for the election on this Lease. See [`Lock::on_lease`] for `ttl`.
     ///
     /// # Errors
-    /// If a Lease cannot have this name, or `ttl` is out of range.
+    /// If the name is empty, or `ttl` is out of range.
     pub fn on_lease(
         namespace: &KubeNamespace,
         name: &str,
         session: Session,
         ttl: Duration,
     ) -> Result<Self, LockError> {
-        object_name(name)?;
         // Watches every change of the Lease: candidates are few, and client-go does not name a
         // successor when it resigns.
-        let register = KubeRegister::new(namespace, name, call_limit(ttl)).with_writer(&session);
-        Ok(Self(Lock::new(
-            register,
-            session,
-            &format!("{namespace}/{name}"),
-            ttl,
-        )?))
+        let register = lease_register(namespace, name, &session, ttl)?;
+        let lock = Lock::new(register, session, &format!("{namespace}/{name}"), ttl)?;
+        Ok(Self(lock.with_clock_of(namespace)))
     }
 }
 

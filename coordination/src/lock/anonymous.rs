@@ -8,16 +8,16 @@
 use std::{sync::Arc, time::Duration};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use smol_str::{SmolStr, format_smolstr};
+use smol_str::SmolStr;
 use tokio::time::sleep;
 
 use super::{Claim, Inner, LockState, MAX_HOLDERS, MAX_WAITERS, Mode, limits, state::MAX_BYTES};
-use crate::{Register, RetryPolicy, Session, Step};
+use crate::{Register, RetryPolicy, Step};
 
 /// A claim that finds this many waiters is anonymous.
 pub const FEW_WAITERS: usize = 32;
 /// The identity of an anonymous claim.
-const IDENTITY: &str = "(anonymous)";
+pub(super) const IDENTITY: &str = "(anonymous)";
 /// The length of an [`address`].
 const ADDRESS_BYTES: usize = 4;
 /// The size of an anonymous holder.
@@ -35,11 +35,6 @@ const INTRODUCE_AFTER: Duration = Duration::from_millis(200);
 #[must_use]
 pub fn address(id: &str) -> &str {
     id.get(..ADDRESS_BYTES).unwrap_or(id)
-}
-
-/// Returns a new id for a claim of this session.
-pub(super) fn claim_id(session: &Session) -> SmolStr {
-    format_smolstr!("{}{}", address(&session.id), session.random.short_id())
 }
 
 impl Claim {
@@ -131,7 +126,7 @@ impl<R: Register<State = LockState>> Inner<R> {
             let spread = INTRODUCE_AFTER * u32::try_from(holders).unwrap_or(1);
             sleep(INTRODUCE_AFTER + self.session.random.up_to(spread)).await;
             let done = self.run(
-                limits::call_limit(self.ttl),
+                limits::longest_call(self.ttl),
                 RetryPolicy::default(),
                 |state, _| state.introduce(claim),
             );

@@ -18,6 +18,8 @@ const LONGEST_OUTAGE: Duration = Duration::from_secs(60);
 pub struct ClaimGuard<R: Register<State = LockState>> {
     pub inner: Arc<Inner<R>>,
     pub claim: Box<Claim>,
+    /// The secret from which the claim's id derives.
+    pub key: String,
     /// Whether its first write is settled. Otherwise the claim may still arrive.
     pub settled: bool,
     armed: bool,
@@ -29,6 +31,7 @@ impl<R: Register<State = LockState>> ClaimGuard<R> {
         Self {
             inner,
             claim: Box::new(claim),
+            key: String::new(),
             settled: false,
             armed: true,
         }

@@ -1,6 +1,10 @@
 //! Claims a lock: writes a claim, waits for its grant, and replaces a claim that was lost.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    ops::ControlFlow::{self, Break, Continue},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::{FutureExt, future::BoxFuture};
 use tokio::{
@@ -9,12 +13,13 @@ use tokio::{
 };
 
 use super::{
-    Claim, DEFAULT_TTL, Holder, Inner, LockError, Mode, Renewal, RenewalRequest, Repair,
-    anonymous::claim_id,
+    Claim, DEFAULT_TTL, Holder, Inner, LockError, MinHold, Mode, Renewal, RenewalRequest, Repair,
     claim_guard::ClaimGuard,
     expiry::{holder_ttl, poll_interval},
     held::Held,
+    operation_limit,
     state::{Claimed, LockState},
+    ticket::new_id,
     watcher::Latest,
 };
 use crate::{
@@ -22,7 +27,7 @@ use crate::{
     time::clock::LONGEST_LIMIT,
 };
 
-/// How long a write may delay the result after the time to wait has passed.
+/// How long a write may delay the result after the time to wait has passed, unless the TTL is long.
 const OVERTIME: Duration = Duration::from_secs(2);
 /// The time limit, in TTLs, for writing a claim that may wait for ever. The waits in a crowd are a
 /// part of it, and hundreds of clients need several seconds to stay out of each other's way.
@@ -32,6 +37,10 @@ const RETRY: Duration = Duration::from_millis(500);
 /// A grant with less than this percentage of its TTL left is renewed before it is used. A waiter
 /// whose reads are on time has more.
 const USABLE_PERCENT: u32 = 45;
+
+fn overtime(ttl: Duration) -> Duration {
+    operation_limit(ttl / 2, OVERTIME).min(ttl)
+}
 
 /// How long a client waits for the lock.
 #[derive(Clone, Copy)]
@@ -67,10 +76,13 @@ impl Deadline {
     }
 
     /// Returns the time limit of a write. Even a client that does not wait, or not any longer,
-    /// gives the API server time for a reply.
+    /// gives the API server time for a reply, and a short wait gives it as much as none.
     fn write_limit(self, ttl: Duration) -> Duration {
-        let least = if self.waits() { OVERTIME } else { DEFAULT_TTL };
-        self.left_or(ttl).max(least).min(ttl)
+        let mut least = operation_limit(ttl, DEFAULT_TTL);
+        if self.waits() {
+            least = least.saturating_sub(self.began.elapsed());
+        }
+        self.left_or(ttl).max(least).max(overtime(ttl)).min(ttl)
     }
 
     async fn over(self) {
@@ -85,6 +97,7 @@ impl Deadline {
 pub struct Claiming<'a, R: Register<State = LockState>> {
     inner: &'a Arc<Inner<R>>,
     mode: Mode,
+    min_hold: MinHold,
     deadline: Deadline,
     /// The held claim that the first write replaces.
     replaces: Option<ClaimGuard<R>>,
@@ -100,7 +113,13 @@ enum Progress<R: Register<State = LockState>> {
     Waiting(Box<PendingClaim<R>>),
     /// The claim is gone, and the next one needs a new id.
     Lost,
+    /// The time has passed, but nothing alive is in the way. The error is for when an attempt
+    /// without waiting fails too.
+    LastAttempt(LockError),
 }
+
+/// A claim that goes on waiting, or whose time has passed.
+type Waited<R> = ControlFlow<PendingClaim<R>, PendingClaim<R>>;
 
 /// A claim that waits, or has just been granted.
 struct PendingClaim<R: Register<State = LockState>> {
@@ -123,15 +142,22 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
         Self {
             inner,
             mode,
+            min_hold: MinHold::default(),
             deadline,
             replaces: None,
             follows_release: inner.has_released_within(1),
         }
     }
 
+    /// Gives the claim a minimum hold time. Its mode must be exclusive.
+    pub fn with_min_hold(self, min_hold: MinHold) -> Self {
+        Self { min_hold, ..self }
+    }
+
     /// Replaces this held claim in the write that releases it.
     fn replacing(self, held: ClaimGuard<R>) -> Self {
         Self {
+            min_hold: held.claim.min_hold(),
             replaces: Some(held),
             ..self
         }
@@ -144,7 +170,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
     }
 
     async fn run(mut self) -> Result<Held<R>, LockError> {
-        let mut claim = None;
+        let (mut claim, mut refusal) = (None, None);
         loop {
             let progress = match claim.take() {
                 None => self.submit().await,
@@ -154,6 +180,10 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
                 Ok(Progress::Held(held)) => return Ok(held),
                 Ok(Progress::Waiting(claim)) => Some(*claim),
                 Ok(Progress::Lost) => None,
+                Ok(Progress::LastAttempt(error)) => {
+                    (refusal, self.deadline.until) = (Some(error), Some(self.deadline.began));
+                    None
+                }
                 // Without a limit, an outage does not end the wait.
                 Err(LockError::Operation(
                     OperationError::TimedOut { why, .. } | OperationError::Unknown { why, .. },
@@ -161,7 +191,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
                     tracing::debug!(lock = self.inner.name, "claiming the lock: {why}");
                     None
                 }
-                Err(error) => return Err(error),
+                Err(error) => return Err(refusal.unwrap_or(error)),
             };
         }
     }
@@ -170,10 +200,8 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
     async fn submit(&mut self) -> Result<Progress<R>, LockError> {
         let (inner, replaces) = (self.inner, self.replaces.take());
         let mut guard = ClaimGuard::new(Arc::clone(inner), inner.new_claim(self.mode));
-        let limit = match self.deadline.left_or(inner.ttl * TTLS_PER_CLAIM) {
-            Duration::ZERO => self.deadline.write_limit(inner.ttl),
-            left => left,
-        };
+        let left = self.deadline.left_or(inner.ttl * TTLS_PER_CLAIM);
+        let limit = left.max(self.deadline.write_limit(inner.ttl));
         // A claim that replaces a held one blocks all others.
         let retry = match replaces {
             Some(_) => RetryPolicy::default(),
@@ -183,7 +211,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
             // A claim that was removed before its writer knew of it must not reappear under its old
             // id, or observers would miss the change.
             if !state.has(guard.id()) {
-                guard.claim.id = claim_id(&inner.session);
+                (guard.key, guard.claim.id) = new_id(&inner.session, self.min_hold);
             }
             match &replaces {
                 Some(held) => state.pass_on(held.id(), &guard.claim, now),
@@ -257,13 +285,16 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
             state.is_full(&claim.guard.claim)
         };
         if waits {
-            return Ok(Progress::Waiting(Box::new(self.wait(claim).await?)));
+            return match self.wait(claim).await {
+                Continue(claim) => Ok(Progress::Waiting(Box::new(claim))),
+                Break(claim) => self.give_up(claim).await,
+            };
         }
         self.take(claim).await
     }
 
-    /// Takes the lock if the claim holds it. A grant that was noticed late, or has no token yet, is
-    /// renewed first.
+    /// Takes the lock if the claim holds it. A grant that was noticed late, has no token yet, or
+    /// begins a minimum hold time is renewed first.
     async fn take(&self, claim: PendingClaim<R>) -> Result<Progress<R>, LockError> {
         let has_waited = claim.updates.is_some();
         let PendingClaim {
@@ -279,7 +310,9 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
         };
         let needed_until = inner.session.clock.now() + inner.ttl * USABLE_PERCENT / 100;
         if let Some(holder) = at.state.holder(guard.id())
-            && (since + holder_ttl(holder.ttl()) < needed_until || token(&at).is_none())
+            && (since + holder_ttl(holder.ttl()) < needed_until
+                || token(&at).is_none()
+                || !self.min_hold.is_zero())
         {
             match self.renew_grant(&at.state, holder).await? {
                 Some(renewed) => (at, since) = renewed,
@@ -323,8 +356,17 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
             None => {}
         }
         let limit = self.deadline.write_limit(inner.ttl);
+        let start = if self.min_hold.is_zero() {
+            None
+        } else {
+            Some(inner.min_hold_start(limit).await?)
+        };
         let renewed = inner.run(limit, RetryPolicy::urgent(), |state, now| {
-            state.renew(&request.claim, request.number, now)
+            let mut step = state.renew(&request.claim, request.number, now);
+            if let Step::Write(next, _) = &mut step {
+                next.acquired = start.or(next.acquired);
+            }
+            step
         });
         let Completed { at, sent, .. } = match renewed.await {
             // The permission may be missing only for a moment. Otherwise the next claim fails.
@@ -340,7 +382,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
     }
 
     /// Waits until the state of the lock changes or a repair is due, or writes a due repair.
-    async fn wait(&self, mut claim: PendingClaim<R>) -> Result<PendingClaim<R>, LockError> {
+    async fn wait(&self, mut claim: PendingClaim<R>) -> Waited<R> {
         let (inner, known) = (self.inner, claim.at.version.token());
         let updates = claim.updates.get_or_insert_with(|| {
             let mut updates = inner.subscribe();
@@ -350,14 +392,14 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
             }
             updates
         });
-        let until_repair = match self.next_repair(&claim.at.state, &claim.guard.claim) {
+        let until_repair = match self.next_repair(&claim.at.state, &claim.guard.claim).await {
             Some((Duration::ZERO, repair)) => {
                 if let Some(done) = self.repair(&repair, &claim.guard.claim).await {
                     if done.outcome {
                         claim.since = done.sent;
                     }
                     claim.at = done.at;
-                    return Ok(claim);
+                    return Continue(claim);
                 }
                 RETRY
             }
@@ -367,9 +409,9 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
         let notified = tokio::select! {
             biased;
             notified = updates.changed() => notified.is_ok(),
-            () = self.deadline.over() => return Err(self.give_up(claim).await),
+            () = self.deadline.over() => return Break(claim),
             () = sleep_until(claim.read_at) => false,
-            () = sleep(until_repair) => return Ok(claim),
+            () = sleep(until_repair) => return Continue(claim),
         };
         if notified && let Some(latest) = inner.latest() {
             let token = latest.version.token();
@@ -380,18 +422,18 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
                 }
                 // A watch may be late, so it does not move the time from which the grant counts.
                 claim.at = latest;
-                return Ok(claim);
+                return Continue(claim);
             }
             // The lock concerns others again. All waiters learn that at once, and need not read.
             if token == known && inner.register.is_selective() {
-                return Ok(claim);
+                return Continue(claim);
             }
         }
         self.read(claim).await
     }
 
     /// Reads the lock, until that succeeds or the time has passed.
-    async fn read(&self, mut claim: PendingClaim<R>) -> Result<PendingClaim<R>, LockError> {
+    async fn read(&self, mut claim: PendingClaim<R>) -> Waited<R> {
         let inner = self.inner;
         loop {
             let sent = inner.session.clock.now();
@@ -405,9 +447,9 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
                     }
                     claim.read_at = Instant::now() + poll_interval(inner.ttl);
                     claim.at = at;
-                    return Ok(claim);
+                    return Continue(claim);
                 }
-                Err(_) if self.deadline.is_over() => return Err(self.give_up(claim).await),
+                Err(_) if self.deadline.is_over() => return Break(claim),
                 // Neither an outage nor a temporarily missing permission ends the wait.
                 Err(error) => {
                     tracing::debug!(lock = inner.name, "waiting for the lock: {error}");
@@ -418,12 +460,19 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
     }
 
     /// Withdraws a claim whose time has passed.
-    async fn give_up(&self, claim: PendingClaim<R>) -> LockError {
+    async fn give_up(&self, claim: PendingClaim<R>) -> Result<Progress<R>, LockError> {
         let inner = self.inner;
+        // A client that does not wait would get such a lock, so a brief wait must get it too.
+        let conclude = |error| {
+            if inner.latest_is(|at| at.state.is_vacant() || at.state.is_available(self.mode)) {
+                return Ok(Progress::LastAttempt(error));
+            }
+            Err(error)
+        };
         if !claim.queued {
             claim.guard.disarm();
             let lock = inner.name.clone();
-            return LockError::Full { lock };
+            return conclude(LockError::Full { lock });
         }
         let state = inner.latest().unwrap_or(claim.at).state;
         let by = match (state.other_permits(self.mode), self.mode) {
@@ -434,11 +483,12 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
             _ => state.held_by(),
         };
         // This usually withdraws the claim before the error is returned. Otherwise the guard does.
-        let limit = OVERTIME.min(inner.ttl);
-        if inner.release(claim.guard.id(), limit).await.is_ok() {
-            claim.guard.disarm();
+        let withdrawn = inner.release(claim.guard.id(), overtime(inner.ttl)).await;
+        if withdrawn.is_err() {
+            return Err(self.busy(by));
         }
-        self.busy(by)
+        claim.guard.disarm();
+        conclude(self.busy(by))
     }
 
     fn busy(&self, by: String) -> LockError {
@@ -452,7 +502,7 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
     /// Repairs the lock for a client that does not wait, since it may be the only live one. Returns
     /// whether another attempt is worthwhile.
     async fn unblock(&self, state: &LockState, claim: &Claim) -> bool {
-        match self.next_repair(state, claim) {
+        match self.next_repair(state, claim).await {
             Some((Duration::ZERO, repair)) => self.repair(&repair, claim).await.is_some(),
             // Nobody holds it, and it takes only a moment to learn whether a waiter is alive.
             Some((left, _)) if state.is_vacant() => {
@@ -464,11 +514,15 @@ impl<'a, R: Register<State = LockState>> Claiming<'a, R> {
     }
 
     /// Returns the next repair, and the time until it is due.
-    fn next_repair(&self, state: &LockState, claim: &Claim) -> Option<(Duration, Repair)> {
-        let now = self.inner.session.clock.now();
-        let observer = &self.inner.cache.observer;
-        let (due, repair) = observer.lock().next_repair(state, claim, now)?;
-        Some((due.saturating_sub(now), repair))
+    async fn next_repair(&self, state: &LockState, claim: &Claim) -> Option<(Duration, Repair)> {
+        let inner = self.inner;
+        let limit = self.deadline.write_limit(inner.ttl);
+        let by_clock = inner.min_hold_expiry(state, limit).await;
+        let now = inner.session.clock.now();
+        let observed = inner.cache.observer.lock().next_repair(state, claim, now);
+        let observed = observed.map(|(due, repair)| (due.saturating_sub(now), repair));
+        let repairs = by_clock.into_iter().chain(observed);
+        repairs.min_by_key(|(left, _)| *left)
     }
 
     /// Writes a repair, unless another client was first. The outcome is whether it was written. If

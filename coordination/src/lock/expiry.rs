@@ -130,6 +130,12 @@ impl Observer {
         expiry.into_iter().chain(stall).min_by_key(|(due, _)| *due)
     }
 
+    /// Returns the front of the queue, if it has not moved since this time.
+    pub(super) fn front_since(&self, time: Duration) -> Option<Front> {
+        let (front, since) = self.front.as_ref()?;
+        (*since <= time).then(|| front.clone())
+    }
+
     /// Spreads the answers over a poll interval: hundreds at once would conflict with each other.
     fn answer_due(&self, state: &LockState, claim: &Claim) -> Option<Duration> {
         let round = state.probes.get(claim.id.as_str())?.round();

@@ -8,7 +8,7 @@ use std::{
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::{
-    Claim, Heartbeat, Holder, Inner, LockError, Mode, RenewalRequest, Repair,
+    Claim, Heartbeat, Holder, Inner, LockError, Mode, RenewalRequest, Repair, Ticket,
     claim_guard::ClaimGuard,
     renewer::{LeaseRenewer, Renewable, Renewal},
     state::LockState,
@@ -40,6 +40,7 @@ pub struct Held<R: Register<State = LockState>> {
 impl<R: Register<State = LockState>> Held<R> {
     /// Holds a granted claim. The holder's heartbeat was not written before `sent`.
     pub(super) fn new(guard: ClaimGuard<R>, holder: &Holder, token: u64, sent: Duration) -> Self {
+        guard.inner.begin_min_hold(&guard.claim);
         let lease = HeldLease {
             inner: Arc::clone(&guard.inner),
             claim: guard.id().to_owned(),
@@ -95,6 +96,16 @@ impl<R: Register<State = LockState>> Held<R> {
         self.guard.id()
     }
 
+    /// Returns the ticket with which a later session can [resume](crate::Lock::resume) this claim.
+    #[must_use]
+    pub fn ticket(&self) -> Ticket {
+        Ticket {
+            key: self.guard.key.clone(),
+            token: self.token,
+            ttl_millis: self.guard.claim.ttl_millis,
+        }
+    }
+
     /// Returns how long the lock is certainly held without another renewal. Check it before each
     /// step that needs the lock.
     #[must_use]
@@ -109,7 +120,8 @@ impl<R: Register<State = LockState>> Held<R> {
         self.renewer.lost().await
     }
 
-    /// Releases the lock, and grants it to the next waiter in the same write.
+    /// Releases the lock, and grants it to the next waiter in the same write. Within a minimum hold
+    /// time it returns as soon, but the lock stays taken.
     ///
     /// # Errors
     /// [`LockError::NoSuchClaim`] if the lock was lost before. If the API server cannot be reached,
@@ -202,6 +214,7 @@ impl<R: Register<State = LockState>> Renewable for HeldLease<R> {
     /// removes holders, since dead ones would count as a crowd for which the live ones wait.
     async fn maintain(&self) {
         let inner = &self.inner;
+        Box::pin(self.ask_waiters()).await;
         let is_relay = inner.is_relay(&self.claim);
         let latest = (inner.cache.latest.borrow().as_ref())
             .filter(|at| is_relay || !at.state.probes.is_empty())
@@ -236,6 +249,21 @@ impl<R: Register<State = LockState>> Renewable for HeldLease<R> {
 }
 
 impl<R: Register<State = LockState>> HeldLease<R> {
+    /// Asks the waiters whether they are alive, if they have kept others out since the last
+    /// renewal.
+    async fn ask_waiters(&self) {
+        let inner = &self.inner;
+        if !inner.latest_is(|at| at.state.is_to_ask(&self.claim)) {
+            return;
+        }
+        let since = inner.session.clock.now().saturating_sub(inner.ttl / 4);
+        let front = inner.cache.observer.lock().front_since(since);
+        if let Some(repair) = front.map(Repair::Ask) {
+            let ask = |state: &LockState, now| state.repair(&repair, &self.claim, now);
+            let _ = inner.run(inner.ttl / 10, RetryPolicy::default(), ask).await;
+        }
+    }
+
     /// Watches the lock. A read confirms a loss.
     async fn revoked(&self) -> String {
         sleep(WATCH_AFTER).await;

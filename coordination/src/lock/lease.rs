@@ -13,7 +13,7 @@ use kube::api::ObjectMeta;
 use quorate_crds::names;
 use serde::{Deserialize, Serialize};
 
-use super::{Claim, DEFAULT_TTL, Foreign, Holder, LockState, Probe, limits};
+use super::{Claim, DEFAULT_TTL, Foreign, Holder, LockState, Probe, idle, limits};
 use crate::{KubeState, Stamp};
 
 /// The Lease's annotation is not the state of a lock.
@@ -117,6 +117,7 @@ impl KubeState for LockState {
             lamport,
             hlc,
         };
+        idle::mark(&mut metadata);
         // These types always serialize.
         let text = serde_json::to_string(&claims).unwrap_or_default();
         metadata

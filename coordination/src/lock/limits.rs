@@ -16,16 +16,16 @@ pub const MOST_PERMITS: u32 = 512;
 const LONGEST_IDENTITY: usize = 200;
 /// The most bytes of an id. A client's id becomes the value of a label.
 const LONGEST_ID: usize = 63;
-/// The longest time limit of one call. A call that hangs must not cost minutes of a long TTL.
-const LONGEST_CALL: Duration = Duration::from_secs(5);
+/// The longest time limit of a first call. A call that hangs must not cost minutes of a long TTL.
+const FIRST_CALL: Duration = Duration::from_secs(5);
+/// An API server gives up a request after this time.
+const LONGEST_CALL: Duration = Duration::from_secs(60);
 
 /// A parameter is out of range.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Invalid {
     /// A Kubernetes object cannot have this name.
-    #[error(
-        "{name:?} is not a valid name: it needs lower-case letters, digits, '-' and '.', a letter or digit at both ends, and 253 characters at most"
-    )]
+    #[error("{name:?} is not a valid name: {}", name_rule(name))]
     Name {
         /// The rejected name.
         name: String,
@@ -53,6 +53,13 @@ pub enum Invalid {
         "an identity has 1 to {LONGEST_IDENTITY} characters, without spaces and control characters"
     )]
     Identity,
+}
+
+const fn name_rule(name: &str) -> &'static str {
+    if name.is_empty() {
+        return "it must not be empty";
+    }
+    "it needs lower-case letters, digits, '-' and '.', a letter or digit at both ends, and 253 characters at most"
 }
 
 /// Checks that a Kubernetes object can have this name (a DNS-1123 subdomain).
@@ -101,7 +108,19 @@ pub fn identity(identity: &str) -> Result<(), Invalid> {
 
 /// Returns the time limit of one call to the API server, for a lock with this TTL.
 pub fn call_limit(ttl: Duration) -> Duration {
+    FIRST_CALL.min(ttl / 5)
+}
+
+/// Returns the time limit up to which that of [`call_limit`] grows while the API server is slow.
+pub(super) fn longest_call(ttl: Duration) -> Duration {
     LONGEST_CALL.min(ttl / 5)
+}
+
+/// Returns how long to wait for the API server in an operation on a lock with this TTL: a quarter
+/// of the TTL up to a minute, and no less than `least`.
+#[must_use]
+pub fn operation_limit(ttl: Duration, least: Duration) -> Duration {
+    LONGEST_CALL.min(ttl / 4).max(least)
 }
 
 pub(super) fn holders<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Holder>, D::Error> {

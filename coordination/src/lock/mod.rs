@@ -23,15 +23,19 @@ mod claim_guard;
 mod claiming;
 mod expiry;
 mod held;
+mod idle;
 mod lease;
 mod limits;
 mod mailbox;
+mod min_hold;
+mod name;
 mod relay;
 mod release_order;
 mod renewer;
 mod repair;
 mod scope;
 mod state;
+mod ticket;
 mod watcher;
 
 use std::{
@@ -44,7 +48,12 @@ use std::{
 
 use parking_lot::Mutex;
 use quorate_crds::names;
-use tokio::{sync::watch, task::JoinHandle, time::Instant};
+use smol_str::SmolStr;
+use tokio::{
+    sync::{self, watch},
+    task::JoinHandle,
+    time::{Instant, timeout},
+};
 
 use crate::{
     Completed, Driver, KubeNamespace, KubeRegister, OperationError, Register, RetryPolicy, Session,
@@ -55,15 +64,20 @@ pub use claim::{Claim, Foreign, Heartbeat, Holder, Mode};
 use claiming::{Claiming, Deadline};
 pub use expiry::{DRIFT_PERCENT, Observer, holder_ttl, observer_ttl, poll_interval};
 pub use held::Held;
+pub use idle::{DELETE_WHEN_IDLE, FreeLease};
 pub use lease::InvalidLease;
 pub(crate) use lease::{foreign_ttl, micros, whole_seconds};
-pub use limits::{Invalid, LONGEST_TTL, MOST_PERMITS, SHORTEST_TTL, object_name};
-pub(crate) use limits::{call_limit, identity as check_identity, ttl as check_ttl};
+pub use limits::{Invalid, LONGEST_TTL, MOST_PERMITS, SHORTEST_TTL, object_name, operation_limit};
+pub(crate) use limits::{identity as check_identity, ttl as check_ttl};
 use mailbox::LeaseMailboxes;
+pub use min_hold::{LONGEST_MIN_HOLD, MinHold, MinHoldTooLong};
+pub(crate) use name::register as lease_register;
+pub use name::{LOCK_NAME, lease_name, recorded_name};
 pub use relay::{FEW_HOLDERS, Mailboxes, RenewalRequest};
 pub(crate) use renewer::{LeaseRenewer, Renewable, Renewal};
 pub use repair::{Front, Probe, Repair};
 pub use state::{Claimed, LockState, MANY, MAX_HOLDERS, MAX_WAITERS};
+pub use ticket::Ticket;
 use watcher::{Latest, LockCache, WatchTask};
 
 /// The default TTL of a lock.
@@ -143,6 +157,12 @@ struct Inner<R: Register<State = LockState>> {
     cache: Arc<LockCache<R>>,
     watch_task: WatchTask,
     mailboxes: OnceLock<Box<dyn Mailboxes<R::Version>>>,
+    /// The API server whose clock measures minimum hold times.
+    time_server: OnceLock<KubeNamespace>,
+    /// The last held claim with a minimum hold time, and since when it is held.
+    min_hold_began: Mutex<Option<(SmolStr, Duration)>>,
+    /// Held during an operation, so that those of one handle do not conflict with each other.
+    operating: sync::Mutex<()>,
     /// Whether others wrote during the last operation. The cached state is then probably outdated.
     contended: AtomicBool,
     congestion: Congestion,
@@ -170,32 +190,32 @@ fn recipients(session: &Session) -> [&str; 3] {
 }
 
 impl Lock<KubeRegister<LockState>> {
-    /// Creates a lock on this Lease, which the first claim creates. After a crash of the holder,
-    /// others wait for `ttl`.
+    /// Creates a lock on a Lease, which the first claim creates. The name may be any text: see
+    /// [`lease_name`]. After a crash of the holder, others wait for `ttl`.
     ///
     /// # Errors
-    /// If a Lease cannot have this name, or `ttl` is not from [`SHORTEST_TTL`] to [`LONGEST_TTL`].
+    /// If the name is empty, or `ttl` is not from [`SHORTEST_TTL`] to [`LONGEST_TTL`].
     pub fn on_lease(
         namespace: &KubeNamespace,
         name: &str,
         session: Session,
         ttl: Duration,
     ) -> Result<Self, LockError> {
-        object_name(name)?;
         let concern = format!(
             "{} in ({})",
             names::LOCK_GRANTED,
             recipients(&session).join(",")
         );
-        let register = KubeRegister::new(namespace, name, call_limit(ttl)).with_writer(&session);
-        let mailboxes = LeaseMailboxes::new(namespace, name, &session, call_limit(ttl));
+        let register = lease_register(namespace, name, &session, ttl)?;
+        let (lease, limit) = (lease_name(name)?, limits::longest_call(ttl));
+        let mailboxes = LeaseMailboxes::new(namespace, &lease, &session, limit);
         let lock = Self::new(
             register.with_label_selector(&concern),
             session,
             &format!("{namespace}/{name}"),
             ttl,
         )?;
-        Ok(lock.with_mailboxes(mailboxes))
+        Ok(lock.with_mailboxes(mailboxes).with_clock_of(namespace))
     }
 }
 
@@ -222,6 +242,9 @@ impl<R: Register<State = LockState>> Lock<R> {
             ttl,
             watch_task: WatchTask::default(),
             mailboxes: OnceLock::new(),
+            time_server: OnceLock::new(),
+            min_hold_began: Mutex::default(),
+            operating: sync::Mutex::default(),
             contended: AtomicBool::new(false),
             congestion: Congestion::default(),
             released_at: Mutex::default(),
@@ -240,7 +263,8 @@ impl<R: Register<State = LockState>> Lock<R> {
     }
 
     /// Acquires the lock, and waits for it up to `limit`. Without a limit it waits as long as it
-    /// takes, even through outages. Dropping the future withdraws the claim.
+    /// takes, even through outages. The limit is for other holders: however short it is, the API
+    /// server has time to respond. Dropping the future withdraws the claim.
     ///
     /// # Errors
     /// [`LockError::Busy`] when the time has passed; see [`LockError`] for the rest.
@@ -272,12 +296,25 @@ impl<R: Register<State = LockState>> Lock<R> {
     }
 
     /// Releases a claim by its id, whoever made it. This is for administrators. The holder may not
-    /// notice at once; only a check of the fencing token stops its writes.
+    /// notice at once; only a check of the fencing token stops its writes. Its minimum hold time
+    /// ends too.
     ///
     /// # Errors
     /// [`LockError::NoSuchClaim`], or if the API server cannot be reached.
     pub async fn force_release(&self, claim: &str) -> Result<(), LockError> {
-        if self.0.release(claim, self.0.ttl).await? {
+        self.release_other(claim, Duration::MAX).await
+    }
+
+    /// Releases the claim of a process that is known to have ended. Its minimum hold time stays.
+    ///
+    /// # Errors
+    /// See [`Lock::force_release`].
+    pub async fn release_ended(&self, claim: &str) -> Result<(), LockError> {
+        self.release_other(claim, Duration::ZERO).await
+    }
+
+    async fn release_other(&self, claim: &str, held_for: Duration) -> Result<(), LockError> {
+        if self.0.release_after(claim, held_for, self.0.ttl).await? {
             return Ok(());
         }
         Err(LockError::NoSuchClaim {
@@ -302,11 +339,12 @@ impl<R: Register<State = LockState>> Lock<R> {
 }
 
 impl<R: Register<State = LockState>> Inner<R> {
+    /// Returns a claim that has no id yet.
     fn new_claim(&self, mode: Mode) -> Claim {
         let Session { id, identity, .. } = &self.session;
         let ttl_millis = u64::try_from(self.ttl.as_millis()).unwrap_or(u64::MAX);
         Claim {
-            id: anonymous::claim_id(&self.session),
+            id: SmolStr::default(),
             client: id.into(),
             identity: identity.into(),
             mode,
@@ -323,6 +361,7 @@ impl<R: Register<State = LockState>> Inner<R> {
         retry: RetryPolicy,
         mut operation: impl FnMut(&LockState, jiff::Timestamp) -> Step<LockState, O>,
     ) -> Result<Completed<R, O>, OperationError> {
+        let (_operating, limit) = self.begin_operation(limit).await;
         let now = lease::micros(self.session.clock.wall());
         let (mut first, mut last) = (true, 0);
         let mut newest = || {
@@ -356,6 +395,23 @@ impl<R: Register<State = LockState>> Inner<R> {
         Ok(done)
     }
 
+    /// Waits for the handle's earlier operations, and returns what is left of `limit`. The wait is
+    /// short, because a call that hangs must not hold up a renewal.
+    async fn begin_operation(
+        &self,
+        limit: Duration,
+    ) -> (Option<sync::MutexGuard<'_, ()>>, Duration) {
+        if let Ok(operating) = self.operating.try_lock() {
+            return (Some(operating), limit);
+        }
+        let (began, longest) = (Instant::now(), (limit / 4).min(self.ttl / 15));
+        let operating = timeout(longest, self.operating.lock()).await.ok();
+        (
+            operating,
+            limit.saturating_sub(began.elapsed().min(longest)),
+        )
+    }
+
     /// Reads the lock by a quorum read.
     async fn read(
         &self,
@@ -370,7 +426,17 @@ impl<R: Register<State = LockState>> Inner<R> {
         Ok(at)
     }
 
+    /// Releases a claim of this handle.
     async fn release(&self, claim: &str, limit: Duration) -> Result<bool, OperationError> {
+        self.release_after(claim, self.held_for(claim), limit).await
+    }
+
+    async fn release_after(
+        &self,
+        claim: &str,
+        held_for: Duration,
+        limit: Duration,
+    ) -> Result<bool, OperationError> {
         // If the reply to the write was lost, a later read shows only that the claim is gone.
         let mut was_there = false;
         let retry = if self.has_other_holders(claim) {
@@ -379,7 +445,7 @@ impl<R: Register<State = LockState>> Inner<R> {
             RetryPolicy::urgent()
         };
         let done = self.run(limit, retry, |state, now| {
-            let step = state.release(claim, now);
+            let step = state.release_after(claim, held_for, now);
             was_there |= matches!(step, Step::Write(..));
             step
         });

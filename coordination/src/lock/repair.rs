@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    claim::{Claim, Heartbeat},
+    claim::{Claim, Heartbeat, Mode},
     state::LockState,
 };
 use crate::Step;
@@ -106,6 +106,20 @@ impl LockState {
         first.is_some_and(|first| self.fits(first.mode))
     }
 
+    /// Returns whether this holder is the one to ask the waiters if they are alive, because they
+    /// keep newcomers from joining it. Those may never wait long enough to ask.
+    pub(super) fn is_to_ask(&self, holder: &str) -> bool {
+        let Some(first) = self.holders.first().filter(|h| h.claim.id == holder) else {
+            return false;
+        };
+        let smallest = match first.claim.mode {
+            Mode::Permits { of, .. } => Mode::Permits { take: 1, of },
+            mode @ (Mode::Exclusive | Mode::Shared) => mode,
+        };
+        let is_unasked = |claim: &Claim| !self.probes.contains_key(claim.id.as_str());
+        self.fits(smallest) && !self.is_vacant() && self.eligible().any(is_unasked)
+    }
+
     /// Returns whether this waiter gets no grant until it has shown that it is alive.
     #[must_use]
     pub fn is_passed_over(&self, id: &str) -> bool {
@@ -154,7 +168,9 @@ impl LockState {
         let unchanged: Vec<_> = present.filter(|one| heartbeats.contains(one)).collect();
         for heartbeat in unchanged {
             match heartbeat {
-                Heartbeat::Claim(id, _) | Heartbeat::Probed(id, _) => self.remove(&id),
+                Heartbeat::Claim(id, _) | Heartbeat::Probed(id, _) => {
+                    self.remove(&id, Duration::ZERO);
+                }
                 Heartbeat::Foreign(_) => self.foreign = None,
             }
         }

@@ -60,7 +60,8 @@ pub struct LockState {
     pub lamport: i64,
     /// The highest hybrid logical clock stamp of its operations.
     pub hlc: Stamp,
-    /// The time of the last grant by the writer's clock. It is only displayed.
+    /// The time of the last grant by the writer's clock, which is only displayed. A holder with a
+    /// minimum hold time replaces it by the start of that time.
     pub acquired: Option<Timestamp>,
     /// The time of the last renewal by the writer's clock. Each renewal has a later second.
     pub renewed: Option<Timestamp>,
@@ -201,14 +202,24 @@ impl LockState {
     }
 
     /// Removes a claim, whether it holds or waits, and grants the lock to the next waiter. Returns
-    /// whether there was such a claim.
+    /// whether there was such a claim. A minimum hold time keeps the lock taken.
     #[must_use]
     pub fn release(&self, id: &str, now: Timestamp) -> Step<Self, bool> {
+        self.release_after(id, Duration::ZERO, now)
+    }
+
+    /// Releases a claim that has served `held_for` of its minimum hold time.
+    pub(super) fn release_after(
+        &self,
+        id: &str,
+        held_for: Duration,
+        now: Timestamp,
+    ) -> Step<Self, bool> {
         if !self.has(id) {
             return Step::Answer(false);
         }
         let mut next = self.clone();
-        next.remove(id);
+        next.remove(id, held_for);
         next.hand_over(self, now);
         Step::Write(next, true)
     }
@@ -223,7 +234,7 @@ impl LockState {
             return Step::Answer(Claimed::Lost);
         }
         let mut next = self.clone();
-        next.remove(id);
+        next.remove(id, Duration::ZERO);
         next.enqueue(self, claim, now)
     }
 
@@ -237,8 +248,12 @@ impl LockState {
         }
     }
 
-    /// Removes a claim, whether it holds or waits.
-    pub(super) fn remove(&mut self, id: &str) {
+    /// Removes a claim, whether it holds or waits. What `held_for` leaves of its minimum hold time
+    /// takes its place.
+    pub(super) fn remove(&mut self, id: &str, held_for: Duration) {
+        if let Some(remainder) = self.holder(id).and_then(|h| self.remainder(h, held_for)) {
+            self.foreign = Some(remainder);
+        }
         self.holders.retain(|holder| holder.claim.id != id);
         Arc::make_mut(&mut self.waiters).retain(|claim| claim.id != id);
         self.probes.remove(id);
@@ -356,7 +371,7 @@ impl LockState {
     }
 
     /// Returns whether a new claim with this mode would be granted at once.
-    fn is_available(&self, mode: Mode) -> bool {
+    pub(super) fn is_available(&self, mode: Mode) -> bool {
         self.eligible().next().is_none() && self.fits(mode)
     }
 

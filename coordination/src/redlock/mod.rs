@@ -31,7 +31,7 @@ use tokio::{
 
 use crate::{
     KubeNamespace, KubeRegister, Register, RegisterError, Session,
-    lock::{Invalid, check_identity, check_ttl, object_name},
+    lock::{Invalid, check_identity, check_ttl, lease_name},
 };
 use held::ClaimGuard;
 pub use held::RedHeld;
@@ -160,21 +160,21 @@ impl RedLock<KubeRegister<MemberState>> {
     /// for `ttl`.
     ///
     /// # Errors
-    /// If a Lease cannot have this name, there is no member, or `ttl` is out of range.
+    /// If the name is empty, there is no member, or `ttl` is out of range.
     pub fn on_leases(
         namespaces: Vec<(String, KubeNamespace)>,
         name: &str,
         session: Session,
         ttl: Duration,
     ) -> Result<Self, RedLockError> {
-        object_name(name)?;
+        let lease = lease_name(name)?;
         let path = match namespaces.first() {
             Some((_, namespace)) => format!("{namespace}/{name}"),
             None => name.to_owned(),
         };
         // Leaves out the pod's uid: other clusters cannot verify it.
         let member = |(member, namespace): (String, KubeNamespace)| {
-            (member, KubeRegister::new(&namespace, name, LONGEST_CALL))
+            (member, KubeRegister::new(&namespace, &lease, LONGEST_CALL))
         };
         Self::new(
             namespaces.into_iter().map(member).collect(),

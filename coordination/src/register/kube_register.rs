@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use futures::{StreamExt, future, stream, stream::BoxStream};
+use futures::{FutureExt, StreamExt, future, stream, stream::BoxStream};
 use kube::{
     Api, Resource,
     api::{ObjectMeta, PostParams, WatchEvent, WatchParams},
@@ -22,9 +22,11 @@ use kube::{
 use quorate_client::{Cause, timed, timed_patiently};
 use quorate_crds::names;
 use serde::{Serialize, de::DeserializeOwned};
+use tokio::time::Instant;
 
 use crate::{
     KubeNamespace, Register, RegisterError, Session, Version, Versioned,
+    register::call_limit::CallLimit,
     register::lossless::{ForeignFields, Lossless},
     register::throttle::Throttle,
 };
@@ -125,7 +127,9 @@ pub struct KubeRegister<S: KubeState> {
     name: String,
     labels: Option<String>,
     writer: Option<String>,
-    limit: Duration,
+    /// An annotation of the object, if this register creates it.
+    annotation: Option<(&'static str, String)>,
+    limit: CallLimit,
     throttle: Arc<Throttle>,
     /// The last version that was read or written. Older events are ignored.
     newest: Arc<AtomicU64>,
@@ -143,7 +147,8 @@ impl<S: KubeState> KubeRegister<S> {
             name: name.to_owned(),
             labels: None,
             writer: None,
-            limit,
+            annotation: None,
+            limit: CallLimit::new(limit, limit),
             throttle: namespace.throttle(),
             newest: Arc::default(),
             state: PhantomData,
@@ -170,13 +175,31 @@ impl<S: KubeState> KubeRegister<S> {
         }
     }
 
+    /// Lets the time limit of calls grow up to `longest` while the API server is slow.
+    pub(crate) fn with_longest_limit(self, longest: Duration) -> Self {
+        Self {
+            limit: CallLimit::new(self.limit.get(), longest),
+            ..self
+        }
+    }
+
+    /// Gives the object this annotation when it is created.
+    pub(crate) fn with_annotation(self, key: &'static str, value: &str) -> Self {
+        Self {
+            annotation: Some((key, value.to_owned())),
+            ..self
+        }
+    }
+
     fn call<T>(
         &self,
         verb: &str,
         call: impl Future<Output = kube::Result<T>>,
     ) -> impl Future<Output = Result<T, RegisterError>> {
         // The future of a call is large, and each future around it would have a copy.
-        self.throttle.call(self.limit, verb, Box::pin(call))
+        let (call, began) = (Box::pin(call), Instant::now());
+        let answer = self.throttle.call(self.limit.get(), verb, call);
+        answer.inspect(move |_| self.limit.record(began.elapsed()))
     }
 
     /// Watches the object while it matches these field selectors.
@@ -192,7 +215,7 @@ impl<S: KubeState> KubeRegister<S> {
         let from = from
             .metadata()
             .and_then(|meta| meta.resource_version.clone());
-        let (api, limit, newest) = (self.api.clone(), self.limit, Arc::clone(&self.newest));
+        let (api, limit, newest) = (self.api.clone(), self.limit.get(), Arc::clone(&self.newest));
         let events = async move {
             // Without a start version, the first event is the current state.
             let started =
@@ -262,6 +285,7 @@ impl<S: KubeState> Register for KubeRegister<S> {
         let mut metadata = base.metadata().cloned().unwrap_or_else(|| ObjectMeta {
             name: Some(self.name.clone()),
             namespace: Some(self.namespace.clone()),
+            annotations: (self.annotation.clone()).map(|(key, text)| [(key.into(), text)].into()),
             ..ObjectMeta::default()
         });
         if let Some(writer) = &self.writer {

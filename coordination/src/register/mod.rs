@@ -5,6 +5,7 @@
 //! object, [`crate::QuorumRegister`] spans several clusters, and `SimRegister` is in memory,
 //! for models and tests (feature `simulation`).
 
+pub(crate) mod call_limit;
 pub(crate) mod congestion;
 pub(crate) mod driver;
 pub(crate) mod kube_register;

@@ -193,3 +193,32 @@ async fn a_failing_repair_ends_with_the_time_to_wait() {
     assert!(matches!(busy, Err(LockError::Busy { .. })));
     assert!(began.elapsed() <= limit + Duration::from_secs(4));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_client_passes_the_dead_with_any_wait() {
+    for wait in [0, 1, 30, 100, 200, 1000] {
+        for dead in [1, 9, MAX_WAITERS] {
+            let lease = SimLease::new();
+            lease.add_dead(dead + 1, Exclusive).await;
+            let (holder, _) = lease.state().heartbeats().next().unwrap();
+            lease.client("operator").lock.steal(&holder).await.unwrap();
+            let (lock, began) = (lease.client("new").lock, Instant::now());
+            let held = lock.acquire(Exclusive, Some(Duration::from_millis(wait)));
+            assert!(held.await.is_ok(), "{dead} dead, {wait} ms");
+            assert!(began.elapsed() < Duration::from_millis(600));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_holder_removes_the_dead_that_block_others() {
+    let permits = |take| Mode::Permits { take, of: 3 };
+    for (small, large) in [(Shared, Exclusive), (permits(1), permits(3))] {
+        let lease = SimLease::new();
+        let _held = lease.client("holder").hold(small).await;
+        lease.add_dead(8, large).await;
+        assert!(lease.client("early").lock.try_acquire(small).await.is_err());
+        sleep(TTL * 5 / 2).await;
+        lease.client("late").lock.try_acquire(small).await.unwrap();
+    }
+}

@@ -6,6 +6,8 @@ mod crowds;
 mod lock;
 mod lock_crowd;
 mod lock_histories;
+mod lock_jobs;
+mod lock_latency;
 mod lock_lease;
 mod lock_modes;
 mod lock_relay;

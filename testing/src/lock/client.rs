@@ -159,7 +159,7 @@ async fn wait<R: Register<State = LockState>>(
 }
 
 /// Holds the lock for a while, and writes.
-async fn use_lock<R: Register<State = LockState>>(
+pub(super) async fn use_lock<R: Register<State = LockState>>(
     (held, grant): (&Held<R>, &Grant),
     script: &Script,
     random: &Random,

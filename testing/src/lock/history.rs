@@ -131,6 +131,19 @@ pub fn succession(grants: &[Grant]) -> Result<(), String> {
     Ok(())
 }
 
+/// Checks that no grant follows another within this minimum hold time. That time begins between a
+/// client's request and its grant.
+pub fn min_hold(grants: &[Grant], time: Duration) -> Result<(), String> {
+    for earlier in grants {
+        let is_early =
+            |later: &&Grant| later.token > earlier.token && later.from < earlier.asked + time;
+        if let Some(later) = grants.iter().find(is_early) {
+            return Err(format!("within {time:?}: {earlier:?} and then {later:?}"));
+        }
+    }
+    Ok(())
+}
+
 /// A grant as the versions of the lock show it, whatever its client believes.
 #[derive(Clone, Copy)]
 struct Tenure<'a> {
