@@ -34,10 +34,10 @@
   resources: [pods]
   verbs: [get, list, watch]
 {{- if .Values.coordination.enabled }}
-# Locks are Leases. Releases the claims of processes that have ended.
+# Locks are Leases. Releases the claims of processes that have ended, and deletes idle locks.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
-  verbs: [get, list, watch, update]
+  verbs: [get, list, watch, update, delete]
 # Records the uid of counters and queues in an annotation, by which a restored one is recognised.
 - apiGroups: [quorate.io]
   resources: [distributedcounters, distributedqueues]

@@ -108,6 +108,14 @@ spec:
         summary: {{ `Pod {{ $labels.namespace }}/{{ $labels.pod }} lost a lock that it held` }}
         description: The lock expired or was taken by force. The sidecar's log names lock and reason.
         runbook_url: {{ .runbookURL }}#quoratelocklost
+    - alert: QuorateLocksUntracked
+      expr: max(quorate_operator_locks_untracked{namespace="{{ $.Release.Namespace }}"}) > 0
+      for: 5m
+      labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
+      annotations:
+        summary: A namespace has more locks in use than Quorate's operator can track
+        description: Dead holders of further locks are removed late. The operator's log names the namespace.
+        runbook_url: {{ .runbookURL }}#quoratelocksuntracked
     - alert: QuorateQueueAlmostFull
       expr: >-
         max by (namespace, name) (

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use crate::Key;
 
-/// The most weight of a namespace's Leases whose claims are kept: about 2,000 usual ones.
-const MAX_WEIGHT: usize = 8 << 20;
+/// The most weight of a namespace's Leases with claims: about 2,000 usual ones.
+pub(super) const MAX_WEIGHT: usize = 8 << 20;
 
 /// The weights of the Leases, by namespace and name.
 #[derive(Default)]

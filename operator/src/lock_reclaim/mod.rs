@@ -4,11 +4,14 @@
 //! in namespaces with such claims, and are not cached: an event that proves the end of a process
 //! releases its claims, and every other event is dropped.
 //!
-//! Also removes holders that have long been silent, for clients that never wait a whole TTL.
+//! Also removes holders that have long been silent, for clients that never wait a whole TTL, and
+//! deletes the Leases of idle locks.
 //!
 //! Calls the API server.
 
 mod allowance;
+mod cleanup;
+mod overflow;
 mod pod_reads;
 mod silence;
 mod termination;
@@ -28,7 +31,7 @@ use kube::{Api, Client, ResourceExt, api::ListParams, runtime::watcher::Event};
 use quorate_client::{Raw, error_chain, watch};
 use quorate_coordination::{
     KubeNamespace, KubeState, Lock, LockState, Session,
-    lock::{Claim, DEFAULT_TTL, LockError},
+    lock::{Claim, DEFAULT_TTL, FreeLease, LockError},
 };
 use quorate_crds::names;
 use quorate_telemetry::Category;
@@ -38,7 +41,12 @@ use tokio::{
     time::{Instant, MissedTickBehavior, interval},
 };
 
-use self::{allowance::Allowance, silence::Silence};
+use self::{
+    allowance::{Allowance, MAX_WEIGHT},
+    cleanup::Cleanup,
+    overflow::Overflow,
+    silence::Silence,
+};
 use crate::{
     Key, NamespaceLimit, Operator,
     api::{call, found, in_scope, scopes},
@@ -96,8 +104,11 @@ pub async fn run(client: &Client, operator: &Arc<Operator>) {
     let mut reclaimer = LeaseReclaimer {
         client: client.clone(),
         operator,
+        cleanup: Cleanup::new(operator, &session),
         session,
         allowance: Allowance::default(),
+        overflow: Overflow::default(),
+        dropped: BTreeSet::new(),
         claims: BTreeMap::new(),
         silence: Silence::default(),
         watches: HashMap::new(),
@@ -133,7 +144,11 @@ struct LeaseReclaimer<'a> {
     client: Client,
     operator: &'a Arc<Operator>,
     session: Session,
+    cleanup: Cleanup,
     allowance: Allowance,
+    overflow: Overflow,
+    /// The namespaces whose backlog has been full since the last sweep.
+    dropped: BTreeSet<String>,
     /// The claims that name their process, by Lease.
     claims: BTreeMap<Key, Vec<Claim>>,
     silence: Silence,
@@ -153,33 +168,50 @@ struct PodWatch {
 
 impl LeaseReclaimer<'_> {
     fn lease_event(&mut self, scope: Option<&str>, event: Event<Raw<Lease>>) {
-        let gone = match event {
-            Event::Apply(raw) | Event::InitApply(raw) => {
-                let key = Key::from(raw.identity());
-                if self.allowance.admit(&key, raw.weight())
-                    && let Ok(lease) = raw.parse()
-                {
-                    return self.lease_changed(&lease);
-                }
-                vec![key]
-            }
-            Event::Delete(raw) => vec![Key::from(raw.identity())],
+        match event {
+            Event::Apply(raw) | Event::InitApply(raw) => self.lease_changed(&raw),
+            Event::Delete(raw) => self.forget(&Key::from(raw.identity())),
             // The list brings back those that still exist.
-            Event::Init => self.allowance.release_all(scope),
-            Event::InitDone => return,
-        };
-        for key in &gone {
-            self.allowance.release(key);
-            self.claims.remove(key);
-            self.silence.forget(key);
+            Event::Init => {
+                self.overflow.clear(scope);
+                for key in self.allowance.release_all(scope) {
+                    self.forget(&key);
+                }
+            }
+            Event::InitDone => {}
         }
     }
 
-    fn lease_changed(&mut self, lease: &Lease) {
-        let key = Key::of(lease);
-        let Ok(state) = LockState::from_object(lease) else {
-            return self.silence.forget(&key);
+    fn forget(&mut self, lease: &Key) {
+        self.allowance.release(lease);
+        self.overflow.remove(lease);
+        self.claims.remove(lease);
+        self.silence.forget(lease);
+    }
+
+    fn lease_changed(&mut self, raw: &Raw<Lease>) {
+        let key = Key::from(raw.identity());
+        let Some((lease, state)) = parse(raw) else {
+            self.forget(&key);
+            if raw.weight() > MAX_WEIGHT {
+                self.overflow.add(&key);
+            }
+            return;
         };
+        let is_disposable = FreeLease::of(&lease, &state).is_some_and(|free| free.is_marked());
+        if is_disposable || state.min_hold_end().is_some() {
+            self.cleanup.schedule(&key.namespace, version_of(raw));
+        }
+        // Nothing is kept of a lock without claims.
+        if state.holders.is_empty() && state.waiters.is_empty() {
+            return self.forget(&key);
+        }
+        if !self.allowance.admit(&key, raw.weight()) {
+            self.forget(&key);
+            self.overflow.add(&key);
+            return self.cleanup.schedule(&key.namespace, version_of(raw));
+        }
+        self.overflow.remove(&key);
         self.silence.observe(&key, &state, Instant::now());
         let claims = state
             .holders
@@ -286,8 +318,17 @@ impl LeaseReclaimer<'_> {
         });
     }
 
-    /// Ends unused watches, and removes silent holders.
+    /// Ends unused watches, removes silent holders and idle Leases, and reports exhausted limits.
     fn sweep(&mut self) {
+        self.cleanup.start_due();
+        let untracked = i64::try_from(self.overflow.report()).unwrap_or(i64::MAX);
+        self.operator.metrics.locks_untracked.set(untracked);
+        for namespace in std::mem::take(&mut self.dropped) {
+            tracing::warn!(
+                namespace,
+                "too many claims wait for their release at once: further ones are removed later"
+            );
+        }
         self.watches
             .retain(|_, watch| watch.unused_since.is_none_or(|at| at.elapsed() < LINGER));
         for (key, heartbeats) in self.silence.take_due(Instant::now()) {
@@ -320,6 +361,7 @@ impl LeaseReclaimer<'_> {
         while self.reclaims.try_join_next().is_some() {}
         let namespace = lock.namespace.clone();
         let Some(place) = BACKLOG.try_take(&namespace, 1) else {
+            self.dropped.insert(namespace);
             return;
         };
         self.reclaims.spawn(async move {
@@ -328,6 +370,21 @@ impl LeaseReclaimer<'_> {
             Box::pin(change()).await;
         });
     }
+}
+
+/// Returns a Lease and its lock, unless it is invalid or too large for any allowance.
+fn parse(raw: &Raw<Lease>) -> Option<(Lease, LockState)> {
+    let lease = (raw.weight() <= MAX_WEIGHT).then(|| raw.parse())?.ok()?;
+    let state = LockState::from_object(&lease).ok()?;
+    Some((lease, state))
+}
+
+/// Returns the resourceVersion of a Lease.
+fn version_of(raw: &Raw<Lease>) -> u64 {
+    let version = raw.identity().resource_version.as_ref();
+    version
+        .and_then(|text| text.parse().ok())
+        .unwrap_or_default()
 }
 
 /// The claim of a process that has ended.
@@ -390,7 +447,7 @@ impl EndedClaim {
         );
         match lock
             .map_err(|error| error.to_string())?
-            .force_release(&self.claim.id)
+            .release_ended(&self.claim.id)
             .await
         {
             Ok(()) => Ok(true),

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::Key;
 
 /// The silence after which a holder is removed, in TTLs. Clients that wait do it after one.
-const SILENT_TTLS: u32 = 2;
+pub(super) const SILENT_TTLS: u32 = 2;
 
 /// The delay until a holder that is still there is due again.
 const RETRY: Duration = Duration::from_secs(60);

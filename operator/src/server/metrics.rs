@@ -48,6 +48,8 @@ pub struct Metrics {
     pub scraped: Notify,
     /// The claims on locks that were released because their process had ended or was silent.
     pub locks_reclaimed: Counter,
+    /// The locks in use that exceed the memory budget of their namespace.
+    pub locks_untracked: Gauge,
     /// 1 if this replica is the leader.
     pub leader: Gauge,
     errors: Errors,
@@ -70,6 +72,7 @@ impl Default for Metrics {
             inventory: Gauges::default(),
             scraped: Notify::new(),
             locks_reclaimed: Counter::default(),
+            locks_untracked: Gauge::default(),
             leader: Gauge::default(),
             errors: Errors::default(),
             rollouts: Family::default(),
@@ -112,6 +115,11 @@ impl Default for Metrics {
             "locks_reclaimed",
             "Claims on locks that were released because their process had ended",
             m.locks_reclaimed.clone(),
+        );
+        registry.register(
+            "locks_untracked",
+            "Locks in use that exceed the memory budget of their namespace",
+            m.locks_untracked.clone(),
         );
         registry.register(
             "leader",

@@ -163,6 +163,18 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: shop, pod: a}
       exp_annotations: {summary: "Pod shop/a lost a lock that it held"}
+- interval: 1m
+  input_series:
+  - series: quorate_operator_locks_untracked{namespace="quorate-system",pod="a"}
+    values: 0x5 3x10 0x10
+  alert_rule_test:
+  - {alertname: QuorateLocksUntracked, eval_time: 8m}
+  - {alertname: QuorateLocksUntracked, eval_time: 20m}
+  - alertname: QuorateLocksUntracked
+    eval_time: 13m
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations: {summary: "A namespace has more locks in use than Quorate's operator can track"}
 # Either limit counts. Dead letters do not count towards the length.
 - interval: 1m
   input_series:
