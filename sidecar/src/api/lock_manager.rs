@@ -4,12 +4,16 @@
 //! The application wants a lock with a **lease** id until the lease was not renewed for its `ttl`,
 //! and a lock of a **stream** as long as the stream is open. A lingering stream renews a lease.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
-use quorate_coordination::{Held, LockError, LockState, Register};
+use quorate_coordination::{Held, LockError, LockState, Register, lock::operation_limit};
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch},
+    sync::{self, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch},
     time::{Instant, sleep_until, timeout},
 };
 
@@ -25,7 +29,8 @@ pub const MAX_LOCKS: usize = 64;
 const MAX_ENDED_LEASES: usize = 64;
 /// The most commands that wait for a lock's task.
 const MAX_COMMANDS: usize = 8;
-/// How long a client waits for the release of a lock. The release is retried after that.
+/// How long a client waits for the release of a lock, unless its TTL is long. The release is
+/// retried after that.
 const RELEASE_LIMIT: Duration = Duration::from_secs(10);
 
 /// A command to the task that holds a lock.
@@ -39,6 +44,8 @@ enum Command {
 /// A reserved place for one more lock.
 pub struct Slot {
     lock: String,
+    /// Whether the application relies on a promise of an earlier run of the sidecar.
+    is_promised: bool,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -49,6 +56,7 @@ pub struct HeldLock {
     pub lock: String,
     /// The fencing token.
     pub token: u64,
+    release_limit: Duration,
     commands: mpsc::Sender<Command>,
     ended: watch::Receiver<Option<String>>,
 }
@@ -75,14 +83,14 @@ impl HeldLock {
     pub async fn release(self) -> Result<(), Problem> {
         let (reply, answer) = oneshot::channel();
         let _ = self.commands.send(Command::Release(reply)).await;
-        match timeout(RELEASE_LIMIT, answer).await {
+        match timeout(self.release_limit, answer).await {
             Ok(Ok(released)) => Ok(released?),
             Ok(Err(_)) => Err(self.lost()),
             Err(_) => Err(Problem::uncertain(format!(
                 "lock {}: no answer within {} s; the release is retried, and the lock expires at \
                  the latest after its ttl",
                 self.lock,
-                RELEASE_LIMIT.as_secs()
+                self.release_limit.as_secs()
             ))),
         }
     }
@@ -116,6 +124,7 @@ pub struct LockManager {
     slots: Arc<Semaphore>,
     closing: watch::Sender<bool>,
     leases: Mutex<HashMap<String, HeldLock>>,
+    recoveries: Mutex<HashMap<String, Weak<sync::Mutex<()>>>>,
 }
 
 impl LockManager {
@@ -130,6 +139,7 @@ impl LockManager {
             slots,
             closing,
             leases: Mutex::default(),
+            recoveries: Mutex::default(),
         }
     }
 
@@ -148,6 +158,7 @@ impl LockManager {
         })?;
         Ok(Slot {
             lock: lock.to_owned(),
+            is_promised: false,
             _permit: permit,
         })
     }
@@ -161,10 +172,12 @@ impl LockManager {
         lease_ttl: Option<Duration>,
     ) -> HeldLock {
         let (token, lock) = (held.token(), slot.lock.clone());
+        let release_limit = operation_limit(held.ticket().ttl(), RELEASE_LIMIT);
         let (commands, received) = mpsc::channel(MAX_COMMANDS);
         let (end, ended) = watch::channel(None);
         let task = HoldTask {
             lease_ttl,
+            is_promised: slot.is_promised,
             commands: received,
             closing: self.closing.subscribe(),
             end,
@@ -186,9 +199,33 @@ impl LockManager {
         HeldLock {
             lock,
             token,
+            release_limit,
             commands,
             ended,
         }
+    }
+
+    /// Holds a resumed lock under the id of its lease.
+    pub fn hold_again<R: Register<State = LockState>>(&self, mut slot: Slot, held: Held<R>) {
+        let ticket = held.ticket();
+        slot.is_promised = true;
+        let held = self.hold(slot, held, Some(ticket.ttl()));
+        self.add_lease(ticket.to_string(), held);
+    }
+
+    /// Returns the mutex that lets one request at a time recover this lease.
+    pub fn recovery(&self, lease: &str) -> Arc<sync::Mutex<()>> {
+        let mut recoveries = self.recoveries.lock();
+        recoveries.retain(|_, mutex| mutex.strong_count() > 0);
+        let known = recoveries.entry(lease.to_owned()).or_default();
+        let mutex = known.upgrade().unwrap_or_default();
+        *known = Arc::downgrade(&mutex);
+        mutex
+    }
+
+    /// Returns whether a lock is or was held under this id.
+    pub fn has_lease(&self, lease: &str) -> bool {
+        self.leases.lock().contains_key(lease)
     }
 
     /// Registers a held lock under the id of its lease.
@@ -263,6 +300,8 @@ fn no_lease(lock: &str) -> Problem {
 struct HoldTask {
     /// The time after which the lock is released without a renewal, if a lease holds it.
     lease_ttl: Option<Duration>,
+    /// Whether the application relies on the lock from the start.
+    is_promised: bool,
     commands: mpsc::Receiver<Command>,
     /// Whether the sidecar is ending.
     closing: watch::Receiver<bool>,
@@ -280,6 +319,7 @@ impl HoldTask {
     ) {
         let Self {
             lease_ttl,
+            is_promised,
             mut commands,
             mut closing,
             end,
@@ -287,6 +327,9 @@ impl HoldTask {
         let mut expires_at = lease_ttl.map(|ttl| Instant::now() + ttl);
         // The application relies on its last `validFor`, even if the sidecar ends or gives up.
         let mut promised_until = Instant::now();
+        if is_promised {
+            promised_until += held.valid_for();
+        }
         let unwanted = loop {
             let closed = async { drop(closing.wait_for(|closing| *closing).await) };
             let expired = async {

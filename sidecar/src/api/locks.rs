@@ -1,5 +1,7 @@
 //! Locks under `/v1/locks`.
 
+mod leases;
+
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use axum::{
@@ -10,9 +12,13 @@ use axum::{
 };
 use futures::stream;
 use http::{HeaderValue, StatusCode, header};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_coordination::{
-    Held, LockState, Mode, Version, Versioned,
-    lock::{DEFAULT_TTL, LONGEST_TTL, MOST_PERMITS},
+    Held, LockError, LockState, Mode, Version, Versioned,
+    lock::{
+        DEFAULT_TTL, LONGEST_MIN_HOLD, LONGEST_TTL, MOST_PERMITS, MinHold, lease_name,
+        operation_limit,
+    },
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -23,16 +29,16 @@ use super::{
     backend::Backend,
     extract::{
         CONTAINER, Container, INSTANCE, JsonBody, LONGEST_WAIT, PathParams, as_seconds, seconds,
-        valid_name,
     },
     json::{Json, integer},
     lock_manager::{HeldLock, Slot},
     operation::Route,
     problem::Problem,
 };
+use leases::{API_TIMEOUT, no_answer};
 
-/// How long the API server may take, beside the time spent waiting for other holders.
-const API_TIMEOUT: Duration = Duration::from_secs(10);
+/// What is escaped in a segment of a path.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.');
 const LOCK: &str = "/v1/locks/{name}";
 const LEASE: &str = "/v1/locks/{name}/{lease}";
 /// The media type of JSON lines.
@@ -45,6 +51,9 @@ const NDJSON: &str = "application/x-ndjson";
     "if" = {"required": ["mode"], "properties": {"mode": {"const": "permits"}}},
     "then" = {"required": ["of"], "properties": {"of": {"type": "integer"}}},
     "else" = {"properties": {"take": {"type": "null"}, "of": {"type": "null"}}},
+    "not" = {"required": ["mode", "minHold"], "properties": {
+        "mode": {"enum": ["shared", "permits"]}, "minHold": {"type": "number", "exclusiveMinimum": 0},
+    }},
 ))]
 pub struct Acquire {
     /// The share of the lock.
@@ -73,6 +82,12 @@ pub struct Acquire {
     /// renews a lease, whose id releases the lock. Without a stream, this has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     linger: Option<bool>,
+    /// The seconds after the grant for which the lock stays taken, even if it is released or its
+    /// holder dies. With wait 0, a job on several replicas runs once in this time. For mode
+    /// `exclusive` only.
+    #[serde(default, rename = "minHold", skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = LONGEST_MIN_HOLD.as_secs()))]
+    min_hold: Option<f64>,
 }
 
 const fn ttl() -> f64 {
@@ -98,8 +113,8 @@ pub enum LockMode {
 pub struct Lease {
     /// The lock's name.
     name: String,
-    /// The lease's id, which renews and releases the lock. Keep it secret: everybody who knows it
-    /// can do so.
+    /// The lease's id, which renews and releases the lock, also after a restart of the sidecar.
+    /// Keep it secret: everybody in the pod who knows it can do so.
     #[serde(rename = "lease")]
     id: String,
     /// The fencing token. A protected resource rejects a token lower than the highest it has seen.
@@ -226,14 +241,14 @@ pub fn routes<B: Backend>() -> [Route<B>; 5] {
             put(renew::<B>),
         )
         .returns::<Renewed>(200, "The lock is still held")
-        .problems(&[404, 410]),
+        .problems(&[404, 410, 429, 502, 503, 504]),
         Route::new(
             ("delete", LEASE),
             "releaseLock",
             "Release a lock",
             delete(release::<B>),
         )
-        .problems(&[404, 410, 502, 503, 504]),
+        .problems(&[404, 410, 429, 502, 503, 504]),
         Route::new(
             ("post", "/v1/locks/{name}/hold"),
             "holdLock",
@@ -277,6 +292,20 @@ impl Acquire {
     fn ttl(&self) -> Result<Duration, Problem> {
         seconds("ttl", self.ttl, LONGEST_TTL)
     }
+
+    fn min_hold(&self) -> Result<MinHold, Problem> {
+        let time = seconds("minHold", self.min_hold.unwrap_or(0.0), LONGEST_MIN_HOLD)?;
+        if self.mode != LockMode::Exclusive && !time.is_zero() {
+            return Err(Problem::invalid("minHold is for mode exclusive only"));
+        }
+        MinHold::new(time).map_err(|error| Problem::invalid(error.to_string()))
+    }
+}
+
+/// Checks the name of a lock.
+fn valid_name(name: &str) -> Result<&str, LockError> {
+    lease_name(name)?;
+    Ok(name)
 }
 
 /// `POST /v1/locks/{name}`
@@ -288,12 +317,11 @@ async fn acquire<B: Backend>(
 ) -> Result<Response, Problem> {
     let ttl = request.ttl()?;
     let (slot, held) = acquire_lock(&api, &name, container, &request).await?;
-    let slots = held.slots().to_vec();
+    let (slots, lease) = (held.slots().to_vec(), held.ticket().to_string());
     let held = api.locks.hold(slot, held, Some(ttl));
-    let lease = api.session.random.id();
     let (token, valid_for) = (held.token, as_seconds(held.renew().await?));
     api.locks.add_lease(lease.clone(), held);
-    let location = format!("/v1/locks/{name}/{lease}");
+    let location = format!("/v1/locks/{}/{lease}", utf8_percent_encode(&name, ESCAPED));
     let body = Json(Lease {
         name,
         id: lease,
@@ -310,7 +338,8 @@ async fn renew<B: Backend>(
     State(api): State<Arc<Api<B>>>,
     PathParams((name, lease)): PathParams<(String, String)>,
 ) -> Result<Json<Renewed>, Problem> {
-    let (token, valid_for) = api.locks.renew(valid_name(&name)?, &lease).await?;
+    leases::recover(&api, valid_name(&name)?, &lease).await?;
+    let (token, valid_for) = api.locks.renew(&name, &lease).await?;
     Ok(Json(Renewed {
         token,
         valid_for: as_seconds(valid_for),
@@ -322,7 +351,8 @@ async fn release<B: Backend>(
     State(api): State<Arc<Api<B>>>,
     PathParams((name, lease)): PathParams<(String, String)>,
 ) -> Result<StatusCode, Problem> {
-    api.locks.release(valid_name(&name)?, &lease).await?;
+    leases::recover(&api, valid_name(&name)?, &lease).await?;
+    api.locks.release(&name, &lease).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -336,9 +366,9 @@ async fn hold<B: Backend>(
     let (slot, held) = acquire_lock(&api, &name, container, &request).await?;
     let slots = held.slots().to_vec();
     let lease_ttl = (request.linger == Some(true)).then_some(request.ttl()?);
+    let lease = lease_ttl.map(|_| held.ticket().to_string());
     let held = api.locks.hold(slot, held, lease_ttl);
     let (token, valid_for) = (held.token, as_seconds(held.renew().await?));
-    let lease = lease_ttl.map(|_| api.session.random.id());
     if let Some(lease) = &lease {
         api.locks.add_lease(lease.clone(), held.clone());
     }
@@ -392,10 +422,15 @@ async fn acquire_lock<B: Backend>(
 ) -> Result<(Slot, Held<B::Lock>), Problem> {
     let (name, mode, ttl) = (valid_name(name)?, request.mode()?, request.ttl()?);
     let wait = seconds("wait", request.wait, LONGEST_WAIT)?;
+    let min_hold = request.min_hold()?;
     let slot = api.locks.slot(name)?;
-    let key = format!("{:?}", (name, ttl, &container.name, &container.instance));
-    let open = || api.backend.lock(name, api.session_of(container), ttl);
-    let lock = api.lock_handles.get(&key, open)?;
+    let lock = leases::handle(api, name, container, ttl)?;
+    let acquired = async {
+        match mode {
+            Mode::Exclusive => lock.acquire_with_min_hold(min_hold, Some(wait)).await,
+            Mode::Shared | Mode::Permits { .. } => lock.acquire(mode, Some(wait)).await,
+        }
+    };
     // Dropping the future withdraws the claim, also when the client hangs up.
     let held = tokio::select! {
         biased;
@@ -404,16 +439,10 @@ async fn acquire_lock<B: Backend>(
             lock.drained().await;
             return Err(problem);
         }
-        held = timeout(wait + API_TIMEOUT, lock.acquire(mode, Some(wait))) => held,
+        held = timeout(wait + operation_limit(ttl, API_TIMEOUT), acquired) => held,
     };
     let held = held.map_err(|_| no_answer(name, "the claim is withdrawn: try again"))??;
     Ok((slot, held))
-}
-
-fn no_answer(name: &str, advice: &str) -> Problem {
-    Problem::unavailable(format!(
-        "lock {name}: the API server gave no answer in time: {advice}"
-    ))
 }
 
 /// Waits for the next line of a stream that holds a lock.

@@ -14,11 +14,17 @@ const LABEL: &str = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
 pub fn in_path(path: &str, name: &str) -> Value {
     let (description, schema) = match name {
         "name" if path.starts_with("/v1/queues/") => ("A DNS label", text(LABEL, 63)),
+        "name" if path.starts_with("/v1/locks/") => {
+            ("Any text", json!({"type": "string", "minLength": 1}))
+        }
         "name" => (
             "A DNS subdomain",
             text(&format!(r"{LABEL}(\.{LABEL})*"), 253),
         ),
-        "lease" => ("The id of a lease", text("[0-9a-f]{20}", 20)),
+        "lease" => (
+            "The id of a lease",
+            json!({"type": "string", "minLength": 1}),
+        ),
         "receipt" => (
             "The receipt of a received message",
             text("[-.a-z0-9]+:[-a-z0-9]+", 320),

@@ -749,8 +749,7 @@ async fn stamps_are_higher_than_those_seen() {
 async fn bad_requests_are_rejected() {
     let local = LocalApi::new(&[]).await;
     for (path, body, expected) in [
-        ("/v1/locks/Job", json!({}), "is not a valid"),
-        ("/v1/locks/a_b", json!({}), "is not a valid"),
+        ("/v1/locks/%FF", json!({}), "UTF-8"),
         ("/v1/locks/job", json!({"ttl": 0}), "from 1 s to 1 h"),
         ("/v1/locks/job", json!({"ttl": -1}), "ttl must be"),
         ("/v1/locks/job", json!({"ttl": 31_536_000}), "ttl must be"),
@@ -792,7 +791,7 @@ async fn bad_requests_are_rejected() {
     }
     let long = "x".repeat(254);
     local
-        .post(&format!("/v1/locks/{long}"), &json!({}))
+        .post(&format!("/v1/counters/{long}/add"), &json!({}))
         .await
         .is(400);
     local.put("/v1/locks/job/none").await.is(404);

@@ -164,6 +164,8 @@ pub struct LocalApi {
     pub memory: Memory,
     pub router: Router,
     document: Arc<Value>,
+    shared: Arc<Shared>,
+    random: Arc<Random>,
 }
 
 /// A response.
@@ -211,14 +213,24 @@ impl LocalApi {
     }
 
     pub async fn of(shared: Arc<Shared>) -> Self {
-        let random = Arc::new(Random::from_seed("local"));
-        let session = Session::with("web-1", Arc::new(Virtual::default()), random);
+        Self::start(shared, Memory::default(), Random::from_seed("local")).await
+    }
+
+    /// Ends this sidecar, and starts the next one of its pod.
+    pub async fn restarted(&self) -> Self {
+        self.api.close().await;
+        let random = Random::from_seed(&self.random.id());
+        Self::start(Arc::clone(&self.shared), self.memory.clone(), random).await
+    }
+
+    async fn start(shared: Arc<Shared>, memory: Memory, random: Random) -> Self {
+        let random = Arc::new(random);
+        let session = Session::with("web-1", Arc::new(Virtual::default()), Arc::clone(&random));
         let session = Session {
             lamport: Arc::clone(&shared.lamport),
             hlc: Arc::clone(&shared.hlc),
             ..session
         };
-        let memory = Memory::default();
         let api = Api::new(Arc::clone(&shared), memory.clone(), session);
         let router = api.router();
         let request = Request::get("/v1/openapi.json")
@@ -234,6 +246,8 @@ impl LocalApi {
             memory,
             router,
             document: Arc::new(document),
+            shared,
+            random,
         }
     }
 
