@@ -1,6 +1,7 @@
 //! `kubectl quorate lock`, `counter` and `queue` in scripts, on a real API server with outages.
 
 mod guardian;
+mod jobs;
 mod proxies;
 
 use std::{
@@ -320,9 +321,11 @@ async fn exit_codes_distinguish_all_outcomes() {
     for (line, part) in [
         ("lock run x", "-- <COMMAND>"),
         ("lock run x true", "unexpected argument 'true'"),
+        ("lock run  -- true", "must not be empty"),
+        ("lock run x --min-hold 9000h -- true", "at most 366 days"),
         (
-            "lock run Not_A_Name -- true",
-            "\"Not_A_Name\" is not a valid name",
+            "lock run x --min-hold 1s --shared -- true",
+            "cannot be used",
         ),
         ("lock run x --ttl 0s -- true", "from 1 s to 1 h, not 0ns"),
         ("lock run x --ttl 8760h -- true", "from 1 s to 1 h"),
@@ -652,9 +655,9 @@ async fn lock_commands_show_holders_waiters_and_elections() {
     let cli = Cli::new(&cluster);
     assert_eq!(cli.run("lock list").await.out, "no locks\n");
     assert_eq!(cli.run("lock show x").await.code, 2);
-    let bad = cli.run("lock show X").await;
+    let bad = cli.run("lock show ").await;
     assert_eq!(bad.code, 1, "{bad:?}");
-    has(&bad.err, &["\"X\" is not a valid name"]);
+    has(&bad.err, &["must not be empty"]);
 
     let mut command = cli.command(&["lock", "run", "x", "--", "sleep", "3600"]);
     command

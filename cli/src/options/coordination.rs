@@ -34,12 +34,19 @@ pub enum LockCommand {
     Show(LockArgs),
     /// Take a lock from its holder, or remove a waiter, by force.
     Release(LockReleaseArgs),
+    /// Delete the Leases of locks that are free and have not been used for a while.
+    ///
+    /// The operator does this by itself for Leases that a current client has created. This command
+    /// also finds those of older clients. It leaves the Leases of RedLocks, those within a minimum
+    /// hold time, and those that are known to have been made beforehand. Fencing tokens go on
+    /// rising.
+    Prune(LockPruneArgs),
 }
 
 /// Arguments of commands that take only a lock.
 #[derive(Args, Clone, Debug)]
 pub struct LockArgs {
-    /// Name of the lock and its Lease.
+    /// Name of the lock.
     #[arg(value_name = "NAME")]
     pub lock: String,
 }
@@ -47,7 +54,7 @@ pub struct LockArgs {
 /// Arguments of lock run.
 #[derive(Args, Clone, Debug)]
 pub struct LockRunArgs {
-    /// Name of the lock and its Lease, which is created if it does not exist.
+    /// Name of the lock, which may be any text. Its Lease is created if it does not exist.
     #[arg(value_name = "NAME")]
     pub lock: String,
 
@@ -65,6 +72,11 @@ pub struct LockRunArgs {
     /// most a third of --ttl, by default a quarter.
     #[arg(long)]
     pub grace: Option<Span>,
+
+    /// Keep the lock taken for this time after the grant, even if the command ends sooner. With
+    /// --wait 0s, a job on several replicas runs once in this time.
+    #[arg(long, conflicts_with_all = ["shared", "permits"])]
+    pub min_hold: Option<Span>,
 
     /// Share the lock with other holders that use --shared.
     #[arg(long, conflicts_with = "permits")]
@@ -132,7 +144,7 @@ pub struct LockListArgs {
 /// Arguments of lock release.
 #[derive(Args, Clone, Debug)]
 pub struct LockReleaseArgs {
-    /// Name of the lock and its Lease.
+    /// Name of the lock.
     #[arg(value_name = "NAME")]
     pub lock: String,
 
@@ -144,6 +156,18 @@ pub struct LockReleaseArgs {
     /// ID of the claim, from "lock show". By default the claim of the only holder.
     #[arg(long, value_name = "ID")]
     pub claim: Option<String>,
+}
+
+/// Arguments of lock prune.
+#[derive(Args, Clone, Debug)]
+pub struct LockPruneArgs {
+    /// How long a lock must have been unused.
+    #[arg(long, default_value = "1h")]
+    pub idle: Span,
+
+    /// Delete the Leases. Without this they are only listed.
+    #[arg(long)]
+    pub force: bool,
 }
 
 /// The commands of `counter`.

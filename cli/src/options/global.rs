@@ -208,7 +208,7 @@ impl Command {
                 QueueCommand::Peek(_) | QueueCommand::Dead(_) | QueueCommand::Length(_),
             ) => false,
             Self::Adopt(_)
-            | Self::Lock(LockCommand::Release(_))
+            | Self::Lock(LockCommand::Release(_) | LockCommand::Prune(_))
             | Self::Counter(_)
             | Self::Queue(_) => true,
             _ => self.writes_a_config(),

@@ -6,6 +6,7 @@ pub mod child;
 pub mod guardian;
 #[cfg(unix)]
 mod platform;
+mod prune;
 mod release;
 #[cfg(unix)]
 pub mod run;
@@ -21,7 +22,7 @@ pub mod windows;
 
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Api;
-use quorate_coordination::{KubeState, LockError, LockState, lock::object_name};
+use quorate_coordination::{KubeState, LockError, LockState, lock::lease_name};
 
 use crate::{
     cluster::{Cluster, call},
@@ -43,6 +44,7 @@ pub async fn run_command(
         options::LockCommand::List(options) => show::list(cluster, printer, options).await,
         options::LockCommand::Show(options) => show::show(cluster, printer, &options.lock).await,
         options::LockCommand::Release(options) => release::run(cluster, printer, options).await,
+        options::LockCommand::Prune(options) => prune::run(cluster, printer, options).await,
         // `run` connects by itself, with its own exit codes.
         options::LockCommand::Run(_) => Ok(Exit::Ok),
     }
@@ -54,12 +56,12 @@ fn leases(cluster: &Cluster) -> Api<Lease> {
 
 /// Reads the Lease of a lock, and decodes its state.
 async fn read(cluster: &Cluster, name: &str) -> Result<(Lease, LockState)> {
-    object_name(name).map_err(|error| CliError::new(error.to_string()))?;
+    let name = &lease_name(name).map_err(|error| CliError::new(error.to_string()))?;
     let what = format!("Lease {}/{name}", cluster.namespace);
     let lease = call(&format!("get {what}"), leases(cluster).get_opt(name)).await?;
     let Some(lease) = lease else {
         return Err(CliError::not_found(format!(
-            "{what} does not exist: this lock was never used"
+            "{what} does not exist: this lock was never used, or not lately"
         )));
     };
     let state =

@@ -35,8 +35,14 @@ enum ReleaseTarget {
 /// Fails when nobody holds the lock, when there are several holders, or when `--force` is missing.
 pub async fn run(cluster: &Cluster, printer: Printer, options: &LockReleaseArgs) -> Result {
     let (lease, state) = read(cluster, &options.lock).await?;
-    let name = format!("{}/{}", cluster.namespace, options.lock);
+    let name = format!("{}/{}", cluster.namespace, printable(&options.lock));
     let target = target(&name, &state, options.claim.as_deref())?;
+    if !options.force && state.min_hold_end().is_some() && options.claim.is_none() {
+        let by = printable(&state.held_by());
+        return Err(CliError::new(format!(
+            "lock {name} is held by {by}: --force ends that time, so the job may run again"
+        )));
+    }
     if !options.force {
         return Err(CliError::new(force_required(&name, &target)));
     }

@@ -4,7 +4,7 @@ use std::{convert::Infallible, time::Duration};
 
 use quorate_coordination::{
     Held, KubeNamespace, Lock, LockError, LockState, Register, Session, clusters,
-    lock::{Invalid, LONGEST_TTL, SHORTEST_TTL, object_name},
+    lock::{Invalid, LONGEST_TTL, MinHold, SHORTEST_TTL, lease_name, operation_limit},
     quorum::QuorumClient,
 };
 use quorate_crds::names;
@@ -32,7 +32,8 @@ use crate::{
 const TICK: Duration = Duration::from_secs(1);
 /// The time after which a waiting user learns who holds the lock.
 const REPORT_WAITING_AFTER: Duration = Duration::from_secs(1);
-/// The longest wait for the release of the lock. After that, the lock expires by itself.
+/// The longest wait for the release of the lock, unless its TTL is long. After that, the lock
+/// expires by itself.
 const RELEASE_LIMIT: Duration = Duration::from_secs(5);
 
 /// Runs the command.
@@ -41,7 +42,9 @@ const RELEASE_LIMIT: Duration = Duration::from_secs(5);
 /// Fails when the lock is not acquired, or the command cannot be started.
 pub async fn run(target: &Target, options: &LockRunArgs) -> Result {
     let ttl = Duration::from(options.ttl);
-    object_name(&options.lock).map_err(|error| usage_error(&error))?;
+    let lease = lease_name(&options.lock).map_err(|error| usage_error(&error))?;
+    let min_hold = MinHold::new(options.min_hold.map(Duration::from).unwrap_or_default())
+        .map_err(|error| usage_error(&error))?;
     if !(SHORTEST_TTL..=LONGEST_TTL).contains(&ttl) {
         return Err(usage_error(&Invalid::Ttl { given: ttl }));
     }
@@ -60,6 +63,7 @@ pub async fn run(target: &Target, options: &LockRunArgs) -> Result {
         cluster: &cluster,
         session: &session,
         options,
+        min_hold,
         schedule,
         signals,
     };
@@ -69,7 +73,7 @@ pub async fn run(target: &Target, options: &LockRunArgs) -> Result {
             let leases = KubeNamespace::new(client, namespace);
             let lock = Lock::on_lease(&leases, &options.lock, session.clone(), ttl);
             if options.wait.is_none() {
-                check_server(&cluster, options).await?;
+                check_server(&cluster, &lease).await?;
             }
             run.holding(&lock.map_err(|error| lock_error(&error))?)
                 .await
@@ -82,7 +86,7 @@ pub async fn run(target: &Target, options: &LockRunArgs) -> Result {
             let members = clusters::members(&client, namespace, set)
                 .await
                 .map_err(|e| no_server(e.to_string()))?;
-            let name = names::lock_register(&options.lock);
+            let name = names::lock_register(&lease);
             let quorum = QuorumClient {
                 clusters: &members,
                 namespace,
@@ -94,16 +98,17 @@ pub async fn run(target: &Target, options: &LockRunArgs) -> Result {
             let register = opened.map_err(|error| no_server(error.to_string()))?;
             let lock = Lock::new(register, session.clone(), &options.lock, ttl)
                 .map_err(|error| lock_error(&error))?;
-            run.holding(&lock).await
+            let local = KubeNamespace::new(client.clone(), namespace);
+            run.holding(&lock.with_clock_of(&local)).await
         }
     }
 }
 
 /// Checks the connection before a wait without timeout, which would hide a wrong address: it
 /// continues through outages.
-async fn check_server(cluster: &Cluster, options: &LockRunArgs) -> Result<()> {
-    let what = format!("get Lease {}/{}", cluster.namespace, options.lock);
-    let response = call(&what, leases(cluster).get_opt(&options.lock)).await;
+async fn check_server(cluster: &Cluster, lease: &str) -> Result<()> {
+    let what = format!("get Lease {}/{lease}", cluster.namespace);
+    let response = call(&what, leases(cluster).get_opt(lease)).await;
     response.map(drop).map_err(|error| CliError {
         exit: Exit::ServerUnavailable,
         message: error.to_string(),
@@ -115,6 +120,7 @@ struct LockRun<'a> {
     cluster: &'a Cluster,
     session: &'a Session,
     options: &'a LockRunArgs,
+    min_hold: MinHold,
     schedule: TerminationSchedule,
     signals: Signals,
 }
@@ -187,9 +193,17 @@ impl LockRun<'_> {
     /// Waits until the lock is acquired, or a signal arrives.
     async fn acquire<R: Register<State = LockState>>(&mut self, lock: &Lock<R>) -> Result<Held<R>> {
         let options = self.options;
-        let name = format!("{}/{}", self.cluster.namespace, options.lock);
+        let name = format!("{}/{}", self.cluster.namespace, printable(&options.lock));
+        let (min_hold, wait) = (self.min_hold, options.wait.map(Duration::from));
+        let acquired = async {
+            if min_hold.is_zero() {
+                lock.acquire(options.mode(), wait).await
+            } else {
+                lock.acquire_with_min_hold(min_hold, wait).await
+            }
+        };
         let signal = tokio::select! {
-            held = lock.acquire(options.mode(), options.wait.map(Duration::from)) => return held.map_err(|error| lock_error(&error)),
+            held = acquired => return held.map_err(|error| lock_error(&error)),
             signal = self.signals.next() => signal,
             never = report_waiting(lock, &name) => match never {},
         };
@@ -271,11 +285,12 @@ enum ReleaseOutcome {
 }
 
 async fn release<R: Register<State = LockState>>(held: Held<R>) -> ReleaseOutcome {
-    let reason = match timeout(RELEASE_LIMIT, held.release()).await {
+    let limit = operation_limit(held.ticket().ttl(), RELEASE_LIMIT);
+    let reason = match timeout(limit, held.release()).await {
         Ok(Ok(())) => return ReleaseOutcome::Released,
         Ok(Err(LockError::NoSuchClaim { .. })) => return ReleaseOutcome::Gone,
         Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("no response within {} s", RELEASE_LIMIT.as_secs()),
+        Err(_) => format!("no response within {} s", limit.as_secs()),
     };
     note(&format!(
         "the lock could not be released, so others wait until it expires: {reason}"

@@ -5,7 +5,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;
 use quorate_coordination::{
     KubeState, LockState, Mode, Process,
-    lock::{Claim, Foreign, observer_ttl},
+    lock::{Claim, Foreign, observer_ttl, recorded_name},
 };
 use quorate_crds::names;
 use serde::Serialize;
@@ -28,6 +28,9 @@ pub struct LockView {
     pub namespace: String,
     /// Name of the Lease.
     pub name: String,
+    /// Name of the lock, if a Lease cannot have it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lock: Option<String>,
     /// The resource version of the Lease. No fencing token issued so far is higher.
     pub token: Option<u64>,
     /// The holders, in the order in which they acquired the lock.
@@ -37,6 +40,9 @@ pub struct LockView {
     /// A holder that is not a Quorate client, such as a leader election.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub foreign: Option<ForeignView>,
+    /// The end of the minimum hold time that keeps the lock taken after its holder has left.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_hold_until: Option<Timestamp>,
     /// Time when the lock was last acquired, by the clock of that client.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub granted: Option<Timestamp>,
@@ -161,6 +167,7 @@ impl LockView {
         Self {
             namespace: lease.namespace().unwrap_or_default(),
             name: lease.name_any(),
+            lock: recorded_name(lease).map(str::to_owned),
             token: lease
                 .resource_version()
                 .and_then(|version| version.parse().ok()),
@@ -175,6 +182,7 @@ impl LockView {
                 .map(|waiter| claim(waiter, None))
                 .collect(),
             foreign,
+            min_hold_until: state.min_hold_end(),
             granted: state.acquired,
             renewed: state.renewed,
             overdue: longest_ttl.zip(since_renewal).is_some_and(
@@ -186,6 +194,10 @@ impl LockView {
             lamport: state.lamport,
             hlc: state.hlc.to_string(),
         }
+    }
+
+    fn lock_name(&self) -> &str {
+        self.lock.as_ref().unwrap_or(&self.name)
     }
 
     fn held_by(&self) -> String {
@@ -229,13 +241,14 @@ fn rows(style: Style, locks: &[LockView], namespaces: bool, now: Timestamp) -> S
     let since = |time: Option<Timestamp>| time.map(|time| age(time, now)).unwrap_or_default();
     let row = |lock: &LockView| -> Vec<Cell> {
         let how = match (&lock.foreign, lock.holders.first()) {
+            _ if lock.min_hold_until.is_some() => mode(Mode::Exclusive),
             (Some(_), _) => "election".to_owned(),
             (None, Some(holder)) => mode(holder.mode),
             (None, None) => String::new(),
         };
         let held = !(lock.holders.is_empty() && lock.foreign.is_none());
         let cells = [
-            lock.name.as_str().into(),
+            lock.lock_name().into(),
             Cell::toned(lock.held_by(), lock.tone()),
             how.into(),
             lock.waiters.len().to_string().into(),
@@ -278,13 +291,20 @@ fn detail(style: Style, lock: &LockView, now: Timestamp) -> String {
     let mut fields = Fields::default();
     fields.add(
         "Lock",
-        format!("{}/{}", printable(&lock.namespace), printable(&lock.name)),
+        format!(
+            "{}/{}",
+            printable(&lock.namespace),
+            printable(lock.lock_name())
+        ),
     );
+    if lock.lock.is_some() {
+        fields.add("Lease", lock.name.clone());
+    }
     fields.add(
         "Held by",
         style.paint(lock.tone(), &printable(&lock.held_by())),
     );
-    if let Some(foreign) = &lock.foreign {
+    if let (Some(foreign), None) = (&lock.foreign, lock.min_hold_until) {
         let explanation = "not a Quorate lock, but for example a leader election of client-go. Quorate clients wait until it is released, or not renewed for";
         fields.add(
             "",

@@ -1,0 +1,66 @@
+//! Periodic jobs, locks with any name, and the pruning of their Leases.
+
+use futures::future::join_all;
+use quorate_harness::shared;
+use serde_json::json;
+
+use super::{Cli, has};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_on_three_replicas_runs_once() {
+    let cli = Cli::new(&shared().await.cluster);
+    let job = "job:1/ü --wait 0s --min-hold 2h";
+    let runs = join_all([job; 3].map(|job| cli.run_locked(job, "echo $QUORATE_LOCK >>$LOG"))).await;
+    let late = cli.run_locked("job:1/ü --wait 0s", "true").await;
+    let mut codes: Vec<_> = runs.iter().chain([&late]).map(|run| run.code).collect();
+    codes.sort_unstable();
+    assert_eq!(codes, [0, 124, 124, 124], "{runs:?}");
+    assert_eq!(cli.logged(), ["job:1/ü"]);
+    has(&late.err, &["minimum hold until"]);
+    has(
+        &cli.run("lock list").await.out,
+        &["job:1/ü", "minimum hold"],
+    );
+    let shown = cli.json("lock show job:1/ü").await;
+    assert!(shown["lock"] == "job:1/ü" && shown["minHoldUntil"].is_string());
+    let pruned = cli.json("lock prune --idle 0s --force").await;
+    assert_eq!(pruned["locks"], json!([]));
+
+    assert_eq!(cli.run("lock release job:1/ü").await.code, 1);
+    assert_eq!(cli.run("lock release job:1/ü --force").await.code, 0);
+    let brief = cli.run_locked("job:1/ü --wait 0s --min-hold 1s", "true");
+    assert_eq!(brief.await.code, 0);
+    assert_eq!(cli.run_locked("job:1/ü", "true").await.code, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pruning_leaves_what_others_made() {
+    let cli = Cli::new(&shared().await.cluster);
+    let kubectl = |line: &str| {
+        let arguments: Vec<_> = line.split(' ').collect();
+        cli.env.kubectl(&arguments).unwrap()
+    };
+    let (file, made) = (
+        cli.env.path("made.json"),
+        json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "made"}}),
+    );
+    std::fs::write(&file, made.to_string()).unwrap();
+    kubectl(&format!("create -f {}", file.display()));
+    let token = async |name| -> u64 {
+        let run = cli.run_locked(name, "echo $QUORATE_TOKEN").await;
+        run.out.trim().parse().unwrap()
+    };
+    let [before, ..] = join_all(["new", "older", "helm", "made"].map(token)).await[..] else {
+        unreachable!()
+    };
+    kubectl("annotate lease older helm quorate.io/delete-when-idle-");
+    kubectl("label lease helm app.kubernetes.io/managed-by=Helm");
+    assert_eq!(cli.run("lock prune --force").await.out, "no idle locks\n");
+    for options in ["", " --force --dry-run=server", " --force"] {
+        let pruned = cli.json(&format!("lock prune --idle 0s{options}")).await;
+        assert_eq!(pruned["locks"], json!([{"name": "new"}, {"name": "older"}]));
+    }
+    let left = kubectl("get leases -o jsonpath={.items[*].metadata.name}");
+    assert_eq!(left, "helm made");
+    assert!(token("new").await > before);
+}
