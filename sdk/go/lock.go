@@ -42,6 +42,12 @@ func Permits(of int) LockOption {
 	return func(c *claim) { c.request.body["mode"], c.request.body["of"] = "permits", of }
 }
 
+// MinHold keeps an exclusive lock taken for this time after its grant, even if the work ends sooner
+// or the process dies. With Wait(0), a job on several replicas runs once in this time.
+func MinHold(hold time.Duration) LockOption {
+	return func(c *claim) { c.request.body["minHold"] = hold.Seconds() }
+}
+
 // WithLock waits for a lock, runs work, and releases the lock when work has returned. It returns
 // the error of work, joined with [ErrLost] if the lock ended first.
 func (c *Client) WithLock(ctx context.Context, name string, work Work, options ...LockOption) error {

@@ -31,14 +31,16 @@ class Client:
         ttl: float = DEFAULT_TTL,
         shared: bool = False,
         permits: int | None = None,
+        min_hold: float = 0,
         interrupt: bool = True,
     ) -> AbstractContextManager[Lock]:
         """Holds a lock, or one of a semaphore's `permits`, during a `with` block.
 
         Raises `Busy` after `wait`, and `Lost` if the lock ends before the block does. A loss
         interrupts the main thread. Other threads must use `check`, `sleep` or `on_lost`.
+        The lock stays taken for `min_hold` seconds after its grant, even if the block ends sooner.
         """
-        claim = Claim(self._sidecar, name, ttl, wait, shared, permits)
+        claim = Claim(self._sidecar, name, ttl, wait, shared, permits, min_hold)
         return Block(lambda: claim.acquire(Event()), interrupt)
 
     def lead(

@@ -32,12 +32,15 @@ class Claim:
     wait: float | None = None
     shared: bool = False
     permits: int | None = None
+    min_hold: float = 0
 
     def __post_init__(self) -> None:
         if self.shared and self.permits is not None:
             raise ValueError(f"lock {self.name}: choose either shared or permits")
         if self.wait is not None and not self.wait >= 0:
             raise ValueError(f"lock {self.name}: wait must be at least 0, or None for no limit")
+        if not 0 <= self.min_hold < inf:
+            raise ValueError(f"lock {self.name}: min_hold must be a number of seconds, at least 0")
 
     def acquire(self, stop: Event) -> Lock:
         """Waits for the lock, also across restarts of the sidecar."""
@@ -61,6 +64,8 @@ class Claim:
             body.update(mode="shared")
         if self.permits is not None:
             body.update(mode="permits", of=self.permits)
+        if self.min_hold:
+            body.update(minHold=self.min_hold)
         asked, path = monotonic(), path_of("locks", self.name)
         granted = self.sidecar.call(Request("POST", path, body, limit=wait + CALL_LIMIT, stop=stop))
         lease = path_of("locks", self.name, granted["lease"])
