@@ -3,6 +3,7 @@
 pub mod client_go;
 mod crowds;
 pub mod cut_off;
+mod jobs;
 mod reclaim;
 mod targeted;
 
@@ -122,6 +123,10 @@ pub fn run(world: &mut World) {
     }
     stop_all(world);
     targeted::run(world);
+    if dice::chance(0.3) {
+        stop_all(world);
+        jobs::run(world);
+    }
 }
 
 /// Stops all processes for good, before a part that needs only its own.

@@ -43,6 +43,7 @@ fn the_first_seeds_keep_all_promises() {
         "terms of client-go",
         "crowds of waiters",
         "crowds of holders",
+        "runs of jobs",
         "rejections by counters",
         "ids of counters",
         "sends beyond maxLength",
