@@ -8,6 +8,7 @@ mod costs;
 mod critical_path;
 mod failing_runs;
 mod files_from;
+mod idle_leases;
 mod newer_versions;
 mod outputs;
 mod pods;

@@ -6,6 +6,7 @@ mod api_configs;
 mod api_counters;
 mod api_listen;
 mod api_queues;
+mod api_locks;
 mod atomicity;
 mod companion;
 mod costs;
