@@ -51,11 +51,12 @@ impl ConfigOutcome {
     /// published content, or lack it.
     #[must_use]
     pub fn with_applications(config: &DistributedConfig) -> Self {
-        const FAILURES: [&str; 4] = [
+        const FAILURES: [&str; 5] = [
             "PodsCrashing",
             "PodsUnready",
             "ReloadFailing",
             "RestartHeld",
+            "RestartNeeded",
         ];
         let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
         match Self::of(config) {
@@ -150,6 +151,18 @@ mod tests {
             of(&|c| set(c.status.as_mut().unwrap(), "Ready", "False")),
             ConfigOutcome::Failed
         );
+    }
+
+    #[test]
+    fn containers_on_older_content_are_a_failure() {
+        let outdated = config_with(&|config| {
+            let conditions = &mut config.status.as_mut().unwrap().conditions;
+            let mut health = conditions[0].clone();
+            (health.type_, health.reason) = ("PodsHealthy".into(), "RestartNeeded".into());
+            conditions.push(health);
+        });
+        let outcomes = [config(), outdated].map(|of| ConfigOutcome::with_applications(&of));
+        assert_eq!(outcomes, [ConfigOutcome::Ready, ConfigOutcome::Failed]);
     }
 
     #[test]

@@ -91,6 +91,8 @@ pub enum Reason {
     PodsUnready,
     /// Reload hooks fail, whatever the files are.
     ReloadFailing,
+    /// Containers started on older content, and nothing reloads or restarts them.
+    RestartNeeded,
     /// Pods are unhealthy, as they were before their revision.
     AlreadyUnhealthy,
 }
@@ -148,6 +150,7 @@ impl Reason {
             Self::PodsCrashing => "PodsCrashing",
             Self::PodsUnready => "PodsUnready",
             Self::ReloadFailing => "ReloadFailing",
+            Self::RestartNeeded => "RestartNeeded",
             Self::AlreadyUnhealthy => "AlreadyUnhealthy",
         }
     }

@@ -1,5 +1,7 @@
 //! Reads the health of an application from its pod. Pure.
 
+pub(super) mod readers;
+
 use k8s_openapi::{
     api::core::v1::{ContainerState, ContainerStateTerminated, PodCondition},
     apimachinery::pkg::apis::meta::v1::Time,
@@ -24,6 +26,7 @@ pub(super) struct Container {
     readiness_probe: Option<Probe>,
     liveness_probe: Option<Probe>,
     startup_probe: Option<Probe>,
+    volume_mounts: Vec<readers::Mount>,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]

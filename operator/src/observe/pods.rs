@@ -11,7 +11,8 @@ use kube::{
 };
 use quorate_client::Raw;
 use quorate_crds::{
-    ActiveRollout, ConfigReplica, DistributedConfig, Placement, RolloutControl, Step, names,
+    ActiveRollout, ConfigReplica, DistributedConfig, Placement, RolloutControl, Step, Strategy,
+    names,
 };
 use tokio::time::Instant;
 
@@ -25,6 +26,7 @@ use crate::{
     Key,
     api::{ApiError, call},
     decide::{
+        health::History,
         restart::{self, RestartOutcome},
         rollout::{self, RolloutInputs},
         rollout_of,
@@ -78,6 +80,21 @@ pub fn rollout_inputs(
         .or_else(|| store.step_state(&key))
         .unwrap_or_default();
     let restarts = store.delivery(config).restarts;
+    if let Some(head) = snapshot.head() {
+        let history = History {
+            config: &key.name,
+            head,
+            log: &snapshot.log,
+            has_canaries: rollout_of(&config.spec).strategy == Strategy::Canary,
+            restarts: &restarts,
+        };
+        for pod in &mut pods {
+            if let Some((readers, report)) = pod.health.readers.as_ref().zip(replicas.get(&pod.uid))
+            {
+                pod.health.outdated = history.outdated(readers, report);
+            }
+        }
+    }
     let inputs = RolloutInputs {
         pods,
         replicas,
@@ -283,7 +300,8 @@ async fn list_pods(
 /// candidate.
 pub(super) fn living_pod(pod: &PodObject, steps: &[Step], now: Timestamp) -> Option<Pod> {
     let status = pod.status.clone().unwrap_or_default();
-    let health = health::read(&pod.spec, &status, now.as_second());
+    let mut health = health::read(&pod.spec, &status, now.as_second());
+    health.readers = health::readers::read(&pod.metadata, &pod.spec, &status);
     let has_succeeded = health.lifetime == Lifetime::Succeeded;
     let ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
     // Kubelet evicts a pod without deleting it.

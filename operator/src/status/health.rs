@@ -19,12 +19,17 @@ pub(super) const CONDITION: &str = "PodsHealthy";
 const RECOVERY: i64 = 60;
 
 /// The reasons of the condition, gravest first.
-const REASONS: [Reason; 4] = [
+const REASONS: [Reason; 5] = [
     Reason::PodsCrashing,
     Reason::PodsUnready,
     Reason::ReloadFailing,
+    Reason::RestartNeeded,
     Reason::AlreadyUnhealthy,
 ];
+
+/// What to do about containers that started on older content.
+const RESTART_REMEDY: &str = "restart these pods now, and give later changes spec.restart or a \
+    reload hook, or annotate the pods with quorate.io/watches-files: \"true\" if they watch their files";
 
 /// The pods that are unhealthy now, each with a reason and a description.
 pub(super) struct Troubles(Vec<(Reason, String)>);
@@ -45,6 +50,14 @@ impl Troubles {
                     Some((
                         Reason::AlreadyUnhealthy,
                         format!("{text} and was unhealthy before"),
+                    ))
+                }
+                None if !pod.health.outdated.is_empty() => {
+                    let containers = pod.health.outdated.iter().map(String::as_str);
+                    let (name, containers) = (&pod.name, name_list(containers));
+                    Some((
+                        Reason::RestartNeeded,
+                        format!("{name} ({containers}) started on older content"),
                     ))
                 }
                 None => {
@@ -70,10 +83,11 @@ impl Troubles {
     /// The reason and the message of the condition, if there is one.
     pub fn condition(&self) -> Option<(Reason, String)> {
         let (reason, _) = self.0.first()?;
-        Some((
-            *reason,
-            name_list(self.0.iter().map(|(_, text)| text.as_str())),
-        ))
+        let mut message = name_list(self.0.iter().map(|(_, text)| text.as_str()));
+        if *reason == Reason::RestartNeeded {
+            message = format!("{message}: {RESTART_REMEDY}");
+        }
+        Some((*reason, message))
     }
 }
 

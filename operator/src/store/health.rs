@@ -10,7 +10,7 @@ use std::net::IpAddr;
 const MAX_INCIDENTS: usize = 8;
 
 /// How far a node's clock is assumed to be behind, for what happened before the first list.
-const CLOCK_SKEW: i64 = 10;
+pub const CLOCK_SKEW: i64 = 10;
 
 /// How long after a switch of files an incident may still stem from the files before.
 const AFTERMATH: i64 = 5;
@@ -44,6 +44,32 @@ pub struct PodHealth {
     pub lifetime: Lifetime,
     /// The address at which gates ask the pod.
     pub address: Option<IpAddr>,
+    /// The containers that nothing tells of new files.
+    pub readers: Option<Box<Readers>>,
+    /// Those of them that started on older content. Only the inputs of a reconcile have them.
+    pub outdated: Vec<String>,
+}
+
+/// The containers of a pod that read a replaced volume only when they start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Readers {
+    /// The name of the pod's workload; empty without one.
+    pub workload: String,
+    /// An entry for each container and config.
+    pub all: Vec<Reader>,
+}
+
+/// The latest run of such a container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reader {
+    /// The config that replaces the volume.
+    pub config: String,
+    /// The container's name.
+    pub container: String,
+    /// When the run began.
+    pub started_at: i64,
+    /// Whether there was a run before.
+    pub has_restarted: bool,
 }
 
 /// Whether a pod is meant to end.

@@ -4,6 +4,7 @@
 //! window, and more of them than `maxRejected`.
 
 mod exposure;
+mod outdated;
 mod trial;
 
 use quorate_crds::{ActiveRollout, Rollout, Span, Strategy, head::Head};
@@ -12,6 +13,7 @@ use super::rollout::{RolloutInputs, immediate};
 use crate::store::Pod;
 
 pub use exposure::{Baseline, Exposure};
+pub use outdated::History;
 pub use trial::{Finding, Trial};
 
 /// How long failures count against a published revision that has no bake time, in seconds.
