@@ -1,5 +1,6 @@
 //! Restarts and pinned revisions, with whole operators in virtual time.
 
+mod outdated;
 mod remaps;
 
 use quorate_crds::{WorkloadKind, names};
