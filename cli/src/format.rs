@@ -255,6 +255,16 @@ pub fn count(number: usize, one: &str, many: &str) -> String {
     format!("{number} {}", if number == 1 { one } else { many })
 }
 
+/// Lists at most three names, and the number of others.
+#[must_use]
+pub fn some_of(names: &[impl AsRef<str>]) -> String {
+    let first: Vec<&str> = names.iter().take(3).map(AsRef::as_ref).collect();
+    match names.len() - first.len() {
+        0 => first.join(", "),
+        more => format!("{} and {more} more", first.join(", ")),
+    }
+}
+
 /// Lines of `name: value`, with aligned values.
 #[derive(Default)]
 pub struct Fields(Vec<(&'static str, String)>);

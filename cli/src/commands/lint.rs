@@ -14,6 +14,7 @@ use crate::{
         files::{self, ManifestText},
         locate,
         objects::{Finding, Manifests, Object},
+        pod_checks,
         warnings::{self, Lines, Subject},
     },
     options,
@@ -54,7 +55,7 @@ pub struct Diagnostic {
 /// Fails when a file cannot be read, or no file has a config.
 pub fn run(printer: Printer, namespace: &str, options: &options::LintArgs) -> Result {
     let texts = files::read(&options.manifests.filename)?;
-    let (report, notes) = check(&texts, namespace, options.allow_missing);
+    let (report, notes) = check_with_pods(&texts, namespace, options.allow_missing);
     if report.configs == 0 && report.problems.is_empty() {
         return Err(CliError::not_found("the files have no DistributedConfig"));
     }
@@ -67,6 +68,28 @@ pub fn run(printer: Printer, namespace: &str, options: &options::LintArgs) -> Re
     } else {
         Exit::Failed
     })
+}
+
+/// Like [`check`], but also checks pod templates, on which no file of a config depends.
+#[must_use]
+pub fn check_with_pods(
+    texts: &[ManifestText],
+    namespace: &str,
+    allow_missing: bool,
+) -> (LintReport, Vec<String>) {
+    let (mut report, notes) = check(texts, namespace, allow_missing);
+    let found = pod_checks::check(&Manifests::of(texts, namespace), allow_missing);
+    for (all, more) in [
+        (&mut report.problems, found.problems),
+        (&mut report.warnings, found.warnings),
+    ] {
+        all.extend(more.iter().map(|finding| line(finding, texts)));
+        all.sort_by_cached_key(|one| {
+            let file = texts.iter().position(|text| text.name == one.file);
+            (file, one.line, one.column)
+        });
+    }
+    (report, notes)
 }
 
 /// Returns the problems of the manifests, and notes on what could not be checked.

@@ -2,11 +2,14 @@
 //!
 //! [`yaml`] parses text and keeps positions, [`objects`] finds configs and their sources, [`crd`]
 //! validates configs like the API server, [`locate`] finds the line of a problem, and [`warnings`]
-//! finds values that are probably not meant.
+//! finds values that are probably not meant. [`pods`] finds pod templates, and [`pod_checks`]
+//! compares them with the configs.
 
 pub mod crd;
 pub mod files;
 pub mod locate;
 pub mod objects;
+pub mod pod_checks;
+pub mod pods;
 pub mod warnings;
 pub mod yaml;

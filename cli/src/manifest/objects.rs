@@ -55,11 +55,22 @@ pub struct Object {
     pub node: Node,
 }
 
+/// An object that is neither a config nor a source, such as a Deployment.
+#[derive(Clone, Debug)]
+pub struct Foreign {
+    /// Index of the file.
+    pub file: usize,
+    /// The parsed YAML.
+    pub node: Node,
+}
+
 /// The relevant objects of all files, and the problems of the files themselves.
 #[derive(Debug, Default)]
 pub struct Manifests {
     /// The configs, ConfigMaps and Secrets, in order.
     pub objects: Vec<Object>,
+    /// The objects of all other kinds, in order.
+    pub others: Vec<Foreign>,
     /// Description of the problem.
     pub findings: Vec<Finding>,
 }
@@ -96,7 +107,7 @@ impl Manifests {
         }
         let reference = match reference_to(&node, namespace) {
             Ok(Some(reference)) => reference,
-            Ok(None) => return,
+            Ok(None) => return self.others.push(Foreign { file, node }),
             Err((position, reason)) => return self.report(file, position, reason),
         };
         if let Some(other) = self

@@ -172,6 +172,42 @@ async fn the_head_follows_its_template() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn references_follow_a_prefix_or_lint_warns() {
+    let fixture = shared().await;
+    let env = namespace(&fixture.cluster);
+    let examples = root().join("docs/examples");
+    let references = examples.join("kustomize/eu/references.yaml");
+    fs::copy(references, env.path("references.yaml")).unwrap();
+    let app = fs::read_to_string(examples.join("before-import.yaml")).unwrap();
+    let metadata = "labels: {app: web, quorate.io/inject: \"true\"}
+      annotations: {quorate.io/config: web, quorate.io/volume.web: config}";
+    write(
+        &env,
+        "app.yaml",
+        &app.replace("labels: {app: web}", metadata),
+    );
+    let spec = "{filesFrom: [{configMapRef: {name: web}}], access: {serviceAccounts: [default]},
+        restart: {workloads: [{kind: Deployment, name: web}]}}";
+    let config = "apiVersion: quorate.io/v1alpha1\nkind: DistributedConfig\nmetadata: {name: web}";
+    write(&env, "config.yaml", &format!("{config}\nspec: {spec}"));
+    let lint = |more: &str| {
+        let overlay = format!("namePrefix: test-\nresources: [app.yaml, config.yaml]\n{more}");
+        write(&env, "kustomization.yaml", &overlay);
+        write(&env, "built.yaml", &kubectl(&env, "kustomize .").ok());
+        plugin(&env, "lint -f built.yaml")
+    };
+    let left = lint("");
+    left.says(3, "quorate.io/config names the config web");
+    left.says(3, "the files have no Deployment web");
+    let references = "configurations: [references.yaml]\n";
+    lint(references).says(3, "quorate.io/volume.web");
+    let page = fs::read_to_string(root().join("docs/config/gitops.md")).unwrap();
+    let mut blocks = page.split("```").filter_map(|of| of.strip_prefix("yaml\n"));
+    let patch = blocks.find(|block| block.contains("op: move")).unwrap();
+    lint(&format!("{references}{patch}")).says(0, "no problems\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_kustomize_overlay_adds_its_layer_last() {
     let fixture = shared().await;
     let env = namespace(&fixture.cluster);

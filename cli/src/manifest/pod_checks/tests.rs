@@ -1,0 +1,197 @@
+//! Each case changes one thing in manifests that have no finding.
+
+use crate::{commands::lint, manifest::files::ManifestText, testing::PLAIN};
+
+const GOOD: &str = r#"apiVersion: v1
+kind: ConfigMap
+metadata: {name: site}
+data: {a.conf: x}
+---
+apiVersion: quorate.io/v1alpha1
+kind: DistributedConfig
+metadata: {name: web}
+spec:
+  layers: [{name: empty, inline: {}}]
+  files: [{path: a.conf, configMapKeyRef: {name: site, key: a.conf}}]
+  access: {serviceAccounts: [web]}
+  selector: {matchLabels: {app: web}}
+  restart: {workloads: [{kind: Deployment, name: front}]}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: front, annotations: {quorate.io/restart-on: web}}
+spec:
+  template:
+    metadata:
+      labels: {app: web, quorate.io/inject: "true"}
+      annotations:
+        quorate.io/config: web
+        quorate.io/volume.web: conf
+    spec:
+      serviceAccountName: web
+      securityContext: {runAsUser: 1000}
+      containers: [{name: app, volumeMounts: [{name: conf, mountPath: /conf}]}]
+      volumes: [{name: conf, configMap: {name: site}}]
+"#;
+
+const VOLUME: &str = "quorate.io/volume.web: conf";
+const NO_VOLUME: (&str, &str) = (VOLUME, "");
+const NO_LABEL: (&str, &str) = (r#", quorate.io/inject: "true""#, "");
+const OTHER_ACCOUNT: (&str, &str) = ("Name: web", "Name: other");
+
+fn lines(changes: &[(&str, &str)], more: &str, allow_missing: bool) -> Vec<String> {
+    let text = changes.iter().fold(GOOD.to_owned(), |text, (old, new)| {
+        assert_eq!(text.matches(old).count(), 1, "{old}");
+        text.replace(old, new)
+    });
+    let texts = [ManifestText {
+        name: "f".into(),
+        text: text + more,
+    }];
+    let (report, _) = lint::check_with_pods(&texts, "shop", allow_missing);
+    let text = lint::text(PLAIN, &report);
+    let found = text.lines().filter(|line| line.starts_with("f:"));
+    found.map(str::to_owned).collect()
+}
+
+#[track_caller]
+fn finds(changes: &[(&str, &str)], more: &str, expected: &[&str]) {
+    let found = lines(changes, more, false);
+    assert_eq!(found.len(), expected.len(), "{found:#?}");
+    for (line, part) in found.iter().zip(expected) {
+        assert!(line.contains(part), "{line}\nlacks {part}");
+    }
+}
+
+#[test]
+fn pods_that_fit_their_config_have_no_finding() {
+    finds(&[], "", &[]);
+    finds(
+        &[("{name: front,", "{name: front, namespace: eu,")],
+        "",
+        &[],
+    );
+    let unrelated = "---\n{apiVersion: v1, kind: Pod, metadata: 1, spec: {containers: [{}]}}";
+    finds(&[], unrelated, &[]);
+}
+
+#[test]
+fn a_misspelt_config_is_found_from_both_sides() {
+    let typo = [("config: web", "config: wbe"), NO_VOLUME];
+    let selected = "selects these pods, but quorate.io/config names wbe and not web";
+    let unknown = "f:24:9: warning: Deployment front: quorate.io/config names the config wbe, but the files have web";
+    finds(&typo, "", &[unknown, selected]);
+    let allowed = lines(&typo, "", true);
+    assert!(allowed.len() == 1 && allowed[0].contains(selected));
+}
+
+#[test]
+fn names_that_a_prefix_leaves_behind_are_found() {
+    let renamed = [
+        ("metadata: {name: web}", "metadata: {name: test-web}"),
+        ("{name: front,", "{name: test-front,"),
+        ("}}]\n  access", "}}]\n  #access"),
+        ("  selector:", "  #selector:"),
+        (
+            "site}}]",
+            "site}}, {name: b, secret: {secretName: web.quorate}}]",
+        ),
+    ];
+    let expected = [
+        "spec.restart.workloads[0]: the files have no Deployment front",
+        "quorate.io/restart-on names the config web, but the files have test-web",
+        "quorate.io/config names the config web",
+        "the volume names the config web",
+    ];
+    finds(&renamed, "", &expected);
+    assert_eq!(lines(&renamed, "", true), [""; 0]);
+}
+
+#[test]
+fn a_config_of_another_namespace_does_not_count() {
+    let apart = [
+        ("{name: front,", "{name: front, namespace: eu,"),
+        (
+            "metadata: {name: web}",
+            "metadata: {name: web, namespace: shop}",
+        ),
+    ];
+    let none = "none in this namespace";
+    finds(&apart, "", &["no Deployment front", none, none]);
+}
+
+#[test]
+fn what_admission_denies_is_a_problem() {
+    let denied = "f:25:9: Deployment front: quorate.io/check-http must be an address";
+    finds(&[(VOLUME, "quorate.io/check-http: x")], "", &[denied]);
+    let no_volume = "f:25:9: Deployment front: quorate.io/volume.web ";
+    finds(&[("web: conf", "web: cnof")], "", &[no_volume]);
+    finds(&[("\"true\"", "true")], "", &["front: the label"]);
+    // The installation may have a higher limit.
+    let large = [(VOLUME, "quorate.io/volume-size: 1Gi")];
+    finds(&large, "", &["warning: Deployment front: with the chart's"]);
+}
+
+#[test]
+fn an_annotation_needs_one_of_the_two_labels() {
+    finds(&[NO_LABEL], "", &["the pods get no sidecar"]);
+    let namespace = "---\n{apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {quorate.io/injection: enabled}}}";
+    finds(&[NO_LABEL], namespace, &[]);
+}
+
+#[test]
+fn the_account_needs_access_or_a_role() {
+    let missing = "add other to its spec.access.serviceAccounts";
+    finds(&[OTHER_ACCOUNT], "", &[missing]);
+    finds(&[("serviceAccountName: web", "")], "", &["add default to"]);
+    let role = |resource: &str| {
+        format!(
+            "---\n{{apiVersion: v1, kind: Role, metadata: {{name: r}}, rules: [{{resources: [{resource}]}}]}}\n\
+             ---\n{{apiVersion: v1, kind: RoleBinding, roleRef: {{kind: Role, name: r}}, subjects: [{{kind: ServiceAccount, name: other}}]}}"
+        )
+    };
+    finds(&[OTHER_ACCOUNT], &role("secrets"), &[]);
+    finds(&[OTHER_ACCOUNT], &role("endpoints"), &[missing]);
+}
+
+#[test]
+fn the_selector_must_match_the_readers_and_no_others() {
+    finds(
+        &[("app: web,", "app: www,")],
+        "",
+        &["(app=web) does not match"],
+    );
+    let pod = |volumes: &str| {
+        format!(
+            "---\n{{apiVersion: v1, kind: Pod, metadata: {{name: p, labels: {{app: web}}}}, spec: {{containers: [{{}}], volumes: [{volumes}]}}}}"
+        )
+    };
+    finds(&[], &pod(""), &["Pod p: spec.selector of web selects"]);
+    finds(&[], &pod("{secret: {secretName: web.quorate}}"), &[]);
+}
+
+#[test]
+fn a_replaced_volume_must_lose_no_file() {
+    let other = [("configMap: {name: site}", "secret: {secretName: tls}")];
+    finds(
+        &other,
+        "",
+        &["volume of Secret shop/tls, but does not read"],
+    );
+    let new_key = ("{a.conf: x}", "{a.conf: x, b.conf: x}");
+    finds(
+        &[new_key],
+        "",
+        &["the volume has b.conf, which web does not"],
+    );
+    let items = ("site}}]", "site, items: [{key: a.conf, path: a}]}}]");
+    finds(&[new_key, items], "", &[]);
+}
+
+#[test]
+fn a_mode_for_the_owner_alone_needs_its_user() {
+    let mode = ("{path: a.conf,", "{path: a.conf, mode: 0400,");
+    finds(&[mode, NO_VOLUME], "", &["set quorate.io/user: \"1000\""]);
+    finds(&[mode, (VOLUME, "quorate.io/user: \"1000\"")], "", &[]);
+    finds(&[mode], "", &[]);
+}
