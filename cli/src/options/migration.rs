@@ -1,6 +1,6 @@
 //! The options of `import` and `adopt`.
 
-use std::str::FromStr;
+use std::{fmt, str::FromStr};
 
 use clap::Args;
 use quorate_coordination::lock::object_name;
@@ -36,8 +36,8 @@ pub struct AdoptArgs {
     #[arg(long, value_name = "NAME")]
     pub config: String,
 
-    /// configmap/NAME or secret/NAME whose volumes are replaced; by default the ConfigMap with the
-    /// name of the config.
+    /// configmap/NAME or secret/NAME whose volumes are replaced; by default the one that the config
+    /// reads.
     #[arg(long, value_name = "SOURCE")]
     pub from: Option<Source>,
 
@@ -45,10 +45,14 @@ pub struct AdoptArgs {
     #[arg(long)]
     pub plain: bool,
 
-    /// Accept that containers without the files lose the pod's service account token, with which
-    /// they could read the files from the API server.
+    /// Hide the files from containers that do not mount them, and also the pod's service account
+    /// token, with which they could read them. Secret files require this.
     #[arg(long, conflicts_with = "plain")]
     pub hide_token: bool,
+
+    /// Accept that other pods of the workload's service account can read secret files.
+    #[arg(long, conflicts_with = "plain")]
+    pub allow_shared_account: bool,
 
     /// Change the workload, which replaces its pods, instead of printing the change.
     #[arg(long)]
@@ -103,10 +107,40 @@ pub struct Workload {
 /// A kind whose pod template can be changed.
 #[derive(Clone, Copy, Debug)]
 pub struct WorkloadKind {
+    /// The kind, as manifests have it.
+    pub name: &'static str,
     /// The kind and its group, as kubectl prints them.
     pub resource: &'static str,
     /// The JSON pointer to the pod template.
     pub template: &'static str,
+}
+
+impl WorkloadKind {
+    /// All such kinds.
+    pub const ALL: [Self; 4] = [
+        Self::new("Deployment", "deployment.apps", "/spec/template"),
+        Self::new("StatefulSet", "statefulset.apps", "/spec/template"),
+        Self::new("DaemonSet", "daemonset.apps", "/spec/template"),
+        Self::new(
+            "CronJob",
+            "cronjob.batch",
+            "/spec/jobTemplate/spec/template",
+        ),
+    ];
+
+    const fn new(name: &'static str, resource: &'static str, template: &'static str) -> Self {
+        Self {
+            name,
+            resource,
+            template,
+        }
+    }
+}
+
+impl fmt::Display for Workload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.kind.resource, self.name)
+    }
 }
 
 impl FromStr for Workload {
@@ -115,17 +149,15 @@ impl FromStr for Workload {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let usage = "expected deployment/NAME, statefulset/NAME, daemonset/NAME or cronjob/NAME";
         let (kind, name) = kind_and_name(text).ok_or(usage)?;
-        let (resource, template) = match kind.trim_end_matches(".apps").trim_end_matches(".batch") {
-            "deploy" | "deployment" | "deployments" => ("deployment.apps", "/spec/template"),
-            "sts" | "statefulset" | "statefulsets" => ("statefulset.apps", "/spec/template"),
-            "ds" | "daemonset" | "daemonsets" => ("daemonset.apps", "/spec/template"),
-            "cj" | "cronjob" | "cronjobs" => ("cronjob.batch", "/spec/jobTemplate/spec/template"),
+        let [deployment, stateful_set, daemon_set, cron_job] = WorkloadKind::ALL;
+        let kind = match kind.trim_end_matches(".apps").trim_end_matches(".batch") {
+            "deploy" | "deployment" | "deployments" => deployment,
+            "sts" | "statefulset" | "statefulsets" => stateful_set,
+            "ds" | "daemonset" | "daemonsets" => daemon_set,
+            "cj" | "cronjob" | "cronjobs" => cron_job,
             _ => return Err(usage),
         };
-        Ok(Self {
-            kind: WorkloadKind { resource, template },
-            name,
-        })
+        Ok(Self { kind, name })
     }
 }
 

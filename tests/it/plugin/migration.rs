@@ -52,64 +52,156 @@ async fn an_import_publishes_the_same_files() {
     plugin(&env, &format!("import secret/db --name {}", "x".repeat(64))).says(3, "at most 63");
 }
 
+/// The pod that the API server makes of the Deployment's template.
+fn admitted(env: &TestEnv<'_>) -> Value {
+    let mut pod = template(env);
+    (pod["apiVersion"], pod["kind"], pod["metadata"]["name"]) =
+        (json!("v1"), json!("Pod"), json!("web"));
+    write(env, "pod.json", &pod.to_string());
+    kubectl(env, "create -f pod.json --dry-run=server -o json").json()
+}
+
+fn accounts(env: &TestEnv<'_>) -> Value {
+    env.get("dcfg", "web")["spec"]["access"]["serviceAccounts"].take()
+}
+
+#[track_caller]
+fn assert_replaced(env: &TestEnv<'_>) {
+    let spec = &admitted(env)["spec"];
+    let mounts = spec["containers"][0]["volumeMounts"].to_string();
+    assert!(mounts.contains(r#""/etc/nginx/conf.d""#), "{spec}");
+    assert!(spec.to_string().contains("quorate-sidecar"), "{spec}");
+    let mut volumes = spec["volumes"].as_array().unwrap().iter();
+    assert!(volumes.all(|of| of["configMap"].is_null()), "{spec}");
+    // An fsGroup would change the files of the other volumes.
+    assert!(spec["securityContext"]["fsGroup"].is_null(), "{spec}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn an_adopted_pod_has_the_same_directory() {
+async fn adoption_survives_the_original_manifest() {
     let fixture = shared().await;
     let env = namespace(&fixture.cluster);
     import(&env, &example()).await;
     let (adopt, before) = ("adopt deployment/web --config web", template(&env));
-    plugin(&env, adopt).says(0, "+    quorate.io/mount.web");
-    plugin(&env, &format!("{adopt} --apply")).says(3, "would lose the pod's token: logs");
-    plugin(
-        &env,
-        &format!("{adopt} --apply --hide-token --dry-run=server"),
-    )
-    .says(0, "hides the pod's token");
-    assert_eq!(
-        (template(&env), &env.get("dcfg", "web")["spec"]["access"]),
-        (before, &Value::Null)
-    );
-    plugin(&env, &format!("{adopt} --apply --hide-token")).says(0, "adopted");
-    assert_eq!(
-        env.get("dcfg", "web")["spec"]["access"]["serviceAccounts"],
-        json!(["default"])
-    );
+    plugin(&env, adopt).says(0, "+    quorate.io/volume.web: config");
+    plugin(&env, &format!("{adopt} --apply --dry-run=server"))
+        .says(0, "restart: {workloads: [{kind: Deployment, name: web}]}");
+    assert_eq!((&template(&env), accounts(&env)), (&before, Value::Null));
 
-    let mut pod = template(&env);
-    (pod["apiVersion"], pod["kind"], pod["metadata"]["name"]) =
-        (json!("v1"), json!("Pod"), json!("web"));
-    write(&env, "pod.json", &pod.to_string());
-    let pod = kubectl(&env, "create -f pod.json -o json").json();
-    let [web, logs] =
-        [0, 1].map(|index| pod["spec"]["containers"][index]["volumeMounts"].to_string());
-    assert!(
-        web.contains(r#""mountPath":"/etc/nginx/conf.d","name":"quorate"#),
-        "{web}"
+    plugin(&env, &format!("{adopt} --apply")).says(0, "adopted");
+    let adopted = template(&env);
+    assert_eq!(adopted["spec"], before["spec"]);
+    assert_eq!(
+        adopted["metadata"]["annotations"],
+        json!({"quorate.io/config": "web", "quorate.io/volume.web": "config"})
     );
+    assert_eq!(accounts(&env), json!(["default"]));
+    env.apply(&example());
+    plugin(&env, &format!("{adopt} --apply")).ok();
+    assert_eq!(template(&env), adopted);
+    assert_replaced(&env);
+    let logs = || admitted(&env)["spec"]["containers"][1]["volumeMounts"].to_string();
+    assert!(logs().contains("kube-api-access"), "{}", logs());
+
+    plugin(&env, &format!("{adopt} --apply --hide-token")).says(0, "hides the pod's token");
+    let logs = logs();
     assert!(
         !logs.contains(r#""quorate""#) && !logs.contains("kube-api-access"),
         "{logs}"
     );
-    plugin(&env, adopt).says(3, "it has no volume of ConfigMap");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mount_in_place_of_the_volume_is_converted() {
+    let fixture = shared().await;
+    let env = namespace(&fixture.cluster);
+    let metadata = "labels: {app: web, quorate.io/inject: \"true\"}
+      annotations:
+        quorate.io/config: web
+        quorate.io/containers: web
+        quorate.io/group-as: supplementalGroups
+        quorate.io/mount.web: /etc/nginx/conf.d";
+    import(&env, &example().replace("labels: {app: web}", metadata)).await;
+    plugin(&env, "adopt deployment/web --config web --apply").ok();
+    let annotations = &template(&env)["metadata"]["annotations"];
+    assert!(annotations["quorate.io/mount.web"].is_null());
+    assert_replaced(&env);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_release_gets_values_for_its_chart() {
+    let fixture = shared().await;
+    let env = namespace(&fixture.cluster);
+    import(&env, &example()).await;
+    kubectl(&env, "annotate deploy/web meta.helm.sh/release-name=shop").ok();
+    let (adopt, before) = ("adopt deployment/web --config web", template(&env));
+    let printed = plugin(&env, adopt).ok();
+    assert!(printed.contains("serviceAccounts: [default]"), "{printed}");
+    let values: Value = serde_yaml::from_str(&printed).unwrap();
+    plugin(&env, &format!("{adopt} --plain")).says(0, "secretName: web.quorate");
+    plugin(&env, &format!("{adopt} --plain --apply")).says(3, "the Helm release shop would");
+    assert_eq!(template(&env), before);
+
+    plugin(&env, &format!("{adopt} --apply")).says(0, "podAnnotations");
+    let metadata = &template(&env)["metadata"];
+    assert_eq!(values["podAnnotations"], metadata["annotations"]);
+    assert_eq!(values["podLabels"], json!({"quorate.io/inject": "true"}));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn secret_files_reach_no_others_without_consent() {
+    let fixture = shared().await;
+    let env = namespace(&fixture.cluster);
+    let manifest = example()
+        .replace("kind: ConfigMap", "kind: Secret")
+        .replace("\ndata:", "\nstringData:")
+        .replace("configMap: {name:", "secret: {secretName:");
+    env.apply(&manifest);
+    plugin(&env, "import secret/web --apply").ok();
+    env.reason("web", "Published").await;
+    let adopt = "adopt deployment/web --config web";
+    let apply = format!("{adopt} --apply --hide-token");
+    plugin(&env, adopt).says(0, "warning: web has secret files");
+    plugin(&env, &apply).says(3, "or use --plain");
+
+    kubectl(&env, "create serviceaccount web").ok();
+    kubectl(&env, "set serviceaccount deployment/web web").ok();
+    let before = template(&env);
+    plugin(&env, &format!("{adopt} --apply")).says(3, "would lose the pod's token: logs");
+    plugin(&env, &format!("{apply} --dry-run=server")).ok();
+    kubectl(&env, "create cronjob report --image=x --schedule=@daily").ok();
+    kubectl(&env, "set serviceaccount cronjob/report web").ok();
+    let overrides = r#"{"spec":{"serviceAccountName":"web"}}"#;
+    kubectl(
+        &env,
+        &format!("run debug --image=x --overrides={overrides}"),
+    )
+    .ok();
+    plugin(&env, &apply).says(3, "could read: cronjob.batch/report, pod/debug. ");
+    assert_eq!((template(&env), accounts(&env)), (before, Value::Null));
+
+    plugin(&env, &format!("{apply} --allow-shared-account")).says(0, "warning: web has secret");
+    assert_eq!(accounts(&env), json!(["web"]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn adopt_refuses_to_lose_a_file() {
     let fixture = shared().await;
     let env = namespace(&fixture.cluster);
-    import(
-        &env,
-        &example().replace("conf.d}", "conf.d/a.conf, subPath: default.conf}"),
-    )
-    .await;
+    env.apply(&example().replace("conf.d}", "conf.d/a.conf, subPath: default.conf}"));
+    let file = "{path: default.conf, configMapKeyRef: {name: web, key: default.conf}}";
+    let spec = format!("{{layers: [{{name: a, inline: {{}}}}], files: [{file}]}}");
+    env.apply(&env.config("web", &spec));
+    env.reason("web", "Published").await;
     let (adopt, before) = ("adopt deploy/web --config web --apply", template(&env));
-    plugin(&env, adopt).says(3, "mounts a subPath; use --plain");
+    plugin(&env, &format!("{adopt} --dry-run=server")).says(0, "is mounted by subPath");
     kubectl(&env, r#"patch cm web -p {"data":{"new.conf":""}}"#).ok();
+    plugin(&env, adopt).says(3, "lacks new.conf");
     plugin(&env, &format!("{adopt} --plain")).says(3, "lacks new.conf");
     assert_eq!(template(&env), before);
 
     kubectl(&env, r#"patch cm web -p {"data":{"new.conf":null}}"#).ok();
-    plugin(&env, &format!("{adopt} --plain")).ok();
+    plugin(&env, &format!("{adopt} --plain --from cm/web")).ok();
     let after = template(&env);
     assert_eq!(after["spec"]["containers"], before["spec"]["containers"]);
     let secret = &after["spec"]["volumes"][0]["secret"];
@@ -145,10 +237,8 @@ async fn each_kind_of_workload_is_adopted() {
         .ok();
         let spec = kubectl(&env, &format!("get {kind}/web -o jsonpath={{.spec}}")).ok();
         assert!(
-            spec.contains("mount.web") && !spec.contains("configMap"),
+            spec.contains("volume.web") && spec.contains("configMap"),
             "{spec}"
         );
-        // An fsGroup would change the files of its other volumes.
-        assert!(spec.contains(r#"group-as":"supplementalGroups"#), "{spec}");
     }
 }

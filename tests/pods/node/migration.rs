@@ -59,6 +59,9 @@ async fn adopted_pods_get_a_previewed_canary_and_undo() {
     .await
     .unwrap();
 
+    // The original manifest neither removes the sidecar nor replaces a pod.
+    app.apply(&cluster, &deployment());
+
     app.kubectl(&cluster, &["label", "pod", &pods[1].name, "track=canary"])
         .unwrap();
     let node = &cluster.get("pod", &app.namespace, &pods[0].name)["spec"]["nodeName"];
@@ -100,6 +103,10 @@ async fn adopted_pods_get_a_previewed_canary_and_undo() {
     app.status(&cluster, "the pause", |status| status["phase"] == "Paused")
         .await;
     have(["one", "two", "one"]).await;
+    let outdated = format!("{} (app) started on older content: ", pods[1].name);
+    let is_outdated = |status: &Value| status["conditions"].to_string().contains(&outdated);
+    app.status(&cluster, "the canary to be named", is_outdated)
+        .await;
     plugin("resume web");
     app.status(&cluster, "the bake time", |status| {
         status["bakingSince"].is_string()
@@ -109,6 +116,10 @@ async fn adopted_pods_get_a_previewed_canary_and_undo() {
     plugin("undo web");
     have(["one"; REPLICAS]).await;
     app.is_still(&cluster, &pods).await;
+    app.status(&cluster, "the content of the start", |status| {
+        status["pods"]["summary"] == "3/3"
+    })
+    .await;
     let head = cluster.get("secret", &app.namespace, "web.quorate");
     assert_eq!(head["metadata"]["labels"]["team"], "shop");
     app.close(&cluster);

@@ -1,5 +1,9 @@
 //! `adopt`: makes a workload read a config where it has mounted a ConfigMap or Secret.
 
+mod account;
+mod advice;
+mod manager;
+mod source;
 mod template;
 
 use kube::{
@@ -7,96 +11,221 @@ use kube::{
     api::{ApiResource, DynamicObject, GroupVersionKind, PostParams},
 };
 use quorate_crds::{DistributedConfig, head::Bundle, names};
-use quorate_injection::{Parameters, denied_the_token, warning};
-use quorate_resolve::{SourceKind, SourceRef, to_yaml};
+use quorate_injection::{Parameters, denied_the_token, warnings};
+use quorate_resolve::{SourceRef, to_yaml};
 use serde_json::{Value, json};
 
-use self::template::Adoption;
+use self::{
+    manager::Manager,
+    template::{AdoptError, Adoption},
+};
 use crate::{
     cluster::{Cluster, call},
     commands::diff::{colorize, unified},
     exit::{CliError, Exit, Result},
     installation,
-    options::{AdoptArgs, Source, Workload},
-    patch::{FIELD_MANAGER, PatchPlan, patch_config},
+    manifest::pods,
+    options::{AdoptArgs, WorkloadKind},
+    patch::{FIELD_MANAGER, patch_config},
     printer::{Printer, note},
     revision_store, sources,
 };
 
+/// A change of a workload that is not stored yet.
+struct Plan {
+    config: DistributedConfig,
+    /// The changed workload.
+    workload: DynamicObject,
+    /// The pod template without and with the change.
+    before: Value,
+    after: Value,
+    manager: Option<Manager>,
+    /// Why the change needs the user's consent, and how to do without it.
+    objections: Vec<String>,
+}
+
 /// Runs the command.
 ///
 /// # Errors
-/// Fails, before any change, when a container would lose a file, or its token without consent.
+/// Fails, before any change, when a container would lose a file, or without consent when one would
+/// lose its token or other pods could read secret files.
 pub async fn run(cluster: &Cluster, printer: Printer, options: &AdoptArgs) -> Result {
-    let Workload { kind, name } = &options.workload;
-    let what = format!("{}/{name}", kind.resource);
-    let default = Source {
-        kind: SourceKind::ConfigMap,
-        name: options.config.clone(),
-    };
-    let source = &options
-        .from
-        .as_ref()
-        .unwrap_or(&default)
-        .in_namespace(&cluster.namespace);
-    let config = cluster.config(&options.config).await?;
-    let files = published_files(cluster, &config, source).await?.manifest();
-    let adoption = Adoption {
-        source,
-        config: &options.config,
-        files: &files,
-    };
+    let (plan, what) = (plan(cluster, options).await?, &options.workload);
+    let for_source = for_source(&plan, options, &cluster.namespace);
+    if !options.apply && !printer.dry_run {
+        let yaml = |template: &Value| to_yaml(&template.clone().into());
+        let (before, after) = (yaml(&plan.before), yaml(&plan.after));
+        let diff = unified(&what.to_string(), (true, &before), (true, &after));
+        printer.print(&plan.workload, |style| {
+            for_source.unwrap_or_else(|| colorize(style, &diff))
+        })?;
+        for objection in &plan.objections {
+            note(&format!("warning: {objection}"));
+        }
+        note(&match &plan.manager {
+            Some(manager) => format!(
+                "nothing was changed: {} manages {what}, so make this change there",
+                manager.name
+            ),
+            None => {
+                "nothing was changed: make this change in your manifests, or add --apply".into()
+            }
+        });
+        return Ok(Exit::Ok);
+    }
+    if let Some(text) = &for_source {
+        note(text.trim_end());
+    }
+    if !plan.objections.is_empty() {
+        let reasons = plan.objections.join("\nAlso, ");
+        return Err(CliError::failed(format!(
+            "{what} is unchanged, since {reasons}"
+        )));
+    }
+    let updated = apply(cluster, &plan, options).await?;
+    printer.print(&updated, |_| format!("{what} adopted\n"))?;
+    Ok(Exit::Ok)
+}
 
-    let api = workloads(cluster, kind.resource);
-    let mut workload = call(&format!("get {what}"), api.get(name)).await?;
+/// Reads workload and config, and prints notes on the change.
+async fn plan(cluster: &Cluster, options: &AdoptArgs) -> Result<Plan> {
+    let what = &options.workload;
+    let refused =
+        |error: AdoptError| CliError::failed(format!("{what} cannot be adopted: {error}"));
+    let config = cluster.config(&options.config).await?;
+    let api = workloads(cluster, what.kind);
+    let mut workload = call(&format!("get {what}"), api.get(&what.name)).await?;
+    let manager = Manager::of(&workload.metadata);
     workload.metadata.managed_fields = None;
-    let template = workload.data.pointer_mut(kind.template);
+    let template = workload.data.pointer_mut(what.kind.template);
     let template = template.ok_or_else(|| CliError::new(format!("{what} has no pod template")))?;
     let before = template.clone();
+    let source = match &options.from {
+        Some(source) => source.in_namespace(&cluster.namespace),
+        None => source::choose(&config, &before).map_err(refused)?,
+    };
+    let adoption = Adoption {
+        source: &source,
+        config: &options.config,
+        files: &published_files(cluster, &config, &source).await?.manifest(),
+    };
+    let has_secrets = adoption.has_secrets();
     let adopted = if options.plain {
         adoption.by_plain_volume(template)
     } else {
-        adoption.by_sidecar(template)
+        adoption.by_sidecar(template, has_secrets || options.hide_token)
     };
-    adopted.map_err(|error| CliError::failed(format!("{what} cannot be adopted: {error}")))?;
-    let yaml = |template: &Value| to_yaml(&template.clone().into());
-    let diff = unified(&what, (true, &yaml(&before)), (true, &yaml(template)));
-    let pod = with_claims(template.clone(), &workload.data);
-
-    let account = before["spec"]["serviceAccountName"]
-        .as_str()
-        .unwrap_or("default");
-    if !options.plain && grant(&config, account) != PatchPlan::NoOp {
-        note(&format!(
-            "--apply adds {account} to spec.access.serviceAccounts of {}",
-            options.config
-        ));
+    adopted.map_err(refused)?;
+    let mut plan = Plan {
+        after: template.clone(),
+        config,
+        workload,
+        before,
+        manager,
+        objections: Vec::new(),
+    };
+    if options.plain {
+        plan.objections.extend(plan.manager.as_ref().map(|manager| {
+            format!(
+                "{} would bring the old volume back, or fail on the new one: change the volume in its source, or leave out --plain",
+                manager.name
+            )
+        }));
+        return Ok(plan);
     }
-    if !options.plain
-        && let Some(warning) = warning(&pod, &Parameters::default())
-    {
+    let shared = access(cluster, &plan, options, has_secrets).await?;
+    plan.objections.extend(shared);
+    let lost = lost_tokens(&plan.before, &plan.after);
+    plan.objections.extend(lost.filter(|_| !options.hide_token));
+    for warning in warnings(&plan.after, &Parameters::default()) {
         note(&format!("warning: {warning}"));
     }
-    if !options.apply && !printer.dry_run {
-        printer.print(&workload, |style| colorize(style, &diff))?;
-        note("nothing was changed: make this change in your manifests, or add --apply");
-        return Ok(Exit::Ok);
+    if let Some(advice) = advice::on_reloads(&plan.config, what, &plan.workload) {
+        note(&advice);
     }
+    Ok(plan)
+}
+
+/// Announces the access that the pods need. Returns an objection if it would reveal secret files.
+async fn access(
+    cluster: &Cluster,
+    plan: &Plan,
+    options: &AdoptArgs,
+    has_secrets: bool,
+) -> Result<Option<String>> {
+    let (account, name) = (pods::account(&plan.before), &options.config);
+    if account::with(&plan.config, account).is_none() {
+        return Ok(None);
+    }
+    note(&format!(
+        "--apply adds {account} to spec.access.serviceAccounts of {name}"
+    ));
+    if let Some(manager) = Manager::of(&plan.config.metadata) {
+        note(&format!(
+            "warning: {} manages {name}: add the account in its source, or new pods may not start",
+            manager.name
+        ));
+    }
+    if !has_secrets {
+        return Ok(None);
+    }
+    let Some(others) = account::others(cluster, &options.workload, account).await? else {
+        return Ok(None);
+    };
+    let exposure = format!(
+        "{name} has secret files, which all users of the service account {account} could read: {others}"
+    );
+    if options.allow_shared_account {
+        note(&format!("warning: {exposure}"));
+        return Ok(None);
+    }
+    Ok(Some(format!(
+        "{exposure}. Give the workload an account of its own, or use --plain, which grants nothing. To accept it, add --allow-shared-account"
+    )))
+}
+
+/// Returns an objection if a container that has the pod's token today would lose it.
+fn lost_tokens(before: &Value, after: &Value) -> Option<String> {
+    let [before, mut after] =
+        [before, after].map(|pod| denied_the_token(pod, &Parameters::default()));
+    after.retain(|container| !before.contains(container));
+    (!after.is_empty()).then(|| {
+        format!(
+            "these containers must not read the secret files, and would lose the pod's token: {}. If they do not call the API server, add --hide-token",
+            after.join(", ")
+        )
+    })
+}
+
+/// What belongs in the source of a managed workload.
+fn for_source(plan: &Plan, options: &AdoptArgs, namespace: &str) -> Option<String> {
+    let manager = plan.manager.as_ref()?;
+    if options.plain {
+        return Some(manager.volumes(&plan.before, &plan.after));
+    }
+    let access = account::with(&plan.config, pods::account(&plan.before)).map(|accounts| {
+        format!(
+            "# The DistributedConfig {} first needs spec.access.serviceAccounts: [{}]\n",
+            options.config,
+            accounts.join(", ")
+        )
+    });
+    Some(access.unwrap_or_default() + &manager.metadata(&plan.after, namespace))
+}
+
+async fn apply(cluster: &Cluster, plan: &Plan, options: &AdoptArgs) -> Result<DynamicObject> {
+    let what = &options.workload;
+    let api = workloads(cluster, what.kind);
     let update = async |dry_run| {
         let params = PostParams {
             dry_run,
             field_manager: Some(FIELD_MANAGER.into()),
         };
-        call(
-            &format!("update {what}"),
-            api.replace(name, &params, &workload),
-        )
-        .await
+        let request = api.replace(&what.name, &params, &plan.workload);
+        call(&format!("update {what}"), request).await
     };
     if !options.plain {
-        if !options.hide_token {
-            keeps_tokens(&what, &before, &pod)?;
-        }
+        let pod = with_claims(plan.after.clone(), &plan.workload.data);
         if !installation::injects(cluster, &pod).await? {
             return Err(CliError::failed(format!(
                 "the pods of {what} would get no sidecar, and so no files: set the chart's injection.mode, or use --plain"
@@ -104,27 +233,11 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &AdoptArgs) -> Re
         }
         // No account gets access for a change that the API server rejects.
         update(true).await?;
-        patch_config(cluster, &options.config, |config| {
-            Ok(grant(config, account))
-        })
-        .await?;
+        let account = pods::account(&plan.before);
+        let grant = |config: &DistributedConfig| Ok(account::grant(config, account));
+        patch_config(cluster, &options.config, grant).await?;
     }
-    printer.print(&update(false).await?, |_| format!("{what} adopted\n"))?;
-    Ok(Exit::Ok)
-}
-
-/// Fails if a container that has the pod's token today would lose it.
-fn keeps_tokens(what: &str, before: &Value, after: &Value) -> Result<()> {
-    let [before, mut after] =
-        [before, after].map(|pod| denied_the_token(pod, &Parameters::default()));
-    after.retain(|container| !before.contains(container));
-    if after.is_empty() {
-        return Ok(());
-    }
-    Err(CliError::failed(format!(
-        "{what} is unchanged, since these containers would lose the pod's token: {}. If they do not call the API server, add --hide-token",
-        after.join(", ")
-    )))
+    Ok(update(false).await?)
 }
 
 /// Adds the volumes that a `StatefulSet` gives to each pod of its template.
@@ -142,9 +255,9 @@ fn with_claims(mut template: Value, workload: &Value) -> Value {
     template
 }
 
-fn workloads(cluster: &Cluster, resource: &str) -> Api<DynamicObject> {
-    let (kind, group) = resource.split_once('.').unwrap_or_default();
-    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1", kind));
+fn workloads(cluster: &Cluster, kind: WorkloadKind) -> Api<DynamicObject> {
+    let (_, group) = kind.resource.split_once('.').unwrap_or_default();
+    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1", kind.name));
     Api::namespaced_with(cluster.client.clone(), &cluster.namespace, &resource)
 }
 
@@ -168,8 +281,11 @@ async fn published_files(
         .bundle;
     for (key, bytes) in &sources::keys(cluster, source).await?.0 {
         let file = bundle.files.get(key);
-        let file =
-            file.ok_or_else(|| failed(&format!("lacks {key} of {source}: add it to spec.files")))?;
+        let file = file.ok_or_else(|| {
+            failed(&format!(
+                "lacks {key} of {source}: name the source in spec.filesFrom"
+            ))
+        })?;
         if file.bytes != *bytes {
             note(&format!(
                 "warning: the published {key} differs from that of {source}"
@@ -177,19 +293,4 @@ async fn published_files(
         }
     }
     Ok(bundle)
-}
-
-/// Plans to let a service account read the config.
-fn grant(config: &DistributedConfig, account: &str) -> PatchPlan {
-    let mut accounts = config
-        .spec
-        .access
-        .clone()
-        .unwrap_or_default()
-        .service_accounts;
-    if accounts.iter().any(|named| named == account) {
-        return PatchPlan::NoOp;
-    }
-    accounts.push(account.to_owned());
-    PatchPlan::Merge(json!({"spec": {"access": {"serviceAccounts": accounts}}}))
 }
