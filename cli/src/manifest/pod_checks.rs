@@ -309,7 +309,7 @@ impl Pair<'_> {
                 "{config} replaces a volume of {source}, but does not read it, so its changes reach no pod"
             ));
         }
-        if self.object.node.walk(&["spec", "filesFrom"]).2 {
+        if !self.config.spec.files_from.is_empty() {
             return None;
         }
         let items = list(&settings["items"]).iter();

@@ -148,6 +148,7 @@ mod tests {
             proposal: None,
             message: None,
             lamport: 0,
+            reads_gzip: false,
             created_at: time(0),
             reload: Reload {
                 applied_at: Some(time(applied)),
