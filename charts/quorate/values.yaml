@@ -222,7 +222,8 @@ metrics:
     labels: {grafana_dashboard: "1"}
     annotations: {}
 
-# Injects sidecars into pods with the label quorate.io/inject: "true": docs/config/injection.md.
+# Injects sidecars into pods with the label quorate.io/inject: "true", and into annotated pods of
+# namespaces with the label quorate.io/injection: enabled: docs/config/injection.md.
 injection:
   # policy: a MutatingAdmissionPolicy in the API server (Kubernetes 1.36). webhook: the operator's
   # replicas. auto: the policy if the cluster serves that kind, else the webhook. none: only
@@ -257,7 +258,7 @@ injection:
     user: 65532
     group: 65532
     # How containers join that group. fsGroup also changes the pod's other volumes, and
-    # supplementalGroups does not.
+    # supplementalGroups does not. Pods with a replaced volume or without a config get the latter.
     groupAs: fsGroup
     # Size limit of the volume with the files, which is in memory.
     volumeSize: 32Mi

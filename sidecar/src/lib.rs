@@ -8,9 +8,11 @@ pub mod files;
 pub mod head;
 pub mod health;
 pub mod hooks;
+mod lock_run;
 pub mod metrics;
 pub mod options;
 mod pins;
+mod probe;
 pub mod report;
 mod serve;
 pub mod startup;
@@ -174,6 +176,10 @@ pub async fn run(
                 "a task of the sidecar panicked, which is a bug: the sidecar ends"
             );
         }
+        // A sidecar without configs has no tasks, and still serves the local API.
+        if api.is_some() && shared.options.config.is_empty() {
+            future::pending::<()>().await;
+        }
         Ok(())
     };
     let serve_api = async {
@@ -224,10 +230,8 @@ pub fn start<D: Disk + Send + Sync + 'static>(
     tasks: &mut JoinSet<()>,
 ) {
     let (shared, config) = (&context.shared, &context.config);
-    let writer = Arc::new(AtomicWriter::new(
-        disk,
-        shared.options.directory.join(config),
-    ));
+    let writer = AtomicWriter::new(disk, shared.options.directory.join(config));
+    let writer = Arc::new(writer.with_volumes(shared.options.volumes.of(config)));
     let (active_sender, active) = watch::channel(None);
     let content = ContentManager::new(
         Arc::clone(shared),
