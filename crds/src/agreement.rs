@@ -14,6 +14,7 @@ pub struct Agreement {
     /// A ClusterQuorum of this namespace. A majority of its clusters decides which content comes
     /// next, and all of them deliver it. Each cluster needs a config with this name and namespace.
     /// The layers that were changed last determine the content.
+    #[serde(alias = "clusterSet", deserialize_with = "crate::compat::reference")]
     pub cluster_quorum_ref: ClusterQuorumRef,
 }
 
@@ -22,6 +23,7 @@ pub struct Agreement {
 #[serde(rename_all = "camelCase")]
 pub struct AgreementStatus {
     /// The ClusterQuorum.
+    #[serde(alias = "clusterSet")]
     pub cluster_quorum: String,
     /// The number of the decision. The same number has the same content in all clusters.
     pub revision: i64,

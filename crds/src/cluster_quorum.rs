@@ -137,6 +137,7 @@ pub struct ClusterMemberStatus {
     /// The cluster's identity: the uid of its namespace kube-system.
     #[serde(
         rename = "clusterUID",
+        alias = "clusterUid",
         default,
         skip_serializing_if = "Option::is_none"
     )]

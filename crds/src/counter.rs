@@ -60,6 +60,8 @@ pub struct DistributedCounterSpec {
     /// clusters, which starts with this spec and survives the loss of any minority of them. Create
     /// the same counter in each cluster that uses it. This field cannot be changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "clusterSet")]
+    #[serde(deserialize_with = "crate::compat::optional_reference")]
     pub cluster_quorum_ref: Option<ClusterQuorumRef>,
 }
 

@@ -57,6 +57,7 @@ pub struct Rollout {
     /// the publication. Quorum: the quorum must be reached within it. Canary: each step must
     /// complete within it, after the step's bake time. Otherwise the candidate is rolled back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "deadline")]
     pub progress_deadline: Option<Span>,
 
     /// What newer content does to an active rollout. Supersede (the default): it replaces the

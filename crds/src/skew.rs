@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 use serde_json::value::{RawValue, to_raw_value};
 
+use crate::compat;
+
 /// The fields whose content is the user's, and has no unknown fields.
 const FREE_FORM: [&str; 2] = ["inline", "schema"];
 
@@ -32,6 +34,7 @@ fn lost<'a>(stored: &'a RawValue, kept: &'a RawValue) -> Option<String> {
         let rest = match kept.get(&name) {
             Some(_) if FREE_FORM.contains(&name.as_str()) => None,
             Some(kept) => lost(stored, kept),
+            None if compat::successor(&name).is_some_and(|new| kept.contains_key(new)) => None,
             None => (!EMPTY.contains(&stored.get())).then(String::new),
         };
         Some(format!(".{name:.64}{}", rest?))

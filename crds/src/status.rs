@@ -65,6 +65,7 @@ pub struct DistributedConfigStatus {
 
     /// The last revision that was rolled back. Its content is not proposed again automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "refused")]
     pub rolled_back: Option<i64>,
 
     /// The change that waits for `kubectl quorate allow`: the hashes of the published and of the
@@ -209,6 +210,7 @@ pub struct CandidateStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub baking_since: Option<MicroTime>,
     /// How many pods vote, or are canary pods.
+    #[serde(alias = "asked")]
     pub total: i32,
     /// How many pods accepted or applied it.
     pub accepted: i32,

@@ -43,6 +43,7 @@ pub struct Step {
     /// How long the candidate is observed before the next step, from when all canary pods have it.
     /// 0s by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "bake")]
     pub bake_time: Option<Span>,
 
     /// Waits, without a deadline, until a person with the verb resume continues the rollout.

@@ -32,6 +32,7 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         visit(schema, bounds::complete);
         start_unobserved(schema);
     }
+    crate::compat::schemas::extend(&mut crds);
     crds
 }
 
