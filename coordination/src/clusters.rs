@@ -9,7 +9,9 @@ use kube::{Api, Client, Config, ResourceExt, client::Body, config::Kubeconfig};
 use quorate_client::{ConnectError, config_of};
 use quorate_crds::{ClusterQuorum, KubeconfigRef};
 
-use crate::register::kube_register::timed_call;
+use crate::{compat::MIGRATE, register::kube_register::timed_call};
+
+pub use crate::compat::clusters::*;
 
 /// Time limit of a call to a cluster. A cluster that takes longer counts as unreachable.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -77,7 +79,9 @@ pub async fn members(
         .await
         .map_err(|failure| unread(failure.to_string()))?;
     let found = found.ok_or_else(|| {
-        unread("it does not exist: create it (docs/coordination/multi-cluster.md)".to_owned())
+        unread(format!(
+            "it does not exist: create it (docs/coordination/multi-cluster.md), {MIGRATE}"
+        ))
     })?;
     let (members, _) = clients(own, namespace, &found, &quorate_client::client).await;
     let uids = cluster_uids(&members).await;

@@ -45,6 +45,7 @@ pub struct Chosen<S> {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NextEpoch {
     /// Its members.
+    #[serde(alias = "place")]
     pub membership: Membership,
     /// The ballot of the value before the last one. Acceptors of the next epoch start with it.
     pub after: Ballot,

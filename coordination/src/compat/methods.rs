@@ -1,0 +1,181 @@
+//! The deprecated names of methods.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::{
+    Delivery, Election, Hlc, KubeRegister, KubeState, Lamport, Lock, LockState, Process, Random,
+    Register, RetryPolicy, Session, Stamp, TooFarAhead,
+    lock::{self, Observer},
+    queue::{Item, QueueState, Store, item},
+    quorum::{AcceptorReply, AcceptorState, Member},
+    redlock::{self, MemberState},
+};
+#[cfg(feature = "simulation")]
+use crate::{Fault, SimRegister, queue::SimStore};
+
+impl<S: Store> Delivery<S> {
+    /// The former name of `id`.
+    #[deprecated(note = "use `id`")]
+    #[must_use]
+    pub fn item(&self) -> &str {
+        self.id()
+    }
+}
+
+impl<R: Register<State = LockState>> Election<R> {
+    /// The former name of `drained`.
+    #[deprecated(note = "use `drained`")]
+    pub async fn taken_back(&self) {
+        self.drained().await;
+    }
+}
+
+impl Hlc {
+    /// The former name of `observe`.
+    #[deprecated(note = "use `observe`")]
+    pub fn see(&self, stamp: Stamp, wall: Timestamp) -> Result<Stamp, TooFarAhead> {
+        self.observe(stamp, wall)
+    }
+}
+
+impl Item {
+    /// The former name of `is_exhausted`.
+    #[deprecated(note = "use `is_exhausted`")]
+    #[must_use]
+    pub fn is_spent(&self, max_attempts: u32) -> bool {
+        self.is_exhausted(max_attempts)
+    }
+
+    /// The former name of `heartbeat`.
+    #[deprecated(note = "use `heartbeat`")]
+    #[must_use]
+    pub fn sign(&self) -> Option<item::Heartbeat> {
+        self.heartbeat()
+    }
+}
+
+impl<S: KubeState> KubeRegister<S> {
+    /// The former name of `with_writer`.
+    #[deprecated(note = "use `with_writer`")]
+    #[must_use]
+    pub fn signed_by(self, session: &Session) -> Self {
+        self.with_writer(session)
+    }
+
+    /// The former name of `with_label_selector`.
+    #[deprecated(note = "use `with_label_selector`")]
+    #[must_use]
+    pub fn watching(self, selector: &str) -> Self {
+        self.with_label_selector(selector)
+    }
+}
+
+impl Lamport {
+    /// The former name of `current`.
+    #[deprecated(note = "use `current`")]
+    #[must_use]
+    pub fn present(&self) -> i64 {
+        self.current()
+    }
+
+    /// The former name of `observe`.
+    #[deprecated(note = "use `observe`")]
+    pub fn see(&self, stamp: i64) {
+        self.observe(stamp);
+    }
+}
+
+impl<R: Register<State = LockState>> Lock<R> {
+    /// The former name of `drained`.
+    #[deprecated(note = "use `drained`")]
+    pub async fn taken_back(&self) {
+        self.drained().await;
+    }
+}
+
+impl LockState {
+    /// The former name of `heartbeats`.
+    #[deprecated(note = "use `heartbeats`")]
+    pub fn signs(&self) -> impl Iterator<Item = (lock::Heartbeat, Duration)> {
+        self.heartbeats()
+    }
+}
+
+impl<S: Clone + PartialEq + Send + Sync + 'static, R: Register<State = AcceptorState<S>>>
+    Member<S, R>
+{
+    /// The former name of `read_accepted`.
+    #[deprecated(note = "use `read_accepted`")]
+    pub async fn show(&self) -> AcceptorReply<S> {
+        self.read_accepted().await
+    }
+}
+
+impl MemberState {
+    /// The former name of `heartbeat`.
+    #[deprecated(note = "use `heartbeat`")]
+    #[must_use]
+    pub fn sign(&self) -> Option<redlock::Heartbeat> {
+        self.heartbeat()
+    }
+}
+
+impl Observer {
+    /// The former name of `observe`.
+    #[deprecated(note = "use `observe`")]
+    pub fn see(&mut self, state: &LockState, now: Duration) {
+        self.observe(state, now);
+    }
+}
+
+impl QueueState {
+    /// The former name of `estimated_length`.
+    #[deprecated(note = "use `estimated_length`")]
+    #[must_use]
+    pub fn longest(&self) -> i64 {
+        self.estimated_length()
+    }
+}
+
+impl RetryPolicy {
+    /// The former name of `after_conflict`.
+    #[deprecated(note = "use `after_conflict`")]
+    pub fn conflict(&mut self, random: &Random) -> Duration {
+        self.after_conflict(random)
+    }
+
+    /// The former name of `after_failure`.
+    #[deprecated(note = "use `after_failure`")]
+    pub fn failure(&mut self, random: &Random) -> Duration {
+        self.after_failure(random)
+    }
+}
+
+impl Session {
+    /// The former name of `with_process`.
+    #[deprecated(note = "use `with_process`")]
+    #[must_use]
+    pub fn of_process(self, process: Process) -> Self {
+        self.with_process(process)
+    }
+}
+
+#[cfg(feature = "simulation")]
+impl<S: Clone + Send + Sync + 'static> SimRegister<S> {
+    /// The former name of `inject`.
+    #[deprecated(note = "use `inject`")]
+    pub fn befall(&self, faults: impl IntoIterator<Item = Fault>) {
+        self.inject(faults);
+    }
+}
+
+#[cfg(feature = "simulation")]
+impl SimStore {
+    /// The former name of `inject`.
+    #[deprecated(note = "use `inject`")]
+    pub fn befall(&self, faults: impl IntoIterator<Item = Fault>) {
+        self.inject(faults);
+    }
+}
