@@ -16,6 +16,7 @@ pub mod agreement;
 pub mod api;
 pub mod apply;
 pub mod clusters;
+pub mod compat;
 pub mod controller;
 pub mod decide;
 pub mod egress;

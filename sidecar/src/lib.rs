@@ -3,6 +3,7 @@
 
 pub mod api;
 pub mod companion;
+mod compat;
 pub mod events;
 pub mod files;
 pub mod head;

@@ -309,7 +309,10 @@ async fn usable_clients(
     let clients = clients.ok_or_else(|| {
         unusable(
             cluster_quorum,
-            "does not exist: create it (docs/coordination/multi-cluster.md)",
+            &format!(
+                "does not exist: create it (docs/coordination/multi-cluster.md), {}",
+                quorate_coordination::compat::MIGRATE
+            ),
         )
     })?;
     match &clients.unusable_reason {

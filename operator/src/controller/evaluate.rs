@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::{RunError, gates, polling, publish::Run};
 use crate::{
-    Key, Operator,
+    Key, Operator, compat,
     decide::{
         Action, ApplyOutcome, Decision, DecisionInput, Desired, decide, rollout::RolloutInputs,
         rollout_of,
@@ -34,6 +34,11 @@ pub(super) async fn decide_run(
         pods::refresh_pods(client, store, config, polling::while_active(store, config))
             .await
             .map_err(ReadError::Head)?;
+    }
+    let recognized = compat::rollouts::with_inputs(client, config, snapshot, desired).await;
+    if let Some(state) = recognized.map_err(ReadError::Head)? {
+        let inputs = pods::rollout_inputs(store, config, snapshot);
+        return Ok((Action::UpdateRollout(Box::new(state)).into(), inputs));
     }
     let mut relisted = false;
     loop {

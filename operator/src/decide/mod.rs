@@ -400,7 +400,7 @@ fn decide_active_rollout(
         && desired
             .as_ref()
             .is_ok_and(|new| !new.is_known_as(&head.hash, head.inputs.as_ref()));
-    if !exists || !(is_desired || has_successor) || active.plan != rollout::plan(&rollout) {
+    if !exists || !(is_desired || has_successor) || !rollout::is_plan_of(&active.plan, &rollout) {
         return supersede(head, active).into();
     }
     let update = |rollout, rolled_back| {

@@ -171,6 +171,12 @@ pub fn begin(
     })
 }
 
+/// Whether a rollout with this plan runs under these rules.
+#[must_use]
+pub fn is_plan_of(recorded: &str, rollout: &Rollout) -> bool {
+    recorded == plan(rollout) || crate::compat::rollouts::is_plan_of(recorded, rollout)
+}
+
 /// A hash that identifies the rules of a rollout.
 #[must_use]
 pub fn plan(rollout: &Rollout) -> String {

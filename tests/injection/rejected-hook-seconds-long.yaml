@@ -1,0 +1,14 @@
+apiVersion: v1
+kind: Pod
+metadata:
+  name: rejected-hook-seconds-long
+  labels: {app: web, quorate.io/inject: "true"}
+  annotations:
+    quorate.io/config: web
+    quorate.io/hook-seconds: "46"
+spec:
+  containers:
+  - {name: web, image: nginx}
+---
+rejected:
+- 'quorate.io/hook-timeout must be 1s to 45s'
