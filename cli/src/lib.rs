@@ -8,6 +8,7 @@
 
 pub mod cluster;
 pub mod commands;
+pub mod compat;
 pub mod delivery;
 pub mod dry_run;
 pub mod exit;
@@ -139,6 +140,9 @@ pub async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) 
         Command::Queue(command) => queue::run(cluster, printer, command).await,
         Command::ClusterQuorum(options::ClusterQuorumCommand::Members(command)) => {
             cluster_quorum::run(cluster, printer, command).await
+        }
+        Command::ClusterQuorum(options::ClusterQuorumCommand::Migrate(options)) => {
+            compat::cluster_sets::run(cluster, printer, options).await
         }
         Command::Render(_)
         | Command::Version { .. }

@@ -2,13 +2,8 @@
 
 use std::process::ExitCode;
 
-use clap::{Parser, error::ErrorKind};
-use quorate_cli::{
-    exit::Exit,
-    options::{Options, usage_exit},
-    printer::note,
-    resolver, run,
-};
+use clap::error::ErrorKind;
+use quorate_cli::{compat, exit::Exit, options::usage_exit, printer::note, resolver, run};
 
 /// How the program is linked. Cargo links it again when this changes: release/static.sh.
 const _: Option<&str> = option_env!("QUORATE_LINK");
@@ -25,7 +20,7 @@ fn main() -> ExitCode {
             "error: internal error at {location}; please report this bug"
         ));
     }));
-    let options = match Options::try_parse() {
+    let options = match compat::options(std::env::args_os()) {
         Ok(options) => options,
         Err(error) => {
             // A closed standard output must not change the exit code.

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use quorate_client::ApiError;
-use quorate_crds::{DistributedConfig, RolloutState, head::Head, names};
+use quorate_crds::{DistributedConfig, RolloutState, compat::annotation, head::Head, names};
 
 use crate::{
     cluster::{Cluster, call},
@@ -88,12 +88,10 @@ pub async fn head_annotations(
         let annotations = meta.annotations();
         HeadAnnotations {
             // A malformed annotation counts as absent; `diff` and `explain` verify the head.
-            rollout_state: annotations
-                .get(names::ROLLOUT)
-                .and_then(|t| serde_json::from_str(t).ok())
+            rollout_state: annotation(annotations, names::ROLLOUT)
+                .and_then(|text| serde_json::from_str(&text).ok())
                 .unwrap_or_default(),
-            last_good_revision: annotations
-                .get(names::LAST_GOOD)
+            last_good_revision: annotation(annotations, names::LAST_GOOD)
                 .and_then(|text| text.parse().ok()),
         }
     }))

@@ -25,7 +25,7 @@ pub struct History {
     /// The kept revisions, newest first.
     pub revisions: Vec<RevisionEntry>,
     /// The revision that was rolled back last.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(flatten, serialize_with = "crate::compat::keys::rolled_back")]
     pub rolled_back: Option<RolledBack>,
     /// A description of the rollout in progress.
     #[serde(skip_serializing_if = "Option::is_none")]

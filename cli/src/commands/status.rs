@@ -74,6 +74,7 @@ pub struct StatusView {
     pub pods: Option<PodCounts>,
     /// The rollout in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(serialize_with = "crate::compat::keys::candidate")]
     pub candidate: Option<CandidateStatus>,
 }
 
@@ -148,7 +149,7 @@ pub struct PodStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// The revision whose files the pod reads.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(flatten, serialize_with = "crate::compat::keys::running_revision")]
     pub running_revision: Option<i64>,
     /// The state of `revision` in the pod.
     pub state: ReplicaState,
@@ -172,7 +173,7 @@ pub struct StatusDetail {
     /// All conditions of the config.
     pub conditions: Vec<k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition>,
     /// The revision that was rolled back last.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(flatten, serialize_with = "crate::compat::keys::rolled_back")]
     pub rolled_back: Option<RolledBack>,
     /// The reports of the pods, rejections first.
     pub replicas: Vec<PodStatus>,
@@ -816,6 +817,7 @@ mod tests {
                 "pods",
                 "ready",
                 "reason",
+                "refused",
                 "replicas",
                 "revision",
                 "rolledBack",

@@ -69,7 +69,7 @@ pub fn of(subject: &Subject<'_>, manifests: &Manifests, lines: &Lines<'_>) -> Ve
         lines,
         is_document: false,
         path: Vec::new(),
-        found: Vec::new(),
+        found: crate::compat::deprecated_fields(object),
     };
     let layers = object.node.walk(&["spec", "layers"]).1.items();
     for (layer, node) in config.spec.layers.iter().zip(layers) {

@@ -2,6 +2,8 @@
 
 use clap::{Args, Subcommand};
 
+use crate::compat::cluster_sets::MigrateArgs;
+
 /// The commands of `clusterquorum`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum ClusterQuorumCommand {
@@ -9,6 +11,8 @@ pub enum ClusterQuorumCommand {
     /// state of one config, counter or lock.
     #[command(subcommand)]
     Members(Members),
+    /// Copy ClusterSets, which are deprecated, to ClusterQuorums; a preview without --apply.
+    Migrate(MigrateArgs),
 }
 
 /// The commands of `clusterquorum members`.
