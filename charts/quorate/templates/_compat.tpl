@@ -36,6 +36,12 @@ operator.topologySpreadConstraints:
 policies.nudge.enabled: {to: policies.volumeRefresh.enabled, default: true}
 {{- end }}
 
+{{/* The CEL for an annotation of a pod without its prefix, from `name` and `text`. Beside its
+     successor, a deprecated one stays, and is rejected. injection/src/compat.rs does the same. */}}
+{{- define "quorate.compat.annotation" -}}
+name == 'quorate.io/hook-seconds' && !('quorate.io/hook-timeout' in object.metadata.annotations) ? {'hook-timeout': string(text) + 's'} : {name.substring(11): string(text)}
+{{- end }}
+
 {{/* Copies deprecated values to their successors, and lists them in .Values.deprecated. */}}
 {{- define "quorate.compat" -}}
 {{- $used := dict }}
@@ -64,10 +70,14 @@ policies.nudge.enabled: {to: policies.volumeRefresh.enabled, default: true}
 {{- if and $used (not .Values.global.imageRegistry) .Values.image.registry (not .Values.sidecar.image.registry) }}
   {{- fail "image.registry applies only to the operator's image: set sidecar.image.registry too, and check both repositories (docs/guides/upgrade.md)" }}
 {{- end }}
-{{- /* Only while the current CRDs are not there yet, since afterwards nothing is left to protect. */}}
+{{- /* The sidecars that came with ClusterSets cannot read the state of a rollout, and become stale. */}}
 {{- $apis := .Capabilities.APIVersions }}
 {{- if and ($apis.Has "quorate.io/v1alpha1/ClusterSet") (not ($apis.Has "quorate.io/v1alpha1/ClusterQuorum")) }}
-  {{- fail "this cluster has a Quorate with ClusterSets, whose configs and counters would lose fields: follow docs/guides/upgrade.md first" }}
+  {{- range (lookup "quorate.io/v1alpha1" "DistributedConfig" "" "").items }}
+    {{- if and (eq (dig "freshness" "onStale" "" .spec) "Unready") (ne (dig "rollout" "strategy" "Immediate" .spec) "Immediate") }}
+      {{- fail (printf "a rollout of DistributedConfig %s/%s would make pods with old sidecars unready: set its spec.freshness.onStale to Keep until they are recreated (docs/guides/upgrade.md)" .metadata.namespace .metadata.name) }}
+    {{- end }}
+  {{- end }}
 {{- end }}
 {{- $_ := set .Values "deprecated" $used }}
 {{- end }}

@@ -47,7 +47,7 @@ metadata:
 rules:
 # The members receive the content of configs.
 - apiGroups: [quorate.io]
-  resources: [clusterquorums]
+  resources: [clusterquorums, clustersets]
   verbs: [get, list, watch, create, update, patch, delete]
 # A policy requires `decide` for writing a ClusterQuorum. A change of members writes acceptors.
 - apiGroups: [quorate.io]

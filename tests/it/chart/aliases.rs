@@ -55,10 +55,9 @@ fn ambiguous_deprecated_values_are_rejected() {
 }
 
 #[test]
-fn an_upgrade_that_would_drop_fields_is_refused() {
+fn an_upgrade_keeps_the_cluster_sets() {
     let helm = Helm::new(None).unwrap();
-    let [old, new] = ["Set", "Quorum"].map(|kind| format!("-a=quorate.io/v1alpha1/Cluster{kind}"));
-    let error = helm.template(&[&old]).unwrap_err().to_string();
-    assert!(error.contains("would lose fields"), "{error}");
-    helm.template(&[&old, &new]).unwrap();
+    let options = ["-a=quorate.io/v1alpha1/ClusterSet", "--set=crds.keep=false"];
+    let manifest = helm.template(&options).unwrap();
+    assert!(manifest.contains("name: clustersets.quorate.io"));
 }

@@ -1,7 +1,13 @@
 //! `helm upgrade` from the chart of the last release, while its sidecar runs. The programs are
 //! processes with the credentials of their pods, so each chart's roles and policies apply to them.
 
-use std::{fs, path::Path, process::Command};
+mod oldest;
+
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use quorate_harness::{
     Cluster,
@@ -26,7 +32,7 @@ fn output(command: &mut Command) -> String {
 }
 
 /// Installs or upgrades the release.
-fn deploy(cluster: &Cluster, chart: &Path, option: &str) {
+fn deploy(cluster: &Cluster, chart: &Path, option: &str) -> anyhow::Result<String> {
     let helm = Helm::new(Some(&cluster.kubeconfig(0))).unwrap();
     let chart = chart.to_str().unwrap();
     helm.run(&[
@@ -39,7 +45,18 @@ fn deploy(cluster: &Cluster, chart: &Path, option: &str) {
         chart,
         option,
     ])
-    .unwrap();
+}
+
+/// Unpacks the chart of a commit, and returns its folder.
+fn unpack(env: &TestEnv<'_>, commit: &str) -> PathBuf {
+    let unpack = r#"git archive "$0" charts crds | tar -x -C "$1""#;
+    output(
+        Command::new("sh")
+            .args(["-c", unpack, commit])
+            .arg(env.path(""))
+            .current_dir(root()),
+    );
+    env.path("charts/quorate")
 }
 
 async fn operator(env: &TestEnv<'_>, build: &Path) -> Program {
@@ -106,30 +123,24 @@ async fn applied(env: &TestEnv<'_>, revision: i64) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn old_sidecars_keep_their_files_and_locks() {
+    // The programs of the oldest release take minutes to build, so only `make soak` asks for it.
+    if env::var("UPGRADE_FROM").is_ok_and(|release| release == "oldest") {
+        return Box::pin(oldest::upgrade()).await;
+    }
     let Some(old) = old_build() else { return };
     let cluster = Cluster::start().await.unwrap();
     let env = TestEnv::new(&cluster);
-    let unpack = r#"git archive "$(cat hack/skew-base)" charts crds | tar -x -C "$0""#;
-    output(
-        Command::new("sh")
-            .args(["-c", unpack])
-            .arg(env.path(""))
-            .current_dir(root()),
-    );
-    deploy(
-        &cluster,
-        &env.path("charts/quorate"),
-        "--set=replicaCount=3",
-    );
+    let commit = fs::read_to_string(root().join("hack/skew-base")).unwrap();
+    let old_chart = unpack(&env, commit.trim());
+    deploy(&cluster, &old_chart, "--set=replicaCount=3").unwrap();
     let mut old_operator = operator(&env, &old).await;
     env.apply(&config(&env, 1, SPEC));
     let sidecar = sidecar(&env, &old).await;
     let before = applied(&env, 1).await;
     let api = sidecar.api_address().await.unwrap();
     let held = lock(&api, "POST", "");
-    let lease = format!("/{}", held["lease"].as_str().unwrap());
 
-    deploy(&cluster, &chart(), "--reset-then-reuse-values");
+    deploy(&cluster, &chart(), "--reset-then-reuse-values").unwrap();
     old_operator.process.kill();
     let _operator = operator(&env, &new_build()).await;
     let deployment = cluster.get("deployment", SYSTEM, "quorate-operator");
@@ -139,12 +150,17 @@ async fn old_sidecars_keep_their_files_and_locks() {
     // This needs the old sidecar's vote, and is revision 2 only if the upgrade published nothing.
     env.apply(&config(&env, 2, SPEC));
     applied(&env, 2).await;
+    keeps_its_lock(&api, &held).await;
+}
 
-    assert_eq!(lock(&api, "PUT", &lease)["token"], held["token"]);
-    assert_eq!(lock(&api, "POST", "")["status"], 409);
-    lock(&api, "DELETE", &lease);
+/// Checks that a sidecar still has the lock, excludes others, and can hand it on.
+async fn keeps_its_lock(api: &str, held: &Value) {
+    let lease = format!("/{}", held["lease"].as_str().unwrap());
+    assert_eq!(lock(api, "PUT", &lease)["token"], held["token"]);
+    assert_eq!(lock(api, "POST", "")["status"], 409);
+    lock(api, "DELETE", &lease);
     let next = wait_for("the released lock", || async {
-        let response = lock(&api, "POST", "");
+        let response = lock(api, "POST", "");
         response["token"].as_u64().ok_or(response.to_string())
     });
     assert!(next.await.unwrap() > held["token"].as_u64().unwrap());
