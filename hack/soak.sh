@@ -38,6 +38,7 @@ soak PROPTEST_CASES=3000 quorate-coordination counter::
 soak EXAMPLES=1000 quorate-tests local_api::document::schemathesis
 soak QUORATE_SOAK=600 quorate-tests \
   coordination_lock:: coordination_election:: coordination_queue:: etcd_members:: quorum_chaos::
+soak UPGRADE_FROM=oldest quorate-tests helm_upgrade::
 soak REQUESTS=5000 quorate-sim-api-server cluster::
 make simulate SEEDS=10000 || failed+=("make simulate SEEDS=10000")
 tests/fuzz/run.sh 120 || failed+=("make fuzz")

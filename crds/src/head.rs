@@ -528,7 +528,7 @@ pub fn owner(config: &DistributedConfig) -> Option<OwnerReference> {
 }
 
 fn number<N: FromStr>(secret: &Secret, name: &'static str) -> Result<Option<N>, HeadError> {
-    let text = secret.annotations().get(name);
+    let text = crate::compat::annotation(secret.annotations(), name);
     text.map(|text| text.parse().map_err(|_| HeadError::Annotation(name)))
         .transpose()
 }
@@ -540,7 +540,7 @@ fn json<T: Default + Serialize + DeserializeOwned>(
     name: &'static str,
     unknown: &mut Option<String>,
 ) -> Result<T, HeadError> {
-    let Some(text) = secret.annotations().get(name) else {
+    let Some(text) = &crate::compat::annotation(secret.annotations(), name) else {
         return Ok(T::default());
     };
     let stored = serde_json::from_str::<&RawValue>(text).ok();

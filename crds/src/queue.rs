@@ -310,8 +310,8 @@ pub struct QueueItemStatus {
     pub attempts: i64,
 
     /// The attempts before the last redrive, which do not count any more.
-    #[serde(default)]
-    #[schemars(range(min = 0))]
+    #[serde(flatten, with = "crate::compat::redriven")]
+    #[schemars(!flatten, !with, default, range(min = 0))]
     pub attempts_before_redrive: i64,
 
     /// The receipt of the current attempt: its number, a '-' and a random id.

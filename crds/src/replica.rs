@@ -40,7 +40,7 @@ pub struct ConfigReplicaSpec {
     pub pod: String,
 
     /// The pod's uid, which distinguishes it from earlier pods of the same name.
-    #[serde(rename = "podUID")]
+    #[serde(rename = "podUID", alias = "podUid")]
     #[schemars(length(min = 1, max = 64))]
     pub pod_uid: String,
 
@@ -51,6 +51,7 @@ pub struct ConfigReplicaSpec {
 
     /// The revision of the pod's files; absent while the pod has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "runs")]
     pub running_revision: Option<i64>,
 
     /// The state of `revision` in this pod. Staged: checked, a vote for it. Applied: the pod has

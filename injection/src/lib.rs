@@ -11,6 +11,7 @@
 //! `tests/injection` run through both. Change both together, and add a case.
 
 mod companion;
+mod compat;
 pub mod files;
 pub mod hooks;
 pub mod parameters;

@@ -95,6 +95,7 @@ impl<'v> Request<'v> {
         if !problems.is_empty() {
             return Err(problems);
         }
+        crate::compat::rename(&mut annotations);
         let setting = |name: &'static str| {
             let default = || parameters.get(name).to_owned();
             (name, annotations.get(name).cloned().unwrap_or_else(default))

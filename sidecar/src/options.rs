@@ -178,7 +178,8 @@ impl Options {
     /// since pod templates leave variables out that way. Exits on invalid options and for --help.
     #[must_use]
     pub fn of_process() -> Self {
-        let command = Self::command().mut_args(|arg| match arg.get_env().and_then(env::var_os) {
+        let command = crate::compat::with_flags(Self::command());
+        let command = command.mut_args(|arg| match arg.get_env().and_then(env::var_os) {
             Some(value) if value.is_empty() => arg.env(Resettable::Reset),
             _ => arg,
         });
@@ -187,6 +188,7 @@ impl Options {
             salt: quorate_client::random_seed(),
             ..Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
         };
+        let options = crate::compat::with_values(options, &matches);
         if let Some(problem) = options.hook_problem() {
             Self::command()
                 .error(ErrorKind::ValueValidation, problem)

@@ -7,7 +7,7 @@
 - name: annotations
   expression: >-
     object.metadata.?annotations.orValue({})
-    .transformMapEntry(name, text, name.startsWith('quorate.io/'), {name.substring(11): string(text)})
+    .transformMapEntry(name, text, name.startsWith('quorate.io/'), {{ include "quorate.compat.annotation" . }})
 # The values of the annotations, or their defaults. OpenShift assigns users and groups by itself.
 - name: settings
   expression: >-

@@ -270,6 +270,7 @@ struct LengthView {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct SentView {
+    #[serde(flatten, serialize_with = "crate::compat::keys::id")]
     id: String,
     duplicate: bool,
     sequence: i64,
@@ -308,6 +309,7 @@ impl From<&Payload> for PayloadFields {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ReceivedView {
+    #[serde(flatten, serialize_with = "crate::compat::keys::id")]
     id: String,
     receipt: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -374,6 +376,7 @@ fn received_text(style: Style, received: &ReceivedView, payload: &Payload) -> St
 #[derive(Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ItemView {
+    #[serde(flatten, serialize_with = "crate::compat::keys::id")]
     id: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<String>,
@@ -392,6 +395,7 @@ struct ItemView {
 /// The document for scripts.
 #[derive(Serialize)]
 struct List<'a> {
+    #[serde(flatten, serialize_with = "crate::compat::keys::messages")]
     messages: &'a [ItemView],
 }
 

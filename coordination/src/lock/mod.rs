@@ -46,6 +46,7 @@ use parking_lot::Mutex;
 use quorate_crds::names;
 use tokio::{sync::watch, task::JoinHandle, time::Instant};
 
+pub use crate::compat::lock::*;
 use crate::{
     Completed, Driver, KubeNamespace, KubeRegister, OperationError, Register, RetryPolicy, Session,
     Step, Version, Versioned, register::congestion::Congestion,

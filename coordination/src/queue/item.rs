@@ -11,6 +11,8 @@ use quorate_crds::{QueueItemSpec, QueueItemState, QueueItemStatus};
 
 use crate::{Stamped, Stamps, Step};
 
+pub use crate::compat::item::*;
+
 /// The most characters of a message.
 const LONGEST_MESSAGE: usize = 1024;
 

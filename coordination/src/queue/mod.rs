@@ -53,6 +53,7 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::sync::mpsc;
 
+pub use crate::compat::queue::*;
 pub use admin::{Length, Peeked};
 pub use delivery::Delivery;
 pub use error::QueueError;

@@ -29,6 +29,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
+pub use crate::compat::redlock::*;
 use crate::{
     KubeNamespace, KubeRegister, Register, RegisterError, Session,
     lock::{Invalid, check_identity, check_ttl, object_name},

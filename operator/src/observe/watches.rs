@@ -295,7 +295,7 @@ fn subject(raw: &Raw<ConfigReplica>) -> Option<(Key, String)> {
     #[derive(Deserialize)]
     struct Spec {
         config: String,
-        #[serde(rename = "podUID")]
+        #[serde(rename = "podUID", alias = "podUid")]
         pod_uid: String,
     }
     let Object { spec } = serde_json::from_str(raw.json()).ok()?;

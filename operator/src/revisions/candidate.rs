@@ -63,10 +63,8 @@ fn observed(secret: &Secret, config: &DistributedConfig) -> ObservedCandidate {
                 ..head
             }),
             eligible_voters: decode_voters(
-                secret
-                    .annotations()
-                    .get(names::ELIGIBLE_VOTERS)
-                    .map_or("", String::as_str),
+                &quorate_crds::compat::annotation(secret.annotations(), names::ELIGIBLE_VOTERS)
+                    .unwrap_or_default(),
             ),
         },
         Err(_) => ObservedCandidate::Damaged(version),

@@ -8,7 +8,7 @@ use kube::{
     api::{ListParams, PostParams},
     core::PartialObjectMeta,
 };
-use quorate_crds::{DistributedConfig, head::Head, names};
+use quorate_crds::{DistributedConfig, compat::annotation, head::Head, names};
 
 use super::is_owned;
 use crate::{
@@ -117,7 +117,7 @@ fn entry_of(
     config: &DistributedConfig,
 ) -> Option<(i64, LogEntry, bool)> {
     let annotations = meta.annotations();
-    let revision_in = |name: &str| annotations.get(name)?.parse().ok();
+    let revision_in = |name: &str| annotation(annotations, name)?.parse().ok();
     let text = |name: &str| {
         annotations
             .get(name)

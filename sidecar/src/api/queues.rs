@@ -67,6 +67,8 @@ pub struct Send {
 #[derive(Serialize, JsonSchema)]
 pub struct SentMessage {
     /// The message's id, which is the name of its QueueItem.
+    #[serde(flatten, serialize_with = "crate::compat::message_id")]
+    #[schemars(with = "crate::compat::MessageId<'static>")]
     id: String,
     /// The position in the queue.
     sequence: i64,
@@ -126,6 +128,8 @@ pub struct Message {
 #[serde(rename_all = "camelCase")]
 pub struct Content {
     /// The message's id, which is the name of its QueueItem.
+    #[serde(flatten, serialize_with = "crate::compat::message_id")]
+    #[schemars(with = "crate::compat::MessageId<'static>")]
     id: String,
     /// The name that the message was sent with.
     #[serde(skip_serializing_if = "Option::is_none")]
