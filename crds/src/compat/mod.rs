@@ -8,8 +8,9 @@ use std::{borrow::Cow, collections::BTreeMap};
 
 use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value};
+use sha2::{Digest, Sha256};
 
-use crate::{ClusterQuorumRef, Rollout, names};
+use crate::{ClusterQuorumRef, Rollout, head::hex, names};
 
 /// The deprecated annotations of Secrets, and their successors.
 const ANNOTATIONS: [(&str, &str); 2] = [
@@ -55,14 +56,16 @@ fn rename(object: &mut Map<String, Value>, old: &str, new: &str) {
     }
 }
 
-/// Returns the JSON of `spec.rollout` with the deprecated names. Its hash is the plan of a rollout
-/// that the oldest release began.
+/// Returns the plan that the oldest release recorded for these rules: a hash of their JSON, which
+/// had the deprecated names.
 #[must_use]
-pub fn rollout_text(rollout: &Rollout) -> String {
+pub fn plan(rollout: &Rollout) -> String {
     // Strings and numbers: serializing them cannot fail.
     let text = serde_json::to_string(rollout).unwrap_or_default();
-    text.replace("\"bakeTime\":", "\"bake\":")
-        .replace("\"progressDeadline\":", "\"deadline\":")
+    let text = text
+        .replace("\"bakeTime\":", "\"bake\":")
+        .replace("\"progressDeadline\":", "\"deadline\":");
+    hex(&Sha256::digest(text)[..8])
 }
 
 /// Returns the current name of a deprecated field of a config's spec.

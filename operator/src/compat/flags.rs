@@ -6,24 +6,23 @@ use std::{
     io::{Write, stderr},
 };
 
-use clap::{
-    Arg, ArgAction, ArgMatches, CommandFactory, FromArgMatches, parser::ValueSource, value_parser,
-};
-use quorate_crds::Span;
-
-use crate::options::Options;
+use clap::{Arg, ArgAction, ArgMatches, Parser, parser::ValueSource, value_parser};
 
 const NUDGE: &str = "nudge-pods";
 const SECONDS: &str = "leader-elect-seconds";
 
 /// Parses the arguments and environment of this process. Exits on invalid options and for --help.
 #[must_use]
-pub fn options() -> Options {
-    parse(env::args_os()).unwrap_or_else(|error| error.exit())
+pub fn options<P: Parser>() -> P {
+    parse(env::args_os().collect()).unwrap_or_else(|error| error.exit())
 }
 
-fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Options, clap::Error> {
-    let command = Options::command().args([
+/// Parses a command line, with the successor of each deprecated option appended to it.
+///
+/// # Errors
+/// Fails for invalid options, and for `--help` and `--version`.
+pub fn parse<P: Parser>(mut arguments: Vec<OsString>) -> Result<P, clap::Error> {
+    let command = P::command().args([
         Arg::new(NUDGE)
             .long(NUDGE)
             .env("QUORATE_NUDGE_PODS")
@@ -37,17 +36,16 @@ fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Options, clap:
             .value_parser(value_parser!(u32))
             .help("Deprecated: use --leader-elect-lease-duration"),
     ]);
-    let matches = command.try_get_matches_from(arguments)?;
-    let mut options = Options::from_arg_matches(&matches)?;
-    if applies(&matches, NUDGE, "refresh_volumes") {
-        options.refresh_volumes = matches.get_flag(NUDGE);
+    let matches = command.clone().try_get_matches_from(&arguments)?;
+    if applies(&matches, NUDGE, "refresh_volumes") && matches.get_flag(NUDGE) {
+        arguments.push("--refresh-volumes".into());
     }
     if applies(&matches, SECONDS, "leader_elect_lease_duration")
-        && let Some(&seconds) = matches.get_one::<u32>(SECONDS)
+        && let Some(seconds) = matches.get_one::<u32>(SECONDS)
     {
-        options.leader_elect_lease_duration = Span::of_seconds(seconds.into());
+        arguments.push(format!("--leader-elect-lease-duration={seconds}s").into());
     }
-    Ok(options)
+    P::from_arg_matches(&command.try_get_matches_from(arguments)?)
 }
 
 /// Warns if a deprecated option is set. It applies, unless it is a variable and its successor is a
@@ -63,25 +61,4 @@ fn applies(matches: &ArgMatches, old: &str, new: &str) -> bool {
         "warning: --{old} and its variable are deprecated: use --{successor}"
     );
     source >= matches.value_source(new)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn deprecated_flags_set_their_successors() {
-        let read = |flags: &str| {
-            let line = format!("quorate-operator {flags}");
-            let options = parse(line.split_whitespace().map(OsString::from)).unwrap();
-            let lease = options.leader_elect_lease_duration;
-            (options.refresh_volumes, lease.seconds())
-        };
-        assert_eq!(read(""), (false, 15));
-        assert_eq!(read("--nudge-pods --leader-elect-seconds=40"), (true, 40));
-        assert_eq!(
-            read("--refresh-volumes --leader-elect-lease-duration=1m"),
-            (true, 60)
-        );
-    }
 }

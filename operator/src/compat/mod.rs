@@ -1,29 +1,6 @@
-//! What the oldest release offered or stored under other names: flags, metrics and rollouts.
+//! What the oldest release offered or stored in another form: flags and rollouts.
 
 mod flags;
 pub(crate) mod rollouts;
 
-use prometheus_client::registry::Registry;
-
-use crate::server::metrics::Metrics;
-
-pub use flags::options;
-
-/// Registers metrics again, under their deprecated names.
-pub(crate) fn register(registry: &mut Registry, metrics: &Metrics) {
-    registry.register(
-        "leads",
-        "Deprecated: use quorate_operator_leader",
-        metrics.leader.clone(),
-    );
-    registry.register(
-        "locks_passed_on",
-        "Deprecated: use quorate_operator_locks_reclaimed_total",
-        metrics.locks_reclaimed.clone(),
-    );
-    registry.register(
-        "nudges",
-        "Deprecated: use quorate_operator_volume_refreshes_total",
-        metrics.volume_refreshes.clone(),
-    );
-}
+pub use flags::{options, parse};

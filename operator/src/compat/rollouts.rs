@@ -5,13 +5,8 @@
 //! The first run after the upgrade recognizes them, and records the hash.
 
 use kube::Client;
-use quorate_crds::{
-    Cause, DistributedConfig, Phase, RolledBack, Rollout, RolloutState,
-    compat::rollout_text,
-    head::{Head, hex},
-};
+use quorate_crds::{Cause, DistributedConfig, Phase, RolledBack, RolloutState, head::Head};
 use quorate_resolve::{Problems, has_same_values};
-use sha2::{Digest, Sha256};
 
 use crate::{
     api::{ApiError, found},
@@ -19,11 +14,6 @@ use crate::{
     revisions,
     store::HeadSnapshot,
 };
-
-/// Whether a rollout of this plan began under these rules, when they had their deprecated names.
-pub fn is_plan_of(plan: &str, rollout: &Rollout) -> bool {
-    hex(&Sha256::digest(rollout_text(rollout))).get(..16) == Some(plan)
-}
 
 /// Returns the rollout state with the missing hash, if the layers still have that content.
 ///

@@ -174,7 +174,7 @@ pub fn begin(
 /// Whether a rollout with this plan runs under these rules.
 #[must_use]
 pub fn is_plan_of(recorded: &str, rollout: &Rollout) -> bool {
-    recorded == plan(rollout) || crate::compat::rollouts::is_plan_of(recorded, rollout)
+    recorded == plan(rollout) || recorded == quorate_crds::compat::plan(rollout)
 }
 
 /// A hash that identifies the rules of a rollout.
