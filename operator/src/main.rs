@@ -4,7 +4,7 @@ use std::{fs::File, io::Write};
 
 use anyhow::Context;
 use quorate_coordination::TERMINATION_LOG;
-use quorate_operator::{Settings, compat};
+use quorate_operator::{Settings, compat, options::Options};
 use quorate_telemetry::start_log;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -26,7 +26,7 @@ fn run() -> anyhow::Result<()> {
     // token and cached Secrets through /proc.
     #[cfg(target_os = "linux")]
     rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
-    let options = compat::options();
+    let options: Options = compat::options();
     start_log(options.log_format);
     // One thread serves all I/O, since switching threads costs more than the work between two
     // calls. Each worker has a blocking thread that waits for it, beside those of the webhook.

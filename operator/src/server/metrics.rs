@@ -118,7 +118,7 @@ impl Default for Metrics {
             "1 if this replica is the leader, which is the only one that writes",
             m.leader.clone(),
         );
-        crate::compat::register(registry, m);
+        super::compat::register(registry, m);
         m.errors.register(registry);
         // Prometheus' `increase` ignores the first value of a series, so each starts at 0.
         for outcome in OUTCOMES {

@@ -2,6 +2,7 @@
 //!
 //! Does not call the API server.
 
+mod compat;
 pub mod gauges;
 pub mod health;
 pub mod metrics;

@@ -7,6 +7,7 @@ mod archive;
 mod costs;
 mod critical_path;
 mod failing_runs;
+mod flags;
 mod newer_versions;
 mod outputs;
 mod pods;
