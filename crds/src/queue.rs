@@ -311,7 +311,7 @@ pub struct QueueItemStatus {
 
     /// The attempts before the last redrive, which do not count any more.
     #[serde(flatten, with = "crate::compat::redriven")]
-    #[schemars(!flatten, !with, default, range(min = 0))]
+    #[schemars(!flatten, with = "Option<i64>", range(min = 0), extend("default" = 0))]
     pub attempts_before_redrive: i64,
 
     /// The receipt of the current attempt: its number, a '-' and a random id.
