@@ -9,6 +9,7 @@ mod critical_path;
 mod failing_runs;
 mod files_from;
 mod idle_leases;
+mod flags;
 mod newer_versions;
 mod outputs;
 mod pods;
