@@ -119,6 +119,9 @@ pub async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) 
         Command::Adopt(options) => adopt::run(cluster, printer, options).await,
         Command::Dashboard(args) => commands::dashboard::run(cluster, &options.target, args).await,
         Command::Check => check::run(cluster, printer).await,
+        Command::Recovery(command) => {
+            commands::recovery::run(cluster, printer, &options.target, command).await
+        }
         Command::Unpin(options) => rollback::unpin(of_config(&options.name), options.follow).await,
         Command::Promote(options) => {
             rollout_control::promote(of_config(&options.name), options).await

@@ -208,6 +208,7 @@ impl Command {
                 QueueCommand::Peek(_) | QueueCommand::Dead(_) | QueueCommand::Length(_),
             ) => false,
             Self::Adopt(_)
+            | Self::Recovery(_)
             | Self::Lock(LockCommand::Release(_))
             | Self::Counter(_)
             | Self::Queue(_) => true,

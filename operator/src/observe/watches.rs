@@ -174,6 +174,7 @@ async fn consume<K>(
     mut handle: impl FnMut(Event<K>),
     on_first_list: impl Fn(),
 ) {
+    let is_of_one_namespace = watch.namespace.is_some();
     let (operator, watch) = (watch.operator, watch.name.as_str());
     let first = Once::new();
     while let Some(event) = events.next().await {
@@ -195,7 +196,12 @@ async fn consume<K>(
                 }
                 operator.metrics.error(Category::ApiWatch);
                 let reason = describe_error(&error);
-                if operator.health.set_down(watch, &reason) {
+                let is_news = if is_of_one_namespace && lacks_rights(&error) {
+                    operator.health.set_locked_out(watch, &reason)
+                } else {
+                    operator.health.set_down(watch, &reason)
+                };
+                if is_news {
                     tracing::warn!(watch, reason, "interrupted; retrying");
                 }
             }
@@ -207,6 +213,12 @@ async fn consume<K>(
 fn is_forbidden(error: &watcher::Error) -> bool {
     matches!(error, watcher::Error::InitialListFailed(kube::Error::Api(status))
         if status.is_forbidden() || status.is_not_found())
+}
+
+fn lacks_rights(error: &watcher::Error) -> bool {
+    use watcher::Error::{InitialListFailed, WatchStartFailed};
+    matches!(error, InitialListFailed(kube::Error::Api(status))
+        | WatchStartFailed(kube::Error::Api(status)) if status.code == 403)
 }
 
 fn describe_error(error: &watcher::Error) -> String {
