@@ -9,11 +9,11 @@ use kube::{
     api::ListParams,
     runtime::watcher::{self, Event},
 };
-use quorate_client::error_chain;
+use quorate_client::{call_patiently, error_chain};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
-    cluster::{Cluster, Views, call, list_views},
+    cluster::{Cluster, Views, list_views, request_timeout},
     exit::{CliError, Result},
     format::Style,
     options::ListArgs,
@@ -72,7 +72,12 @@ where
     ) -> Result {
         let what = format!("watch {}s", K::kind(&()));
         // A watch would retry forever, also with a wrong address or selector.
-        call(&what, self.api.list_metadata(&self.params.clone().limit(1))).await?;
+        let one = self.params.clone().limit(1);
+        let first = self.api.list_metadata(&one);
+        match call_patiently(request_timeout(), || what.clone(), first).await {
+            Err(error) if error.cause.retry_after().is_none() => return Err(error.into()),
+            _ => {}
+        }
         let mut events = quorate_client::watch(self.api, self.params, Duration::from_secs(5));
         // The first table stays, so that later rows get the widths of its columns.
         let (mut first, mut pending, mut is_listed) = (Vec::new(), Vec::new(), false);

@@ -22,6 +22,22 @@ pub async fn call<T>(
     })
 }
 
+/// Runs a call like [`call`], but waits as long as the API server asks to, even beyond the limit.
+///
+/// # Errors
+/// See [`timed_patiently`].
+pub async fn call_patiently<T>(
+    limit: Duration,
+    name: impl FnOnce() -> String,
+    request: impl Future<Output = kube::Result<T>>,
+) -> Result<T, ApiError> {
+    let result = timed_patiently(limit, request).await;
+    result.map_err(|cause| ApiError {
+        call: name(),
+        cause,
+    })
+}
+
 /// Runs a call that may take `limit`, for callers that name it themselves.
 ///
 /// # Errors
@@ -47,7 +63,7 @@ pub async fn timed<T>(
 }
 
 /// Runs a call like [`timed`], but waits as long as the API server asks to, even beyond the limit.
-/// It is for lists and watches that are repeated until they succeed.
+/// It is for calls that are repeated until they succeed, and that have no deadline.
 ///
 /// # Errors
 /// The call failed, or had no response in time.
@@ -110,6 +126,9 @@ mod tests {
             let error = timed(limit, client.apiserver_version()).await.unwrap_err();
             assert_eq!(error.to_string(), "Too Many Requests (429)");
             assert_eq!(start.elapsed().as_secs(), waits);
+            let patient = call_patiently(limit, String::new, client.apiserver_version());
+            assert_eq!(patient.await.unwrap_err().code(), Some(429));
+            assert_eq!(start.elapsed().as_secs(), waits + 3);
         }
     }
 }

@@ -7,9 +7,9 @@ use kube::{
     client::ClientBuilder,
     config::{AuthInfo, InClusterError, Kubeconfig, KubeconfigError},
 };
-use tower::util::MapResponseLayer;
+use tower::{layer::layer_fn, util::MapResponseLayer};
 
-use crate::{InvalidProxy, config_of, retry_after};
+use crate::{InvalidProxy, Reconnecting, config_of, retry_after};
 
 /// A watch that is silent for this long is renewed, since its connection may be dead. That is no
 /// error: the API server sends a bookmark each minute only if its cache has a newer version than
@@ -89,7 +89,7 @@ pub fn connects_as_pod() -> bool {
 }
 
 /// Returns a client with this configuration, without hidden retries, and with a limit for silent
-/// connections.
+/// connections. After a time-out, the next call gets a new connection.
 ///
 /// A hidden retry would repeat a write without the knowledge of the code that must find out whether
 /// the first one succeeded.
@@ -104,6 +104,7 @@ pub fn client(mut config: Config) -> kube::Result<Client> {
         return crate::direct::client(config);
     }
     Ok(ClientBuilder::try_from(config)?
+        .with_layer(&layer_fn(Reconnecting::new))
         .with_layer(&MapResponseLayer::new(retry_after::keep))
         .build())
 }

@@ -16,7 +16,7 @@ use kube::{
 };
 use tower::{BoxError, ServiceBuilder, ServiceExt};
 
-use crate::retry_after;
+use crate::{Reconnecting, retry_after};
 
 /// The largest buffer of a connection. By default, an idle one keeps 400 KiB after a long list.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -35,7 +35,7 @@ pub fn client(config: Config) -> kube::Result<Client> {
         .option_layer(config.auth_layer()?)
         .layer(config.extra_headers_layer()?)
         .map_err(BoxError::from)
-        .service(http)
+        .service(Reconnecting::new(http))
         .map_response(|response: Response<_>| {
             retry_after::keep(
                 response

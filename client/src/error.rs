@@ -75,7 +75,8 @@ impl Cause {
     }
 
     /// How long an overloaded API server asks to wait before a retry.
-    pub(crate) fn retry_after(&self) -> Option<Duration> {
+    #[must_use]
+    pub fn retry_after(&self) -> Option<Duration> {
         crate::retry_after::of(self.status()?)
     }
 }

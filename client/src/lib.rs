@@ -27,6 +27,7 @@ mod error;
 mod get;
 mod kubeconfig;
 mod list;
+mod pool;
 mod proxy;
 mod raw;
 #[cfg(test)]
@@ -39,7 +40,7 @@ mod wrap;
 
 pub use backoff::{Backoff, Jitter, random_seed};
 pub use bounded::bounded;
-pub use call::{call, found, timed, timed_patiently};
+pub use call::{call, call_patiently, found, timed, timed_patiently};
 pub use connect::{
     ConnectError, WATCH_SILENCE, client, connect, connects_as_pod, has_pod_token, infer_config,
 };
@@ -47,6 +48,7 @@ pub use error::{ApiError, Cause, describe, error_chain};
 pub use get::get;
 pub use kubeconfig::config_of;
 pub use list::{list, list_patiently};
+pub use pool::Reconnecting;
 pub use proxy::InvalidProxy;
 pub use raw::{MAX_OBJECT_WEIGHT, Raw, Unreadable};
 pub use retry_after::requested_delay;

@@ -12,10 +12,11 @@ use kube::{
 use tokio::time::timeout;
 use tower::{BoxError, service_fn};
 
-use crate::{connect::MAX_SILENCE, retry_after};
+use crate::{connect::MAX_SILENCE, pool::Pool, retry_after};
 
-/// Returns a client that sends each request once, ends silent responses, and keeps `Retry-After`,
-/// however `client` is configured. It must be called in a tokio runtime.
+/// Returns a client that sends each request once, ends silent responses, connects again after a
+/// time-out, and keeps `Retry-After`, however `client` is configured. It must be called in a tokio
+/// runtime.
 #[must_use]
 pub fn wrap(client: Client) -> Client {
     let namespace = client.default_namespace().to_owned();
@@ -25,12 +26,17 @@ pub fn wrap(client: Client) -> Client {
         Ok::<_, Infallible>(Response::new(request.into_body()))
     };
     let streams = Client::new(service_fn(echo), "");
+    let pool = Pool::default();
     let service = service_fn(move |request: Request<Body>| {
-        let (client, streams) = (client.clone(), streams.clone());
+        let (client, streams, pool) = (client.clone(), streams.clone(), pool.clone());
         async move {
             let (parts, body) = request.into_parts();
             let body = streams.send(Request::new(body)).await?.into_body();
-            let response = client.send(Request::from_parts(parts, body)).await?;
+            let mut request = Request::from_parts(parts, body);
+            pool.flush(&client).await;
+            let pending = pool.begin(&mut request);
+            let response = client.send(request).await?;
+            pending.answered(&response);
             Ok::<_, kube::Error>(retry_after::keep(response.map(limit_silence)))
         }
     });

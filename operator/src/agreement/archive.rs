@@ -224,7 +224,8 @@ impl Archive<'_> {
                 listed.extend(raw.parse());
             }
         });
-        timed_call(listing).await.map_err(ArchiveError::Local)?;
+        let listing = quorate_client::timed_patiently(CALL_TIMEOUT, listing).await;
+        listing.map_err(|cause| ArchiveError::Local(cause.to_string()))?;
         let oldest = (present.revision - limit.max(1) + 1).max(1);
         let revision = |secret: &PartialObjectMeta<Secret>| {
             let is_entry = secret

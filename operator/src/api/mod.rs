@@ -22,7 +22,8 @@ pub fn retry_delay(error: &ApiError, usual: Duration) -> Duration {
     }
 }
 
-/// Runs a call with the time limit.
+/// Runs a call with the time limit. An error comes after the wait that the API server asks for, so
+/// that no retry is early.
 ///
 /// # Errors
 /// [`ApiError`], which names the call.
@@ -30,7 +31,7 @@ pub async fn call<T>(
     name: impl FnOnce() -> String,
     request: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, ApiError> {
-    quorate_client::call(CALL_LIMIT, name, request).await
+    quorate_client::call_patiently(CALL_LIMIT, name, request).await
 }
 
 /// Reads an object by quorum, without parsing it.

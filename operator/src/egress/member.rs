@@ -41,11 +41,11 @@ pub fn member_client(connector: &Connector, config: Config) -> kube::Result<Clie
         .map_future(in_time)
         .map_response(without_error_text)
         .map_err(|error: legacy::Error| BoxError::from(describe_failure(&error)))
-        .service(
+        .service(quorate_client::Reconnecting::new(
             legacy::Client::builder(TokioExecutor::new())
                 .http1_max_buf_size(BUFFER_BYTES)
                 .build(tls),
-        );
+        ));
     let client = Client::new(service, config.default_namespace);
     Ok(quorate_client::wrap(charged_to(namespace, client)))
 }

@@ -14,13 +14,15 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api, ResourceExt,
     api::{GetParams, ListParams, ObjectMeta, WatchEvent, WatchParams},
+    core::Status,
 };
-use quorate_client::{Backoff, Cause, Jitter, WATCH_SILENCE, timed};
+use parking_lot::Mutex;
+use quorate_client::{Backoff, Cause, Jitter, WATCH_SILENCE};
 use quorate_crds::{ContentRef, ReplicaState, head::Head, names};
 use quorate_telemetry::Category;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 use crate::{
@@ -114,6 +116,8 @@ pub struct HeadWatcher<D> {
     /// The metadata of the head that needs no more work. While a read shows the same, the files are
     /// not read again.
     settled: Option<ObjectMeta>,
+    /// The time until which an overloaded API server has asked to be left alone.
+    quiet_until: Mutex<Instant>,
     schedule: Schedule,
     backoff: Backoff,
     jitter: Jitter,
@@ -148,6 +152,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             has_canary: false,
             next_read_at: Duration::ZERO,
             settled: None,
+            quiet_until: Mutex::new(Instant::now()),
             schedule: Schedule::new(&seed),
             backoff: Backoff::new(BACKOFF.0, BACKOFF.1, &seed),
             jitter: Jitter::new(&seed),
@@ -183,7 +188,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             }
             let read_interval = self.shared.health.read_interval(&self.config);
             let delay = self.schedule.delay(end, began.elapsed(), read_interval);
-            self.pause(delay).await;
+            self.pause(delay + self.requested_wait()).await;
             self.shared.metrics.reconnects.inc();
         }
     }
@@ -371,7 +376,11 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                 Some(Ok(WatchEvent::Bookmark(_))) => {}
                 None if last_event >= regular_end => return Ok(SessionEnd::Other),
                 // The watch broke, or its version is too old (410): the next session reads again.
-                None | Some(Ok(WatchEvent::Error(_))) => return Ok(SessionEnd::Interrupted),
+                None => return Ok(SessionEnd::Interrupted),
+                Some(Ok(WatchEvent::Error(status))) => {
+                    self.obey(&kube::Error::Api(status).into());
+                    return Ok(SessionEnd::Interrupted);
+                }
                 Some(Err(error)) => {
                     self.handle_error(&self.api_error(&name, "list and watch", &error.into()));
                     return Ok(SessionEnd::Interrupted);
@@ -643,8 +652,32 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         request: impl Future<Output = kube::Result<T>>,
     ) -> Result<T, WatchError> {
         self.record_progress();
-        let answer = timed(CALL_LIMIT, request).await;
-        answer.map_err(|cause| self.api_error(name, verbs, &cause))
+        // Strong reads must not end the wait, and are better refused than kept waiting.
+        if !self.requested_wait().is_zero() {
+            let status = Status::failure("the API server is overloaded, and has asked to wait", "");
+            let cause = kube::Error::Api(status.with_code(429).boxed()).into();
+            return Err(self.api_error(name, verbs, &cause));
+        }
+        // `timed` would wait for `Retry-After` itself, but only within the limit.
+        let cause = match timeout(CALL_LIMIT, request).await {
+            Ok(Ok(answer)) => return Ok(answer),
+            Ok(Err(error)) => error.into(),
+            Err(_) => Cause::TimeOut(CALL_LIMIT),
+        };
+        self.obey(&cause);
+        Err(self.api_error(name, verbs, &cause))
+    }
+
+    /// Records the wait that an error asks for (`Retry-After`).
+    fn obey(&self, cause: &Cause) {
+        if let Some(wait) = cause.retry_after() {
+            *self.quiet_until.lock() = Instant::now() + wait;
+        }
+    }
+
+    /// The rest of that wait.
+    fn requested_wait(&self) -> Duration {
+        self.quiet_until.lock().duration_since(Instant::now())
     }
 
     fn api_error(&self, name: &str, verbs: &str, cause: &Cause) -> WatchError {
@@ -690,14 +723,17 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         } else {
             self.backoff.next_delay()
         };
-        self.next_read_at = self.shared.health.now() + delay;
+        self.next_read_at = self.shared.health.now() + self.requested_wait() + delay;
     }
 
     /// Reports that a quorum read found no head.
     fn handle_missing_head(&mut self) {
         let name = self.with_namespace(&self.secret_name());
         let remedy = match self.pin() {
-            Some(_) => "pin the pod to a revision of the config's history",
+            Some(_) => {
+                "pin the pod to a revision of the config's history, or remove the pin of its \
+                 workload with `kubectl quorate start CONFIG`"
+            }
             None => "waiting for the operator to publish",
         };
         self.set_problem(&format!(

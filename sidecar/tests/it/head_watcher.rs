@@ -122,7 +122,8 @@ fn answer(script: &Mutex<Script>, request: &Request<Body>) -> Response<Answer> {
         }
         Err(code) => {
             let status = json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
-                "message": "scripted", "reason": "Scripted", "code": code});
+                "message": "scripted", "reason": "Scripted", "code": code,
+                "details": {"retryAfterSeconds": if code == 429 { 32 } else { 0 }}});
             Response::builder()
                 .status(code)
                 .body(whole(&status))
@@ -226,6 +227,23 @@ async fn an_ended_or_expired_watch_is_reconnected() {
     );
     env.wait_for_revision(3).await;
     assert!(env.script.lock().unwrap().listed >= 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_retry_after_is_honoured() {
+    let overloaded = json!({"type": "ERROR",
+        "object": {"code": 429, "details": {"retryAfterSeconds": 32}}});
+    for (first, watches, seconds) in [
+        (Err(429), vec![], 32..34),
+        (Ok(Some(1)), vec![vec![overloaded]], 32..34),
+        (Err(500), vec![], 0..2),
+    ] {
+        let env = TestEnv::start(&[first, Ok(Some(2))], watches);
+        let began = tokio::time::Instant::now();
+        env.listed(2).await;
+        let waited = began.elapsed().as_secs();
+        assert!(seconds.contains(&waited), "{first:?}: {waited} s");
+    }
 }
 
 #[tokio::test(start_paused = true)]
