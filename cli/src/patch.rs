@@ -15,8 +15,18 @@ use crate::{
 
 /// Attempts before a change fails, whether by conflicts or by lost responses.
 const MAX_ATTEMPTS: usize = 8;
-/// The field manager of the plugin's changes, in `metadata.managedFields`.
+/// The field manager of the objects that the plugin creates or rewrites, which Git may take over.
 pub const FIELD_MANAGER: &str = "kubectl-quorate";
+
+/// Returns the parameters of a patch that must outlast a sync, such as a pause. Flux undoes the
+/// changes of every field manager whose name begins with `kubectl`.
+#[must_use]
+pub fn command_params() -> PatchParams {
+    PatchParams {
+        field_manager: Some("quorate-plugin".into()),
+        ..PatchParams::default()
+    }
+}
 
 /// The change to a config that was read.
 #[derive(Clone, Debug, PartialEq)]
@@ -52,10 +62,7 @@ pub async fn patch_config(
         let PatchPlan::Merge(merge) = plan(&config)? else {
             return Ok((config, written));
         };
-        let params = PatchParams {
-            field_manager: Some(FIELD_MANAGER.into()),
-            ..PatchParams::default()
-        };
+        let params = command_params();
         let patch = Patch::Merge(with_preconditions(merge, &config));
         match call(
             &format!("patch {what}"),

@@ -25,6 +25,12 @@ spec:
       || oldObject != null && 'quorate.io/fencing-token' in oldObject.metadata.?annotations.orValue({})
   - name: not-a-recovery
     expression: '!({{ include "quorate.isRecovery" . }})'
+  # A head from a backup has no owner, and the term of a leader in another cluster.
+  - name: not-an-adoption
+    expression: >-
+      !(request.userInfo.username == '{{ include "quorate.operatorUser" . }}' && request.resource.resource == 'secrets' &&
+      oldObject != null && dyn(oldObject).?type.orValue('') == 'quorate.io/head' &&
+      !has(oldObject.metadata.ownerReferences) && has(object.metadata.ownerReferences))
   variables:
   - name: newToken
     expression: object.metadata.?annotations[?'quorate.io/fencing-token'].orValue('')
@@ -47,7 +53,8 @@ spec:
     message: annotation quorate.io/fencing-token must not fall
     messageExpression: >-
       'annotation quorate.io/fencing-token is ' + variables.oldToken + ' and must not fall to ' + variables.newToken +
-      ': the writer is no longer the leader or lock holder{{ include "quorate.recoveryHint" . }}'
+      ': the writer is no longer the leader or lock holder{{ include "quorate.recoveryHint" . }}' +
+      '; if resourceVersions went back, run kubectl quorate repair'
     reason: Forbidden
 ---
 {{ include "quorate.policyBinding" (list . "fencing") }}

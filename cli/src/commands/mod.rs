@@ -16,6 +16,7 @@ pub mod lint;
 pub mod lock;
 pub mod preview;
 pub mod queue;
+pub mod recovery;
 pub mod render;
 mod restored;
 pub mod rollback;

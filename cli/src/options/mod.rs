@@ -7,6 +7,7 @@ mod coordination;
 mod global;
 mod migration;
 mod queue;
+mod recovery;
 
 use std::{ffi::OsString, path::PathBuf};
 
@@ -26,6 +27,7 @@ pub use queue::{
     DeadLetterArgs, QueueArgs, QueueCommand, QueueExtendArgs, QueuePeekArgs, QueuePurgeArgs,
     QueueReceiveArgs, QueueReleaseArgs, QueueSendArgs, ReceiptArgs,
 };
+pub use recovery::{RecoveryCommand, RecoveryGroup, RestoreArgs};
 
 /// Inspect Quorate configs and control their rollouts. Use locks, counters and queues from scripts.
 ///
@@ -109,6 +111,9 @@ pub enum Command {
     Adopt(AdoptArgs),
     /// Check CRDs, operator, rights, policies, injection and clocks: exit code 3 if one fails.
     Check,
+    /// The commands for a cluster that was restored or rebuilt.
+    #[command(flatten)]
+    Recovery(RecoveryCommand),
     /// Print the versions of plugin, operator and Kubernetes.
     Version {
         /// Print only the plugin's version, without contacting a cluster.

@@ -529,7 +529,7 @@ async fn actions_are_written_for_the_revision_seen() {
         .filter_map(|f| f.manager.clone())
         .collect();
     assert!(
-        managers.contains(&"kubectl-quorate".to_owned()),
+        managers.contains(&"quorate-plugin".to_owned()),
         "{managers:?}"
     );
     // The operator has not observed the change yet.

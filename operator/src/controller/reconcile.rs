@@ -175,6 +175,7 @@ async fn finish(
         let inputs = pods::rollout_inputs(store, config, &run.snapshot);
         conditions = status::with_health(conditions, head, &inputs);
     }
+    let conditions = status::with_start_command(conditions, config, &run.snapshot);
     let report = Report {
         run: Some(run),
         access,

@@ -8,7 +8,7 @@ use quorate_crds::{
     names,
 };
 
-use super::is_owned;
+use super::{is_owned, restored::is_restored};
 use crate::{
     Key,
     api::{ApiError, call, found},
@@ -46,7 +46,8 @@ pub async fn read(client: &Client, config: &DistributedConfig) -> Result<Secret,
 
 fn observed(secret: &Secret, config: &DistributedConfig) -> ObservedCandidate {
     let type_ = secret.type_.as_deref().unwrap_or_default();
-    if type_ != names::CANDIDATE_TYPE || !is_owned(secret, config) {
+    let is_restored = is_restored(secret, config);
+    if type_ != names::CANDIDATE_TYPE || !(is_restored || is_owned(secret, config)) {
         return ObservedCandidate::Foreign {
             description: format!("a Secret of type {type_:.64} that this config does not own"),
         };
@@ -56,6 +57,8 @@ fn observed(secret: &Secret, config: &DistributedConfig) -> ObservedCandidate {
         resource_version: secret.resource_version().unwrap_or_default(),
     };
     match Head::from_secret(secret) {
+        // Its rollout begins again, since votes and canary pods are those of the old cluster.
+        Ok(_) if is_restored => ObservedCandidate::Damaged(version),
         Ok(head) => ObservedCandidate::Owned {
             version,
             head: Box::new(Head {

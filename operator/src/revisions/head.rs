@@ -1,5 +1,7 @@
 //! The head: the Secret with the published content.
 
+use std::slice;
+
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt};
 use quorate_crds::{
@@ -8,7 +10,10 @@ use quorate_crds::{
     names,
 };
 
-use super::{is_of_a_config, is_owned};
+use super::{
+    is_of_a_config, is_owned,
+    restored::{adopt, is_restored},
+};
 use crate::{
     Key,
     api::{ApiError, call, found},
@@ -16,7 +21,8 @@ use crate::{
     store::{ObservedHead, PublishedHead, Version},
 };
 
-/// Reads and classifies the Secret with the head's name. Also returns the files of a valid head.
+/// Reads and classifies the Secret with the head's name, and adopts one from a backup. Also returns
+/// the files of a valid head.
 ///
 /// # Errors
 /// Those of the API server.
@@ -31,7 +37,16 @@ pub async fn observe(
         || format!("get Secret {}/{name}", key.namespace),
         secrets.get(&name),
     );
-    Ok(classify(found(secret.await)?.as_ref(), config))
+    let mut secret = found(secret.await)?;
+    if let Some(head) = &mut secret
+        && head.type_.as_deref() == Some(names::HEAD_TYPE)
+        && is_restored(head, config)
+        && let Some(adopted) =
+            Box::pin(adopt(client, config, slice::from_ref(&head.metadata))).await?
+    {
+        *head = adopted;
+    }
+    Ok(classify(secret.as_ref(), config))
 }
 
 /// Classifies the Secret with the head's name. Also returns the files of a valid head.

@@ -10,7 +10,10 @@ use kube::{
 };
 use quorate_crds::{DistributedConfig, head::Head, names};
 
-use super::is_owned;
+use super::{
+    is_owned,
+    restored::{adopt, is_restored},
+};
 use crate::{
     Key,
     api::{ApiError, CALL_LIMIT, call, found},
@@ -39,7 +42,7 @@ pub enum LogError {
 }
 
 /// Lists the config's log entries without their files, and the highest revision among them. Entries
-/// of a deleted config of the same name count only for the latter.
+/// of a deleted config of the same name count only for the latter. Those from a backup are adopted.
 ///
 /// # Errors
 /// Those of the API server.
@@ -74,6 +77,7 @@ pub async fn list_many(
         .zip(0..)
         .collect();
     let mut logs = vec![(Log::new(), 0); configs.len()];
+    let mut restored = vec![Vec::new(); configs.len()];
     let listed = quorate_client::list(&secrets, &params, |raw| {
         if let Ok(meta) = raw.parse()
             && let Some(config) = meta.labels().get(names::LABEL_CONFIG)
@@ -85,11 +89,35 @@ pub async fn list_many(
             if own {
                 log.insert(revision, entry);
             }
+            if is_restored(&meta, configs[place]) {
+                restored[place].push(raw.identity().clone());
+            }
         }
     });
     let count = u32::try_from(configs.len()).unwrap_or(u32::MAX);
-    quorate_client::call(CALL_LIMIT + LIST_TIME_PER_CONFIG * count, || name, listed).await?;
+    let limit = CALL_LIMIT + LIST_TIME_PER_CONFIG * count;
+    quorate_client::call_patiently(limit, || name, listed).await?;
+    for (config, entries) in configs.iter().zip(restored) {
+        // They count without an owner too, and one config must not fail the list of all.
+        if !entries.is_empty()
+            && let Err(error) = Box::pin(adopt(client, config, &entries)).await
+        {
+            tracing::warn!(config = %Key::of(*config), %error, "restored log entries have no owner yet");
+        }
+    }
     Ok(logs)
+}
+
+/// Whether an entry is of this config, and not of a deleted one of the same name.
+fn is_own(entry: &impl ResourceExt, config: &DistributedConfig) -> bool {
+    is_owned(entry, config) || is_restored(entry, config)
+}
+
+/// The same for a Secret that was read by its name. One without an owner must have the type of an
+/// entry, which strangers cannot write.
+fn is_entry(secret: &Secret, config: &DistributedConfig) -> bool {
+    let has_type = secret.type_.as_deref() == Some(names::REVISION_TYPE);
+    is_owned(secret, config) || has_type && is_restored(secret, config)
 }
 
 /// Reads the uid of the Secret that has the name of a revision's entry.
@@ -133,7 +161,7 @@ fn entry_of(
         changed_by: text(names::CHANGED_BY),
         uid: meta.uid()?,
     };
-    Some((revision_in(names::REVISION)?, entry, is_owned(meta, config)))
+    Some((revision_in(names::REVISION)?, entry, is_own(meta, config)))
 }
 
 /// Writes the log entry of a revision. An existing entry must have the same hash.
@@ -162,7 +190,7 @@ pub async fn append(
                 secrets.get(&secret.name_any()),
             )
             .await?;
-            let same = is_owned(&current, config)
+            let same = is_entry(&current, config)
                 && Head::from_secret(&current).is_ok_and(|e| e.hash == head.hash);
             if !same {
                 return Err(LogError::Taken { name });
@@ -202,7 +230,7 @@ pub async fn read(
         .await,
     )?;
     Ok(entry
-        .filter(|secret| is_owned(secret, config))
+        .filter(|secret| is_entry(secret, config))
         .and_then(|secret| Head::from_secret(&secret).ok()))
 }
 

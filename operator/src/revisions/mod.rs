@@ -6,6 +6,7 @@
 pub mod candidate;
 pub mod head;
 pub mod log;
+mod restored;
 
 use futures::TryFutureExt;
 use k8s_openapi::api::core::v1::Secret;

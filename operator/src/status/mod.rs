@@ -9,6 +9,7 @@ mod findings;
 mod gates;
 mod health;
 mod pods;
+mod unstarted;
 mod withheld;
 
 use jiff::Timestamp;
@@ -39,6 +40,7 @@ pub use events::{
 };
 pub use findings::Findings;
 pub use health::with_health;
+pub use unstarted::with_start_command;
 pub use withheld::withheld;
 
 /// The limit for a condition's message, in bytes.

@@ -1,9 +1,10 @@
-//! What a restore of etcd does to a config, with whole operators in virtual time.
+//! What a restore of etcd or of a backup does to a config, with whole operators in virtual time.
 
 use quorate_crds::names;
-use serde_json::json;
+use quorate_operator::revisions;
+use serde_json::{Value, json};
 
-use crate::support::shop::{CONFIGS, Shop, pass};
+use crate::support::shop::{CONFIGS, HEAD, SECRETS, Shop, pass};
 
 #[tokio::test(start_paused = true)]
 async fn another_spec_of_one_generation_is_published() {
@@ -50,5 +51,65 @@ async fn a_restored_command_applies_to_no_other_content() {
         assert_eq!(shop.status("web")["phase"], "Paused", "{command}");
         shop.command(command, &value.replace('2', "4")).await;
         assert_ne!(shop.status("web")["phase"], "Paused", "{command}");
+    }
+}
+
+/// A new cluster with the Secrets of a config whose canary for `x: 2` waits at a pause.
+async fn restored_in_mid_rollout() -> Shop {
+    let (old, new) = (Shop::new(), Shop::new());
+    let canary = |spec: &mut Value| {
+        spec["layers"][0]["inline"]["x"] = json!(2);
+        spec["rollout"] = json!({"strategy": "Canary", "steps": [{"pause": {}}, {"pods": 1}]});
+    };
+    let _operator = old.operator().await;
+    old.change("web", canary).await;
+    new.api.set_number(1);
+    new.api.edit(&format!("{CONFIGS}/web"), |config| {
+        config["metadata"]["uid"] = json!("new");
+        canary(&mut config["spec"]);
+    });
+    for mut secret in old.api.under(SECRETS) {
+        secret["metadata"]["uid"].take();
+        secret["metadata"]["ownerReferences"].take();
+        new.api.put(SECRETS, secret);
+    }
+    new
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_rollout_begins_again() {
+    let shop = restored_in_mid_rollout().await;
+    let _operator = shop.operator().await;
+    pass(5).await;
+    assert_eq!(shop.published(), "r1 x: 1");
+    let status = shop.status("web");
+    assert_eq!(status["phase"], "Paused");
+    assert_eq!(status["candidate"]["revision"], 3);
+    let secrets = shop.api.under(SECRETS);
+    let owners = secrets.iter().map(|it| &it["metadata"]["ownerReferences"]);
+    assert!(owners.map(|owners| &owners[0]["uid"]).eq(["new"; 3]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_living_config_adopts_its_own_head() {
+    let config = format!("{CONFIGS}/web");
+    for (path, field, value, is_adopted) in [
+        (&*config, "labels", json!({}), true),
+        (&*config, "uid", json!("newer"), false),
+        (
+            &*config,
+            "deletionTimestamp",
+            json!("2026-01-01T00:00:00Z"),
+            false,
+        ),
+        (HEAD, "labels", json!({names::LABEL_CONFIG: "db"}), false),
+    ] {
+        let shop = restored_in_mid_rollout().await;
+        let cached = serde_json::from_value(shop.api.get(&config).unwrap()).unwrap();
+        shop.api
+            .edit(path, |object| object["metadata"][field] = value);
+        let client = shop.api.client();
+        let (_, files) = revisions::head::observe(&client, &cached).await.unwrap();
+        assert_eq!(files.is_some(), is_adopted, "{field} of {path}");
     }
 }

@@ -6,6 +6,7 @@ mod dry_run;
 mod flags;
 mod gitops;
 mod migration;
+mod recovery;
 mod rollouts;
 
 use std::{
