@@ -1,6 +1,7 @@
 # Lets only Prometheus reach the sidecar's port. Probes come from the pod's own node, which is
 # always allowed. A NetworkPolicy closes every port that it does not name, so the second rule keeps
-# the application's ports open: narrow it to what the application needs.
+# the application's ports open: narrow it to what the application needs. In a namespace that denies
+# incoming traffic by default, delete that rule, because it would open these ports to everybody.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

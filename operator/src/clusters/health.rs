@@ -127,10 +127,13 @@ pub fn status(
         ),
         None => (false, "AsExpected", "no action is required".to_owned()),
     };
+    // Without it, kstatus would call a ClusterQuorum healthy that reaches no member.
+    let reconciling = (!quorum.0 && !stalled.0, quorum.1, quorum.2.clone());
     let conditions = [
         ("QuorumAvailable", quorum),
         ("Degraded", degraded),
         ("Stalled", stalled),
+        ("Reconciling", reconciling),
     ];
     let condition = |(type_, (holds, reason, message)): (&str, (bool, &str, String))| {
         let status = if holds { "True" } else { "False" };
@@ -331,6 +334,20 @@ mod tests {
                 .2
                 .contains("no more losses than 1 members")
         );
+    }
+
+    #[test]
+    fn without_a_majority_kstatus_waits() {
+        let is_waiting = |probes: &[Probe]| {
+            let mut conditions = status_of(probes).conditions.into_iter();
+            conditions.any(|it| it.type_ == "Reconciling" && it.status == "True")
+        };
+        assert!(is_waiting(&[probe("eu", "1", 1), lost("us"), lost("asia")]));
+        assert!(!is_waiting(&[
+            probe("eu", "1", 1),
+            probe("us", "2", 1),
+            lost("asia")
+        ]));
     }
 
     #[test]

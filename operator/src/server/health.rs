@@ -10,8 +10,23 @@ const STUCK: Duration = Duration::from_secs(60);
 
 /// The state behind `/livez` and `/readyz`.
 pub struct Health {
-    watches: Mutex<BTreeMap<String, Option<String>>>,
+    watches: Mutex<BTreeMap<String, Option<Problem>>>,
     last_turn: Mutex<Instant>,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+struct Problem {
+    reason: String,
+    is_tolerated: bool,
+}
+
+impl Problem {
+    fn new(reason: &str) -> Self {
+        Self {
+            reason: reason.to_owned(),
+            is_tolerated: false,
+        }
+    }
 }
 
 impl Health {
@@ -20,7 +35,7 @@ impl Health {
     pub fn new(watches: impl IntoIterator<Item = String>) -> Self {
         let watches = watches
             .into_iter()
-            .map(|name| (name, Some("its first list is not complete".into())))
+            .map(|name| (name, Some(Problem::new("its first list is not complete"))))
             .collect();
         Self {
             watches: Mutex::new(watches),
@@ -35,10 +50,22 @@ impl Health {
 
     /// Records that a watch is down. Returns whether that is a change.
     pub fn set_down(&self, watch: &str, reason: &str) -> bool {
-        self.set(watch, Some(reason.to_owned()))
+        self.set(watch, Some(Problem::new(reason)))
     }
 
-    fn set(&self, watch: &str, problem: Option<String>) -> bool {
+    /// Records that a watch is forbidden in one served namespace. A deleted namespace takes the
+    /// operator's Role with it, so the operator stays ready. Returns whether that is a change.
+    pub fn set_locked_out(&self, watch: &str, reason: &str) -> bool {
+        let problem = Problem {
+            reason: format!(
+                "{reason}; if the namespace was deleted, remove it from operator.namespaces"
+            ),
+            is_tolerated: true,
+        };
+        self.set(watch, Some(problem))
+    }
+
+    fn set(&self, watch: &str, problem: Option<Problem>) -> bool {
         let previous = self
             .watches
             .lock()
@@ -57,13 +84,20 @@ impl Health {
         self.last_turn.lock().elapsed() < STUCK
     }
 
-    /// The reasons why the operator is not ready, one line each. Empty if it is ready.
+    /// Whether all watches are up, but for those that are locked out of their namespace.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        let watches = self.watches.lock();
+        (watches.values().flatten()).all(|problem| problem.is_tolerated)
+    }
+
+    /// The watches that are down and why, one line each.
     #[must_use]
     pub fn problems(&self) -> Vec<String> {
         let watches = self.watches.lock();
         watches
             .iter()
-            .filter_map(|(name, problem)| Some(format!("{name}: {}", problem.as_ref()?)))
+            .filter_map(|(name, problem)| Some(format!("{name}: {}", problem.as_ref()?.reason)))
             .collect()
     }
 }

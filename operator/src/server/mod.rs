@@ -36,8 +36,9 @@ async fn livez(State(operator): State<Arc<Operator>>) -> (StatusCode, &'static s
 
 async fn readyz(State(operator): State<Arc<Operator>>) -> (StatusCode, String) {
     let problems = operator.health.problems();
-    if problems.is_empty() {
-        (StatusCode::OK, "ok\n".into())
+    if operator.health.is_ready() {
+        let lines = problems.into_iter().map(|problem| problem + "\n");
+        (StatusCode::OK, format!("ok\n{}", lines.collect::<String>()))
     } else {
         (StatusCode::SERVICE_UNAVAILABLE, problems.join("\n") + "\n")
     }

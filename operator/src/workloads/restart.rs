@@ -24,6 +24,23 @@ use crate::{
 /// The delay after a failed call.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
+/// Describes why a restart has not begun. The patch has only the annotations that the chart's
+/// policy allows, so if that policy denies it, something has changed it on the way.
+fn explain(error: &ApiError) -> String {
+    let denial = error.cause.status().map_or("", |status| &status.message);
+    if !denial.contains("Quorate's operator may only change the annotations") {
+        return format!("{:.512}", error.to_string());
+    }
+    let part = denial.rsplit(", not ").next().unwrap_or_default();
+    format!(
+        "{:.150}: another mutating webhook or admission policy also changes {part:.40}, and \
+         Quorate's policy forbids that in the operator's name: update the workload once yourself \
+         (kubectl rollout restart), so that this change is stored, or exempt the operator's \
+         service account from that mutation",
+        error.call
+    )
+}
+
 /// The restarts of one run.
 pub struct Restarter<'a> {
     /// The operator.
@@ -194,7 +211,7 @@ impl Restarter<'_> {
     fn record_error(&self, workload: &Template, error: &ApiError) {
         self.operator.store.amend_delivery(self.config, |known| {
             for restart in known.restarts.iter_mut().filter(|r| r.uid == workload.uid) {
-                restart.message = Some(format!("{:.512}", error.to_string()));
+                restart.message = Some(explain(error));
             }
         });
     }
@@ -251,5 +268,29 @@ impl Restarter<'_> {
             None => operator.store.template_changed(kind, &key, None),
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::core::Status;
+
+    use super::*;
+
+    #[test]
+    fn a_denial_by_our_policy_names_other_mutators() {
+        let policy = include_str!("../../../charts/quorate/templates/policy-restarts.yaml");
+        let (_, denial) = policy.split_once("message: ").unwrap();
+        let denial = denial.split("{{").next().unwrap().to_owned() + "spec.template";
+        let explained = |message: &str| {
+            let status = Status::failure(message, "Forbidden").with_code(403);
+            explain(&ApiError {
+                call: "patch Deployment web".into(),
+                cause: kube::Error::Api(status.boxed()).into(),
+            })
+        };
+        let message = explained(&denial);
+        assert!(message.contains("also changes spec.template,"), "{message}");
+        assert_eq!(explained("no"), "patch Deployment web: no (403)");
     }
 }

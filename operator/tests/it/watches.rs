@@ -192,3 +192,19 @@ async fn a_config_in_a_hanging_namespace_is_read_directly() {
     }
     assert_eq!(due, ["base", "optional", "web"].map(str::to_owned).into());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_namespace_leaves_the_operator_ready() {
+    // Without its rights in all namespaces, as the control, the operator is of no use.
+    for (served, is_ready) in [(&["infra", "shop"][..], true), (&[], false)] {
+        let server = Server::default();
+        server.forbid("/apis/quorate.io/v1alpha1/namespaces/infra/");
+        server.forbid("/apis/quorate.io/v1alpha1/distributedconfigs");
+        let operator = server.operator(served);
+        assert!(!operator.health.is_ready());
+        tokio::spawn(watches::run(Arc::clone(&operator)));
+        until("all answers", || !missing(&operator, "its first list")).await;
+        assert_eq!(operator.health.is_ready(), is_ready);
+        assert_eq!(missing(&operator, "operator.namespaces"), is_ready);
+    }
+}
