@@ -42,8 +42,14 @@ async fn main() -> Result<()> {
         let outcomes = shell.follow(section(&page, heading).context(heading)?)?;
         ensure!(outcomes > 0, "{heading} shows no outcome");
         println!("{heading}: works as written");
+        // The API server starts the cache of a kind at its first use, and until that is ready, it
+        // fails to delete the kind's objects. If its retry then meets a conflict, it forgets the
+        // CRD for up to five minutes. A list with a selector returns once the cache is ready.
         shell.run(
             "helm uninstall quorate --namespace quorate-system --ignore-not-found --wait
+            for kind in $(kubectl api-resources --api-group quorate.io -o name); do
+                kubectl get $kind --all-namespaces --selector none
+            done
             kubectl delete crd -l app.kubernetes.io/name=quorate",
         )?;
     }
