@@ -209,6 +209,7 @@ impl Command {
             ) => false,
             Self::Adopt(_)
             | Self::Lock(LockCommand::Release(_) | LockCommand::Prune(_))
+            | Self::Recovery(_)
             | Self::Counter(_)
             | Self::Queue(_) => true,
             _ => self.writes_a_config(),

@@ -7,6 +7,7 @@ mod files_from;
 mod flags;
 mod gitops;
 mod migration;
+mod recovery;
 mod rollouts;
 
 use std::{
