@@ -11,6 +11,7 @@ use quorate_telemetry::LogFormat;
 
 use crate::{
     api::{is_label, listen::Address},
+    files::volume::VolumeOptions,
     hooks::reload_hook::{Action, ReloadHook, ReloadHooks},
 };
 
@@ -20,8 +21,9 @@ use crate::{
 #[command(name = "quorate-sidecar", version, args_override_self = true)]
 #[allow(clippy::struct_excessive_bools, reason = "they are flags")]
 pub struct Options {
-    /// Name of a config to mirror; repeatable. Its files are written to DIRECTORY/CONFIG.
-    #[arg(long, env = "QUORATE_CONFIG", value_delimiter = ',', required = true, value_parser = config_name)]
+    /// Name of a config to mirror; repeatable. Its files are written to DIRECTORY/CONFIG. A
+    /// sidecar with --api needs none.
+    #[arg(long, env = "QUORATE_CONFIG", value_delimiter = ',', required_unless_present = "api", value_parser = config_name)]
     pub config: Vec<String>,
 
     /// Namespace of the configs.
@@ -31,6 +33,10 @@ pub struct Options {
     /// Directory for the files.
     #[arg(long, env = "QUORATE_DIRECTORY")]
     pub directory: PathBuf,
+
+    /// The volumes that configs replace.
+    #[command(flatten)]
+    pub volumes: VolumeOptions,
 
     /// Exit once the files of each config are written, for use as an init container.
     #[arg(long, env = "QUORATE_ONCE")]
@@ -317,6 +323,14 @@ mod tests {
     use clap::Parser;
 
     use super::*;
+
+    #[test]
+    fn only_the_local_api_makes_configs_optional() {
+        let fixed = ["quorate-sidecar", "--directory=/files", "--namespace=shop"];
+        Options::try_parse_from(fixed).unwrap_err();
+        let with_api = fixed.into_iter().chain(["--api=127.0.0.1:8082"]);
+        assert!(Options::try_parse_from(with_api).unwrap().config.is_empty());
+    }
 
     #[test]
     fn the_last_of_repeated_options_wins() {

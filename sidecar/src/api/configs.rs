@@ -352,7 +352,10 @@ fn require_mirrored(shared: &Shared, name: &str) -> Result<(), Problem> {
 }
 
 fn not_mirrored(shared: &Shared, name: &str) -> Problem {
-    let mirrored = shared.options.config.join(", ");
+    let mirrored = match &shared.options.config[..] {
+        [] => "none".to_owned(),
+        configs => configs.join(", "),
+    };
     Problem::not_found(format!(
         "config {name:?} is not mirrored by this pod's sidecar, which mirrors {mirrored}"
     ))

@@ -15,7 +15,7 @@ use tokio::{
 
 use super::{Reply, Request, receive, send};
 use crate::{
-    files::atomic_writer::DATA,
+    files::{atomic_writer::DATA, volume::Volume},
     hooks::{HookError, HookPayload},
     options::Options,
 };
@@ -28,6 +28,8 @@ pub struct Companion {
     socket: PathBuf,
     time_limit: Duration,
     configs: Vec<String>,
+    directory: PathBuf,
+    volumes: Vec<Volume>,
     /// The command that prints the companion's log.
     log: String,
     /// The set of each config that commands for other configs see.
@@ -43,6 +45,8 @@ impl Companion {
             socket: options.companion.clone()?,
             time_limit: options.hook_timeout,
             configs: options.config.clone(),
+            directory: options.directory.clone(),
+            volumes: options.volumes.all(),
             log: format!("kubectl logs -n {namespace} {pod} -c quorate-check"),
             sets: watch::Sender::default(),
             turn: Mutex::default(),
@@ -102,6 +106,14 @@ impl Companion {
             connected.map_err(|error| Unavailable(says(&format!("cannot be reached: {error}"))))?;
         let mut sets = self.sets.borrow().clone();
         sets.extend(staged(payload));
+        for volume in &self.volumes {
+            if let Some(set) = sets.get(&volume.config) {
+                let shown = volume.show_to_checks(&self.directory.join(&volume.config).join(set));
+                shown.map_err(|error| {
+                    Unavailable(format!("{what} cannot get its files: {error}"))
+                })?;
+            }
+        }
         let request = Request {
             hook,
             config: payload.config.to_owned(),

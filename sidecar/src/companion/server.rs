@@ -3,8 +3,10 @@
 use std::{
     env,
     fs::{self, Permissions},
+    net::SocketAddr,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
+    process::exit,
     time::Duration,
 };
 
@@ -17,16 +19,22 @@ use tokio::{
 };
 
 use super::{Reply, Request, process, receive, send, view};
-use crate::hooks::{
-    self, program,
-    reload_hook::{Action, ReloadHooks},
+use crate::{
+    files::volume::{Volume, VolumeOptions},
+    hooks::{
+        self, program,
+        reload_hook::{Action, ReloadHooks},
+    },
+    lock_run::LockRun,
+    probe,
 };
 
 /// The longest time for a request to arrive, and for its commands.
 const MAX_TIME: Duration = Duration::from_secs(45);
 
-/// Runs checks and reload hooks in the application's image.
-// No option is read from a variable, because the companion has those of the application.
+/// The tasks of this program beside being the sidecar.
+// What runs in the application's image reads no option from a variable, since those are the
+// application's.
 #[derive(Debug, Parser)]
 #[command(name = "quorate-sidecar")]
 pub enum Arguments {
@@ -34,9 +42,20 @@ pub enum Arguments {
     InstallCompanion {
         /// Path of the copy.
         file: PathBuf,
+        /// The volumes whose copies the companion mounts.
+        #[command(flatten)]
+        volumes: VolumeOptions,
     },
-    /// Answer the requests of the sidecar.
+    /// Run checks and reload hooks for the sidecar, in the application's image.
     Companion(Server),
+    /// Run a command while holding a lock of the local API.
+    Lock(LockRun),
+    /// Exit with 0 if the sidecar is ready, and otherwise print what it waits for.
+    Probe {
+        /// The same as the sidecar's option.
+        #[arg(long, env = "QUORATE_LISTEN", default_value = "0.0.0.0:8081")]
+        listen: SocketAddr,
+    },
 }
 
 #[derive(Debug, clap::Args)]
@@ -74,15 +93,28 @@ impl Arguments {
     /// Does what the arguments say.
     ///
     /// # Errors
-    /// When the copy or the socket cannot be created.
+    /// When a file or the socket cannot be created, the lock is lost, or the sidecar is not ready.
     pub fn run(self) -> Result<()> {
+        let runtime = || {
+            let mut runtime = tokio::runtime::Builder::new_current_thread();
+            runtime.enable_all().build()
+        };
         match self {
-            Self::InstallCompanion { file } => install(&file)
-                .with_context(|| format!("cannot copy this program to {}", file.display())),
-            Self::Companion(server) => {
-                let mut runtime = tokio::runtime::Builder::new_current_thread();
-                runtime.enable_all().build()?.block_on(server.run())
+            Self::InstallCompanion { file, volumes } => {
+                let prepared = volumes.all().iter().try_for_each(Volume::prepare_checks);
+                prepared.context("cannot prepare the companion's copies of the volumes")?;
+                install(&file)
+                    .with_context(|| format!("cannot copy this program to {}", file.display()))
             }
+            Self::Companion(server) => runtime()?.block_on(server.run()),
+            Self::Lock(lock) => exit(runtime()?.block_on(lock.run())?),
+            Self::Probe { listen } => match probe::obstacle(listen)? {
+                Some(reason) => {
+                    println!("waiting for config {reason}");
+                    exit(1)
+                }
+                None => Ok(()),
+            },
         }
     }
 }

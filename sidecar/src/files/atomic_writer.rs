@@ -22,12 +22,12 @@ use std::{
 
 use quorate_crds::{
     ContentRef,
-    head::{Head, ManifestFile, hex},
+    head::{Bundle, Head, ManifestFile, hex},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
 
-use crate::files::disk::Disk;
+use crate::files::{disk::Disk, volume::Volume};
 
 /// The link to the active set's folder.
 pub(crate) const DATA: &str = "..data";
@@ -93,12 +93,28 @@ pub struct StagedSet {
 pub struct AtomicWriter<D> {
     disk: D,
     directory: PathBuf,
+    volumes: Vec<Volume>,
 }
 
 impl<D: Disk> AtomicWriter<D> {
     /// Writes to `directory`, which is created by the first write.
     pub const fn new(disk: D, directory: PathBuf) -> Self {
-        Self { disk, directory }
+        Self {
+            disk,
+            directory,
+            volumes: Vec::new(),
+        }
+    }
+
+    /// Lets these volumes follow the active set. A switch is complete only when they have.
+    #[must_use]
+    pub fn with_volumes(self, volumes: Vec<Volume>) -> Self {
+        Self { volumes, ..self }
+    }
+
+    /// Says which file of a volume a set lacks.
+    pub(crate) fn lack(&self, set: &FileSet) -> Option<String> {
+        self.volumes.iter().find_map(|volume| volume.lack(set))
     }
 
     /// The directory with the config's files.
@@ -165,7 +181,18 @@ impl<D: Disk> AtomicWriter<D> {
     /// # Errors
     /// [`WriteError`]; what was written is removed again.
     pub fn stage(&self, head: &Head, candidate: Option<&str>) -> Result<StagedSet, WriteError> {
-        for path in head.bundle.files.keys() {
+        let set = FileSet {
+            revision: head.revision,
+            hash: head.hash.clone(),
+            candidate: candidate.map(str::to_owned),
+            files: head.bundle.manifest().files,
+        };
+        self.stage_set(&head.bundle, set)
+    }
+
+    /// Like [`Self::stage`], for any files.
+    pub(super) fn stage_set(&self, bundle: &Bundle, set: FileSet) -> Result<StagedSet, WriteError> {
+        for path in bundle.files.keys() {
             let inside = Path::new(path)
                 .components()
                 .all(|c| matches!(c, Component::Normal(_)));
@@ -174,9 +201,9 @@ impl<D: Disk> AtomicWriter<D> {
             }
         }
         self.make_directory()?;
-        self.check_links(head.bundle.files.keys().map(String::as_str))?;
-        let digest = head.hash.trim_start_matches("sha256:");
-        let name = format!("..r{}.{}", head.revision, digest.get(..8).unwrap_or(digest));
+        self.check_links(bundle.files.keys().map(String::as_str))?;
+        let digest = set.hash.trim_start_matches("sha256:");
+        let name = format!("..r{}.{}", set.revision, digest.get(..8).unwrap_or(digest));
         let active = self.active_folder();
         let is_active = |name: &str| active.as_deref() == Some(Path::new(name));
         // A folder of this name is a damaged active one, or the previous one after a canary, which
@@ -189,13 +216,7 @@ impl<D: Disk> AtomicWriter<D> {
             name
         };
         let folder = self.directory.join(name);
-        let set = FileSet {
-            revision: head.revision,
-            hash: head.hash.clone(),
-            candidate: candidate.map(str::to_owned),
-            files: head.bundle.manifest().files,
-        };
-        match self.write_set(&folder, head, &set) {
+        match self.write_set(&folder, bundle, &set) {
             Ok(()) => Ok(StagedSet { folder, set }),
             Err(error) => {
                 // The disk may be full: make room.
@@ -205,12 +226,12 @@ impl<D: Disk> AtomicWriter<D> {
         }
     }
 
-    fn write_set(&self, folder: &Path, head: &Head, set: &FileSet) -> Result<(), WriteError> {
+    fn write_set(&self, folder: &Path, bundle: &Bundle, set: &FileSet) -> Result<(), WriteError> {
         if fs::symlink_metadata(folder).is_ok() {
             self.remove_tree(folder)?;
         }
         let mut folders = BTreeSet::from([folder.to_owned()]);
-        for path in head.bundle.files.keys() {
+        for path in bundle.files.keys() {
             let below = Path::new(path)
                 .ancestors()
                 .skip(1)
@@ -223,7 +244,7 @@ impl<D: Disk> AtomicWriter<D> {
         // Strings and numbers always serialize.
         let manifest = serde_json::to_vec(set).unwrap_or_default();
         let mut written = vec![self.write_file(folder.join(MANIFEST), &manifest, 0o444)?];
-        for (path, file) in &head.bundle.files {
+        for (path, file) in &bundle.files {
             written.push(self.write_file(folder.join(path), &file.bytes, file.mode)?);
         }
         // After all writes: the first fsync commits the file system's journal for all of them.
@@ -350,7 +371,7 @@ impl<D: Disk> AtomicWriter<D> {
         fs::read_link(self.directory.join(DATA)).ok()
     }
 
-    /// Creates the links that a set lacks.
+    /// Creates the links that the active set lacks, and copies it into the volumes.
     fn link(&self, set: &FileSet) -> Result<(), WriteError> {
         for name in top_level_names(&set.files) {
             let path = self.directory.join(name);
@@ -360,7 +381,8 @@ impl<D: Disk> AtomicWriter<D> {
                     .map_err(io_error("symlink", &path))?;
             }
         }
-        Ok(())
+        let mut volumes = self.volumes.iter();
+        volumes.try_for_each(|volume| volume.follow(&self.directory.join(DATA), set))
     }
 
     /// Removes everything that is not part of the active set, except for the folder `kept`: a
@@ -467,7 +489,7 @@ fn is_our_link(path: &Path) -> bool {
     fs::read_link(path).is_ok_and(|target| target.starts_with(DATA))
 }
 
-fn io_error(call: &'static str, path: &Path) -> impl FnOnce(io::Error) -> WriteError {
+pub(super) fn io_error(call: &'static str, path: &Path) -> impl FnOnce(io::Error) -> WriteError {
     move |source| WriteError::Io {
         call,
         path: path.to_owned(),

@@ -367,6 +367,14 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
     }
 
     async fn run_checks(&self, content: &ContentRef, staged: &StagedSet) -> Result<(), HookError> {
+        if let Some(reason) = self.writer.lack(&staged.set) {
+            // A new pod may need a file that comes with the next revision: it waits, and does not
+            // vote against what the other pods run.
+            return Err(match self.active {
+                Some(_) => HookError::Rejected(reason),
+                None => HookError::Unavailable(reason),
+            });
+        }
         let options = &self.shared.options;
         let payload = HookPayload {
             config: &self.config,

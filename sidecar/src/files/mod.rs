@@ -3,3 +3,4 @@
 pub mod atomic_writer;
 pub mod content;
 pub mod disk;
+pub mod volume;

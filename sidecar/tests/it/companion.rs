@@ -17,7 +17,7 @@ use crate::support::{
 const PROGRAM: &str = env!("CARGO_BIN_EXE_quorate-sidecar");
 
 /// Starts a companion in `home`, where its commands find the files in `view`.
-fn companion(home: &Path, files: &Path, argument: &str) -> Child {
+pub fn companion(home: &Path, files: &Path, argument: &str) -> Child {
     let log = fs::File::create(home.join("log")).unwrap();
     Command::new(PROGRAM)
         .args([
@@ -37,7 +37,7 @@ fn companion(home: &Path, files: &Path, argument: &str) -> Child {
         .unwrap()
 }
 
-fn socket(home: &Path) -> String {
+pub fn socket(home: &Path) -> String {
     format!("--companion={}/socket", home.display())
 }
 

@@ -1,0 +1,116 @@
+//! A ConfigMap or Secret volume of the pod that a config replaces. It gets a copy of each active
+//! set, with the names and modes that the volume asked for, and in kubelet's layout.
+
+mod checked;
+mod options;
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+pub use options::VolumeOptions;
+use quorate_crds::head::{Bundle, BundleFile};
+
+use super::{
+    atomic_writer::{AtomicWriter, FileSet, WriteError, io_error},
+    disk::RealDisk,
+};
+
+/// A replaced volume.
+#[derive(Clone, Debug, Default)]
+pub struct Volume {
+    name: String,
+    pub(crate) config: String,
+    mode: u32,
+    is_optional: bool,
+    items: Vec<Item>,
+    sub_paths: Vec<PathBuf>,
+    mount_points: Vec<PathBuf>,
+    directory: PathBuf,
+    /// The companion's copy.
+    checked: PathBuf,
+}
+
+/// A file of the config, as the volume has it.
+#[derive(Clone, Debug)]
+struct Item {
+    file: String,
+    mode: u32,
+    path: PathBuf,
+}
+
+impl Item {
+    /// The sidecar cannot give files away, so applications read them as members of their group.
+    const fn shared_mode(&self) -> u32 {
+        let runs = if self.mode & 0o101 == 0 { 0 } else { 0o010 };
+        self.mode | 0o440 | runs
+    }
+}
+
+impl Volume {
+    /// Returns the volume's files for a set.
+    fn files(&self, set: &FileSet) -> Vec<Item> {
+        let mut files = self.items.clone();
+        files.retain(|item| set.files.iter().any(|file| file.path == item.file));
+        if self.items.is_empty() {
+            files.extend(set.files.iter().map(|file| Item {
+                file: file.path.clone(),
+                mode: self.mode,
+                path: PathBuf::from(&file.path),
+            }));
+        }
+        // As with kubelet, the directory of a mount point takes the place of a link.
+        files.retain(|item| {
+            let mut taken = self.mount_points.iter();
+            !taken.any(|other| other.iter().next() == item.path.iter().next())
+        });
+        files
+    }
+
+    /// Says which file a set lacks. Without it, kubelet would not start the pod, or would mount an
+    /// empty directory in its place.
+    pub(crate) fn lack(&self, set: &FileSet) -> Option<String> {
+        let files = self.files(set);
+        let mut keys = self.items.iter().map(|item| &item.file);
+        let key = keys.find(|key| set.files.iter().all(|file| file.path != **key));
+        let mut paths = self.sub_paths.iter();
+        let path = paths.find(|path| files.iter().all(|item| !item.path.starts_with(path)));
+        let missing = key.map(Path::new).or(path.map(PathBuf::as_path));
+        let missing = missing.filter(|_| !self.is_optional)?.display();
+        Some(format!(
+            "the volume {} needs the file {missing}: add it to the config",
+            self.name
+        ))
+    }
+
+    /// Switches the volume to the set in this folder, unless that changes none of its files.
+    pub(super) fn follow(&self, folder: &Path, set: &FileSet) -> Result<(), WriteError> {
+        for path in &self.mount_points {
+            let path = self.directory.join(path);
+            fs::create_dir_all(&path).map_err(io_error("mkdir", &path))?;
+        }
+        let mut bundle = Bundle::default();
+        for item in self.files(set) {
+            let path = folder.join(&item.file);
+            let file = BundleFile {
+                mode: item.shared_mode(),
+                secret: false,
+                bytes: fs::read(&path).map_err(io_error("read", &path))?,
+            };
+            let path = item.path.to_string_lossy().into_owned();
+            bundle.files.insert(path, file);
+        }
+        let own = FileSet {
+            files: bundle.manifest().files,
+            ..set.clone()
+        };
+        let writer = AtomicWriter::new(RealDisk, self.directory.clone());
+        if writer.recover()?.is_some_and(|old| old.files == own.files) {
+            return Ok(());
+        }
+        let previous = writer.active_folder();
+        let own = writer.activate(writer.stage_set(&bundle, own)?)?;
+        writer.clean(&own, previous.as_deref())
+    }
+}
