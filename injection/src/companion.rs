@@ -9,16 +9,19 @@ use super::{
     Parameters,
     files::{self, is_at_or_below},
     hooks::any_action,
+    locks,
     problems::{matches, problem_if},
     request::{InjectionProblem, Request, list},
+    resources,
     sidecar::{self, TOKEN_PATH, without_nulls},
+    volumes,
 };
 
 /// The name of the companion, and of its volume.
 const NAME: &str = "quorate-check";
 /// The init container that copies the program into that volume.
 const INSTALLER: &str = "quorate-install";
-const PROGRAM: &str = "/.quorate/bin/quorate-sidecar";
+pub const PROGRAM: &str = "/.quorate/bin/quorate-sidecar";
 const SOCKET: &str = "/.quorate/socket/companion";
 
 /// Words as a shell reads them, with all quotes closed.
@@ -30,13 +33,28 @@ pub fn is_requested(request: &Request<'_>) -> bool {
     request.annotation("check-container").is_some()
 }
 
+/// Whether Quorate's program runs in an image of the application, and so has to be installed.
+fn has_installer(request: &Request<'_>) -> bool {
+    is_requested(request) || locks::are_requested(request)
+}
+
 /// Whether injection adds a container of this name.
 pub fn adds(request: &Request<'_>, name: &str) -> bool {
-    is_requested(request) && [NAME, INSTALLER].contains(&name)
+    has_installer(request) && [NAME, INSTALLER].contains(&name)
+}
+
+/// Whether the pod has the name of the companion, its volume or its installer.
+pub fn has_names(request: &Request<'_>) -> bool {
+    let mut named = request.containers().iter().chain(request.init_containers());
+    named.any(|other| other["name"] == NAME || other["name"] == INSTALLER)
+        || request
+            .volumes()
+            .iter()
+            .any(|volume| volume["name"] == NAME)
 }
 
 /// The container whose image the companion has.
-fn application<'v>(request: &Request<'v>) -> Option<&'v Value> {
+pub fn application<'v>(request: &Request<'v>) -> Option<&'v Value> {
     let name = request.annotation("check-container")?;
     let mut peers = files::peers(request).into_iter();
     Some(
@@ -46,7 +64,7 @@ fn application<'v>(request: &Request<'v>) -> Option<&'v Value> {
     )
 }
 
-fn writable<'r>(request: &'r Request<'_>) -> Vec<&'r str> {
+pub fn writable<'r>(request: &'r Request<'_>) -> Vec<&'r str> {
     let paths = request.annotation("check-writable").into_iter();
     paths
         .flat_map(|paths| paths.split(','))
@@ -82,12 +100,7 @@ pub fn problems(request: &Request<'_>) -> Vec<InjectionProblem> {
             "must be a command on each line, with all quotes closed",
         )
     };
-    let mut named = request.containers().iter().chain(request.init_containers());
-    let is_taken = named.any(|other| other["name"] == NAME || other["name"] == INSTALLER)
-        || request
-            .volumes()
-            .iter()
-            .any(|volume| volume["name"] == NAME);
+    let is_taken = has_names(request);
     let problems = [
         problem_if(
             application(request).is_none(),
@@ -143,7 +156,7 @@ fn writable_problem(request: &Request<'_>) -> Option<InjectionProblem> {
 
 /// In memory, since a check may write secrets, and autoscalers do not evict pods with local disks.
 pub fn volume(request: &Request<'_>) -> Option<Value> {
-    is_requested(request).then(|| json!({"name": NAME, "emptyDir": {"medium": "Memory"}}))
+    has_installer(request).then(|| json!({"name": NAME, "emptyDir": {"medium": "Memory"}}))
 }
 
 /// Unlike variables, unknown arguments stop an older sidecar, which would accept all files.
@@ -160,8 +173,20 @@ pub fn sidecar_arguments(request: &Request<'_>) -> Option<Vec<String>> {
     })
 }
 
-pub fn sidecar_mount(request: &Request<'_>) -> Option<Value> {
-    is_requested(request).then(|| folder("socket", "/.quorate/socket", true))
+pub fn sidecar_mounts(request: &Request<'_>) -> impl Iterator<Item = Value> {
+    let socket = is_requested(request).then(|| folder("socket", "/.quorate/socket", true));
+    socket.into_iter().chain(checked_volumes(request))
+}
+
+/// The folder in which the sidecar prepares the replaced volumes as the companion sees them.
+fn checked_volumes(request: &Request<'_>) -> Option<Value> {
+    (is_requested(request) && !volumes::replaced(request).is_empty())
+        .then(|| folder("volumes", "/.quorate/checked", false))
+}
+
+/// The mount with [`PROGRAM`].
+pub fn program_mount() -> Value {
+    folder("bin", "/.quorate/bin", true)
 }
 
 fn argument(request: &Request<'_>, name: &str) -> Option<String> {
@@ -177,19 +202,39 @@ fn folder(name: &str, path: &str, is_read_only: bool) -> Value {
 
 /// Returns the containers that start before the sidecar.
 pub fn containers(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
-    let Some(application) = application(request) else {
-        return Vec::new();
+    let installer = has_installer(request).then(|| installer(request, parameters));
+    let companion = application(request).map(|application| container(request, application));
+    installer.into_iter().chain(companion).collect()
+}
+
+fn installer(request: &Request<'_>, parameters: &Parameters) -> Value {
+    let mut arguments = vec!["install-companion".to_owned(), PROGRAM.to_owned()];
+    let mut mounts = vec![
+        folder("bin", "/.quorate/bin", false),
+        folder("empty", TOKEN_PATH, true),
+    ];
+    if let Some(mount) = checked_volumes(request) {
+        arguments.extend(volumes::arguments(request));
+        mounts.push(mount);
+    }
+    let resources = if is_requested(request) {
+        resources::of_companion(request, memory(request))
+    } else {
+        resources::of_sidecar(request)
     };
-    let installer = json!({
+    json!({
         "name": INSTALLER,
         "image": parameters.get("image"),
         "imagePullPolicy": parameters.get("image-pull-policy"),
-        "args": ["install-companion", PROGRAM],
-        "resources": resources(request),
+        "args": arguments,
+        "resources": resources,
         "securityContext": sidecar::security_context(request),
         "terminationMessagePolicy": "FallbackToLogsOnError",
-        "volumeMounts": [folder("bin", "/.quorate/bin", false), folder("empty", TOKEN_PATH, true)],
-    });
+        "volumeMounts": mounts,
+    })
+}
+
+fn container(request: &Request<'_>, application: &Value) -> Value {
     let mut arguments = vec![
         format!("--socket={SOCKET}"),
         "--files=/.quorate/files".to_owned(),
@@ -213,7 +258,7 @@ pub fn containers(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> 
         "command": [PROGRAM, "companion"],
         "args": arguments,
         "env": ([&limit].into_iter().chain(variables).collect::<Vec<_>>()),
-        "resources": resources(request),
+        "resources": resources::of_companion(request, memory(request)),
         "volumeMounts": mounts(request, application),
     });
     for field in [
@@ -225,27 +270,13 @@ pub fn containers(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> 
     ] {
         companion[field] = application[field].clone();
     }
-    vec![installer, without_nulls(companion)]
-}
-
-fn resources(request: &Request<'_>) -> Value {
-    let [mut requests, mut limits] =
-        ["request", "limit"].map(|bound| sidecar::quantities(request, bound));
-    let is_guaranteed = !limits["memory"].is_null() && requests["memory"] == limits["memory"];
-    requests["memory"] = if is_guaranteed {
-        memory(request)
-    } else {
-        "16Mi"
-    }
-    .into();
-    limits["memory"] = memory(request).into();
-    json!({"requests": requests, "limits": limits})
+    without_nulls(companion)
 }
 
 fn mounts(request: &Request<'_>, application: &Value) -> Vec<Value> {
     let mut mounts = vec![
         json!({"name": "quorate", "mountPath": "/.quorate/files", "readOnly": true}),
-        folder("bin", "/.quorate/bin", true),
+        program_mount(),
         folder("socket", "/.quorate/socket", false),
         // Kubernetes mounts no token where the path is taken.
         folder("empty", TOKEN_PATH, true),
@@ -268,8 +299,18 @@ fn mounts(request: &Request<'_>, application: &Value) -> Vec<Value> {
     for mount in theirs {
         let path = path_of(mount);
         let path = path.strip_suffix('/').unwrap_or(&path);
-        if writable.contains(&path) || is_at_or_below(path, TOKEN_PATH) || has_token(request, mount)
+        if writable.contains(&path)
+            || is_at_or_below(path, TOKEN_PATH)
+            || has_token(request, mount)
+            || files::gives_way(request, mount)
         {
+            continue;
+        }
+        if volumes::is_replaced(request, &mount["name"]) {
+            let parts = ["name", "subPath"].map(|key| mount[key].as_str().unwrap_or_default());
+            let below = if parts[1].is_empty() { "" } else { "/" };
+            let name = format!("volumes/{}{below}{}", parts[0], parts[1]);
+            mounts.push(folder(&name, &path_of(mount), true));
             continue;
         }
         // The runtime cannot create a mount point within a read-only mount.

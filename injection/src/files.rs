@@ -12,6 +12,7 @@ use super::{
     request::{InjectionProblem, PREFIX, Request, SIDECAR, list},
     sidecar::TOKEN_PATH,
     startup,
+    volumes::{self, VOLUME},
 };
 
 /// The start of the annotations `mount.CONFIG`.
@@ -67,7 +68,7 @@ fn selected_names<'r>(request: &'r Request<'_>) -> Option<BTreeSet<&'r str>> {
     )
 }
 
-fn containers<'v>(request: &Request<'v>) -> Vec<Container<'v>> {
+pub(super) fn containers<'v>(request: &Request<'v>) -> Vec<Container<'v>> {
     let user_of = |value: &Value| value["securityContext"]["runAsUser"].as_i64();
     let selected = selected_names(request);
     let mut containers = Vec::new();
@@ -116,6 +117,27 @@ pub fn mounts<'r>(request: &'r Request<'_>) -> Vec<Mount<'r>> {
         })
     });
     [of_all].into_iter().chain(of_one).collect()
+}
+
+/// Whether containers get the folder with all configs. If all of them replace volumes, it would
+/// only show the files to containers that did not have them before.
+pub(super) fn has_folder(request: &Request<'_>) -> bool {
+    let has = |name: &str| request.annotation(name).is_some();
+    let mut configs = request.configs.iter();
+    configs.any(|config| !has(&format!("{VOLUME}{config}")))
+        || mounts(request).len() > 1
+        || startup::is_by_hook(request)
+        || ["api", "containers", "check-http"].into_iter().any(has)
+}
+
+/// Whether this mount of a ConfigMap or Secret gives way to `mount.CONFIG` at the same path. A tool
+/// that applies the original manifest again brings such a mount back, and leaves the annotation.
+pub(super) fn gives_way(request: &Request<'_>, mount: &Value) -> bool {
+    let path = mount["mountPath"].as_str().unwrap_or_default();
+    let path = path.strip_suffix('/').unwrap_or(path);
+    request.with_prefix(MOUNT).any(|(_, own)| own == path)
+        && !volumes::is_partial(mount)
+        && volumes::source(request, mount["name"].as_str().unwrap_or_default()).is_some()
 }
 
 /// Whether injection may replace the volume `quorate`: an `emptyDir` that no container mounts. A
@@ -220,7 +242,8 @@ fn mount_problem(
         .iter()
         .filter(|peer| peer.gets(mount))
         .flat_map(|peer| list(&peer.spec["volumeMounts"]))
-        .any(|other| is_at_or_below(other["mountPath"].as_str().unwrap_or_default(), path));
+        .filter(|other| is_at_or_below(other["mountPath"].as_str().unwrap_or_default(), path))
+        .any(|other| !gives_way(request, other));
     (!request.is_injected() && is_taken).then(|| {
         InjectionProblem::of_spec(format!(
             "a container mounts something at or below {path} already: choose another \

@@ -3,8 +3,7 @@
 //!
 //! [`request`] reads the annotations of a pod, [`problems`] validates them, [`sidecar`] builds the
 //! container and its volumes, and [`parameters`] has the settings of the installation. [`workload`]
-//! finds the pod templates of workloads. [`files`], [`hooks`] and [`platform`] have the rules of
-//! one subject each.
+//! finds the pod templates of workloads. The other modules have the rules of one subject each.
 //!
 //! The admission policy implements the same in CEL, with the same names and messages:
 //! `_injection*.tpl` and `injection-mutation.yaml` in `charts/quorate/templates`. The cases in
@@ -13,18 +12,22 @@
 mod companion;
 pub mod files;
 pub mod hooks;
+mod locks;
 pub mod parameters;
 pub mod platform;
 pub mod problems;
 pub mod request;
+mod resources;
 pub mod sidecar;
 mod startup;
+mod volumes;
+mod warnings;
 pub mod workload;
 
 pub use parameters::Parameters;
 pub use request::{InjectionProblem, LABEL, Request};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// The result for one pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,6 +85,30 @@ pub fn patch(pod: &Value, parameters: &Parameters) -> Result<Vec<Value>, Vec<Inj
     Ok(sidecar::patch(&request, parameters))
 }
 
+/// Like [`patch`], for a namespace with the label `quorate.io/injection: enabled`. There, an
+/// annotation is enough, and the patch adds the pod's label too.
+///
+/// # Errors
+/// As for [`inject`].
+pub fn patch_annotated(
+    pod: &Value,
+    parameters: &Parameters,
+) -> Result<Vec<Value>, Vec<InjectionProblem>> {
+    let metadata = &pod["metadata"];
+    let asks = ["quorate.io/config", "quorate.io/api"]
+        .iter()
+        .any(|name| !metadata["annotations"][*name].is_null());
+    let mut labels = metadata["labels"].as_object().cloned().unwrap_or_default();
+    if !asks || labels.insert(LABEL.to_owned(), "true".into()).is_some() {
+        return Ok(Vec::new());
+    }
+    let mut labelled = pod.clone();
+    labelled["metadata"]["labels"] = labels.clone().into();
+    let mut operations = patch(&labelled, parameters)?;
+    operations.push(json!({"op": "add", "path": "/metadata/labels", "value": labels}));
+    Ok(operations)
+}
+
 fn is_requested(pod: &Value) -> bool {
     pod["metadata"]["labels"][LABEL] == "true"
 }
@@ -90,6 +117,17 @@ fn is_requested(pod: &Value) -> bool {
 #[must_use]
 pub fn warning(pod: &Value, parameters: &Parameters) -> Option<InjectionProblem> {
     files::warning(&Request::of(pod, parameters).ok()?)
+}
+
+/// Returns all that the user should know, including [`warning`]. It needs the pod as it was before
+/// the injection.
+#[must_use]
+pub fn warnings(pod: &Value, parameters: &Parameters) -> Vec<InjectionProblem> {
+    let Ok(request) = Request::of(pod, parameters) else {
+        return Vec::new();
+    };
+    let of_token = files::warning(&request).into_iter();
+    of_token.chain(warnings::of(&request)).collect()
 }
 
 /// Returns the names of the containers from which injection takes the pod's token.

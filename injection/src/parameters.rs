@@ -24,6 +24,10 @@ pub const SETTINGS: [&str; 12] = [
 /// The parameters that a pod cannot override.
 const FIXED: [&str; 4] = ["image", "image-pull-policy", "listen", "log-format"];
 
+/// The kind of the startup probe: `exec`, or `http` for an image that may be too old for that. The
+/// ConfigMaps of older charts lack it.
+const PROBE: &str = "probe";
+
 /// The parameters. Their default is that of the chart's values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Parameters(BTreeMap<String, String>);
@@ -45,6 +49,7 @@ impl Default for Parameters {
             ("image-pull-policy", "IfNotPresent"),
             ("listen", "0.0.0.0"),
             ("log-format", "text"),
+            (PROBE, "exec"),
             ("path", "/etc/quorate"),
             ("order", "first"),
             ("startup", "probe"),
@@ -77,18 +82,21 @@ impl Parameters {
             let value = value.ok_or(MissingParameter(name))?;
             Ok(((*name).to_owned(), value.to_owned()))
         };
+        let probe = value(&PROBE).unwrap_or_else(|_| (PROBE.into(), "http".into()));
         FIXED
             .iter()
             .chain(&SETTINGS)
             .map(value)
+            .chain([Ok(probe)])
             .collect::<Result<_, _>>()
             .map(Self)
     }
 
-    /// Replaces the image.
+    /// Replaces the image by one of any version.
     #[must_use]
     pub fn with_image(mut self, image: String) -> Self {
         self.0.insert("image".into(), image);
+        self.0.insert(PROBE.into(), "http".into());
         self
     }
 
@@ -108,7 +116,9 @@ mod tests {
     #[test]
     fn a_config_map_needs_all_parameters() {
         let mut map = json!({"data": Parameters::default().0});
+        assert_eq!(Parameters::of(&map), Ok(Parameters::default()));
         map["data"]["image"] = "mine:1".into();
+        map["data"].as_object_mut().unwrap().remove(PROBE);
         assert_eq!(
             Parameters::of(&map),
             Ok(Parameters::default().with_image("mine:1".into()))

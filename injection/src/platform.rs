@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::{
     problems::{matches, problem_if},
     request::{InjectionProblem, Request, list},
+    volumes,
 };
 
 /// Returns the UID of the sidecar, or "0" if the platform or the image decides.
@@ -32,7 +33,11 @@ pub fn membership(request: &Request<'_>) -> Option<(&'static str, Value)> {
         Value::from(group(request)?),
         &request.spec["securityContext"],
     );
-    if request.setting("group-as") == "fsGroup" || !context["fsGroup"].is_null() {
+    // No application of such a pod can have come to rely on an fsGroup that injection added.
+    let spares_volumes = request.annotation("group-as").is_none()
+        && (request.configs.is_empty() || !volumes::replaced(request).is_empty());
+    if request.setting("group-as") == "fsGroup" && !spares_volumes || !context["fsGroup"].is_null()
+    {
         return Some(("fsGroup", group));
     }
     let others = list(&context["supplementalGroups"])

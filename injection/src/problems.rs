@@ -9,14 +9,15 @@ use quorate_crds::names::pinned_revision;
 use regex::Regex;
 
 use super::{
-    companion, files, hooks,
+    companion, files, hooks, locks,
     parameters::SETTINGS,
     platform,
     request::{InjectionProblem, PREFIX, Request},
+    volumes,
 };
 
-/// The annotations without a default. The last two are for other parts of Quorate.
-const OTHERS: [&str; 22] = [
+/// The annotations without a default. The last three are for other parts of Quorate.
+const OTHERS: [&str; 23] = [
     "check-container",
     "check-command",
     "check-writable",
@@ -39,6 +40,7 @@ const OTHERS: [&str; 22] = [
     "api",
     "revision",
     "fencing-token",
+    "watches-files",
 ];
 
 /// The start of the annotations that pin a revision.
@@ -59,6 +61,8 @@ pub fn of(request: &Request<'_>) -> Vec<InjectionProblem> {
     problems.extend(hooks::problems(request));
     problems.extend(companion::problems(request));
     problems.extend(platform::problems(request));
+    problems.extend(volumes::problems(request));
+    problems.extend(locks::problems(request));
     problems
 }
 
@@ -77,6 +81,8 @@ fn unknown(request: &Request<'_>) -> Vec<InjectionProblem> {
         OTHERS.contains(&name)
             || SETTINGS.contains(&name)
             || name.starts_with(files::MOUNT)
+            || name.starts_with(volumes::VOLUME)
+            || name.starts_with(locks::LOCK)
             || name.starts_with(PIN)
     };
     let names = request.annotations.keys().filter(|name| !is_known(name));

@@ -104,8 +104,11 @@ impl<'v> Request<'v> {
             .get("config")
             .map(String::as_str)
             .unwrap_or_default();
+        // A pod that wants only the local API has no config.
+        let has_none = names.trim().is_empty() && annotations.contains_key("api");
         let configs = names
             .split(',')
+            .filter(|_| !has_none)
             .map(|name| name.trim().to_owned())
             .collect();
         Ok(Self {
@@ -120,6 +123,12 @@ impl<'v> Request<'v> {
     #[must_use]
     pub fn annotation(&self, name: &str) -> Option<&str> {
         self.annotations.get(name).map(String::as_str)
+    }
+
+    /// The annotations whose names have this prefix: the rest of the name, and the value.
+    pub(crate) fn with_prefix(&self, prefix: &'static str) -> impl Iterator<Item = (&str, &str)> {
+        let all = self.annotations.iter();
+        all.filter_map(move |(name, value)| Some((name.strip_prefix(prefix)?, value.as_str())))
     }
 
     /// The value of a setting.
@@ -197,6 +206,7 @@ fn is_well_formed(spec: &Value) -> bool {
             .iter()
             .all(|name| are_objects(&spec[*name]))
         && containers.all(|container| are_objects(&container["volumeMounts"]))
+        && (spec["resources"]["limits"].is_null() || spec["resources"]["limits"].is_object())
         && (spec["securityContext"].is_null() || spec["securityContext"].is_object())
 }
 

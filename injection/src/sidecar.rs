@@ -1,14 +1,14 @@
 //! Builds the sidecar container, its volumes and mounts.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{
     Parameters, companion,
-    files::{self, Mount},
+    files::{self, Container, Mount},
     hooks::CREDENTIALS_PATH,
-    platform,
-    request::{Request, SIDECAR},
-    startup,
+    locks, platform,
+    request::{Request, SIDECAR, list},
+    resources, startup, volumes,
 };
 
 /// The annotations that become environment variables unchanged.
@@ -46,30 +46,35 @@ pub fn patch(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
         patch.ensure("/securityContext", &json!({}));
         patch.add(&format!("/securityContext/{field}"), &value);
     }
+    for (index, name) in resources::implied_limits(request).into_iter().enumerate() {
+        if index == 0 {
+            patch.ensure("/resources/limits", &json!({}));
+        }
+        let amount = &request.spec["resources"]["requests"][name];
+        patch.add(&format!("/resources/limits/{name}"), amount);
+    }
+    replace_volumes(request, &mut patch);
     for (index, volume) in request.volumes().iter().enumerate().rev() {
         // The placeholder.
         if volume["name"] == "quorate" {
             patch.remove(&format!("/volumes/{index}"));
         }
     }
-    patch.insert("/volumes", 0, [files_volume(request), token_volume()]);
+    patch.insert(
+        "/volumes",
+        0,
+        [files_volume(request, &"quorate".into()), token_volume()],
+    );
     withhold_token(request, &mut patch);
     if let Some(volume) = companion::volume(request) {
         patch.add("/volumes/2", &volume);
     }
-    let wanted = files::mounts(request);
+    let mut wanted = files::mounts(request);
+    if !files::has_folder(request) {
+        wanted.clear();
+    }
     for peer in files::peers(request) {
-        let (list, index) = peer.place;
-        let waits = startup::is_by_hook(request) && !peer.is_earlier;
-        if waits {
-            patch.insert(&format!("/{list}/{index}/env"), 0, [startup::variable()]);
-        }
-        let own = wanted.iter().filter(|mount| peer.gets(mount));
-        patch.insert(
-            &format!("/{list}/{index}/volumeMounts"),
-            0,
-            own.map(|mount| files_mount(mount, waits)),
-        );
+        connect(request, &peer, &wanted, &mut patch);
     }
     let place = if request.is_first() {
         0
@@ -82,10 +87,67 @@ pub fn patch(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
     patch.operations
 }
 
+/// Gives a container its files and its lock.
+fn connect(
+    request: &Request<'_>,
+    peer: &Container<'_>,
+    wanted: &[Mount<'_>],
+    patch: &mut SpecPatch<'_>,
+) {
+    let path = format!("/{}/{}", peer.place.0, peer.place.1);
+    let waits = startup::is_by_hook(request) && !peer.is_earlier;
+    if waits {
+        patch.insert(&format!("{path}/env"), 0, [startup::variable()]);
+    }
+    for (index, mount) in list(&peer.spec["volumeMounts"]).iter().enumerate().rev() {
+        if peer.is_selected && !peer.is_earlier && files::gives_way(request, mount) {
+            patch.remove(&format!("{path}/volumeMounts/{index}"));
+        }
+    }
+    let words = locks::prefix(request, peer.spec["name"].as_str().unwrap_or_default());
+    let program = (!words.is_empty()).then(companion::program_mount);
+    patch.insert(
+        &format!("{path}/command"),
+        0,
+        words.into_iter().map(Value::from),
+    );
+    let own = wanted.iter().filter(|mount| peer.gets(mount));
+    let own = own.map(|mount| files_mount(mount, waits));
+    let mounts = program.into_iter().chain(own);
+    patch.insert(&format!("{path}/volumeMounts"), 0, mounts);
+}
+
+/// Changes the volumes and their mounts where they are, before anything else has moved them.
+fn replace_volumes(request: &Request<'_>, patch: &mut SpecPatch<'_>) {
+    let replaced = volumes::replaced(request);
+    let is_replaced = |of: &Value| replaced.iter().any(|volume| of["name"] == volume.name);
+    for (index, volume) in request.volumes().iter().enumerate() {
+        if is_replaced(volume) {
+            let path = format!("/volumes/{index}");
+            patch.remove(&path);
+            patch.add(&path, &files_volume(request, &volume["name"]));
+        }
+    }
+    for container in files::containers(request) {
+        let (key, index) = container.place;
+        for (place, mount) in list(&container.spec["volumeMounts"]).iter().enumerate() {
+            if is_replaced(mount) {
+                let path = format!("/{key}/{index}/volumeMounts/{place}");
+                let (field, value) = volumes::redirection(mount);
+                patch.add(&format!("{path}/{field}"), &value.into());
+                // As kubelet mounts every ConfigMap and Secret.
+                patch.add(&format!("{path}/readOnly"), &true.into());
+            }
+        }
+    }
+}
+
 fn withhold_token(request: &Request<'_>, patch: &mut SpecPatch<'_>) {
     let denied = files::denied_the_token(request);
     if !denied.is_empty() {
-        patch.add("/volumes/2", &json!({"name": NO_TOKEN, "emptyDir": {}}));
+        // Autoscalers do not evict pods with an emptyDir on disk.
+        let empty = json!({"medium": "Memory", "sizeLimit": "1Mi"});
+        patch.add("/volumes/2", &json!({"name": NO_TOKEN, "emptyDir": empty}));
     }
     for (list, index) in denied.iter().map(|container| container.place) {
         let path = format!("/{list}/{index}/volumeMounts");
@@ -134,9 +196,9 @@ impl SpecPatch<'_> {
     }
 }
 
-/// The volume with the files: in memory, since they may have values from Secrets.
-fn files_volume(request: &Request<'_>) -> Value {
-    json!({"name": "quorate", "emptyDir": {"medium": "Memory", "sizeLimit": request.setting("volume-size")}})
+/// A volume with files: in memory, since they may have values from Secrets.
+fn files_volume(request: &Request<'_>, name: &Value) -> Value {
+    json!({"name": name, "emptyDir": {"medium": "Memory", "sizeLimit": request.setting("volume-size")}})
 }
 
 /// A `subPath` follows changes here: the sidecar switches the files within a config's directory,
@@ -148,6 +210,20 @@ fn files_mount(mount: &Mount<'_>, waits: bool) -> Value {
         "name": "quorate", "mountPath": mount.path, "subPath": mount.config, "readOnly": true,
         "subPathExpr": guard,
     }))
+}
+
+/// Keeps kubelet from replacing `$(NAME)` in an argument.
+pub(super) fn literal(text: &str) -> String {
+    text.replace('$', "$$")
+}
+
+/// Returns the address of the local API.
+pub(super) fn api_address(request: &Request<'_>) -> String {
+    match request.annotation("api").unwrap_or_default() {
+        // No config's name begins with a dot.
+        "unix" => format!("unix:{}/.api.sock", request.setting("path")),
+        address => address.to_owned(),
+    }
 }
 
 pub(super) fn without_nulls(mut object: Value) -> Value {
@@ -177,16 +253,22 @@ fn sidecar(request: &Request<'_>, parameters: &Parameters) -> Value {
             "failureThreshold": failures})
     };
     let is_by_hook = startup::is_by_hook(request);
+    let startup_probe = match parameters.get("probe") {
+        "exec" => startup::probe(),
+        _ => probe("/readyz", 1, 600),
+    };
+    let mut arguments = companion::sidecar_arguments(request).unwrap_or_default();
+    arguments.extend(volumes::arguments(request));
     without_nulls(json!({
         "name": SIDECAR,
         "image": parameters.get("image"),
         "imagePullPolicy": parameters.get("image-pull-policy"),
         "restartPolicy": "Always",
-        "args": companion::sidecar_arguments(request),
+        "args": (!arguments.is_empty()).then_some(arguments),
         "env": env(request, parameters),
         "ports": [{"name": "quorate", "containerPort": number("port")}],
-        "resources": {"requests": quantities(request, "request"), "limits": quantities(request, "limit")},
-        "startupProbe": (!is_by_hook).then(|| probe("/readyz", 1, 600)),
+        "resources": resources::of_sidecar(request),
+        "startupProbe": (!is_by_hook).then_some(startup_probe),
         "lifecycle": is_by_hook.then(startup::lifecycle),
         "livenessProbe": probe("/livez", 30, 3),
         "readinessProbe": probe("/readyz", 5, 2),
@@ -239,9 +321,8 @@ fn env(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
         .chain(OPTIONS)
         .filter_map(|name| Some((name, request.annotation(name)?)));
     let options = options.map(|(name, value)| {
-        let value = match (name, value) {
-            // No config's name begins with a dot.
-            ("api", "unix") => format!("unix:{}/.api.sock", request.setting("path")),
+        let value = match name {
+            "api" => api_address(request),
             _ if CREDENTIALS.contains(&name) => format!("{CREDENTIALS_PATH}/{name}"),
             _ => value.to_owned(),
         };
@@ -249,18 +330,6 @@ fn env(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
         json!({"name": format!("QUORATE_{name}"), "value": value})
     });
     of_pod.chain(settings).chain(options).collect()
-}
-
-pub(super) fn quantities(request: &Request<'_>, bound: &str) -> Value {
-    let quantities = ["cpu", "memory"]
-        .into_iter()
-        .map(|name| (name, request.setting(&format!("{name}-{bound}"))));
-    let given = quantities.filter(|(_, quantity)| !quantity.is_empty());
-    Value::Object(
-        given
-            .map(|(name, quantity)| (name.to_owned(), quantity.into()))
-            .collect::<Map<_, _>>(),
-    )
 }
 
 fn mounts(request: &Request<'_>) -> Vec<Value> {
@@ -278,6 +347,9 @@ fn mounts(request: &Request<'_>) -> Vec<Value> {
         );
         Some(json!({"name": volume, "mountPath": path, "readOnly": true}))
     }));
-    mounts.extend(companion::sidecar_mount(request));
+    mounts.extend(companion::sidecar_mounts(request));
+    mounts.extend(volumes::replaced(request).iter().map(|volume| {
+        json!({"name": volume.name, "mountPath": format!("{}/{}", volumes::PATH, volume.name)})
+    }));
     mounts
 }

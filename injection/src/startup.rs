@@ -16,6 +16,13 @@ pub(super) fn is_by_hook(request: &Request<'_>) -> bool {
     request.setting("startup") == "hook"
 }
 
+/// kubelet puts the output of a program into the pod's events, but never an HTTP response. The time
+/// limit allows for a sidecar with very little CPU.
+pub(super) fn probe() -> Value {
+    json!({"exec": {"command": ["/quorate-sidecar", "probe"]}, "periodSeconds": 1, "timeoutSeconds": 30,
+        "failureThreshold": 600})
+}
+
 /// Delays kubelet until the file exists, but not for long.
 pub(super) fn lifecycle() -> Value {
     json!({"postStart": {"exec": {"command": ["/quorate-sidecar", "--await-start"]}}})

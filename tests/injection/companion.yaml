@@ -366,7 +366,9 @@ spec:
   - emptyDir:
       medium: Memory
     name: quorate-check
-  - emptyDir: {}
+  - emptyDir:
+      medium: Memory
+      sizeLimit: 1Mi
     name: quorate-no-token
   - emptyDir: {}
     name: data

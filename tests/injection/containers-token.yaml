@@ -119,12 +119,13 @@ spec:
       seccompProfile:
         type: RuntimeDefault
     startupProbe:
+      exec:
+        command:
+        - /quorate-sidecar
+        - probe
       failureThreshold: 600
-      httpGet:
-        path: /readyz
-        port: quorate
       periodSeconds: 1
-      timeoutSeconds: 5
+      timeoutSeconds: 30
     terminationMessagePolicy: FallbackToLogsOnError
     volumeMounts:
     - mountPath: /etc/quorate
@@ -180,7 +181,9 @@ spec:
           - fieldRef:
               fieldPath: metadata.annotations
             path: annotations
-  - emptyDir: {}
+  - emptyDir:
+      medium: Memory
+      sizeLimit: 1Mi
     name: quorate-no-token
   - name: own
     secret:

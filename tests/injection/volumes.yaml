@@ -111,12 +111,13 @@ spec:
       seccompProfile:
         type: RuntimeDefault
     startupProbe:
+      exec:
+        command:
+        - /quorate-sidecar
+        - probe
       failureThreshold: 600
-      httpGet:
-        path: /readyz
-        port: quorate
       periodSeconds: 1
-      timeoutSeconds: 5
+      timeoutSeconds: 30
     terminationMessagePolicy: FallbackToLogsOnError
     volumeMounts:
     - mountPath: /etc/quorate

@@ -1,7 +1,9 @@
 //! The chart's injection policy and the kubectl plugin must produce the same pod, or reject it with
 //! the same messages, for every case in `injection/`.
 
+mod namespaces;
 mod platforms;
+mod warnings;
 mod webhook;
 
 use std::{fs, path::PathBuf, process::Command};
@@ -24,7 +26,13 @@ const UNSERVED: &str = "elsewhere";
 const STRICT: &str = "strict";
 /// The label of the parameters, whose name depends on their content.
 const PARAMETERS: &str = "app.kubernetes.io/component=injection";
-const TEMPLATES: [&str; 3] = ["parameters", "mutation", "validation"];
+const TEMPLATES: [&str; 5] = [
+    "warnings",
+    "namespaces",
+    "parameters",
+    "mutation",
+    "validation",
+];
 
 fn rendered(templates: &[&str], values: &[&str]) -> String {
     let options: Vec<String> = templates
@@ -204,14 +212,18 @@ fn large_pod() -> Value {
     }
     large["spec"]["containers"] = items(40, &container);
     large["spec"]["initContainers"] = items(40, &|n| container(40 + n));
-    large["spec"]["volumes"] = items(60, &|v| json!({"name": format!("v{v}"), "emptyDir": {}}));
+    large["spec"]["volumes"] = items(
+        60,
+        &|v| json!({"name": format!("v{v}"), "configMap": {"name": "c"}}),
+    );
+    large["metadata"]["annotations"]["quorate.io/volume.config-4"] = "v0,v1".into();
     large
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn policy_and_plugin_inject_identically() {
     let cluster = cluster_with_injection(&[]).await;
-    let (mut injected, mut untouched, mut rejected) = (0, 0, 0);
+    let (mut injected, mut untouched, mut rejected, mut guaranteed) = (0, 0, 0, 0);
     for (name, manifest, expected) in table() {
         let by_policy = create(&cluster, SERVED, &manifest);
         let by_plugin = plugin(&manifest, &[]);
@@ -254,6 +266,10 @@ async fn policy_and_plugin_inject_identically() {
             create(&cluster, SERVED, &by_plugin).unwrap(),
             "{name}"
         );
+        if by_nobody["status"]["qosClass"] == "Guaranteed" {
+            assert_eq!(by_policy["status"]["qosClass"], "Guaranteed", "{name}");
+            guaranteed += 1;
+        }
         if by_policy == by_nobody {
             untouched += 1;
         } else {
@@ -261,8 +277,8 @@ async fn policy_and_plugin_inject_identically() {
         }
     }
     assert!(
-        injected >= 12 && untouched >= 3 && rejected >= 12,
-        "{injected} {untouched} {rejected}"
+        injected >= 12 && untouched >= 3 && rejected >= 12 && guaranteed >= 3,
+        "{injected} {untouched} {rejected} {guaranteed}"
     );
 
     let large = large_pod();
@@ -322,6 +338,9 @@ async fn policy_and_plugin_inject_identically() {
         sidecars.push(sidecar(&pod).cloned().unwrap());
     }
     assert_eq!(sidecars[0], sidecars[1]);
+
+    warnings::policy_and_plugin_warn_alike(&cluster);
+    namespaces::only_annotated_pods_depend_on_the_policy(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -358,6 +377,8 @@ async fn labelled_pods_never_start_without_a_sidecar() {
             &json!({"cpu": "250m", "memory": "80Mi"})
         )
     );
+    // An image of another version may not know the probe that runs a program.
+    assert!(of_sidecar["startupProbe"]["httpGet"].is_object());
     fs::write(&parameters, rendered(&TEMPLATES, &values)).unwrap();
     assert_eq!(
         plugin(&manifest, &["--params", &parameters.display().to_string()]).unwrap(),

@@ -44,9 +44,14 @@
 
 {{/* The variables that only the mutation needs. */}}
 {{- define "quorate.injection.companionVariables" -}}
-# Where the companion is until it is moved before the other init containers.
+# The number of containers that come before the sidecar: the installer, and the companion.
+- name: helpers
+  expression: "variables.hasCompanion ? 2 : variables.hasInstaller ? 1 : 0"
+# Where the last of them is until they are moved before the other init containers.
 - name: companionPath
-  expression: "'/spec/initContainers/' + string(variables.initContainers.size() + 1)"
+  expression: "'/spec/initContainers/' + string(variables.initContainers.size() + variables.helpers - 1)"
+- name: checksVolumes
+  expression: variables.hasCompanion && variables.replaced.size() > 0
 - name: applicationPath
   expression: >-
     (object.spec.containers.transformList(index, container, container.name == variables.annotations['check-container'],
@@ -74,18 +79,20 @@
 {{- define "quorate.injection.companionPatch" -}}
 {{- $mount := "Object.spec.initContainers.volumeMounts" -}}
 {{- $token := "/var/run/secrets/kubernetes.io/serviceaccount" -}}
+{{- $resources := include "quorate.injection.resources" (list "variables.companionRequest" "variables.companionLimit") -}}
 [JSONPatch{op: 'add', path: '/spec/initContainers/-', value: Object.spec.initContainers{
 name: 'quorate-install',
-image: params.data['image'],
-imagePullPolicy: params.data['image-pull-policy'],
-args: ['install-companion', '/.quorate/bin/quorate-sidecar'],
-resources: {{ include "quorate.injection.companionResources" . }},
+image: variables.parameters['image'],
+imagePullPolicy: variables.parameters['image-pull-policy'],
+args: ['install-companion', '/.quorate/bin/quorate-sidecar'] + (variables.checksVolumes ? variables.volumeArguments : []),
+resources: {{ $resources }},
 securityContext: {{ include "quorate.injection.securityContext" . }},
 terminationMessagePolicy: 'FallbackToLogsOnError',
 volumeMounts: [{{ $mount }}{name: 'quorate-check', subPath: 'bin', mountPath: '/.quorate/bin'},
-{{ $mount }}{name: 'quorate-check', subPath: 'empty', mountPath: '{{ $token }}', readOnly: true}]}},
+{{ $mount }}{name: 'quorate-check', subPath: 'empty', mountPath: '{{ $token }}', readOnly: true}]
++ (variables.checksVolumes ? [{{ $mount }}{name: 'quorate-check', subPath: 'volumes', mountPath: '/.quorate/checked'}] : [])}}]
 
-JSONPatch{op: 'add', path: '/spec/initContainers/-', value: Object.spec.initContainers{
++ (!variables.hasCompanion ? [] : [JSONPatch{op: 'add', path: '/spec/initContainers/-', value: Object.spec.initContainers{
 name: 'quorate-check',
 restartPolicy: 'Always',
 command: ['/.quorate/bin/quorate-sidecar', 'companion'],
@@ -94,14 +101,16 @@ args: (['socket=/.quorate/socket/companion', 'files=/.quorate/files', 'view=' + 
 .map(name, name + '=' + variables.annotations[name])).map(option, '--' + option),
 env: [Object.spec.initContainers.env{name: 'QUORATE_MEMORY', valueFrom: Object.spec.initContainers.env.valueFrom{
 resourceFieldRef: Object.spec.initContainers.env.valueFrom.resourceFieldRef{resource: 'limits.memory', divisor: '1'}}}],
-resources: {{ include "quorate.injection.companionResources" . }},
+resources: {{ $resources }},
 volumeMounts: [{{ $mount }}{name: 'quorate', mountPath: '/.quorate/files', readOnly: true}]
 + variables.companionFolders.map(folder,
 {{ $mount }}{name: 'quorate-check', subPath: folder[0], mountPath: folder[1], readOnly: folder[0] in ['bin', 'empty']})
 + variables.applications[0].?volumeMounts.orValue([]).filter(mount, !(mount.name in variables.tokenVolumes)
 && !variables.writable.exists(path, mount.mountPath == path || mount.mountPath == path + '/')
-&& !(mount.mountPath + '/').startsWith('{{ $token }}/'))
-.map(mount, {{ $mount }}{name: string(mount.name), mountPath: string(mount.mountPath),
+&& !(mount.mountPath + '/').startsWith('{{ $token }}/') && !({{ include "quorate.injection.givesWay" "mount" }}))
+.map(mount, mount.name in variables.replacedNames ? {{ $mount }}{name: 'quorate-check', mountPath: string(mount.mountPath), readOnly: true,
+subPath: 'volumes/' + string(mount.name) + (mount.?subPath.orValue('') == '' ? '' : '/' + string(mount.subPath))} :
+{{ $mount }}{name: string(mount.name), mountPath: string(mount.mountPath),
 subPath: string(mount.?subPath.orValue('')), subPathExpr: string(mount.?subPathExpr.orValue('')),
 readOnly: mount.?readOnly.orValue(false) || [string(mount.mountPath) + (mount.mountPath.endsWith('/') ? '' : '/')]
 .all(inside, !variables.mountPoints.exists(other, other.startsWith(inside) && other != inside))})}}]
@@ -111,14 +120,5 @@ JSONPatch{op: 'copy', from: variables.applicationPath + '/{{ . }}', path: variab
 {{- end }}
 + variables.applications[0].?env.orValue([]).transformList(index, variable,
 !variable.?valueFrom.?fileKeyRef.hasValue() || !variables.isFirst && variable.valueFrom.fileKeyRef.volumeName != 'quorate',
-JSONPatch{op: 'copy', from: variables.applicationPath + '/env/' + string(index), path: variables.companionPath + '/env/-'})
-{{- end }}
-
-{{- define "quorate.injection.companionResources" -}}
-Object.spec.initContainers.resources{
-requests: {'cpu': string(variables.settings['cpu-request']), 'memory': variables.settings['memory-limit'] != ''
-&& variables.settings['memory-limit'] == variables.settings['memory-request'] ? string(variables.companionMemory) : '16Mi'}
-.transformMap(_, amount, amount != '', amount),
-limits: {'cpu': string(variables.settings['cpu-limit']), 'memory': string(variables.companionMemory)}
-.transformMap(_, amount, amount != '', amount)}
+JSONPatch{op: 'copy', from: variables.applicationPath + '/env/' + string(index), path: variables.companionPath + '/env/-'}))
 {{- end }}

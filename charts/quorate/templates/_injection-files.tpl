@@ -3,7 +3,7 @@
 - name: ownInitContainers
   expression: >-
     variables.initContainers.filter(container, container.name != 'quorate-sidecar'
-    && !(variables.hasCompanion && container.name in ['quorate-check', 'quorate-install']))
+    && !(variables.hasInstaller && container.name in ['quorate-check', 'quorate-install']))
 # The names of the init containers that start before the sidecar.
 - name: earlier
   expression: variables.ownInitContainers.filter(container, !variables.isFirst).map(container, string(container.name))
@@ -32,6 +32,14 @@
     [['path', variables.settings['path'], '']]
     + variables.annotations.transformList(name, _, name.startsWith('mount.'), string(name)).sort()
     .map(name, [name, variables.annotations[name], name.substring(6)])
+# The settings of the ConfigMap and Secret volumes, by name.
+- name: sources
+  expression: >-
+    variables.volumes.transformMapEntry(_, volume, has(volume.configMap) || has(volume.secret),
+    {string(volume.name): has(volume.configMap) ? dyn(volume.configMap) : dyn(volume.secret)})
+# Both spellings of the paths of mount.CONFIG.
+- name: configPaths
+  expression: variables.mounts.transformList(index, mount, index > 0, [string(mount[1]), string(mount[1]) + '/']).flatten()
 # A workload must declare the volume that its fileKeyRef names. Injection replaces that volume.
 - name: hasPlaceholder
   expression: >-
@@ -50,7 +58,8 @@
     && ((other[1] + '/').startsWith(mount[1] + '/') || (mount[1] + '/').startsWith(other[1] + '/'))) ?
     'quorate.io/' + mount[0] + ' overlaps quorate.io/path or the mount of another config: each needs a directory of its own' :
     !variables.isInjected && variables.readers.exists(container, (index == 0 || !(container.name in variables.earlier))
-    && container.?volumeMounts.orValue([]).exists(other, (other.mountPath + '/').startsWith(mount[1] + '/'))) ?
+    && container.?volumeMounts.orValue([]).exists(other, (other.mountPath + '/').startsWith(mount[1] + '/')
+    && !({{ include "quorate.injection.givesWay" "other" }}))) ?
     'a container mounts something at or below ' + mount[1] + ' already: choose another quorate.io/' + mount[0] : '')
 
     + [!('containers' in variables.annotations) ? '' :
@@ -74,4 +83,9 @@
     'the fileKeyRef of the variable ' + string(variable.name) + ' needs a path that begins with a config of quorate.io/config,'
     + ' such as web/app.env' : '')).flatten()
     ).filter(problem, problem != '')
+{{- end }}
+
+{{/* Whether the mount in this variable gives way to mount.CONFIG. */}}
+{{- define "quorate.injection.givesWay" -}}
+{{ . }}.mountPath in variables.configPaths && {{ . }}.name in variables.sources && {{ . }}.?subPath.orValue('') == '' && {{ . }}.?subPathExpr.orValue('') == ''
 {{- end }}

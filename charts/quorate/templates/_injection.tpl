@@ -1,7 +1,7 @@
 {{/* Shared by the mutation and the validation, so that both always agree. injection/src implements
      the same in Rust, with the same messages. The pods in tests/injection go through both. */}}
 
-{{/* The CEL variables. */}}
+{{/* The CEL variables, which follow the variable `parameters`. */}}
 {{- define "quorate.injection.variables" -}}
 # The pod's annotations, without their prefix.
 - name: annotations
@@ -14,9 +14,12 @@
     ['path', 'order', 'startup', 'port', 'user', 'group', 'group-as', 'memory-request', 'memory-limit', 'cpu-request', 'cpu-limit', 'volume-size']
     .transformMapEntry(_, name, {name: variables.annotations[?name].orValue(name in ['user', 'group']
     && has(namespaceObject.metadata.annotations) && 'openshift.io/sa.scc.uid-range' in namespaceObject.metadata.annotations ?
-    '' : string(params.data[name]))})
+    '' : string(variables.parameters[name]))})
+# A pod that wants only the local API has no config.
 - name: configs
-  expression: variables.annotations[?'config'].orValue('').split(',').map(name, name.trim())
+  expression: >-
+    'api' in variables.annotations && variables.annotations[?'config'].orValue('').trim() == '' ? [] :
+    variables.annotations[?'config'].orValue('').split(',').map(name, name.trim())
 - name: initContainers
   expression: object.spec.?initContainers.orValue([])
 - name: volumes
@@ -29,12 +32,19 @@
   expression: variables.settings['startup'] == 'hook'
 - name: hasCompanion
   expression: "'check-container' in variables.annotations"
+# The names of the containers whose command runs under a lock.
+- name: locked
+  expression: variables.annotations.transformList(name, _, name.startsWith('lock.'), name.substring(5)).sort()
+- name: hasInstaller
+  expression: variables.hasCompanion || variables.locked.size() > 0
 - name: execHooks
   expression: "['check-exec', 'notify-exec'].filter(name, name in variables.annotations)"
 {{ include "quorate.injection.files" . }}
 {{ include "quorate.injection.hooks" . }}
 {{ include "quorate.injection.companion" . }}
 {{ include "quorate.injection.platform" . }}
+{{ include "quorate.injection.volumes" . }}
+{{ include "quorate.injection.locks" . }}
 - name: invalidQuantities
   expression: >-
     {{- $memory := "[1-9][0-9]{0,11}(Ki|Mi|Gi|k|M|G)?" }}
@@ -48,8 +58,8 @@
     variables.annotations.transformList(name, _, !(name in ['config', 'tools-volume', 'check-http', 'check-exec', 'notify-http',
     'check-credentials', 'notify-credentials', 'notify-delay', 'notify-interval', 'containers',
     'check-container', 'check-command', 'check-writable', 'check-memory', 'notify-command', 'notify-failure',
-    'notify-signal', 'notify-exec', 'hook-timeout', 'api', 'revision', 'fencing-token'] || name in variables.settings
-    || name.startsWith('mount.') || name.startsWith('revision.')), name).sort()
+    'notify-signal', 'notify-exec', 'hook-timeout', 'api', 'revision', 'fencing-token', 'watches-files'] || name in variables.settings
+    || name.startsWith('mount.') || name.startsWith('volume.') || name.startsWith('lock.') || name.startsWith('revision.')), name).sort()
     .map(name, 'quorate.io/' + name + ' is not an injection annotation')
     + variables.annotations.transformList(name, text, name.startsWith('revision.') && !text.matches('^[1-9][0-9]{0,17}$'), name).sort()
     .map(name, 'quorate.io/' + name + ' must be a revision such as 7')
@@ -84,6 +94,7 @@
     'the names quorate-sidecar (of a container), quorate, quorate-token and quorate-no-token (of volumes) are those of injection: use others' : ''
     ].filter(problem, problem != '')
     + variables.fileProblems + variables.hookProblems + variables.companionProblems + variables.platformProblems
+    + variables.volumeProblems + variables.lockProblems
 {{- end }}
 
 {{/* The security context of the containers with the sidecar's image. */}}
@@ -104,6 +115,10 @@ image: {{ include "quorate.image" (list . .Values.sidecar.image) | quote }}
 image-pull-policy: {{ .Values.sidecar.image.pullPolicy | quote }}
 listen: {{ .Values.injection.listen | quote }}
 log-format: {{ .Values.injection.log.format | quote }}
+{{- /* An image other than the chart's own may be too old for the probe that says what it waits for. */}}
+{{- $isOwn := has (.Values.sidecar.image.tag | default "" | toString) (list "" .Chart.AppVersion) }}
+{{- with .Values.sidecar.image.digest }}{{ $isOwn = contains . (index $.Chart.Annotations "artifacthub.io/images" | default "") }}{{ end }}
+probe: {{ ternary "exec" "http" $isOwn }}
 {{- with .Values.injection.defaults }}
 path: {{ .path | quote }}
 order: {{ .order | quote }}
@@ -142,12 +157,29 @@ matchConstraints:
   - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
 {{- end }}
 
+{{/* Select the pods that need no label, and then those of them that ask for a sidecar. */}}
+{{- define "quorate.injection.namespaceSelectors" -}}
+namespaceSelector:
+  matchLabels: {quorate.io/injection: enabled}
+objectSelector:
+  matchExpressions: [{key: quorate.io/inject, operator: DoesNotExist}]
+{{- end }}
+
+{{- define "quorate.injection.isAnnotated" -}}
+- name: is-annotated
+  expression: "['quorate.io/config', 'quorate.io/api'].exists(name, object.metadata.?annotations[?name].hasValue())"
+{{- end }}
+
 {{- define "quorate.injection.binding" -}}
 policyName: {{ include "quorate.fullname" . }}-injection
 paramRef:
   name: {{ include "quorate.injection.parametersName" . }}
   namespace: {{ .Release.Namespace }}
   parameterNotFoundAction: Deny
+{{- include "quorate.injection.served" . }}
+{{- end }}
+
+{{- define "quorate.injection.served" -}}
 {{- with .Values.operator.namespaces }}
 matchResources:
   namespaceSelector:

@@ -11,6 +11,7 @@ metadata:
 spec:
   {{- include "quorate.injection.match" . | nindent 2 }}
   variables:
+  - {name: parameters, expression: params.data}
   {{- include "quorate.injection.variables" . | nindent 2 }}
   validations:
   - expression: variables.problems.size() == 0

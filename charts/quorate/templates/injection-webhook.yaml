@@ -1,35 +1,46 @@
 {{- $name := include "quorate.webhook" . }}
 {{- if $name }}
-# Sends labelled pods to the operator, which adds the sidecar. The operator writes the caBundle.
+# Sends pods that ask for a sidecar to the operator, which adds it. The operator writes the caBundles.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
   name: {{ $name }}
-  {{- include "quorate.annotations" (list .) }}
+  {{- /* AKS would rewrite each namespaceSelector, and Helm's next apply would conflict with it. */}}
+  {{- include "quorate.annotations" (list . (dict "admissions.enforcer/disabled" "true")) }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
 webhooks:
-- name: sidecar-injection.quorate.io
+{{- range $byNamespace := list false true }}
+{{- with $ }}
+- name: {{ ternary "namespace" "sidecar" $byNamespace }}-injection.quorate.io
   admissionReviewVersions: [v1]
   sideEffects: None
-  # No labelled pod starts without its files.
+  # No such pod starts without its files.
   failurePolicy: Fail
   timeoutSeconds: {{ .Values.injection.webhook.timeoutSeconds }}
   clientConfig:
-    service: {namespace: {{ .Release.Namespace }}, name: {{ $name }}, port: {{ .Values.injection.webhook.port }}, path: /inject}
+    service: {namespace: {{ .Release.Namespace }}, name: {{ $name }}, port: {{ .Values.injection.webhook.port }}, path: /inject{{ if $byNamespace }}-annotated{{ end }}}
   rules:
   - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
+  {{- if $byNamespace }}
+  {{- include "quorate.injection.namespaceSelectors" . | nindent 2 }}
+  {{- else }}
   objectSelector:
     matchLabels: {quorate.io/inject: "true"}
+  {{- end }}
   matchConditions:
+  {{- if $byNamespace }}
+  {{- include "quorate.injection.isAnnotated" . | nindent 2 }}
+  {{- end }}
   {{- with .Values.operator.namespaces }}
-  # No namespaceSelector: AKS rewrites that field, and Helm's next apply would conflict with it.
   - name: is-served
     expression: {{ printf "request.namespace in %s" (toJson .) | quote }}
   {{- end }}
   # Pods from `kubectl quorate inject` do not depend on the operator.
   - name: has-no-sidecar
     expression: object.spec.?initContainers.orValue([]).all(container, container.name != 'quorate-sidecar')
+{{- end }}
+{{- end }}
 ---
 apiVersion: v1
 kind: Service

@@ -18,15 +18,16 @@ spec:
   - name: by-the-operator
     expression: request.userInfo.username == '{{ include "quorate.operatorUser" . }}'
   variables:
-  - name: hooks
-    expression: '[dyn(object.webhooks[0]), dyn(oldObject.webhooks[0])]'
+  # Each webhook, with its old version.
+  - name: pairs
+    expression: '[0, 1].filter(index, index < oldObject.webhooks.size()).map(index, [dyn(object.webhooks[index]), dyn(oldObject.webhooks[index])])'
   validations:
   - expression: >-
-      object.?webhooks.orValue([]).size() == 1 && oldObject.webhooks.size() == 1 &&
+      object.?webhooks.orValue([]).size() == oldObject.webhooks.size() && oldObject.webhooks.size() <= 2 &&
       ['labels', 'annotations', 'finalizers', 'ownerReferences'].all(key, dyn(object.metadata)[?key] == dyn(oldObject.metadata)[?key]) &&
-      variables.hooks.all(hook,
-      dyn(hook).all(key, key == 'clientConfig' || variables.hooks[0][?key] == variables.hooks[1][?key]) &&
-      hook.clientConfig.all(key, key == 'caBundle' || variables.hooks[0].clientConfig[?key] == variables.hooks[1].clientConfig[?key]))
+      variables.pairs.all(pair, pair.all(hook,
+      dyn(hook).all(key, key == 'clientConfig' || dyn(pair[0])[?key] == dyn(pair[1])[?key]) &&
+      dyn(hook).clientConfig.all(key, key == 'caBundle' || dyn(pair[0]).clientConfig[?key] == dyn(pair[1]).clientConfig[?key])))
     message: Quorate's operator may change nothing of its webhook but the caBundle
     reason: Forbidden
 ---

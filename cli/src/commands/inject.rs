@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use quorate_injection::{
-    InjectOutcome, InjectionProblem, Parameters, inject, request, warning, workload::Places,
+    InjectOutcome, InjectionProblem, Parameters, inject, request, warnings, workload::Places,
 };
 use quorate_resolve::to_yaml;
 use serde_json::Value;
@@ -152,10 +152,11 @@ impl Injection {
                     let position = position_of(&problem, node, &path);
                     whose(at(position, problem.to_string()))
                 };
+                let warnings = warnings(pod, parameters);
                 match inject(pod, parameters) {
                     Ok(InjectOutcome::Injected) => {
                         changed = true;
-                        self.notes.extend(warning(pod, parameters).map(line));
+                        self.notes.extend(warnings.into_iter().map(line));
                     }
                     Ok(InjectOutcome::AlreadyInjected) => {}
                     Ok(InjectOutcome::NotRequested) => {

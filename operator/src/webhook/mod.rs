@@ -30,7 +30,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use self::rotation::Rotation;
+use self::{review::review_annotated, rotation::Rotation};
 use crate::{Key, Operator, server::health::Health};
 
 pub use review::review;
@@ -107,7 +107,14 @@ struct Reviewer {
 
 fn routes(parameters: Parameters) -> Router {
     Router::new()
-        .route("/inject", post(inject))
+        .route(
+            "/inject",
+            post(async |state, body| inject(review, state, body).await),
+        )
+        .route(
+            "/inject-annotated",
+            post(async |state, body| inject(review_annotated, state, body).await),
+        )
         // Without a certificate, no probe gets this far.
         .route("/readyz", get(async || "ok\n"))
         .with_state(Arc::new(Reviewer {
@@ -117,6 +124,7 @@ fn routes(parameters: Parameters) -> Router {
 }
 
 async fn inject(
+    review: fn(&[u8], &Parameters) -> Result<serde_json::Value, StatusCode>,
     State(reviewer): State<Arc<Reviewer>>,
     body: Body,
 ) -> Result<impl IntoResponse, StatusCode> {

@@ -7,7 +7,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use http::StatusCode;
 use quorate_client::Scanner;
 use quorate_injection::{
-    Parameters,
+    InjectionProblem, Parameters,
     request::{PREFIX, list},
 };
 use serde_json::{Value, json};
@@ -16,16 +16,29 @@ use serde_json::{Value, json};
 const MAX_WEIGHT: usize = 16 << 20;
 const MAX_UID_BYTES: usize = 64;
 const MAX_CONTAINERS: usize = 100;
+const MAX_VOLUMES: usize = 100;
 const MAX_ANNOTATIONS: usize = 100;
 const MAX_ANNOTATION_KIB: usize = 16;
 const MAX_PATCH_KIB: usize = 128;
 const MAX_MESSAGE_BYTES: usize = 16 << 10;
+
+/// Decides on a pod: the operations that add its sidecar, or its problems.
+type Injector = fn(&Value, &Parameters) -> Result<Vec<Value>, Vec<InjectionProblem>>;
 
 /// Returns the review that admits the request's pod with its sidecar, or rejects it.
 ///
 /// # Errors
 /// The body is too large, or no review.
 pub fn review(body: &[u8], parameters: &Parameters) -> Result<Value, StatusCode> {
+    review_by(quorate_injection::patch, body, parameters)
+}
+
+/// Like [`review`], for the pods of a namespace in which they need no label.
+pub fn review_annotated(body: &[u8], parameters: &Parameters) -> Result<Value, StatusCode> {
+    review_by(quorate_injection::patch_annotated, body, parameters)
+}
+
+fn review_by(inject: Injector, body: &[u8], parameters: &Parameters) -> Result<Value, StatusCode> {
     if weight(body) > MAX_WEIGHT {
         return Err(StatusCode::PAYLOAD_TOO_LARGE);
     }
@@ -35,7 +48,7 @@ pub fn review(body: &[u8], parameters: &Parameters) -> Result<Value, StatusCode>
         .as_str()
         .filter(|uid| uid.len() <= MAX_UID_BYTES);
     let uid = uid.ok_or(StatusCode::BAD_REQUEST)?;
-    let mut response = admit(&request["object"], parameters).unwrap_or_else(|message| {
+    let mut response = admit(inject, &request["object"], parameters).unwrap_or_else(|message| {
         let message = &message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)];
         json!({"allowed": false, "status": {"code": 400, "message": message}})
     });
@@ -53,9 +66,9 @@ fn weight(body: &[u8]) -> usize {
     scanner.weight
 }
 
-fn admit(pod: &Value, parameters: &Parameters) -> Result<Value, String> {
+fn admit(inject: Injector, pod: &Value, parameters: &Parameters) -> Result<Value, String> {
     check_size(pod)?;
-    let operations = quorate_injection::patch(pod, parameters).map_err(|problems| {
+    let operations = inject(pod, parameters).map_err(|problems| {
         let texts: Vec<String> = problems.iter().map(ToString::to_string).collect();
         texts.join("; ")
     })?;
@@ -68,10 +81,11 @@ fn admit(pod: &Value, parameters: &Parameters) -> Result<Value, String> {
         MAX_PATCH_KIB,
         "KiB of additions",
     )?;
-    let warning = quorate_injection::warning(pod, parameters).map(|warning| warning.to_string());
+    let warnings = quorate_injection::warnings(pod, parameters);
+    let warnings: Vec<String> = warnings.iter().map(ToString::to_string).collect();
     Ok(json!({
         "allowed": true, "patchType": "JSONPatch", "patch": STANDARD.encode(patch),
-        "warnings": warning.as_slice(),
+        "warnings": warnings,
     }))
 }
 
@@ -85,6 +99,17 @@ fn check_size(pod: &Value) -> Result<(), String> {
         .filter(|(key, _)| key.starts_with(PREFIX))
         .map(|(key, value)| key.len() + value.as_str().map_or(0, str::len))
         .collect();
+    // Each mount of a replaced volume is compared with the other mounts of its container.
+    let mut names = annotations.into_iter().flatten().map(|(key, _)| key);
+    if names.any(|key| key.starts_with("quorate.io/volume.")) {
+        at_most(list(&pod["spec"]["volumes"]).len(), MAX_VOLUMES, "volumes")?;
+        for key in ["containers", "initContainers"] {
+            for container in list(&pod["spec"][key]) {
+                let mounts = list(&container["volumeMounts"]).len();
+                at_most(mounts, MAX_VOLUMES, "mounts in one container")?;
+            }
+        }
+    }
     at_most(sizes.len(), MAX_ANNOTATIONS, "annotations of Quorate")?;
     let size = sizes.iter().sum::<usize>().div_ceil(1024);
     at_most(size, MAX_ANNOTATION_KIB, "KiB in annotations of Quorate")
@@ -123,7 +148,17 @@ mod tests {
     #[test]
     fn a_review_is_bounded_in_every_direction() {
         assert_eq!(response(&pod(100, 100, 98))["patchType"], "JSONPatch");
+        let replacing = |path: &str| {
+            let mut pod = pod(1, 1, 0);
+            pod["metadata"]["annotations"]["quorate.io/volume.web"] = "v".into();
+            pod["spec"]["volumes"] = json!([]);
+            pod["spec"]["containers"][0]["volumeMounts"] = json!([]);
+            *pod.pointer_mut(path).unwrap() = vec![json!({"name": "v"}); 101].into();
+            pod
+        };
         for (pod, limit) in [
+            (replacing("/spec/volumes"), "101 volumes"),
+            (replacing("/spec/containers/0/volumeMounts"), "101 mounts"),
             (pod(101, 1, 0), "101 containers"),
             (pod(1, 1, 99), "101 annotations"),
             (pod(1, 17_000, 0), "17 KiB in annotations"),

@@ -148,11 +148,15 @@ fn bundle_patch(
     bundle: String,
 ) -> Option<Patch<serde_json::Value>> {
     let bundle = Some(ByteString(bundle.into()));
-    let webhook = configuration.webhooks.as_ref()?.first()?;
-    (webhook.client_config.ca_bundle != bundle).then(|| {
+    let webhooks = configuration.webhooks.iter().flatten();
+    let outdated: Vec<_> = webhooks
+        .filter(|webhook| webhook.client_config.ca_bundle != bundle)
+        .map(|webhook| json!({"name": webhook.name, "clientConfig": {"caBundle": bundle}}))
+        .collect();
+    (!outdated.is_empty()).then(|| {
         Patch::Strategic(json!({
             "metadata": {"resourceVersion": configuration.metadata.resource_version},
-            "webhooks": [{"name": webhook.name, "clientConfig": {"caBundle": bundle}}],
+            "webhooks": outdated,
         }))
     })
 }

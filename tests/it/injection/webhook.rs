@@ -17,7 +17,11 @@ use quorate_harness::{
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
-use super::{SERVED, UNSERVED, has_sidecar, large_pod, pod, table, text};
+use super::{
+    SERVED, UNSERVED, has_sidecar, large_pod,
+    namespaces::{ENABLED, annotated},
+    pod, table, text,
+};
 
 const NAME: &str = "quorate-webhook";
 const CONFIGURATION: &str = "mutatingwebhookconfiguration/quorate-webhook";
@@ -176,6 +180,10 @@ async fn the_webhook_injects_as_the_table_says() {
             other => other.unwrap(),
         };
         assert_eq!(has_sidecar(&by_nobody), name == "injected", "{name}");
+        // Versions before 1.34 drop the resources of a pod.
+        if name.starts_with("pod-resources") && by_nobody["spec"]["resources"].is_null() {
+            continue;
+        }
         let expected = match serde_json::from_value::<Vec<String>>(expected["rejected"].clone()) {
             Ok(problems) => Err(format!(
                 r#"admission webhook "sidecar-injection.quorate.io" denied the request: {}"#,
@@ -220,7 +228,31 @@ async fn without_the_webhook_only_labelled_pods_fail() {
         create(&cluster, SERVED, &manifest).await.unwrap();
     }
 
+    let asks = annotated(&[("config", "web")]);
+    let until_answer = async |is_so: &dyn Fn(&Result<Value, String>) -> bool| {
+        let answered = wait_for("the answer for an annotated pod", || async {
+            let answer = create(&cluster, SERVED, &asks).await;
+            is_so(&answer).then_some(()).ok_or(format!("{answer:?}"))
+        });
+        answered.await.unwrap();
+    };
+    kubectl(&cluster, &format!("label namespace {SERVED} {ENABLED}"));
+    until_answer(&|answer| {
+        answer
+            .as_ref()
+            .is_err_and(|why| why.contains("failed calling"))
+    })
+    .await;
+    create(&cluster, SERVED, &annotated(&[])).await.unwrap();
+
     let _operator = replica(&cluster, true).await;
+    until_injected(&cluster).await;
+    assert_eq!(create(&cluster, SERVED, &asks).await, probe(&cluster).await);
+    kubectl(
+        &cluster,
+        &format!("label namespace {SERVED} quorate.io/injection-"),
+    );
+    until_answer(&|answer| answer.as_ref().is_ok_and(|pod| !has_sidecar(pod))).await;
     kubectl(&cluster, &format!("delete {CONFIGURATION}"));
     until_rejected(&cluster, "but no sidecar").await;
     kubectl(
@@ -297,6 +329,8 @@ async fn the_operator_cannot_widen_its_webhook() {
         ("/webhooks/0/matchConditions", json!([])),
         ("/webhooks/0/clientConfig", elsewhere),
         ("/webhooks/0/clientConfig/service/name", json!("other")),
+        ("/webhooks/1/namespaceSelector", json!({})),
+        ("/webhooks/1/clientConfig/service/name", json!("other")),
         ("/webhooks/-", second),
         ("/webhooks", json!([])),
         ("/metadata/finalizers", json!(["example.com/stay"])),

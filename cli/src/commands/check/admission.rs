@@ -78,7 +78,7 @@ pub(super) async fn policies(cluster: &Cluster, operators: &[Operator]) -> Check
     let unbound: Vec<&str> = own
         .iter()
         .map(String::as_str)
-        .filter(|policy| !denies(policy))
+        .filter(|policy| !denies(policy) && !policy.ends_with("-injection-warnings"))
         .collect();
     let is_missing = |end: &&str| !own.iter().any(|policy| policy.ends_with(end));
     // Only a release with the webhook needs the policy that guards it.

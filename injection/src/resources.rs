@@ -1,0 +1,112 @@
+//! CPU and memory of the added containers. In CEL: `_injection-resources.tpl`.
+//!
+//! The defaults give way to the pod: a Guaranteed pod stays Guaranteed, and a resource that the pod
+//! has as a whole is shared. Annotations come before both.
+
+use serde_json::{Map, Value, json};
+
+use super::request::Request;
+
+const NAMES: [&str; 2] = ["cpu", "memory"];
+
+/// The CPU in a Guaranteed pod. The usual request, as a limit, would make checks time out.
+const GUARANTEED_CPU: &str = "100m";
+
+/// The request and the limit of a resource. An empty one is left out.
+type Amounts<'r> = [&'r str; 2];
+
+/// Returns the resources of the sidecar.
+pub fn of_sidecar(request: &Request<'_>) -> Value {
+    to_value(NAMES.map(|name| amounts(request, name)))
+}
+
+/// Returns the resources of the companion, which has the sidecar's CPU and memory of its own.
+pub fn of_companion(request: &Request<'_>, limit: &str) -> Value {
+    let [own_request, own_limit] = amounts(request, "memory");
+    let memory = if is_shared(request, "memory") {
+        let limit = request.annotation("check-memory").unwrap_or_default();
+        [shared_request(limit), limit]
+    } else if !own_limit.is_empty() && own_request == own_limit {
+        [limit, limit]
+    } else {
+        ["16Mi", limit]
+    };
+    to_value([amounts(request, "cpu"), memory])
+}
+
+/// Returns the resources whose limit for the whole pod must be set to their request. The API server
+/// does that only if all containers have a limit, which the sidecar lacks here.
+pub fn implied_limits(request: &Request<'_>) -> Vec<&'static str> {
+    let is_implied = |name: &&str| {
+        is_shared(request, name)
+            && request.spec["resources"]["limits"][*name].is_null()
+            && amounts(request, name)[1].is_empty()
+            && is_guaranteed(request)
+    };
+    NAMES.into_iter().filter(is_implied).collect()
+}
+
+fn amounts<'r>(request: &'r Request<'_>, name: &str) -> Amounts<'r> {
+    let keys = ["request", "limit"].map(|bound| format!("{name}-{bound}"));
+    let [asked_request, asked_limit] = keys.each_ref().map(|key| request.annotation(key));
+    let [usual_request, limit] = keys.each_ref().map(|key| request.setting(key));
+    if is_shared(request, name) {
+        let limit = asked_limit.unwrap_or_default();
+        [asked_request.unwrap_or(shared_request(limit)), limit]
+    } else if asked_request.is_some() || !is_guaranteed(request) {
+        [usual_request, limit]
+    } else if !limit.is_empty() {
+        [limit, limit]
+    } else if name == "cpu" && asked_limit.is_none() {
+        [GUARANTEED_CPU, GUARANTEED_CPU]
+    } else {
+        [usual_request, limit]
+    }
+}
+
+/// Kubernetes would take the limit for a missing request, and count it against the pod's.
+const fn shared_request(limit: &str) -> &'static str {
+    if limit.is_empty() { "" } else { "0" }
+}
+
+fn is_shared(request: &Request<'_>, name: &str) -> bool {
+    let has = |bound: &str| !request.spec["resources"][bound][name].is_null();
+    has("requests") || has("limits")
+}
+
+/// Whether the requests of all containers equal their limits.
+fn is_guaranteed(request: &Request<'_>) -> bool {
+    let is_fixed = |resources: &Value, name: &str| {
+        let asked = thousandths(&resources["requests"][name]);
+        thousandths(&resources["limits"][name])
+            .is_some_and(|limit| limit > 0.0 && (asked.unwrap_or(limit) - limit).abs() < 0.5)
+    };
+    let mut containers = request.init_containers().iter().chain(request.containers());
+    containers.all(|one| NAMES.iter().all(|name| is_fixed(&one["resources"], name)))
+}
+
+/// Reads a quantity in any of the forms that a manifest may have.
+fn thousandths(quantity: &Value) -> Option<f64> {
+    let Some(text) = quantity.as_str() else {
+        return Some(quantity.as_f64()? * 1e3);
+    };
+    let binary = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"].into_iter().zip(1..);
+    let decimal = ["n", "u", "m"].into_iter().zip(-3..);
+    let decimal = decimal.chain(["k", "M", "G", "T", "P", "E"].into_iter().zip(1..));
+    let (number, factor) = binary
+        .map(|(unit, power)| (unit, 1024_f64.powi(power)))
+        .chain(decimal.map(|(unit, power)| (unit, 1000_f64.powi(power))))
+        .find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, factor)))
+        .unwrap_or((text, 1.0));
+    Some(number.parse::<f64>().ok()? * factor * 1e3)
+}
+
+fn to_value(amounts: [Amounts<'_>; 2]) -> Value {
+    let [requests, limits] = [0, 1].map(|bound| {
+        let all = NAMES.into_iter().zip(amounts.map(|pair| pair[bound]));
+        all.filter(|(_, amount)| !amount.is_empty())
+            .map(|(name, amount)| (name.to_owned(), amount.into()))
+            .collect::<Map<_, _>>()
+    });
+    json!({"requests": requests, "limits": limits})
+}

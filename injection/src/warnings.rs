@@ -1,0 +1,76 @@
+//! What injection changes for an application, where it cannot avoid that. In CEL:
+//! `injection-warnings.yaml`.
+
+use serde_json::Value;
+
+use super::{
+    files, platform,
+    problems::problem_if,
+    request::{InjectionProblem, Request, list},
+    volumes::{self, VOLUME},
+};
+
+pub fn of(request: &Request<'_>) -> Vec<InjectionProblem> {
+    let mut warnings = Vec::new();
+    for (config, _) in request.with_prefix(VOLUME) {
+        let any = |is_so: fn(&Request<'_>, &str) -> bool| {
+            let mut all = volumes::replaced(request).into_iter();
+            all.any(|volume| volume.config == config && is_so(request, volume.name))
+        };
+        let annotation = format!("{VOLUME}{config}");
+        let is_pinned = request.annotation(&format!("revision.{config}")).is_some();
+        warnings.extend(problem_if(
+            any(has_sub_path) && !is_pinned,
+            &annotation,
+            "is mounted by subPath, which gets changes only when the container restarts: name the \
+             workload in spec.restart of the config",
+        ));
+        warnings.extend(problem_if(
+            any(is_private) || any(is_read_by_root),
+            &annotation,
+            "gives files of the sidecar's user that their group can read: if a program insists on \
+             its own files or root's, set quorate.io/user to its UID, or keep the plain volume",
+        ));
+    }
+    warnings.extend(fs_group(request));
+    warnings
+}
+
+fn has_sub_path(request: &Request<'_>, name: &str) -> bool {
+    let containers = files::containers(request).into_iter();
+    containers
+        .flat_map(|container| volumes::mounts_in(container.spec, name))
+        .any(volumes::is_partial)
+}
+
+/// Whether a file of the volume has a mode that keeps its group out.
+fn is_private(request: &Request<'_>, name: &str) -> bool {
+    volumes::source(request, name).is_some_and(|source| {
+        let mut items = list(&source["items"]).iter().chain([&Value::Null]);
+        items.any(|item| volumes::mode(source, item) & 0o040 == 0)
+    })
+}
+
+/// Programs of root are those that ask who owns their files.
+fn is_read_by_root(request: &Request<'_>, name: &str) -> bool {
+    let user = |of: &Value| of["securityContext"]["runAsUser"].as_i64();
+    files::containers(request).iter().any(|container| {
+        user(container.spec).or(user(request.spec)) == Some(0)
+            && !volumes::mounts_in(container.spec, name).is_empty()
+    })
+}
+
+fn fs_group(request: &Request<'_>) -> Option<InjectionProblem> {
+    let is_added = request.spec["securityContext"]["fsGroup"].is_null()
+        && platform::membership(request).is_some_and(|(field, _)| field == "fsGroup");
+    let is_changed = |volume: &Value| {
+        !volume["persistentVolumeClaim"].is_null()
+            || is_private(request, volume["name"].as_str().unwrap_or_default())
+    };
+    problem_if(
+        is_added && request.volumes().iter().any(is_changed),
+        "group-as",
+        "is fsGroup, which changes group and modes of the pod's other volumes: set it to \
+         supplementalGroups",
+    )
+}

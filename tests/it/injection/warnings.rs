@@ -1,0 +1,63 @@
+//! The policy that warns of a workload, and the plugin, say the same.
+
+use std::process::Command;
+
+use quorate_harness::{Cluster, process::output_for, programs::path_of};
+use serde_json::{Value, json};
+
+use super::{SERVED, table, text};
+
+/// Returns the warnings that a program prints for a manifest.
+fn warnings(command: &mut Command, manifest: &str) -> Vec<String> {
+    let output = output_for(command, manifest).unwrap();
+    let errors = text(&output.stderr);
+    assert!(output.status.success(), "{errors}");
+    let mut warnings: Vec<_> = errors
+        .lines()
+        .flat_map(|line| line.split("; "))
+        .filter_map(|part| Some(part[part.find("quorate.io/")?..].to_owned()))
+        .collect();
+    warnings.sort();
+    warnings
+}
+
+pub fn policy_and_plugin_warn_alike(cluster: &Cluster) {
+    let (sub_path, owner) = ("volume.web is mounted by subPath", "gives files of");
+    let pinned = ("watches-files: \"true\"", "revision.web: \"7\"");
+    let spared = ("group-as: fsGroup", "order: first");
+    let unreplaced = ("quorate.io/volume.", "example.com/volume.");
+    let cases: [(_, _, &[&str]); 6] = [
+        ("plain", ("", ""), &[]),
+        ("replaced", ("", ""), &[owner, sub_path]),
+        ("replaced", pinned, &["volume.tls gives"]),
+        ("replaced", unreplaced, &["is fsGroup"]),
+        ("replaced-companion", spared, &[owner, sub_path]),
+        (
+            "replaced-companion",
+            ("", ""),
+            &["fsGroup", owner, sub_path],
+        ),
+    ];
+    let (table, kubeconfig) = (table(), cluster.kubeconfig(0));
+    for (name, (from, to), expected) in cases {
+        let (_, pod, _) = table.iter().find(|(other, ..)| other == name).unwrap();
+        let pod: Value = serde_yaml::from_str(&pod.replace(from, to)).unwrap();
+        let deployment = json!({
+            "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"},
+            "spec": {"selector": {"matchLabels": {"app": "web"}},
+                     "template": {"metadata": pod["metadata"], "spec": pod["spec"]}},
+        })
+        .to_string();
+        let mut kubectl = Command::new(cluster.kubectl_path());
+        kubectl.arg("--kubeconfig").arg(&kubeconfig);
+        kubectl.args(["create", "-n", SERVED, "--dry-run=server", "-f", "-"]);
+        let mut plugin = Command::new(path_of("kubectl-quorate").unwrap());
+        plugin.args(["inject", "-f", "-"]);
+        let found = warnings(&mut kubectl, &deployment);
+        assert_eq!(found, warnings(&mut plugin, &deployment), "{name}");
+        assert_eq!(found.len(), expected.len(), "{name}: {found:?}");
+        for (warning, part) in found.iter().zip(expected) {
+            assert!(warning.contains(part), "{name}: {warning}");
+        }
+    }
+}
