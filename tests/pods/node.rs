@@ -4,6 +4,7 @@
 mod limits;
 mod migration;
 mod startup;
+mod volumes;
 mod workloads;
 
 use std::{
