@@ -62,6 +62,12 @@ spec:
                 required:
                 - name
                 type: object
+              clusterSet:
+                description: 'Deprecated: use clusterQuorumRef.'
+                maxLength: 253
+                minLength: 1
+                pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                type: string
               initial:
                 default: 0
                 description: The value before the first operation; 0 by default. It cannot be changed.
@@ -76,6 +82,9 @@ spec:
                 format: int64
                 type: integer
             type: object
+            x-kubernetes-validations:
+            - message: 'clusterQuorumRef replaces the deprecated clusterSet: set only clusterQuorumRef'
+              rule: '!has(self.clusterSet) || !has(self.clusterQuorumRef)'
           status:
             description: The counter's value and writers. Each write changes them atomically.
             properties:
@@ -193,7 +202,7 @@ spec:
         - message: 'spec.initial cannot be changed: set the value by a compare-and-set (kubectl quorate counter set)'
           rule: self.spec.initial == oldSelf.spec.initial
         - message: 'spec.clusterQuorumRef cannot be added, changed or removed, nor anything else changed beside it, because the value stays in its first register: create another counter'
-          rule: has(self.spec.clusterQuorumRef) == has(oldSelf.spec.clusterQuorumRef) && (!has(self.spec.clusterQuorumRef) || self.spec == oldSelf.spec)
+          rule: '(has(self.spec.clusterQuorumRef) ? self.spec.clusterQuorumRef.name : has(self.spec.clusterSet) ? self.spec.clusterSet : '''') == (has(oldSelf.spec.clusterQuorumRef) ? oldSelf.spec.clusterQuorumRef.name : has(oldSelf.spec.clusterSet) ? oldSelf.spec.clusterSet : '''') && ((has(self.spec.clusterQuorumRef) ? self.spec.clusterQuorumRef.name : has(self.spec.clusterSet) ? self.spec.clusterSet : '''') == '''' || self.spec == oldSelf.spec || has(self.spec.clusterSet) != has(oldSelf.spec.clusterSet) && has(self.spec.min) == has(oldSelf.spec.min) && (!has(self.spec.min) || self.spec.min == oldSelf.spec.min) && has(self.spec.max) == has(oldSelf.spec.max) && (!has(self.spec.max) || self.spec.max == oldSelf.spec.max))'
         - message: 'status cannot be removed: it holds the counter''s value'
           rule: has(self.status) || !has(oldSelf.status)
     selectableFields:
