@@ -111,9 +111,10 @@ class Programs(ExitStack[None]):
 
     def until_pods_have(self, *versions: int) -> None:
         """Waits until the pods' files have these versions, in any order."""
-        expected = [f"version: {version}\n" for version in versions]
+        expected = [f"version: {version}" for version in versions]
 
-        def texts() -> list[str]:
-            return sorted(file.read_text() for file in self.folder.glob("[ab]/web/app.yaml"))
+        def found() -> list[str]:
+            text = "".join(file.read_text() for file in self.folder.glob("[ab]/web/app.yaml"))
+            return sorted(re.findall(r"version: .*", text))
 
-        until(f"the files {expected}", lambda: texts() == expected)
+        until(f"the files {expected}", lambda: found() == expected)

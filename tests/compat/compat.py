@@ -21,6 +21,7 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 BUILD = ROOT / "target/debug"
 RELEASES = HERE / "releases"
+OLDEST = "178283b"
 PROGRAMS = ("kubectl-quorate", "quorate-operator", "quorate-sidecar")
 CRATES = ("quorate_client", "quorate_coordination", "quorate_crds")
 
@@ -31,9 +32,9 @@ def lines(file: Path) -> list[str]:
     return [line for line in text.splitlines() if line and not line.startswith("#")]
 
 
-def help_of(program: str, words: list[str]) -> str:
+def help_of(program: str, words: list[str], build: Path = BUILD) -> str:
     """Returns the short help of a command."""
-    return subprocess.check_output([BUILD / program, *words, "-h"], env={}, text=True)
+    return subprocess.check_output([build / program, *words, "-h"], env={}, text=True)
 
 
 def offered(messages: Path) -> Facts:
@@ -53,9 +54,9 @@ def on_cluster(script: str, objects: Path) -> str:
 
 
 def replayed(release: str) -> Facts:
-    """Returns what this build shows on the stored objects of a release, if it has any."""
-    objects = RELEASES / release / "stored.json"
-    return dict(json.loads(on_cluster("replay.py", objects))) if objects.exists() else {}
+    """Returns what this build shows on the stored objects of a release."""
+    script = "replay_oldest.py" if release == OLDEST else "replay.py"
+    return dict(json.loads(on_cluster(script, RELEASES / release / "stored.json")))
 
 
 def recorded(release: str) -> Facts:

@@ -59,10 +59,14 @@ def is_tighter(name: str, old: Json, new: Json) -> bool:
 
 def verdict(found: set[str], gaps: set[str], inherited: set[str]) -> list[str]:
     """Returns the problems of one release. Only what the last release lacked may be a gap."""
+    # An alias brings back what was gone, perhaps only in part.
+    gone = [one.removesuffix(": is gone") for one in inherited if one.endswith(": is gone")]
+    parts = tuple(subject + end for subject in gone for end in " :")
+    new = [gap for gap in sorted(gaps - inherited) if not gap.startswith(parts)]
     return [
         *sorted(found - gaps),
         *(f"this gap is closed, so delete its line: {gap}" for gap in sorted(gaps - found)),
-        *(f"the known gaps must not grow: {gap}" for gap in sorted(gaps - inherited)),
+        *(f"the known gaps must not grow: {gap}" for gap in new),
     ]
 
 

@@ -72,6 +72,11 @@ def coordinate(programs: Programs) -> None:
         programs.api("queues/jobs/messages", {"name": name, "payload": name})
     message = programs.plugin("queue receive jobs")
     programs.plugin(f"queue release jobs {message['id']} {message['receipt']}")
+    hold_a_lock(programs)
+
+
+def hold_a_lock(programs: Programs) -> None:
+    """Leaves a held lock with two waiters."""
 
     def wait() -> None:
         with suppress(OSError):  # The sidecar is killed in the end.
@@ -83,19 +88,24 @@ def coordinate(programs: Programs) -> None:
     until("two waiters", lambda: len(programs.plugin("lock show nightly")["waiters"]) == 2)
 
 
+def start(programs: Programs, objects: Path) -> None:
+    """Creates a user's objects, and starts the operator and two pods."""
+    kubectl("create", "--filename", objects)
+    kubectl("create", "serviceaccount", "default")
+    ready = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}
+    programs.start_operator()
+    for pod in "ab":
+        kubectl("run", pod, "--image=none", "--labels=app=web")
+        kubectl("patch", "pod", pod, "--subresource=status", "--patch", json.dumps(ready))
+        programs.start_sidecar(pod)
+    kubectl("wait", "dcfg", "--all", "--for=condition=Ready", "--timeout=2m")
+
+
 def main(build: Path, crds: Path, file: Path) -> None:
     """Records the objects."""
     install(crds)
-    kubectl("create", "--filename", Path(__file__).with_name("objects.yaml"))
-    kubectl("create", "serviceaccount", "default")
-    ready = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}
     with Programs(build) as programs:
-        programs.start_operator()
-        for pod in "ab":
-            kubectl("run", pod, "--image=none", "--labels=app=web")
-            kubectl("patch", "pod", pod, "--subresource=status", "--patch", json.dumps(ready))
-            programs.start_sidecar(pod)
-        kubectl("wait", "dcfg", "--all", "--for=condition=Ready", "--timeout=2m")
+        start(programs, Path(__file__).with_name("objects.yaml"))
         abort(programs)
         roll_out(programs)
         coordinate(programs)

@@ -102,16 +102,22 @@ class Replay:
         status = get("dcfg/aborted")["status"]
         expect("the aborted config", (status["phase"], status["revision"]), ("RolledBack", 1))
 
-    def coordinate(self) -> None:
-        """Continues with counters, queue and lock."""
+    def count(self) -> None:
+        """Repeats old keys, and continues with both counters."""
         for key in (KEYS - 1, 0):
             repeated = self.programs.api("counters/orders/add", {"by": 1}, f"order-{key}")
             expect(f"the repeated key {key}", repeated["value"], 101 + key)
         expect("the counter", self.plugin("counter add orders 1")["value"], 101 + KEYS)
         expect("the register", self.plugin("counter add global 1")["value"], 42)
+
+    def receive(self) -> None:
+        """Continues with the queue."""
         expect("a duplicate", self.plugin("queue send jobs first --name=first")["duplicate"], True)
         for payload in ("first", "second"):
             expect("the next message", self.plugin("queue receive jobs")["payload"], payload)
+
+    def pass_the_lock_on(self) -> None:
+        """Releases the lock, whose waiters must follow in their order."""
         before = self.programs.plugin("lock show nightly")
         self.plugin("lock release nightly --force")
         after = self.programs.plugin("lock show nightly")
@@ -130,7 +136,9 @@ def main(build: Path, crds: Path, file: Path) -> None:
         for pod in "ab":
             programs.start_sidecar(pod)
         replay.finish_the_rollout()
-        replay.coordinate()
+        replay.count()
+        replay.receive()
+        replay.pass_the_lock_on()
         replay.scrape("a", "revision", "age_seconds", "stale")
         print(json.dumps(replay.facts | schemas.of_openapi(programs.api("openapi.json"))))
 

@@ -23,8 +23,16 @@ class Crate:
         """Returns the public ones of these items."""
         return [self.index[key] for key in ids if key is not None and key in self.index]
 
+    def renamed(self, item: Json) -> Json:
+        """Returns the type of this crate that a deprecated alias stands for."""
+        match item:
+            case {"deprecation": dict(), "inner": {"type_alias": {"type": {"resolved_path": to}}}}:
+                return self.index.get(to["id"])
+        return None
+
     def add(self, subject: str, item: Json) -> None:
         """Records an item and all below it."""
+        item = self.renamed(item) or item
         ((kind, inner),) = item["inner"].items()
         own = self.facts.setdefault(subject, {})
         if "generics" in inner:

@@ -7,7 +7,8 @@ from facts import Facts, Json
 # Whether another pattern or condition accepts more cannot be decided, so every change counts.
 OPAQUE = ("pattern", "format", "not", "if", "then", "else", "uniqueItems", "multipleOf")
 OPAQUE_BOUNDS = ("exclusiveMinimum", "exclusiveMaximum")
-OFFERS = ("default", "nullable", "x-kubernetes-preserve-unknown-fields")
+# `nullable` is no offer, since the API server reads a null in any other field as absent.
+OFFERS = ("default", "x-kubernetes-preserve-unknown-fields")
 
 
 def resolved(schema: Json, root: Json) -> Json:

@@ -163,6 +163,8 @@ class Controls(unittest.TestCase):
             ("T: Clone", "T: Clone + Send", "needs T: Send"),
             ("async ", "", "get: fn is now"),
             ("#[derive(Clone)]", "", "lost Clone"),
+            ("pub enum Mode {", "#[deprecated] pub type Mode = Kind; pub enum Kind {", None),
+            ("Mode { Shared", "K {} #[deprecated] pub type Mode = K; enum L {", "Shared: is gone"),
             ("u16", "std::rc::Rc<u16>", "lost Send"),
             ("u8", "u8, pub wait: u8", "public struct is now"),
             ("Shared", "Shared, Sole", "public enum is now"),
@@ -181,3 +183,5 @@ class Controls(unittest.TestCase):
         self.assertEqual(verdict({"a", "b"}, {"a"}, {"a"}), ["b"])
         self.assertIn("must not grow", verdict({"b"}, {"b"}, {"a"})[0])
         self.assertIn("is closed", verdict(set(), {"a"}, {"a"})[0])
+        self.assertEqual(verdict({"a b: lost c"}, {"a b: lost c"}, {"a: is gone"}), [])
+        self.assertIn("must not grow", verdict({"ab: x"}, {"ab: x"}, {"a: is gone"})[0])
