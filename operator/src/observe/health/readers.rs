@@ -26,8 +26,8 @@ const HOOKS: [&str; 4] = [
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Mount {
     name: String,
+    /// Injection leads a mount of the whole volume to the folder `files`.
     sub_path: String,
-    sub_path_expr: String,
 }
 
 /// Returns `None` for a pod without such containers, as almost all are.
@@ -56,7 +56,7 @@ pub(in crate::observe) fn read(
         let has_hook = has_hook(annotations, config);
         let needs_restart = |mount: &Mount| {
             volumes.split(',').any(|name| name.trim() == mount.name)
-                && !(has_hook && mount.sub_path.is_empty() && mount.sub_path_expr.is_empty())
+                && !(has_hook && mount.sub_path == "files")
         };
         let containers = spec.containers.iter().chain(&spec.init_containers);
         let readers = containers.filter(|container| {

@@ -40,7 +40,7 @@ async fn switch(shop: &Shop) {
 }
 
 fn replaced() -> (Value, Value) {
-    (json!({"quorate.io/volume.web": "conf"}), json!({"name": "conf"}))
+    (json!({"quorate.io/volume.web": "conf"}), json!({"name": "conf", "subPath": "files"}))
 }
 
 #[tokio::test(start_paused = true)]
@@ -62,7 +62,7 @@ async fn old_content_is_named_until_a_restart() {
 
 #[tokio::test(start_paused = true)]
 async fn pods_that_learn_of_changes_are_not_named() {
-    let (hook, file) = ("quorate.io/notify-signal", json!({"name": "conf", "subPath": "f"}));
+    let (hook, file) = ("quorate.io/notify-signal", json!({"name": "conf", "subPath": "files/f"}));
     for (key, value, mount, expected) in [
         ("quorate.io/volume.web", Value::Null, None, "absent"),
         ("quorate.io/watches-files", json!("true"), None, "absent"),
