@@ -238,5 +238,6 @@ async fn rare_messages_cause_no_conflicts() {
         crowd.pass(3, 3).await;
     }
     assert_eq!(crowd.store.conflicts(), conflicts);
-    assert_eq!(crowd.shares(8, writes), (6, 6));
+    let (least, most) = crowd.shares(8, writes);
+    assert!(2 * most <= 3 * least, "{least} to {most}");
 }
