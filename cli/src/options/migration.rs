@@ -28,6 +28,7 @@ pub struct ImportArgs {
 
 /// Arguments of adopt.
 #[derive(Args, Clone, Debug)]
+#[allow(clippy::struct_excessive_bools)] // Flags of the command line.
 pub struct AdoptArgs {
     /// deployment/NAME, statefulset/NAME, daemonset/NAME or cronjob/NAME.
     pub workload: Workload,
