@@ -104,6 +104,11 @@ spec:
                 maxLength: 64
                 minLength: 1
                 type: string
+              podUid:
+                description: 'Deprecated: use podUID.'
+                maxLength: 64
+                minLength: 1
+                type: string
               proposal:
                 description: |-
                   The uid of the Secret that the revision was read from: a candidate, or the published Secret
@@ -126,6 +131,10 @@ spec:
                 description: The revision of the pod's files; absent while the pod has none.
                 format: int64
                 type: integer
+              runs:
+                description: 'Deprecated: use runningRevision.'
+                format: int64
+                type: integer
               since:
                 description: The time when the state began, by the pod's clock.
                 format: date-time
@@ -146,16 +155,20 @@ spec:
             required:
             - config
             - pod
-            - podUID
             - since
             - state
             type: object
+            x-kubernetes-validations:
+            - message: 'podUID is required, and replaces the deprecated podUid: set only podUID'
+              rule: has(self.podUid) != has(self.podUID)
+            - message: 'runningRevision replaces the deprecated runs: set only runningRevision'
+              rule: '!has(self.runs) || !has(self.runningRevision)'
         required:
         - spec
         title: ConfigReplica
         type: object
         x-kubernetes-validations:
         - message: 'spec.config, spec.pod and spec.podUID cannot be changed: each pod has its own ConfigReplica'
-          rule: self.spec.config == oldSelf.spec.config && self.spec.pod == oldSelf.spec.pod && self.spec.podUID == oldSelf.spec.podUID
+          rule: 'self.spec.config == oldSelf.spec.config && self.spec.pod == oldSelf.spec.pod && (has(self.spec.podUID) ? self.spec.podUID : self.spec.podUid) == (has(oldSelf.spec.podUID) ? oldSelf.spec.podUID : oldSelf.spec.podUid)'
     served: true
     storage: true

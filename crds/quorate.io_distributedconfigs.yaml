@@ -101,9 +101,16 @@ spec:
                     required:
                     - name
                     type: object
-                required:
-                - clusterQuorumRef
+                  clusterSet:
+                    description: 'Deprecated: use clusterQuorumRef.'
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                    type: string
                 type: object
+                x-kubernetes-validations:
+                - message: 'clusterQuorumRef is required, and replaces the deprecated clusterSet: set only clusterQuorumRef'
+                  rule: has(self.clusterSet) != has(self.clusterQuorumRef)
               compression:
                 description: |-
                   Gzip lets a config hold 4 MiB of files, if they compress to 1 MiB. Smaller content is stored as
@@ -751,6 +758,11 @@ spec:
                     maxLength: 32
                     pattern: ^([0-9]{1,6}[hms]){1,3}$
                     type: string
+                  deadline:
+                    description: 'Deprecated: use progressDeadline.'
+                    maxLength: 32
+                    pattern: ^([0-9]{1,6}[hms]){1,3}$
+                    type: string
                   gates:
                     description: 'Conditions in addition to the pods'' reports: for every step of a Canary, and for bakeTime.'
                     items:
@@ -940,6 +952,11 @@ spec:
                     items:
                       description: One step of a Canary.
                       properties:
+                        bake:
+                          description: 'Deprecated: use bakeTime.'
+                          maxLength: 32
+                          pattern: ^([0-9]{1,6}[hms]){1,3}$
+                          type: string
                         bakeTime:
                           description: |-
                             How long the candidate is observed before the next step, from when all canary pods have it.
@@ -1027,7 +1044,9 @@ spec:
                       - message: a step either chooses pods (pods, selector, zones, nodes) or is a pause
                         rule: has(self.pause) != (has(self.pods) || has(self.selector) || has(self.zones) || has(self.nodes))
                       - message: 'a pause lasts until it is resumed: set bakeTime on the step before'
-                        rule: '!has(self.pause) || !has(self.bakeTime)'
+                        rule: '!has(self.pause) || !has(self.bakeTime) && !has(self.bake)'
+                      - message: 'bakeTime replaces the deprecated bake: set only bakeTime'
+                        rule: '!has(self.bake) || !has(self.bakeTime)'
                     maxItems: 20
                     minItems: 1
                     type: array
@@ -1053,6 +1072,8 @@ spec:
                   rule: '!has(self.gates) || self.strategy == ''Canary'' || has(self.bakeTime)'
                 - message: onChange requires strategy Quorum or Canary
                   rule: '!has(self.onChange) || self.strategy != ''Immediate'''
+                - message: 'progressDeadline replaces the deprecated deadline: set only progressDeadline'
+                  rule: '!has(self.deadline) || !has(self.progressDeadline)'
               selector:
                 description: |-
                   The pods of this config, in its namespace. They vote in a rollout and are counted in the
@@ -1252,6 +1273,10 @@ spec:
                     description: The ClusterQuorum.
                     maxLength: 32768
                     type: string
+                  clusterSet:
+                    description: 'Deprecated: use clusterQuorum.'
+                    maxLength: 32768
+                    type: string
                   hash:
                     description: The hash of the content.
                     maxLength: 32768
@@ -1270,12 +1295,14 @@ spec:
                     type: integer
                 required:
                 - ballot
-                - clusterQuorum
                 - hash
                 - lamport
                 - origin
                 - revision
                 type: object
+                x-kubernetes-validations:
+                - message: 'clusterQuorum is required, and replaces the deprecated clusterSet: set only clusterQuorum'
+                  rule: has(self.clusterSet) != has(self.clusterQuorum)
               bakingSince:
                 description: When the published revision began its spec.rollout.bakeTime, until it has passed.
                 format: date-time
@@ -1286,6 +1313,10 @@ spec:
                 properties:
                   accepted:
                     description: How many pods accepted or applied it.
+                    format: int32
+                    type: integer
+                  asked:
+                    description: 'Deprecated: use total.'
                     format: int32
                     type: integer
                   bakingSince:
@@ -1345,9 +1376,11 @@ spec:
                 - revision
                 - since
                 - strategy
-                - total
                 - uid
                 type: object
+                x-kubernetes-validations:
+                - message: 'total is required, and replaces the deprecated asked: set only total'
+                  rule: has(self.asked) != has(self.total)
               conditions:
                 description: |-
                   Ready: the latest content is published; Unknown while reconciliation fails. Reconciling: the
@@ -1641,6 +1674,10 @@ spec:
                 - stale
                 - summary
                 type: object
+              refused:
+                description: 'Deprecated: use rolledBack.'
+                format: int64
+                type: integer
               restarts:
                 description: The workloads that the config restarts, in their order.
                 items:
@@ -1763,6 +1800,9 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
             type: object
+            x-kubernetes-validations:
+            - message: 'rolledBack replaces the deprecated refused: set only rolledBack'
+              rule: '!has(self.refused) || !has(self.rolledBack)'
         required:
         - spec
         title: DistributedConfig

@@ -182,6 +182,11 @@ spec:
                 format: int64
                 minimum: 0.0
                 type: integer
+              forgiven:
+                description: 'Deprecated: use attemptsBeforeRedrive.'
+                format: int64
+                minimum: 0.0
+                type: integer
               hlc:
                 default: '0000000000000000'
                 description: The hybrid logical clock stamp of the last write.
@@ -232,7 +237,7 @@ spec:
             - message: a claim needs status.claimedBy and status.visibilitySeconds
               rule: self.state != 'Claimed' || (has(self.claimedBy) && has(self.visibilitySeconds))
             - message: status.attemptsBeforeRedrive must not exceed status.attempts
-              rule: self.attemptsBeforeRedrive <= self.attempts
+              rule: '(has(self.forgiven) && self.forgiven > self.attemptsBeforeRedrive ? self.forgiven : self.attemptsBeforeRedrive) <= self.attempts'
             - message: status.attempts, status.lamport and status.hlc never fall
               rule: self.attempts >= oldSelf.attempts && self.lamport >= oldSelf.lamport && self.hlc >= oldSelf.hlc
             - message: each claim adds one attempt, and nothing else does
@@ -240,9 +245,9 @@ spec:
             - message: an acknowledged message cannot be changed
               rule: oldSelf.state != 'Acknowledged' || self == oldSelf
             - message: 'a dead letter can only be redriven: set status.state to Ready, and status.attemptsBeforeRedrive to status.attempts'
-              rule: oldSelf.state != 'Dead' || self == oldSelf || (self.state == 'Ready' && self.attemptsBeforeRedrive == oldSelf.attempts)
+              rule: 'oldSelf.state != ''Dead'' || self == oldSelf || (self.state == ''Ready'' && (has(self.forgiven) && self.forgiven > self.attemptsBeforeRedrive ? self.forgiven : self.attemptsBeforeRedrive) == oldSelf.attempts)'
             - message: status.attemptsBeforeRedrive changes only when a dead letter is redriven
-              rule: self.attemptsBeforeRedrive == oldSelf.attemptsBeforeRedrive || oldSelf.state == 'Dead'
+              rule: '(has(self.forgiven) && self.forgiven > self.attemptsBeforeRedrive ? self.forgiven : self.attemptsBeforeRedrive) == (has(oldSelf.forgiven) && oldSelf.forgiven > oldSelf.attemptsBeforeRedrive ? oldSelf.forgiven : oldSelf.attemptsBeforeRedrive) || oldSelf.state == ''Dead'''
             - message: a claim needs a receipt with a new attempt number, and an extension must raise status.extensions
               rule: self.state != 'Claimed' || self.attempts > oldSelf.attempts || self == oldSelf || (oldSelf.state == 'Claimed' && self.receipt == oldSelf.receipt && self.extensions > oldSelf.extensions)
             - message: 'only the latest receipt can acknowledge a message: this one is outdated'
