@@ -79,7 +79,7 @@ async fn only_idle_leases_of_clients_are_deleted() {
         annotations.remove(DELETE_WHEN_IDLE).unwrap();
     });
     edit("red", |meta| {
-        meta["annotations"][names::REDLOCK] = "{}".into()
+        meta["annotations"][names::REDLOCK] = "{}".into();
     });
     edit("fenced", |meta| {
         meta["annotations"][names::FENCING_TOKEN] = "7".into();

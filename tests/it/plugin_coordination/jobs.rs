@@ -8,7 +8,8 @@ use super::{Cli, has};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_on_three_replicas_runs_once() {
-    let cli = Cli::new(&shared().await.cluster);
+    let cluster = shared::cluster().await;
+    let cli = Cli::new(&cluster);
     let job = "job:1/ü --wait 0s --min-hold 2h";
     let runs = join_all([job; 3].map(|job| cli.run_locked(job, "echo $QUORATE_LOCK >>$LOG"))).await;
     let late = cli.run_locked("job:1/ü --wait 0s", "true").await;
@@ -35,7 +36,8 @@ async fn a_job_on_three_replicas_runs_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pruning_leaves_what_others_made() {
-    let cli = Cli::new(&shared().await.cluster);
+    let cluster = shared::cluster().await;
+    let cli = Cli::new(&cluster);
     let kubectl = |line: &str| {
         let arguments: Vec<_> = line.split(' ').collect();
         cli.env.kubectl(&arguments).unwrap()
