@@ -911,7 +911,7 @@ async fn the_openapi_document_matches_the_router() {
             );
             // The router knows the path: the problem is then about the name.
             let filled = path
-                .replace("{name}", "BAD")
+                .replace("{name}", "%FF")
                 .replace("{lease}", "x")
                 .replace("{receipt}", "x:y")
                 .replace("{path}", "a/b");
