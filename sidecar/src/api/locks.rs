@@ -294,8 +294,9 @@ impl Acquire {
     }
 
     fn min_hold(&self) -> Result<MinHold, Problem> {
-        let time = seconds("minHold", self.min_hold.unwrap_or(0.0), LONGEST_MIN_HOLD)?;
-        if self.mode != LockMode::Exclusive && !time.is_zero() {
+        let asked = self.min_hold.unwrap_or(0.0);
+        let time = seconds("minHold", asked, LONGEST_MIN_HOLD)?;
+        if self.mode != LockMode::Exclusive && asked > 0.0 {
             return Err(Problem::invalid("minHold is for mode exclusive only"));
         }
         MinHold::new(time).map_err(|error| Problem::invalid(error.to_string()))

@@ -22,7 +22,7 @@ case $1 in
     # Negative control: a document that allows upper-case names must fail.
     python3 -c 'import sys, urllib.request as r; print(r.urlopen(sys.argv[1]).read().decode())' \
       "$url/openapi.json" | sed 's/a-z0-9/A-Z/g' >wrong.json
-    fuzz wrong.json --include-operation-id getLock --phases coverage \
+    fuzz wrong.json --include-operation-id getCounter --phases coverage \
       --checks positive_data_acceptance >wrong.log || true
     grep -q 'Schema-valid request rejected' wrong.log || { cat wrong.log; exit 1; }
     ;;

@@ -4,10 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
-use kube::{
-    Api, ResourceExt,
-    api::{DeleteParams, ListParams},
-};
+use kube::{Api, ResourceExt, api::ListParams};
 use quorate_coordination::{KubeState, LockState, lock::FreeLease};
 use quorate_crds::names;
 use serde::Serialize;
@@ -47,12 +44,10 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &LockPruneArgs) -
     let mut locks = Vec::new();
     for lease in &found {
         let is_pruned = !options.force
-            || delete(&api, lease, printer.dry_run)
-                .await
-                .map_err(|error| {
-                    let done = count(locks.len(), "Lease was", "Leases were");
-                    CliError::new(format!("{error}; {done} deleted before that"))
-                })?;
+            || delete(&api, lease).await.map_err(|error| {
+                let done = count(locks.len(), "Lease was", "Leases were");
+                CliError::new(format!("{error}; {done} deleted before that"))
+            })?;
         if is_pruned {
             locks.push(Named { name: lease.name() });
         }
@@ -77,13 +72,9 @@ fn idle(lease: &Lease, time: Duration, now: Timestamp) -> Option<FreeLease> {
 }
 
 /// Deletes a Lease, and returns whether it was still unchanged.
-async fn delete(api: &Api<Lease>, lease: &FreeLease, dry_run: bool) -> Result<bool> {
-    let params = DeleteParams {
-        dry_run,
-        ..lease.deletion()
-    };
+async fn delete(api: &Api<Lease>, lease: &FreeLease) -> Result<bool> {
     let what = format!("delete Lease {}", lease.name());
-    match call(&what, api.delete(lease.name(), &params)).await {
+    match call(&what, api.delete(lease.name(), &lease.deletion())).await {
         Ok(_) => Ok(true),
         Err(error) if matches!(error.code(), Some(404 | 409)) => Ok(false),
         Err(error) => Err(error.into()),
