@@ -10,7 +10,7 @@ async fn a_peek_is_limited_by_the_size_of_its_response() {
     let local = LocalApi::new(&[]).await;
     // JSON has six bytes for this character. A queue of these tests takes 20 messages, and one more
     // for each dead letter.
-    let sent = json!({"payload": "\u{1}".repeat(1 << 16)});
+    let sent = json!({"payload": "\u{1}".repeat(65_000)});
     for _ in 0..22 {
         local.post("/v1/queues/q/messages", &sent).await.is(201);
         for _ in 0..2 {
