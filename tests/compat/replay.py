@@ -57,6 +57,8 @@ def load(objects: dict[str, Json], crds: Path) -> None:
     install(crds)
     served = stored()
     before, after = (outputs.of_json("stored", one, exact=True) for one in (objects, served))
+    # A null means the same as an absent field.
+    before = {subject: own for subject, own in before.items() if own != {"value": None}}
     expect("dropped fields", breaks(before, after), {f"stored {control} spec control: is gone"})
     kubectl("replace", "--dry-run=server", "-f-", stdin="\n".join(map(json.dumps, served.values())))
 

@@ -99,7 +99,9 @@ def continue_rollouts(programs: Programs) -> None:
     # The control: only the content that was rejected is held back.
     patch = {"data": {"values.yaml": "{version: 3, area: shop}"}}
     kubectl("patch", "configmap/aborted", "--patch", json.dumps(patch))
-    until("other content", lambda: status("aborted").get("candidate"))
+    other = until("other content", lambda: status("aborted").get("candidate"))
+    # These are the values of the canary, so its hash alone cannot have identified it.
+    expect("the same form in both releases", other["hash"] == before["hash"], expected=False)
 
 
 def coordinate(replay: Replay) -> None:
@@ -107,9 +109,10 @@ def coordinate(replay: Replay) -> None:
     programs = replay.programs
     replay.count()
     expect("the register's key", programs.plugin("counter add global 41 --key=first")["value"], 41)
-    for name, attempts in [("redriven", 2), ("new", 1)]:
+    # The queue allows one attempt, and those before a redrive do not count.
+    for name in ("redriven", "new"):
         (message,) = programs.api("queues/jobs/receive", {})["messages"]
-        expect("the message", (message["item"], message["attempts"]), (f"jobs.{name}", attempts))
+        expect("the message", (message["item"], message["attempts"]), (f"jobs.{name}", 1))
     replay.pass_the_lock_on()
 
 
