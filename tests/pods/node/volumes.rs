@@ -52,8 +52,6 @@ async fn a_replaced_volume_keeps_its_mounts_and_modes() {
     app.apply(&cluster, &web.to_string());
     let events = until(&app, &cluster, "describe pod web", "web.quorate").await;
     assert!(events.contains("waiting for config web: "), "{events}");
-    let line = events.lines().rfind(|line| line.contains("web.quorate"));
-    eprintln!("SEEN {line:?}");
 
     for x in ["one", "two"] {
         app.apply(&cluster, &config(x, "strategy: Immediate"));
