@@ -79,7 +79,7 @@ class Races(Case):
         answers = [{"messages": [{**message, "payload": "flaky"}]}]
         for program, requests in self.play(answers, "consume", "a"):
             sent = until(lambda requests=requests: requests[1:], program)
-            self.assertEqual(sent[0], ("/v1/queues/a/r/extend", None, {"visibility": 2}))
+            self.assertEqual(sent[0], ("/v1/queues/a/r/release", None, {"delay": 2}))
 
     def test_a_message_without_time_is_released(self) -> None:
         message = {"id": "m", "receipt": "r", "token": 1, "validFor": 0, "attempts": 1}
