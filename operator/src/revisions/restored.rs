@@ -1,5 +1,7 @@
 //! Adopts the Secrets that come from a backup, which has kept their labels and dropped their owner.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api, Client, ResourceExt,
@@ -48,7 +50,8 @@ pub(super) async fn adopt(
             "ownerReferences": [owner(config)],
         });
         // The term of another cluster's leader would fence off this one.
-        if name == names::head_name(&key.name) {
+        let has_token = |all: &BTreeMap<String, String>| all.contains_key(names::FENCING_TOKEN);
+        if name == names::head_name(&key.name) && secret.annotations.iter().any(has_token) {
             metadata["annotations"] = json!({names::FENCING_TOKEN: null});
         }
         let patch = Patch::Merge(json!({"metadata": metadata}));

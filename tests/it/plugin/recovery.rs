@@ -178,5 +178,6 @@ async fn one_command_repairs_a_renumbered_cluster() {
     assert_eq!(published(&env, "web"), "2 x: 2");
     assert_eq!(token_of("dcfg", "web"), Value::Null);
     assert_eq!(token_of("secret", "valid"), "1");
-    repair("").says(0, "no fencing token is too high");
+    let again = repair("").ok();
+    assert!(!again.contains(&format!("{}/", env.namespace)), "{again}");
 }
