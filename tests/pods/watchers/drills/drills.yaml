@@ -13,10 +13,6 @@
   recipe: nginx
   before:
     "\ndata:\n": "\ndata:\n  crt: $OWN_CRT\n  key: $OWN_KEY\n"
-    "  files:\n": |2
-        files:
-        - {path: crt, configMapKeyRef: {name: nginx, key: crt}}
-        - {path: key, configMapKeyRef: {name: nginx, key: key}}
     "listen 8080;": >-
       listen 8080; listen 8443 ssl; ssl_certificate conf.d/crt; ssl_certificate_key conf.d/key;
   change: {$OWN_KEY: $OTHER_KEY}
