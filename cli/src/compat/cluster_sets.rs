@@ -3,22 +3,58 @@
 //! Registers know only these names, so they continue as they are. The operator does not copy
 //! `ClusterSet`s by itself, because writing a ClusterQuorum takes more rights than they did.
 
+use std::borrow::Cow;
+
 use clap::Args;
+use k8s_openapi::NamespaceResourceScope;
 use kube::{
-    Api, ResourceExt,
-    api::{ApiResource, GroupVersionKind, ListParams, NotUsed, Object, PostParams},
+    Api, Resource, ResourceExt,
+    api::{ListParams, ObjectMeta, PostParams},
 };
 use quorate_crds::{ClusterQuorum, ClusterQuorumSpec};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::{
-    cluster::{Cluster, call},
+    cluster::{Cluster, call, list_readable},
     exit::{CliError, Exit, Result},
     format::printable,
     printer::{Printer, note},
 };
 
-type ClusterSet = Object<ClusterQuorumSpec, NotUsed>;
+#[derive(Clone, Deserialize)]
+struct ClusterSet {
+    metadata: ObjectMeta,
+    spec: ClusterQuorumSpec,
+}
+
+impl Resource for ClusterSet {
+    type DynamicType = ();
+    type Scope = NamespaceResourceScope;
+
+    fn kind((): &()) -> Cow<'_, str> {
+        "ClusterSet".into()
+    }
+
+    fn group((): &()) -> Cow<'_, str> {
+        ClusterQuorum::group(&())
+    }
+
+    fn version((): &()) -> Cow<'_, str> {
+        ClusterQuorum::version(&())
+    }
+
+    fn plural((): &()) -> Cow<'_, str> {
+        "clustersets".into()
+    }
+
+    fn meta(&self) -> &ObjectMeta {
+        &self.metadata
+    }
+
+    fn meta_mut(&mut self) -> &mut ObjectMeta {
+        &mut self.metadata
+    }
+}
 
 /// Arguments of clusterquorum migrate.
 #[derive(Args, Clone, Debug)]
@@ -55,15 +91,13 @@ struct Migration {
 /// # Errors
 /// Fails when the API server fails or rejects a request, or a ClusterQuorum has other members.
 pub async fn run(cluster: &Cluster, printer: Printer, options: &MigrateArgs) -> Result {
-    let kind = GroupVersionKind::gvk("quorate.io", "v1alpha1", "ClusterSet");
-    let (client, resource) = (cluster.client.clone(), ApiResource::from_gvk(&kind));
     let sets: Api<ClusterSet> = if options.all_namespaces {
-        Api::all_with(client, &resource)
+        Api::all(cluster.client.clone())
     } else {
-        Api::namespaced_with(client, &cluster.namespace, &resource)
+        Api::namespaced(cluster.client.clone(), &cluster.namespace)
     };
     let mut states = Vec::new();
-    for set in call("list ClusterSets", sets.list(&ListParams::default())).await? {
+    for set in list_readable(&sets, &ListParams::default()).await? {
         let migration = migrate(cluster, set, options.apply).await?;
         printer.print_item(&migration, |_| describe(&migration))?;
         states.push(migration.state);
