@@ -894,11 +894,8 @@ async fn configs_cannot_reference_unreadable_secrets() {
             json!({"path": "a", "secretKeyRef": {"name": "theirs", "key": "k"}});
         let mut whole = config("new", plain);
         whole["spec"] = json!({"filesFrom": [{"secretRef": {"name": "theirs"}}]});
-        let mut second = config("new", &[layer("m", "secretRef", "mine")]);
-        second["spec"]["layers"]
-            .as_array_mut()
-            .unwrap()
-            .push(layer("s", "secretRef", "theirs"));
+        let second = ["mine", "theirs"].map(|name| layer(name, "secretRef", name));
+        let second = config("new", &second);
         let accounts = json!({"serviceAccounts": ["mine"]});
         vec![
             (

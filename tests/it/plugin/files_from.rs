@@ -14,7 +14,10 @@ async fn an_imported_config_gets_later_keys() {
     env.apply(&manifest);
     env.reason("demo", "Published").await;
     kubectl(&env, r#"patch cm demo -p {"binaryData":{"second":"AP8A"}}"#).ok();
-    env.until("demo", "the new key", |config| config["status"]["revision"] == 2).await;
+    env.until("demo", "the new key", |config| {
+        config["status"]["revision"] == 2
+    })
+    .await;
     assert_eq!(env.get("secret", "demo.quorate")["data"]["second"], "AP8A");
     let source = format!("ConfigMap {}/demo", env.namespace);
     assert_eq!(
@@ -40,13 +43,21 @@ async fn selected_and_secret_keys_are_previewed() {
         "{filesFrom: [{secretRef: {name: db}}, {configMaps: {selector: {matchLabels: {board: 'yes'}}}}], \
          outputs: [{kind: Secret, name: copy, files: [{path: token}]}]}",
     );
-    let sources = [secret.to_string(), map("a", "yes", "1"), map("b", "yes", "2")].join("\n---\n");
+    let sources = [
+        secret.to_string(),
+        map("a", "yes", "1"),
+        map("b", "yes", "2"),
+    ]
+    .join("\n---\n");
     write(&env, "config.yaml", &config);
     write(&env, "sources.yaml", &sources);
     plugin(&env, "lint -f config.yaml").says(3, "no ConfigMap matches");
     plugin(&env, "lint -f config.yaml --allow-missing").ok();
     let rendered = plugin(&env, "render -f config.yaml -f sources.yaml").ok();
-    assert!(rendered.contains("_a_b.json 0444\n1") && rendered.contains("token 0440\n«redacted»"), "{rendered}");
+    assert!(
+        rendered.contains("_a_b.json 0444\n1") && rendered.contains("token 0440\n«redacted»"),
+        "{rendered}"
+    );
 
     env.apply(&sources);
     env.apply(&config);
@@ -63,5 +74,8 @@ async fn selected_and_secret_keys_are_previewed() {
     broken.says(0, "is held back");
     broken.says(0, "revision 1 stays");
     let changed = preview(secret.to_string().replace("hunter2", "hunter3")).ok();
-    assert!(changed.contains("token") && !changed.contains("hunter"), "{changed}");
+    assert!(
+        changed.contains("token") && !changed.contains("hunter"),
+        "{changed}"
+    );
 }

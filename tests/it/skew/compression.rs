@@ -11,7 +11,10 @@ async fn an_old_sidecar_blocks_compression_visibly() {
     let cluster = cluster().await;
     let env = TestEnv::new(&cluster);
     let _operator = operator(&env, &new_build()).await;
-    let (maps, text) = (format!("/api/v1/namespaces/{}/configmaps", env.namespace), "x".repeat(600_000));
+    let (maps, text) = (
+        format!("/api/v1/namespaces/{}/configmaps", env.namespace),
+        "x".repeat(600_000),
+    );
     let create = |name: &str| {
         let map = json!({"metadata": {"name": name}, "data": {name: text}});
         cluster.create(&maps, &map.to_string()).unwrap();
@@ -24,10 +27,16 @@ async fn an_old_sidecar_blocks_compression_visibly() {
     ));
     let old_sidecar = pod(&env, "old", &old).await;
     let _new_sidecar = pod(&env, "new", &new_build()).await;
-    env.until("web", "both pods", |config| config["status"]["pods"]["summary"] == "2/2").await;
+    env.until("web", "both pods", |config| {
+        config["status"]["pods"]["summary"] == "2/2"
+    })
+    .await;
     create("b");
     let message = env.reason("web", "TooLarge").await;
-    assert!(message.contains("current image): old") && !message.contains(": new"), "{message}");
+    assert!(
+        message.contains("current image): old") && !message.contains(": new"),
+        "{message}"
+    );
 
     drop(old_sidecar);
     env.kubectl(&["delete", "pod", "old", "--force"]).unwrap();

@@ -40,7 +40,10 @@ async fn switch(shop: &Shop) {
 }
 
 fn replaced() -> (Value, Value) {
-    (json!({"quorate.io/volume.web": "conf"}), json!({"name": "conf", "subPath": "files"}))
+    (
+        json!({"quorate.io/volume.web": "conf"}),
+        json!({"name": "conf", "subPath": "files"}),
+    )
 }
 
 #[tokio::test(start_paused = true)]
@@ -62,19 +65,30 @@ async fn old_content_is_named_until_a_restart() {
 
 #[tokio::test(start_paused = true)]
 async fn pods_that_learn_of_changes_are_not_named() {
-    let (hook, file) = ("quorate.io/notify-signal", json!({"name": "conf", "subPath": "files/f"}));
+    let (hook, file) = (
+        "quorate.io/notify-signal",
+        json!({"name": "conf", "subPath": "files/f"}),
+    );
     for (key, value, mount, expected) in [
         ("quorate.io/volume.web", Value::Null, None, "absent"),
         ("quorate.io/watches-files", json!("true"), None, "absent"),
         ("quorate.io/watches-files", json!("false"), None, NAMED),
         (hook, json!("HUP:app"), None, "absent"),
-        (hook, json!("db -> HUP:db\ndb, web/*.yaml -> HUP:app"), None, "absent"),
+        (
+            hook,
+            json!("db -> HUP:db\ndb, web/*.yaml -> HUP:app"),
+            None,
+            "absent",
+        ),
         (hook, json!("db -> HUP:db\n"), None, NAMED),
         (hook, json!("HUP:app"), Some(file), NAMED),
     ] {
         let (shop, (mut annotations, whole)) = (Shop::new(), replaced());
         annotations[key] = value;
-        annotations.as_object_mut().unwrap().retain(|_, value| !value.is_null());
+        annotations
+            .as_object_mut()
+            .unwrap()
+            .retain(|_, value| !value.is_null());
         start(&shop, &annotations, &mount.unwrap_or(whole), ago(60));
         let _operator = shop.operator().await;
         switch(&shop).await;

@@ -21,6 +21,10 @@ const OTHERS: &str = "---
   layers: [{name: a, inline: {x: 1}}], files: [{path: f.yaml}], selector: {matchLabels: {app: other}},
   rollout: {strategy: Canary, steps: [{pods: 1, bake: 1h}]}, freshness: {onStale: Unready}}}
 ";
+const REPORT: &str = "---
+{apiVersion: quorate.io/v1alpha1, kind: ConfigReplica, metadata: {name: b}, spec: {
+  config: web, pod: b, podUid: b, state: Applied, since: '2026-01-01T00:00:00.000000Z'}}
+";
 
 /// Runs the plugin of a build, and returns its JSON or its errors.
 fn plugin(env: &TestEnv<'_>, build: &Path, line: &str) -> Result<Value, String> {
@@ -62,6 +66,15 @@ pub async fn upgrade() {
     assert_eq!(applied(&env, 1).await["spec"], before["spec"]);
     let steps = &env.get("dcfg", "canary")["spec"]["rollout"]["steps"];
     assert_eq!(*steps, json!([{"pods": 1, "bake": "1h"}]));
+
+    // The API server takes a moment to load a changed policy.
+    let in_force = wait_for("the current policy on reports", || async {
+        match env.kubectl_apply(&["-n", &env.namespace, "--dry-run=server"], REPORT) {
+            Err(error) if error.contains("recreate its pod") => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    });
+    in_force.await.unwrap();
 
     // This is revision 2 only if the upgrade published nothing.
     env.apply(&config(&env, 2, SPEC));
