@@ -71,7 +71,8 @@ def check(messages: Path) -> list[str]:
     problems = [f"harmless.txt excuses no loss: {one}" for one in harmless if ": now " not in one]
     for release in releases:
         old, gaps = recorded(release), set(lines(RELEASES / release / "gaps.txt"))
-        found = facts.breaks(old, now | replayed(release)) - harmless
+        corrected = facts.outputs_among(lines(RELEASES / release / "corrected.txt"))
+        found = facts.breaks(old, now | replayed(release)) - harmless - corrected
         verdict = facts.verdict(found, gaps, inherited=facts.breaks(old, latest))
         problems += [f"{release}: {problem}" for problem in verdict]
         print(f"{release}: {len(old)} subjects, {len(gaps)} known gaps, {len(verdict)} problems")

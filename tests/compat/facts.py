@@ -57,6 +57,11 @@ def is_tighter(name: str, old: Json, new: Json) -> bool:
     return bool(new != old)
 
 
+def outputs_among(findings: list[str]) -> set[str]:
+    """Returns the findings about what the plugin prints, which alone can be a wrong result."""
+    return {finding for finding in findings if finding.startswith("output `")}
+
+
 def verdict(found: set[str], gaps: set[str], inherited: set[str]) -> list[str]:
     """Returns the problems of one release. Only what the last release lacked may be a gap."""
     # An alias brings back what was gone, perhaps only in part.

@@ -12,7 +12,7 @@ import schemas
 import sources
 import yaml
 from compat import ROOT, help_of
-from facts import breaks, verdict
+from facts import breaks, outputs_among, verdict
 
 SCHEMA = """
 required: [a]
@@ -185,3 +185,7 @@ class Controls(unittest.TestCase):
         self.assertIn("is closed", verdict(set(), {"a"}, {"a"})[0])
         self.assertEqual(verdict({"a b: lost c"}, {"a b: lost c"}, {"a: is gone"}), [])
         self.assertIn("must not grow", verdict({"ab: x"}, {"ab: x"}, {"a: is gone"})[0])
+
+    def test_only_outputs_can_be_corrected(self):
+        output = "output `import` spec: is gone"
+        self.assertEqual(outputs_among([output, "crd Config spec: is gone"]), {output})
