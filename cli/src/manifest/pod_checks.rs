@@ -189,6 +189,7 @@ impl Checker<'_> {
             found.extend(pair.access().filter(|_| !self.is_bound(pair.template)));
             found.extend(pair.volumes(&self.sources));
             found.extend(pair.mode());
+            found.extend(pair.sub_path());
         }
         found
     }
@@ -325,6 +326,36 @@ impl Pair<'_> {
                 some_of(&keys)
             )
         })
+    }
+
+    /// A container keeps a file that it mounts by `subPath` until it is restarted.
+    fn sub_path(&self) -> Option<Finding> {
+        let (template, name) = (self.template, self.name());
+        let restart_on = template
+            .owner
+            .text(&["metadata", "annotations", RESTART_ON]);
+        if self.config.spec.restart.is_some()
+            || template.owner.text(&["kind"]).ends_with("Job")
+            || names(&restart_on.into()).any(|config| config == name)
+        {
+            return None;
+        }
+        let annotation = volume_annotation(name);
+        let containers = list(&template.pod["spec"]["containers"]).iter();
+        let mut mounts = containers.flat_map(|container| list(&container["volumeMounts"]));
+        let mount = mounts.find(|mount| {
+            ["subPath", "subPathExpr"]
+                .iter()
+                .any(|field| mount[field].as_str().is_some_and(|path| !path.is_empty()))
+                && names(template.annotation(&annotation)).any(|volume| mount["name"] == volume)
+        })?;
+        let reason = format!(
+            "the mount at {} has a subPath, so changes arrive only with a restart: name the workload in spec.restart of {name}",
+            mount["mountPath"]
+        );
+        // Injection gives every mount of a replaced volume a subPath.
+        let is_injected = template.sidecar().is_some();
+        (!is_injected).then(|| template.at_annotation(&annotation, reason))
     }
 
     /// Files belong to the sidecar's user. Only in a replaced volume may their group read them all.

@@ -195,3 +195,18 @@ fn a_mode_for_the_owner_alone_needs_its_user() {
     finds(&[mode, (VOLUME, "quorate.io/user: \"1000\"")], "", &[]);
     finds(&[mode], "", &[]);
 }
+
+#[test]
+fn a_sub_path_needs_restarts() {
+    let sub_path = ("mountPath: /conf", "mountPath: /a.conf, subPath: a.conf");
+    let no_restart = (
+        "restart: {workloads: [{kind: Deployment, name: front}]}",
+        "",
+    );
+    let no_restart_on = ("quorate.io/restart-on: web", "");
+    finds(&[sub_path, no_restart], "", &[]);
+    finds(&[sub_path, no_restart_on], "", &[]);
+    finds(&[no_restart, no_restart_on], "", &[]);
+    let all = [sub_path, no_restart, no_restart_on];
+    finds(&all, "", &["\"/a.conf\" has a subPath"]);
+}
