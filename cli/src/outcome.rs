@@ -1,6 +1,7 @@
 //! The overall state of a config, which an exit code can express.
 
-use quorate_crds::{DistributedConfig, DistributedConfigStatus, Phase};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use quorate_crds::{DistributedConfig, DistributedConfigStatus, Phase, RestartState};
 use serde::Serialize;
 
 use crate::exit::Exit;
@@ -51,20 +52,22 @@ impl ConfigOutcome {
     /// published content, or lack it.
     #[must_use]
     pub fn with_applications(config: &DistributedConfig) -> Self {
-        const FAILURES: [&str; 5] = [
-            "PodsCrashing",
-            "PodsUnready",
-            "ReloadFailing",
-            "RestartHeld",
-            "RestartNeeded",
-        ];
         let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
         match Self::of(config) {
-            Self::Ready if conditions.any(|c| FAILURES.contains(&c.reason.as_str())) => {
-                Self::Failed
-            }
+            Self::Ready if conditions.any(fails_applications) => Self::Failed,
             outcome => outcome,
         }
+    }
+
+    /// Like [`Self::with_applications`], but `None` while a restart goes on by itself, since its
+    /// failure rolls the content back.
+    #[must_use]
+    pub fn after_restarts(config: &DistributedConfig) -> Option<Self> {
+        let status = config.status.as_ref()?;
+        let has = |reason: &str| status.conditions.iter().any(|one| one.reason == reason);
+        let mut states = status.restarts.iter().map(|restart| restart.state);
+        let is_stuck = has("OutputFailed") || states.any(|state| state == RestartState::Paused);
+        (is_stuck || !has("Restarting")).then(|| Self::with_applications(config))
     }
 
     /// The exit code for one config.
@@ -90,6 +93,20 @@ impl ConfigOutcome {
         }
         exit
     }
+}
+
+/// Whether a condition says that applications do not work with the published content, or lack it.
+#[must_use]
+pub fn fails_applications(condition: &Condition) -> bool {
+    const REASONS: [&str; 6] = [
+        "PodsCrashing",
+        "PodsUnready",
+        "ReloadFailing",
+        "RestartFailed",
+        "RestartHeld",
+        "RestartNeeded",
+    ];
+    REASONS.contains(&condition.reason.as_str())
 }
 
 /// Whether a condition is true.

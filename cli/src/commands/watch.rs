@@ -19,7 +19,7 @@ use crate::{
     listing::is_rejection,
     observed::Awaited,
     options::TimeoutArgs,
-    outcome::ConfigOutcome,
+    outcome::{ConfigOutcome, fails_applications},
     printer::{Printer, note, write_stdout},
     revision_store,
 };
@@ -32,6 +32,8 @@ const TICK: Duration = Duration::from_secs(1);
 pub enum Goal {
     /// The rollout in progress ends.
     Finished,
+    /// The rollout and its restarts end, and the applications work with the result.
+    Delivered,
     /// The rollout of a revision is aborted.
     Aborted {
         /// The revision of the candidate.
@@ -62,6 +64,8 @@ impl Goal {
         };
         match self {
             Self::Finished => finished,
+            Self::Delivered if finished != Some(Exit::Ok) => finished,
+            Self::Delivered => ConfigOutcome::after_restarts(config).map(ConfigOutcome::exit),
             Self::Aborted { revision } if candidate == Some(revision) => None,
             Self::Aborted { revision } if baking == Some(revision) => finished,
             // The revision after it has restored earlier content.
@@ -125,7 +129,7 @@ pub struct ConfigTarget<'a> {
 pub async fn run(target: ConfigTarget<'_>, timeout: TimeoutArgs) -> Result {
     // Fails at once if the config does not exist; the watch would wait.
     target.cluster.config(target.name).await?;
-    follow(target, timeout, Goal::Finished).await
+    follow(target, timeout, Goal::Delivered).await
 }
 
 /// Follows a config until the goal is reached, and prints the progress.
@@ -213,7 +217,7 @@ async fn until_reached(
             .map_err(|error| CliError::new(format!("DistributedConfig {error}")))?;
         display.update(&config)?;
         if let Some(exit) = goal.reached(&config) {
-            if goal == Goal::Finished
+            if matches!(goal, Goal::Finished | Goal::Delivered)
                 && let Some(source) = awaited.unobserved(cluster, &config).await?
             {
                 note(&format!(
@@ -238,6 +242,12 @@ async fn print_reason(cluster: &Cluster, name: &str, config: &DistributedConfig)
         .flatten()
         .and_then(|head| head.rollout_state.rolled_back);
     let what = format!("DistributedConfig {}/{name}", cluster.namespace);
+    if ConfigOutcome::of(config) == ConfigOutcome::Ready {
+        let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
+        if let Some(failure) = conditions.find(|one| fails_applications(one)) {
+            return note(&format!("{what}: {}", printable(&failure.message)));
+        }
+    }
     note(&match rolled_back {
         Some(rolled_back) => format!(
             "{what}: revision {} was rolled back: {}",
@@ -420,6 +430,28 @@ mod tests {
             ..candidate()
         }));
         assert_eq!(display.steps.len(), 1);
+    }
+
+    #[test]
+    fn watch_waits_for_restarts_and_fails_with_the_pods() {
+        for (reasons, expected) in [
+            (&["AlreadyUnhealthy", "Delivered"][..], Some(Exit::Ok)),
+            (&["PodsCrashing"], Some(Exit::Failed)),
+            (&["Restarting"], None),
+            (&["Restarting", "OutputFailed"], Some(Exit::Ok)),
+            (&["RestartFailed"], Some(Exit::Failed)),
+        ] {
+            let config = config_with(&|config| {
+                let conditions = &mut config.status.as_mut().unwrap().conditions;
+                for reason in reasons {
+                    let mut other = conditions[0].clone();
+                    (other.type_, other.reason) = ("Other".into(), (*reason).into());
+                    conditions.push(other);
+                }
+            });
+            assert_eq!(Goal::Delivered.reached(&config), expected, "{reasons:?}");
+            assert_eq!(Goal::Finished.reached(&config), Some(Exit::Ok));
+        }
     }
 
     #[test]
