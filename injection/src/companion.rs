@@ -211,7 +211,7 @@ fn installer(request: &Request<'_>, parameters: &Parameters) -> Value {
     let mut arguments = vec!["install-companion".to_owned(), PROGRAM.to_owned()];
     let mut mounts = vec![
         folder("bin", "/.quorate/bin", false),
-        folder("empty", TOKEN_PATH, true),
+        folder("empty", TOKEN_PATH, false),
     ];
     if let Some(mount) = checked_volumes(request) {
         arguments.extend(volumes::arguments(request));

@@ -71,7 +71,6 @@ spec:
       subPath: bin
     - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
       name: quorate-check
-      readOnly: true
       subPath: empty
   - env:
     - name: POD_NAME

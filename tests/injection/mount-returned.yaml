@@ -98,7 +98,6 @@ spec:
       subPath: bin
     - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
       name: quorate-check
-      readOnly: true
       subPath: empty
   - args:
     - "--socket=/.quorate/socket/companion"

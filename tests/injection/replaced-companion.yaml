@@ -93,7 +93,6 @@ spec:
       subPath: bin
     - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
       name: quorate-check
-      readOnly: true
       subPath: empty
     - mountPath: /.quorate/checked
       name: quorate-check

@@ -89,7 +89,7 @@ resources: {{ $resources }},
 securityContext: {{ include "quorate.injection.securityContext" . }},
 terminationMessagePolicy: 'FallbackToLogsOnError',
 volumeMounts: [{{ $mount }}{name: 'quorate-check', subPath: 'bin', mountPath: '/.quorate/bin'},
-{{ $mount }}{name: 'quorate-check', subPath: 'empty', mountPath: '{{ $token }}', readOnly: true}]
+{{ $mount }}{name: 'quorate-check', subPath: 'empty', mountPath: '{{ $token }}'}]
 + (variables.checksVolumes ? [{{ $mount }}{name: 'quorate-check', subPath: 'volumes', mountPath: '/.quorate/checked'}] : [])}}]
 
 + (!variables.hasCompanion ? [] : [JSONPatch{op: 'add', path: '/spec/initContainers/-', value: Object.spec.initContainers{

@@ -103,6 +103,7 @@ impl Arguments {
             Self::InstallCompanion { file, volumes } => {
                 let prepared = volumes.all().iter().try_for_each(Volume::prepare_checks);
                 prepared.context("cannot prepare the companion's copies of the volumes")?;
+                create_placeholders();
                 install(&file)
                     .with_context(|| format!("cannot copy this program to {}", file.display()))
             }
@@ -116,6 +117,19 @@ impl Arguments {
                 None => Ok(()),
             },
         }
+    }
+}
+
+/// Where Kubernetes mounts a pod's token. The companion has a folder of its own there.
+const CREDENTIALS: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+
+/// Creates empty files in place of the credentials, because checkers such as `promtool` reject a
+/// configuration that names a missing file.
+fn create_placeholders() {
+    for name in ["token", "ca.crt", "namespace"] {
+        // It exists after an interrupted attempt, and most checks work without it.
+        let _ = fs::File::create_new(Path::new(CREDENTIALS).join(name))
+            .and_then(|file| file.set_permissions(Permissions::from_mode(0o444)));
     }
 }
 

@@ -50,6 +50,12 @@
   stoppedBy: Check
 - name: refused reload
   recipe: prometheus
+  # The pods start only if the check finds a file in place of the token.
+  before:
+    "rule_files: [rules.yml]": |-
+      rule_files: [rules.yml]
+          scrape_configs:
+          - {job_name: api, bearer_token_file: /var/run/secrets/kubernetes.io/serviceaccount/token}
   change: {"30s}": "30s, query_log_file: /missing/queries}"}
   stoppedBy: Reload
   quick: true
