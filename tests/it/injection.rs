@@ -340,6 +340,7 @@ async fn policy_and_plugin_inject_identically() {
     assert_eq!(sidecars[0], sidecars[1]);
 
     warnings::policy_and_plugin_warn_alike(&cluster);
+    warnings::risky_takeovers_get_warnings(&cluster);
     namespaces::only_annotated_pods_depend_on_the_policy(&cluster).await;
 }
 

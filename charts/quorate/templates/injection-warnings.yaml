@@ -62,6 +62,21 @@ spec:
   - expression: >-
       !variables.getsFsGroup || variables.private.size() == 0 && !variables.pod.?volumes.orValue([]).exists(volume, has(volume.persistentVolumeClaim))
     message: "quorate.io/group-as is fsGroup, which changes group and modes of the pod's other volumes: set it to supplementalGroups"
+  # These need the namespace or the previous workload, so the plugin does not repeat them.
+  - expression: >-
+      object.spec.template.metadata.?labels[?'quorate.io/inject'].hasValue()
+      || namespaceObject.metadata.?labels[?'quorate.io/injection'].orValue('') == 'enabled'
+      || variables.containers.exists(container, container.name == 'quorate-sidecar')
+    message: >-
+      quorate.io/config has no effect, because the pods lack the label quorate.io/inject: "true". Add it, or
+      give the namespace the label quorate.io/injection: enabled
+  - expression: >-
+      request.kind.kind != 'Deployment' || oldObject == null || dyn(object.spec).?strategy.?type.orValue('') != 'Recreate'
+      || !('quorate.io/check-command' in variables.annotations)
+      || variables.annotations['quorate.io/check-command'] == oldObject.spec.template.?metadata.?annotations[?'quorate.io/check-command'].orValue('')
+    message: >-
+      quorate.io/check-command is new, and the strategy Recreate ends the old pods first: no pod runs until
+      this check accepts the current files. Try the command with kubectl exec beforehand
 ---
 {{ include "quorate.policyBinding" (list . "injection-warnings") | replace "[Deny]" "[Warn]" }}
 {{- end }}

@@ -61,3 +61,28 @@ pub fn policy_and_plugin_warn_alike(cluster: &Cluster) {
         }
     }
 }
+
+pub fn risky_takeovers_get_warnings(cluster: &Cluster) {
+    let apply = |labels: Value, check: &str, strategy: &str| {
+        let annotations = json!({"quorate.io/config": "web", "quorate.io/check-command": check});
+        let deployment = json!({
+            "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": strategy.to_lowercase()},
+            "spec": {"replicas": 0, "strategy": {"type": strategy},
+                     "selector": {"matchLabels": {"app": "risky"}},
+                     "template": {"metadata": {"labels": labels, "annotations": annotations},
+                                  "spec": {"containers": [{"name": "app", "image": "app"}]}}},
+        });
+        let mut kubectl = Command::new(cluster.kubectl_path());
+        kubectl.arg("--kubeconfig").arg(cluster.kubeconfig(0));
+        kubectl.args(["apply", "-n", SERVED, "-f", "-"]);
+        warnings(&mut kubectl, &deployment.to_string()).concat()
+    };
+    let labelled = || json!({"app": "risky", "quorate.io/inject": "true"});
+    assert_eq!(apply(labelled(), "one", "Recreate"), "");
+    assert!(apply(labelled(), "two", "Recreate").contains("ends the old pods first"));
+    assert_eq!(apply(labelled(), "one", "RollingUpdate"), "");
+    assert_eq!(apply(labelled(), "two", "RollingUpdate"), "");
+    let unlabelled = apply(json!({"app": "risky"}), "two", "Recreate");
+    assert!(unlabelled.contains("has no effect"), "{unlabelled}");
+    assert!(!unlabelled.contains("ends the old pods"), "{unlabelled}");
+}
