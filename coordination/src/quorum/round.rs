@@ -3,10 +3,13 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream::FuturesUnordered};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Accepted, AcceptorReply, AcceptorState, HigherPromise, Member, Value, majority_of};
 use crate::Register;
+
+/// How long the other members get at least, once a majority has replied without a conclusion.
+const LEAST_PATIENCE: Duration = Duration::from_millis(50);
 
 /// The members that replied first. A stable leader asks only them.
 #[derive(Clone, Default)]
@@ -59,19 +62,26 @@ where
     let mut answers: FuturesUnordered<_> = first.into_iter().map(call).collect();
     let mut late = pin!(sleep(fast.map_or(Duration::ZERO, FastQuorum::hedge_delay)));
     let (mut agreed, mut outbid, mut silent) = (Vec::new(), None, Vec::new());
-    let mut denials = 0;
+    let (mut denials, mut refusals, mut give_up) = (0, 0, None);
     while !answers.is_empty() || !unasked.is_empty() {
+        // A majority disagrees. Another round settles that, and is sooner over than the time limit
+        // of a member that is silent.
+        if give_up.is_none() && agreed.len() + refusals >= majority_of(members.len()) {
+            give_up = Some(Instant::now() + began.elapsed().max(LEAST_PATIENCE));
+        }
         let ended = tokio::select! {
             biased;
             // A task is cancelled only when the whole process ends.
             ended = answers.next() => ended.and_then(Result::ok),
             () = &mut late, if !unasked.is_empty() => None,
+            () = sleep_until(give_up.unwrap_or(began)), if give_up.is_some() && unasked.is_empty() => break,
         };
         let vote = match ended {
             Some((number, AcceptorReply::Has(accepted))) => Some((number, accepted)),
             Some((number, AcceptorReply::Accepted)) => Some((number, None)),
             Some((_, AcceptorReply::Refused(HigherPromise(ballot)))) => {
                 outbid = outbid.max(Some(ballot.round));
+                refusals += 1;
                 None
             }
             Some((number, AcceptorReply::Silent(why))) => {
