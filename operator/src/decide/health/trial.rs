@@ -85,13 +85,35 @@ impl<'a> Trial<'a> {
             .then(|| from - SPREAD..until.saturating_add(SPREAD))
     }
 
+    /// Whether at least half of the pods without the revision have crashed for as long as this one.
+    /// A restart of the operator hides how they were before, so they make no [`Self::outage`].
+    fn others_crash_like(&self, pod: Exposure<'_>) -> bool {
+        let last_crash = |pod: Exposure<'_>| {
+            let crash = pod.incidents().rfind(|one| one.exit.is_some())?;
+            Some((crash.from, crash.until.unwrap_or(i64::MAX)))
+        };
+        let (since, own) = (pod.since, last_crash(pod));
+        let others = self.others.iter().map(|pod| Exposure { pod, since });
+        let alike = others
+            .filter(|other| other.baseline() != Baseline::Unhealthy)
+            .filter_map(last_crash)
+            .filter(|(_, until)| own.is_some_and(|(from, _)| from - BACK_OFF < *until));
+        !self.others.is_empty() && alike.count() * 2 >= self.others.len()
+    }
+
     fn verdict(&self, pod: Exposure<'_>, outage: Option<&Range<i64>>) -> Verdict {
         let (health, is_steady) = (&pod.pod.health, pod.is_steady(self.bake));
         let has_crashed = pod.incidents().any(|one| one.exit.is_some());
         match pod.baseline() {
             Baseline::Healthy => {}
             Baseline::Unhealthy if !is_steady => return Verdict::Excused,
-            Baseline::Unknown if has_crashed && !is_steady => return Verdict::Doubtful,
+            Baseline::Unknown if has_crashed && !is_steady => {
+                return if self.others_crash_like(pod) {
+                    Verdict::Shared
+                } else {
+                    Verdict::Doubtful
+                };
+            }
             Baseline::Unhealthy | Baseline::Unknown => return Verdict::Sound,
         }
         let is_shared = |one: &&Incident| {
