@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_crds::DistributedConfig;
 use tokio::time::{sleep, timeout};
 
-use super::publish::Run;
+use super::run::Run;
 use crate::{
     Key, Operator,
     decide::{ApplyOutcome, BlockReason},

@@ -6,7 +6,7 @@ use quorate_crds::{DistributedConfig, Strategy};
 use quorate_resolve::Problems;
 use tokio::time::Instant;
 
-use super::{RunError, gates, polling, publish::Run};
+use super::{RunError, gates, polling, run::Run};
 use crate::{
     Key, Operator, compat,
     decide::{

@@ -16,6 +16,7 @@ pub mod reconcile;
 mod report;
 mod resolve;
 mod retries;
+mod run;
 mod run_error;
 mod withheld;
 

@@ -13,26 +13,16 @@ use super::{
     evaluate::decide_run,
     failure::Attempt,
     hold::{self, Screening},
+    run::Run,
 };
 use crate::{
     Key, Operator, agreement,
     apply::{Applier, archive_published, emit_events},
-    decide::{Action, ApplyOutcome, Desired, RestoreReason, rollout::Progress},
+    decide::{Action, ApplyOutcome, Desired, RestoreReason},
     observe::{self, ReadError, View},
     revisions, status,
     store::{HeadSnapshot, ObservedCandidate, ObservedHead, key_of},
 };
-
-/// The result of a run.
-pub(super) struct Run {
-    pub snapshot: HeadSnapshot,
-    pub outcome: ApplyOutcome,
-    pub progress: Option<Progress>,
-    pub problems: Option<Problems>,
-    pub findings: status::Findings,
-    /// Whether the run ends with its head, and leaves log entry and report to the next one.
-    pub is_deferred: bool,
-}
 
 /// Reads, resolves, decides and applies. Takes `triggered_at` when the written head contains the
 /// change. Returns `None` if the next step is due at once.

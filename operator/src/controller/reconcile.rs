@@ -11,8 +11,9 @@ use super::{
     evaluate::{PODS_AGE, assess_at_rest},
     failure::Attempt,
     polling,
-    publish::{Run, publish},
+    publish::publish,
     report::{Report, refresh_volumes, write_status},
+    run::Run,
 };
 use crate::{
     Key, Operator, access, agreement, apply,

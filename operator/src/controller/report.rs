@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::events::v1::Event;
 use quorate_crds::{DistributedConfig, DistributedConfigStatus};
 
-use super::publish::Run;
+use super::run::Run;
 use crate::{
     Key, Operator,
     api::ApiError,
