@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use quorate_harness::{test_env::TestEnv, wait::wait_for};
 use serde_json::{Value, json};
 
-use super::{kubectl, namespace, plugin, shared};
+use super::{install, kubectl, namespace, plugin};
 
 /// Waits until a check has this result.
 pub async fn until(env: &TestEnv<'_>, name: &str, result: &str) {
@@ -22,7 +22,8 @@ pub async fn until(env: &TestEnv<'_>, name: &str, result: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn check_names_each_fault_of_an_installation() {
-    let fixture = shared().await;
+    // It damages the installation, so it has its own.
+    let fixture = install().await;
     let env = namespace(&fixture.cluster);
     let patch_operator = |options: &str, patch: Value| {
         kubectl(

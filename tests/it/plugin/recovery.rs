@@ -4,7 +4,7 @@ use quorate_crds::names;
 use quorate_harness::{test_env::TestEnv, wait::wait_for};
 use serde_json::{Value, json};
 
-use super::{Ran, config, kubectl, namespace, plugin, publish, shared, write};
+use super::{Ran, config, install, kubectl, namespace, plugin, publish, shared, write};
 
 const CANARY: &str = "selector: {matchLabels: {app: web}}, \
                       rollout: {strategy: Canary, steps: [{pause: {}}, {pods: 1}]}";
@@ -153,7 +153,8 @@ async fn one_command_starts_what_git_alone_holds() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_command_repairs_a_renumbered_cluster() {
-    let fixture = shared().await;
+    // The command changes all namespaces.
+    let fixture = install().await;
     let env = namespace(&fixture.cluster);
     let admin = administrator(&env).await;
     publish(&env, "web", 1, "").await;
