@@ -10,6 +10,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use jiff::Timestamp;
 use quorate_harness::{
     Cluster, certificates::Authority, cluster::root, pages::Shell, test_env::condition,
 };
@@ -46,6 +47,15 @@ fn replaced(text: &str, replacements: &BTreeMap<String, String>) -> String {
             assert!(text.contains(old), "the recipe has no {old:?}");
             text.replace(old, new)
         })
+}
+
+/// Whether a pod became ready in an earlier second. Kubelet reports whole seconds, so a pod that
+/// gets a change within the same one is not known to have been healthy before it.
+fn was_ready_before(pod: &Value) -> bool {
+    let ready = condition(pod, "Ready");
+    let since = ready["lastTransitionTime"].as_str();
+    let since = since.and_then(|text| text.parse::<Timestamp>().ok());
+    is_ready(pod) && since.is_some_and(|since| since.as_second() < Timestamp::now().as_second())
 }
 
 fn until<T>(what: &str, found: impl Fn() -> Option<T>) -> Result<T> {
@@ -117,7 +127,7 @@ impl<'a> Site<'a> {
             if drill.crashes_before {
                 restarts(pod) >= 2
             } else {
-                is_ready(pod)
+                was_ready_before(pod)
             }
         };
         until("the pods", || {
