@@ -12,6 +12,7 @@ mod inputs_hash;
 mod next_head;
 pub mod restart;
 pub mod rollout;
+mod second_vote;
 mod types;
 
 use std::borrow::Cow;
@@ -266,6 +267,7 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
     if let Some(rolled_back) = &rollout_state.rolled_back
         && desired.is_known_as(&rolled_back.hash, rolled_back.inputs.as_ref())
         && context.inputs.control.retry != Some(rolled_back.revision)
+        && !second_vote::is_due(context.spec, rolled_back, context.inputs)
     {
         // The next version of the operator must recognize the current inputs.
         if desired.inputs.is_some() && desired.inputs != rolled_back.inputs {
@@ -499,7 +501,15 @@ fn record_blame(context: &DecisionInput<'_>, head: &Head, action: &Action) -> Op
     if !stays || head.rollout_state.blamed.is_some() {
         return None;
     }
-    let blame = health::of_head(&rollout_of(context.spec), head, context.inputs).blame()?;
+    let finding = health::of_head(&rollout_of(context.spec), head, context.inputs);
+    // New pods may also have a new image, which older content need not suit, so their crashes mark
+    // a change and never roll it back. A bake time has a verdict of its own.
+    let is_change = head.previous_hash.is_some()
+        && head.restored.is_none()
+        && head.rollout_state.baking_since.is_none();
+    let blame = finding
+        .blame()
+        .or_else(|| finding.failed_starts().filter(|_| is_change))?;
     Some(Action::UpdateRollout(Box::new(RolloutState {
         blamed: Some(blame),
         ..head.rollout_state.clone()

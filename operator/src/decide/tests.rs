@@ -1,3 +1,5 @@
+mod replaced_pods;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;

@@ -37,7 +37,7 @@ impl<'a> Exposure<'a> {
     pub fn baseline(self) -> Baseline {
         let health = &self.pod.health;
         let has_gap = health.unknown_until >= Some(self.since);
-        if health.first_start >= Some(self.since) && !has_gap {
+        if self.has_started_with_files() {
             return Baseline::Unknown;
         }
         let earlier = || health.incidents.iter().filter(|one| one.from < self.since);
@@ -55,6 +55,13 @@ impl<'a> Exposure<'a> {
         } else {
             Baseline::Healthy
         }
+    }
+
+    /// Whether the application is known to have had no files before these.
+    #[must_use]
+    pub fn has_started_with_files(self) -> bool {
+        let (health, since) = (&self.pod.health, Some(self.since));
+        health.first_start >= since && health.unknown_until < since
     }
 
     /// The crashes and losses of readiness since the switch.

@@ -53,6 +53,7 @@ enum Verdict {
 /// What all pods say about the revision.
 pub struct Finding<'a> {
     verdicts: Vec<(Exposure<'a>, Verdict)>,
+    window: Range<i64>,
     allowed: usize,
 }
 
@@ -64,6 +65,7 @@ impl<'a> Trial<'a> {
         let verdict = |pod: &Exposure<'a>| (*pod, self.verdict(*pod, outage.as_ref()));
         Finding {
             verdicts: self.exposed.iter().map(verdict).collect(),
+            window: self.window.clone(),
             allowed: self.allowed,
         }
     }
@@ -166,6 +168,23 @@ impl<'a> Finding<'a> {
         (failed > allowed).then(|| {
             let how = name_list(self.failures());
             format!("{failed} of {total} pods failed with it (allowed: {allowed}): {how}")
+        })
+    }
+
+    /// Describes the pods if all have started with the revision, and keep crashing. None of them
+    /// has a healthy past, so they give no [`Self::blame`].
+    #[must_use]
+    pub fn failed_starts(&self) -> Option<String> {
+        let keeps_crashing = |one: &Exposure<'_>| {
+            let crashes = one
+                .incidents()
+                .filter(|crash| crash.exit.is_some() && self.window.contains(&crash.from));
+            one.has_started_with_files() && !one.pod.ready && crashes.count() > 1
+        };
+        let pods = || self.verdicts.iter().map(|(pod, _)| pod);
+        (self.verdicts.len() > self.allowed && pods().all(keeps_crashing)).then(|| {
+            let names = name_list(pods().map(|one| one.pod.name.as_str()));
+            format!("all pods started with it and keep crashing: {names}")
         })
     }
 

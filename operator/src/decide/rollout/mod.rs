@@ -23,6 +23,9 @@ pub use inputs::RolloutInputs;
 /// the future comes from a clock that was set back since.
 pub(super) const MAX_CLOCK_SKEW: i64 = 10;
 
+/// The words by which the stored reason of a rollback shows a lost vote.
+pub(super) const VOTED_DOWN: &str = "pods rejected it (needed to accept it";
+
 /// The decision about a candidate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RolloutOutcome {

@@ -8,7 +8,7 @@
 use quorate_crds::{ActiveRollout, ReplicaState, Rollout};
 
 use super::{
-    Evaluation, Progress, RolloutInputs, RolloutOutcome,
+    Evaluation, Progress, RolloutInputs, RolloutOutcome, VOTED_DOWN,
     inputs::{name_list, rejection_reasons, rough_duration},
 };
 use crate::store::ReplicaReport;
@@ -104,7 +104,7 @@ pub(super) fn evaluate(
         (RolloutOutcome::Accept, message)
     } else if needed <= total && total - rejected < needed {
         let reason = format!(
-            "{rejected} of {total} pods rejected it (needed to accept it: {needed}): {}",
+            "{rejected} of {total} {VOTED_DOWN}: {needed}): {}",
             votes.reasons()
         );
         (RolloutOutcome::RollBack(reason), String::new())

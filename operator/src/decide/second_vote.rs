@@ -1,0 +1,35 @@
+//! Decides whether the successors of the pods that voted content down get a vote of their own.
+//!
+//! One upgrade of a chart changes its ConfigMap and its pods. The old pods vote first, and reject
+//! what only suits the new ones: a file that names a new volume, or the removal of a mounted key.
+
+use quorate_crds::{DistributedConfigSpec, ReplicaState, RolledBack, Strategy};
+
+use super::{
+    rollout::{MAX_CLOCK_SKEW, RolloutInputs, VOTED_DOWN},
+    rollout_of,
+};
+use crate::store::Pod;
+
+/// Whether rolled back content is proposed again. No application has seen it, and none does unless
+/// the new pods accept it. Their rejection stays in their reports, which prevents a third vote.
+pub(super) fn is_due(
+    spec: &DistributedConfigSpec,
+    rolled_back: &RolledBack,
+    inputs: &RolloutInputs,
+) -> bool {
+    let rollout = rollout_of(spec);
+    let is_successor = |pod: &Pod| {
+        inputs.replicas.get(&pod.uid).is_some_and(|report| {
+            report.state != ReplicaState::Rejected
+                && report.created_at.as_second() >= rolled_back.at.as_second() - MAX_CLOCK_SKEW
+        })
+    };
+    // Other configs promise that only a person or other content ends a rollback.
+    !spec.files_from.is_empty()
+        && rollout.strategy == Strategy::Quorum
+        && rolled_back.reason.contains(VOTED_DOWN)
+        && inputs.seconds_since(rolled_back.at) < rollout.progress_deadline().seconds()
+        && !inputs.pods.is_empty()
+        && inputs.pods.iter().all(is_successor)
+}

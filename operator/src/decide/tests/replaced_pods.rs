@@ -1,0 +1,193 @@
+//! Upgrades that change the content and replace the pods.
+
+use quorate_crds::{Placement, ReplicaState};
+use serde_json::{from_value, json};
+
+use super::*;
+use crate::store::{
+    Reload,
+    health::{Exit, Incident, PodHealth},
+};
+
+/// A name, and how a case differs from the one in which the operator acts.
+type Control = (&'static str, fn(&mut Upgrade));
+
+/// Revision 2 is published at second 0, and the time is second 100.
+struct Upgrade {
+    spec: DistributedConfigSpec,
+    head: Head,
+    inputs: RolloutInputs,
+}
+
+fn time(second: i64) -> Timestamp {
+    Timestamp::from_second(second).unwrap()
+}
+
+impl Upgrade {
+    fn new() -> Self {
+        let spec = json!({
+            "filesFrom": [{"configMapRef": {"name": "m"}}], "selector": {},
+            "rollout": {"strategy": "Quorum"},
+        });
+        Self {
+            spec: from_value(spec).unwrap(),
+            head: Head {
+                previous_hash: Some("sha256:1".into()),
+                last_good: Some(1),
+                ..head(2, "a", None)
+            },
+            inputs: RolloutInputs {
+                now: time(100),
+                ..inputs()
+            },
+        }
+    }
+
+    fn start_pod(&mut self, name: &str, second: i64) {
+        self.inputs.pods.push(Pod {
+            uid: name.into(),
+            name: name.into(),
+            ready: true,
+            terminating: false,
+            placement: Placement::default(),
+            health: PodHealth {
+                first_start: Some(second),
+                ..PodHealth::default()
+            },
+        });
+        let report = ReplicaReport {
+            pod_uid: name.into(),
+            pod: name.into(),
+            running_revision: Some(2),
+            state: ReplicaState::Applied,
+            revision: Some(2),
+            hash: None,
+            proposal: None,
+            message: None,
+            lamport: 0,
+            reads_gzip: true,
+            created_at: time(second),
+            reload: Reload::default(),
+        };
+        self.inputs.replicas.insert(name.into(), report);
+    }
+
+    /// All pods reject the content `b`.
+    fn vote_down(&mut self) {
+        let (rules, hash) = (rollout_of(&self.spec), bundle("b").hash());
+        for report in self.inputs.replicas.values_mut() {
+            (report.state, report.revision) = (ReplicaState::Rejected, Some(3));
+            (report.proposal, report.hash) = (Some("c".into()), Some(hash.clone()));
+        }
+        let proposal = ContentRef {
+            uid: "c".into(),
+            revision: 3,
+            hash: hash.clone(),
+        };
+        let active = rollout::begin(&rules, proposal, &self.inputs).unwrap();
+        let (outcome, _) = rollout::evaluate(&rules, &active, &self.inputs);
+        let RolloutOutcome::RollBack(reason) = outcome else {
+            panic!("{outcome:?}")
+        };
+        self.head.rollout_state.rolled_back = Some(RolledBack {
+            revision: 3,
+            hash,
+            inputs: None,
+            reason,
+            at: self.inputs.now,
+        });
+    }
+
+    fn crash(&mut self, seconds: &[i64]) {
+        let crash = |second: &i64| Incident {
+            exit: Some(Exit {
+                container: "app".into(),
+                code: 1,
+                started_at: *second,
+            }),
+            from: *second,
+            until: Some(*second),
+            seen_at: *second,
+        };
+        let pod = &mut self.inputs.pods[0];
+        (pod.ready, pod.health.incidents) = (false, seconds.iter().map(crash).collect());
+    }
+
+    fn action(&self, content: &str) -> Action {
+        let context = DecisionInput {
+            is_archiving: false,
+            spec: &self.spec,
+            observed: &owned(self.head.clone()),
+            candidate: &ObservedCandidate::Absent,
+            log: &log(&[1, 2]),
+            desired: &Ok(desired(bundle(content))),
+            inputs: &self.inputs,
+        };
+        decide(&context).action
+    }
+}
+
+#[test]
+fn new_pods_vote_on_what_the_old_ones_rejected() {
+    let action = |change: fn(&mut Upgrade)| {
+        let mut upgrade = Upgrade::new();
+        upgrade.start_pod("old", 0);
+        upgrade.vote_down();
+        upgrade.inputs.pods.clear();
+        upgrade.start_pod("new", 100);
+        change(&mut upgrade);
+        upgrade.action("b")
+    };
+    assert!(matches!(action(|_| {}), Action::CreateCandidate(_)));
+    let controls: [Control; 8] = [
+        ("they rejected it too", Upgrade::vote_down),
+        ("an old pod is left", |it| it.start_pod("other", 0)),
+        ("no pod", |it| it.inputs.pods.clear()),
+        ("no report", |it| it.inputs.replicas.clear()),
+        ("too late", |it| it.inputs.now = time(700)),
+        ("no filesFrom", |it| it.spec.files_from.clear()),
+        ("no vote would follow", |it| it.spec.rollout = None),
+        ("aborted", |it| {
+            let rolled_back = it.head.rollout_state.rolled_back.as_mut().unwrap();
+            rolled_back.reason = "aborted by a user".into();
+        }),
+    ];
+    for (case, change) in controls {
+        let stays = matches!(action(change), Action::Block(BlockReason::RolledBack(_)));
+        assert!(stays, "{case}");
+    }
+}
+
+#[test]
+fn a_change_on_which_no_pod_starts_is_marked() {
+    let mark = |change: fn(&mut Upgrade)| {
+        let mut upgrade = Upgrade::new();
+        upgrade.start_pod("new", 5);
+        upgrade.crash(&[6, 20]);
+        change(&mut upgrade);
+        match upgrade.action("a") {
+            Action::UpdateRollout(state) => state.blamed,
+            Action::NoOp(_) => None,
+            other => panic!("{other:?}"),
+        }
+    };
+    let marked = Some("all pods started with it and keep crashing: new".to_owned());
+    assert_eq!(mark(|_| {}), marked);
+    let gated = mark(|it| it.spec.rollout.as_mut().unwrap().strategy = Strategy::Canary);
+    assert_eq!(gated, marked, "not rolled back");
+    let controls: [Control; 8] = [
+        ("one crash", |it| it.crash(&[6])),
+        ("after the window", |it| it.crash(&[130, 140])),
+        ("recovered", |it| it.inputs.pods[0].ready = true),
+        ("another pod works", |it| it.start_pod("other", 5)),
+        ("no pod", |it| it.inputs.pods.clear()),
+        ("the first revision", |it| it.head.previous_hash = None),
+        ("restored content", |it| it.head.restored = Some(0)),
+        ("an unknown past", |it| {
+            it.inputs.pods[0].health.unknown_until = Some(5);
+        }),
+    ];
+    for (case, change) in controls {
+        assert_eq!(mark(change), None, "{case}");
+    }
+}
