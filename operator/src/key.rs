@@ -16,6 +16,12 @@ impl Key {
     pub fn of(object: &impl ResourceExt) -> Self {
         object.meta().into()
     }
+
+    /// The key of the config whose object this is, if its name ends with the suffix.
+    pub(crate) fn without_suffix(mut self, suffix: &str) -> Option<Self> {
+        self.name.truncate(self.name.strip_suffix(suffix)?.len());
+        Some(self)
+    }
 }
 
 impl From<&ObjectMeta> for Key {

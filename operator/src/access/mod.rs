@@ -6,6 +6,7 @@
 //!
 //! Calls the API server.
 
+mod first_lists;
 mod watch;
 
 use std::{collections::BTreeSet, fmt::Debug, time::Duration};
@@ -26,7 +27,7 @@ use crate::{
     api::{ApiError, call, found},
     observe::read_config,
     revisions::{is_of_a_config, is_owned},
-    store::{AccessStatus, CachedAccess, Drift},
+    store::{AccessStatus, CachedAccess, Drift, Store},
     workloads::pins,
 };
 
@@ -48,11 +49,7 @@ pub async fn reconcile(
     config: &DistributedConfig,
 ) -> (Option<AccessStatus>, Option<Duration>) {
     let key = Key::of(config);
-    let of = (
-        config.uid(),
-        accounts(config),
-        pins::pinned(&operator.store, config),
-    );
+    let of = request(&operator.store, config);
     let cached = operator
         .store
         .access(&key)
@@ -115,6 +112,13 @@ pub async fn reconcile(
     (status, Some(next_check))
 }
 
+/// What Role and RoleBinding depend on: see [`CachedAccess::of`].
+type Request = (Option<String>, Vec<String>, BTreeSet<i64>);
+
+fn request(store: &Store, config: &DistributedConfig) -> Request {
+    (config.uid(), accounts(config), pins::pinned(store, config))
+}
+
 /// The `ServiceAccounts` in `spec.access`, sorted and without duplicates.
 fn accounts(config: &DistributedConfig) -> Vec<String> {
     let mut accounts = config
@@ -141,12 +145,20 @@ async fn grant(
     if let Err(conflict) = ensure(operator, config, binding(config, accounts)).await? {
         return Ok(Some(conflict));
     }
-    let message = format!("pods of {} may read the config", accounts.join(", "));
-    Ok(Some(AccessStatus {
+    Ok(Some(granted(accounts)))
+}
+
+fn granted(accounts: &[String]) -> AccessStatus {
+    AccessStatus {
         granted: true,
         reason: Reason::Granted,
-        message,
-    }))
+        message: format!("pods of {} may read the config", accounts.join(", ")),
+    }
+}
+
+fn was_granted(config: &DistributedConfig) -> bool {
+    let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|c| c.type_ == "AccessGranted")
 }
 
 /// Deletes the Role, then the RoleBinding. As long as the binding exists, the Role may exist too.
@@ -172,11 +184,6 @@ fn failure_status(
     error: &ApiError,
     before: Option<AccessStatus>,
 ) -> Option<AccessStatus> {
-    let was_granted = config
-        .status
-        .iter()
-        .flat_map(|status| &status.conditions)
-        .any(|c| c.type_ == "AccessGranted");
     let remedy = if error.code() == Some(403) {
         "; the operator must be allowed to manage Roles and RoleBindings, and have the rights that it grants (chart: rbac.podAccess)"
     } else {
@@ -191,7 +198,7 @@ fn failure_status(
     };
     match accounts {
         // No access is requested, and none is known to be granted.
-        [] if !was_granted => None,
+        [] if !was_granted(config) => None,
         [] => status(
             Reason::AccessNotRevoked,
             "ServiceAccounts that spec.access does not name may still read the config",
@@ -211,6 +218,8 @@ trait ManagedObject:
     + Serialize
     + DeserializeOwned
 {
+    /// The object that a config needs.
+    fn desired(config: &DistributedConfig, request: &Request) -> Self;
     /// Whether an update can turn the object into the desired one. Otherwise it is recreated.
     fn can_become(&self, desired: &Self) -> bool;
     /// Whether the content is the desired one.
@@ -218,6 +227,10 @@ trait ManagedObject:
 }
 
 impl ManagedObject for Role {
+    fn desired(config: &DistributedConfig, (_, _, pinned): &Request) -> Self {
+        role(config, pinned)
+    }
+
     fn can_become(&self, _: &Self) -> bool {
         true
     }
@@ -228,6 +241,10 @@ impl ManagedObject for Role {
 }
 
 impl ManagedObject for RoleBinding {
+    fn desired(config: &DistributedConfig, (_, accounts, _): &Request) -> Self {
+        binding(config, accounts)
+    }
+
     fn can_become(&self, desired: &Self) -> bool {
         self.role_ref == desired.role_ref
     }

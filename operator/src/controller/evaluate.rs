@@ -114,11 +114,28 @@ async fn strong_reads(
 /// Assesses the published revision in the background, as soon as the watches suggest that it is
 /// good. The next change then need not wait for lists by quorum. After an error, the next change
 /// lists by itself.
-pub(super) fn assess_at_rest(operator: &Arc<Operator>, config: &DistributedConfig, run: &Run) {
+pub(super) fn assess_at_rest(
+    operator: &Arc<Operator>,
+    config: &DistributedConfig,
+    run: &Run,
+    began: Instant,
+) {
     let (store, key) = (&operator.store, Key::of(config));
     let has_published = matches!(run.outcome, ApplyOutcome::Published { .. });
     let turn = match expected_assessment(store, config, &run.snapshot) {
-        Some(Assessment::Good) => None,
+        Some(Assessment::Good) => {
+            // A batch lists no pods, so this run must have, unless there can be none.
+            let knows_pods = match store.pods_age(&key) {
+                Some(age) => age <= began.elapsed(),
+                None => config.spec.selector.is_none() && store.replicas(&key).is_empty(),
+            };
+            if let Some(revision) = run.snapshot.published().filter(|_| knows_pods)
+                && store.assessments.join_batch(&key, revision)
+            {
+                return;
+            }
+            None
+        }
         // This one expires in seconds. So it only helps a series of changes, and is not worth a
         // wait.
         Some(Assessment::Unreported(_)) if has_published => {
@@ -160,7 +177,7 @@ async fn assess(operator: &Operator, key: &Key) -> Result<(), ReadError> {
 }
 
 /// What lists by quorum would show if the watches are right; `None` if they are of no use now.
-fn expected_assessment(
+pub(super) fn expected_assessment(
     store: &Store,
     config: &DistributedConfig,
     snapshot: &HeadSnapshot,

@@ -26,7 +26,7 @@ const OVERDUE: Duration = Duration::from_secs(8);
 pub(super) struct Attempt<'a> {
     operator: &'a Operator,
     config: &'a DistributedConfig,
-    began: Instant,
+    pub began: Instant,
     step: Mutex<&'static str>,
 }
 

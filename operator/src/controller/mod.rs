@@ -6,6 +6,7 @@ mod compression;
 mod deliver;
 mod evaluate;
 mod failure;
+mod first_assessments;
 mod gates;
 mod hold;
 pub mod leader;
@@ -18,6 +19,7 @@ mod resolve;
 mod retries;
 mod run;
 mod run_error;
+mod takeover;
 mod withheld;
 
 use std::{collections::HashMap, future::Future, sync::Arc, time::Duration};
@@ -46,12 +48,16 @@ use crate::{
 
 use retries::Retries;
 pub use run_error::RunError;
+use takeover::Takeover;
 
 /// The most memory that one response of the API server may take.
 const MAX_RESPONSE_MIB: usize = 32;
 
 /// The longest time between two iterations of the main loop.
 const LOOP_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A run that is due after a longer wait is a periodic one.
+const URGENT_WAIT: Duration = Duration::from_secs(60);
 
 /// The settings of an operator.
 #[derive(Clone, Debug, Default)]
@@ -173,17 +179,22 @@ async fn run_as_leader(
     leader: &leader::Leader,
     election: Option<&leader::Election>,
 ) -> anyhow::Result<()> {
+    let mut takeovers = Takeover::of_all_scopes(operator);
     let Some(election) = election else {
         operator.metrics.leader.set(1);
-        run_controllers(operator).await?;
+        run_controllers(operator, takeovers).await?;
         return Ok(());
     };
-    let term = leader.elected(client, election, &operator.health).await?;
+    let term = tokio::select! {
+        term = leader.elected(client, election, &operator.health) => term?,
+        never = Box::pin(takeover::stand_by(operator, &mut takeovers)) => match never {},
+    };
+    operator.metrics.standby_warm.set(0);
     tracing::info!(term, "elected as the leader");
     operator.store.set_term(term);
     operator.metrics.leader.set(1);
     let reason = tokio::select! {
-        finished = run_controllers(operator) => return finished,
+        finished = run_controllers(operator, takeovers) => return finished,
         reason = leader.lost() => reason,
     };
     operator.metrics.leader.set(0);
@@ -195,7 +206,10 @@ async fn run_as_leader(
 }
 
 /// Reconciles configs, maintains counters and queues, and probes ClusterQuorums.
-async fn run_controllers(operator: &Arc<Operator>) -> anyhow::Result<()> {
+async fn run_controllers(
+    operator: &Arc<Operator>,
+    takeovers: Vec<Takeover<'_>>,
+) -> anyhow::Result<()> {
     let session = Session::new("quorate-operator")?;
     let coordination = async {
         if operator.serves_coordination {
@@ -208,6 +222,7 @@ async fn run_controllers(operator: &Arc<Operator>) -> anyhow::Result<()> {
         }
     };
     tokio::join!(
+        takeover::lead(takeovers),
         run_due_configs(Arc::clone(operator)),
         Box::pin(access::watch(operator)),
         Box::pin(orphans::sweep(operator)),
@@ -257,6 +272,15 @@ fn finish_run(
     retries: &mut Retries,
 ) {
     let queue = &operator.store.queue;
+    // The next steps of urgent work must not queue up behind thousands of first runs.
+    let is_urgent = queue.is_change(&key) && queue.has_first_runs();
+    let priority = |wait| {
+        if is_urgent && wait < URGENT_WAIT {
+            Priority::Change
+        } else {
+            Priority::Routine
+        }
+    };
     queue.done(&key);
     let is_outage = result.as_ref().is_err_and(RunError::is_outage);
     if !is_outage {
@@ -277,7 +301,7 @@ fn finish_run(
                     if next >= reconcile::RESYNC {
                         next = next.saturating_sub(Jitter::new(&key.to_string()).up_to(next / 5));
                     }
-                    queue.schedule(key, next, Priority::Routine);
+                    queue.schedule(key, next, priority(next));
                 }
             }
         }
@@ -292,7 +316,7 @@ fn finish_run(
             if !is_logged {
                 tracing::warn!(config = %key, %error, retry_after_ms = wait.as_millis(), "a run failed");
             }
-            queue.schedule(key, wait, Priority::Routine);
+            queue.schedule(key, wait, priority(wait));
         }
     }
 }

@@ -87,7 +87,7 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
             }
         }
     }
-    assess_at_rest(operator, &config, &run);
+    assess_at_rest(operator, &config, &run, attempt.began);
     Ok(Some(next))
 }
 

@@ -13,6 +13,7 @@ mod next_head;
 pub mod restart;
 pub mod rollout;
 mod types;
+mod urgency;
 
 use std::borrow::Cow;
 
@@ -31,6 +32,7 @@ pub use archive::good_revisions;
 pub use inputs_hash::inputs_hash;
 pub use next_head::{NextHead, prunable_revisions};
 pub use types::*;
+pub(crate) use urgency::is_urgent;
 
 /// Decides on the next action.
 #[must_use]

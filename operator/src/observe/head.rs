@@ -6,7 +6,7 @@ use quorate_crds::{Cause, DistributedConfig, RolloutControl};
 use super::{ReadError, logs, pods};
 use crate::{
     Key, revisions,
-    store::{HeadSnapshot, ObservedHead, Store},
+    store::{HeadSnapshot, Log, ObservedCandidate, ObservedHead, Store},
 };
 
 /// How far above all other known revisions a revision reported by a pod may be. A higher one is
@@ -34,8 +34,27 @@ pub async fn read_head(
         logs::read(client, store, config)
     );
     let candidate = candidate?;
-    let (log, mut highest) = listed?;
-    let (observed, _) = head?;
+    let listed = listed?;
+    let mut snapshot = snapshot_of(store, config, (head?.0, candidate), listed);
+    if snapshot.head().is_none() {
+        pods::list_replicas(client, store, config).await?;
+        snapshot.highest = highest_reported(store, &key, snapshot.highest);
+    }
+    if snapshot.head().is_none() || highest_in_status(config) == 0 {
+        snapshot.highest = highest_commanded(config, snapshot.highest);
+    }
+    store.cache_head(&key, epoch, snapshot.clone());
+    Ok(snapshot)
+}
+
+/// Puts head, candidate and log together.
+pub(super) fn snapshot_of(
+    store: &Store,
+    config: &DistributedConfig,
+    (observed, candidate): (ObservedHead, ObservedCandidate),
+    (log, mut highest): (Log, i64),
+) -> HeadSnapshot {
+    let (key, config_uid) = (Key::of(config), config.uid().unwrap_or_default());
     if let ObservedHead::Owned(published) = &observed {
         highest = highest
             .max(published.head.revision)
@@ -44,13 +63,6 @@ pub async fn read_head(
     highest = highest
         .max(highest_in_status(config))
         .max(store.unarchived_revision(&key, &config_uid).unwrap_or(0));
-    if !matches!(observed, ObservedHead::Owned(_)) {
-        pods::list_replicas(client, store, config).await?;
-        highest = highest_reported(store, &key, highest);
-    }
-    if !matches!(observed, ObservedHead::Owned(_)) || highest_in_status(config) == 0 {
-        highest = highest_commanded(config, highest);
-    }
     let view = match &observed {
         // A proposal to other clusters may be newer than the head.
         ObservedHead::Owned(published) if config.spec.agreement.is_none() => {
@@ -58,7 +70,7 @@ pub async fn read_head(
         }
         _ => Cause::default(),
     };
-    let snapshot = HeadSnapshot {
+    HeadSnapshot {
         config_uid,
         observed,
         view,
@@ -67,9 +79,7 @@ pub async fn read_head(
         highest,
         archive_failure: None,
         assessment: None,
-    };
-    store.cache_head(&key, epoch, snapshot.clone());
-    Ok(snapshot)
+    }
 }
 
 /// The highest revision that the config's status shows.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use futures::future::try_join_all;
 use kube::Client;
-use quorate_crds::DistributedConfig;
+use quorate_crds::{DistributedConfig, head::Head};
 
 use crate::{
     Key,
@@ -68,12 +68,7 @@ pub async fn confirm(
     snapshot: &HeadSnapshot,
 ) -> Result<Option<(Log, i64)>, ApiError> {
     if let ObservedHead::Owned(published) = &snapshot.observed {
-        let relied_on = [
-            Some(published.head.revision),
-            published.head.last_good,
-            config.spec.pin.as_ref().map(|pin| pin.revision),
-        ];
-        let relied_on: BTreeSet<i64> = relied_on.into_iter().flatten().collect();
+        let relied_on = relied_on(config, &published.head);
         let checks = relied_on.into_iter().map(|revision| async move {
             let uid = log::uid(client, config, revision).await?;
             Ok::<_, ApiError>(uid.as_ref() == snapshot.log.get(&revision).map(|entry| &entry.uid))
@@ -83,4 +78,11 @@ pub async fn confirm(
         }
     }
     log::list(client, config).await.map(Some)
+}
+
+/// The published, the last good and the pinned revision.
+pub(crate) fn relied_on(config: &DistributedConfig, head: &Head) -> BTreeSet<i64> {
+    let pinned = config.spec.pin.as_ref().map(|pin| pin.revision);
+    let all = [Some(head.revision), head.last_good, pinned];
+    all.into_iter().flatten().collect()
 }

@@ -5,11 +5,14 @@
 pub mod configs;
 mod head;
 mod health;
+mod listed_heads;
 pub mod logs;
 pub mod pods;
 mod reporting_pods;
+mod scope;
 pub mod selected;
 mod sources;
+mod versions;
 mod view;
 mod volumes;
 pub mod watches;
@@ -18,6 +21,9 @@ use quorate_resolve::SourceRef;
 
 use crate::api::ApiError;
 
+pub(crate) use self::{
+    listed_heads::ListedHeads, scope::Scope, sources::cache_sources, versions::Versions,
+};
 pub use view::{View, read_config, read_view};
 
 /// Why the inputs of a run could not be read.

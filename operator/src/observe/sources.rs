@@ -111,6 +111,22 @@ pub(super) async fn read_sources(
     }
 }
 
+/// Caches the ConfigMaps and Secrets that a config refers to, while the cache has room.
+pub async fn cache_sources(
+    operator: &Operator,
+    config: &DistributedConfig,
+) -> Result<(), ApiError> {
+    let store = &operator.store;
+    let references = store.follow_references(config);
+    let unfetched = store.fill(&references, &mut SourceSnapshot::default());
+    for (source, epoch) in unfetched.contents {
+        if store.has_room_for_content() {
+            store.cache_content(&source, epoch, fetch(&operator.client, &source).await?);
+        }
+    }
+    Ok(())
+}
+
 /// The result of reading a config that another one takes in.
 enum ReadConfig {
     /// `weight` is what the run holds beside the store.

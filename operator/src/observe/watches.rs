@@ -76,6 +76,7 @@ pub async fn run(operator: Arc<Operator>) {
         let on_first_list = || {
             if remaining.fetch_sub(1, Ordering::Relaxed) == 1 {
                 operator.store.queue.open(scope);
+                operator.store.listed.reach(scope);
             }
         };
         futures::join!(

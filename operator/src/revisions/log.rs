@@ -62,15 +62,16 @@ pub async fn list_many(
     configs: &[&DistributedConfig],
 ) -> Result<Vec<(Log, i64)>, ApiError> {
     let secrets: Api<PartialObjectMeta<Secret>> = Api::namespaced(client.clone(), namespace);
-    let mut labels = format!("{}={}", names::LABEL_KIND, names::KIND_REVISION);
-    let mut name = format!("list the logs of namespace {namespace}");
-    if let [config] = configs {
-        labels += &format!(",{}={}", names::LABEL_CONFIG, config.name_any());
-        name = format!("list the log of {}", Key::of(*config));
-    }
-    let params = ListParams::default()
-        .fields(&format!("type={}", names::REVISION_TYPE))
-        .labels(&labels);
+    let (params, name) = match configs {
+        [config] => (
+            selection(Some(config)),
+            format!("list the log of {}", Key::of(*config)),
+        ),
+        _ => (
+            selection(None),
+            format!("list the logs of namespace {namespace}"),
+        ),
+    };
     let places: HashMap<String, usize> = configs
         .iter()
         .map(|config| config.name_any())
@@ -108,6 +109,17 @@ pub async fn list_many(
     Ok(logs)
 }
 
+/// Selects the log entries of one config, or of all.
+pub(crate) fn selection(config: Option<&DistributedConfig>) -> ListParams {
+    let mut labels = format!("{}={}", names::LABEL_KIND, names::KIND_REVISION);
+    if let Some(config) = config {
+        labels += &format!(",{}={}", names::LABEL_CONFIG, config.name_any());
+    }
+    ListParams::default()
+        .fields(&format!("type={}", names::REVISION_TYPE))
+        .labels(&labels)
+}
+
 /// Whether an entry is of this config, and not of a deleted one of the same name.
 fn is_own(entry: &impl ResourceExt, config: &DistributedConfig) -> bool {
     is_owned(entry, config) || is_restored(entry, config)
@@ -140,7 +152,7 @@ pub async fn uid(
     Ok(found(entry)?.and_then(|entry| entry.uid()))
 }
 
-fn entry_of(
+pub(crate) fn entry_of(
     meta: &PartialObjectMeta<Secret>,
     config: &DistributedConfig,
 ) -> Option<(i64, LogEntry, bool)> {

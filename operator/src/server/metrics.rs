@@ -52,6 +52,8 @@ pub struct Metrics {
     pub locks_untracked: Gauge,
     /// 1 if this replica is the leader.
     pub leader: Gauge,
+    /// 1 if this replica is a standby that has read ahead.
+    pub standby_warm: Gauge,
     errors: Errors,
     rollouts: Family<OutcomeLabel, Counter>,
     restarts: Family<OutcomeLabel, Counter>,
@@ -74,6 +76,7 @@ impl Default for Metrics {
             locks_reclaimed: Counter::default(),
             locks_untracked: Gauge::default(),
             leader: Gauge::default(),
+            standby_warm: Gauge::default(),
             errors: Errors::default(),
             rollouts: Family::default(),
             restarts: Family::default(),
@@ -125,6 +128,11 @@ impl Default for Metrics {
             "leader",
             "1 if this replica is the leader, which is the only one that writes",
             m.leader.clone(),
+        );
+        registry.register(
+            "standby_warm",
+            "1 if this replica is a standby that has read ahead for a quick fail-over",
+            m.standby_warm.clone(),
         );
         super::compat::register(registry, m);
         m.errors.register(registry);

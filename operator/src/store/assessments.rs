@@ -1,7 +1,7 @@
 //! The turns to assess published revisions in the background. Each takes a few connections, and
 //! mostly waits for the API server's watch cache.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
@@ -9,7 +9,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::MAX_RUNS_OF_NAMESPACE;
 use crate::{Key, NamespaceLimit};
 
-/// The most assessments at a time. After a start, every config needs one.
+/// The most assessments at a time.
 const MAX_ASSESSMENTS: usize = 16;
 
 /// Lasts until it is dropped.
@@ -23,9 +23,33 @@ pub struct Assessments {
     of_all: NamespaceLimit<MAX_ASSESSMENTS>,
     /// The configs that wait for a turn, even deleted ones.
     waiting: Mutex<BTreeSet<Key>>,
+    /// For each scope whose first runs are under way, the revisions to assess together afterwards.
+    batches: Mutex<BTreeMap<Option<String>, BTreeMap<Key, i64>>>,
 }
 
 impl Assessments {
+    pub(crate) fn open_batch(&self, scope: Option<&str>) {
+        self.batches
+            .lock()
+            .entry(scope.map(str::to_owned))
+            .or_default();
+    }
+
+    /// Adds a revision to the batch of its scope. Returns whether there is one.
+    pub(crate) fn join_batch(&self, key: &Key, revision: i64) -> bool {
+        let mut batches = self.batches.lock();
+        let scope = (!batches.contains_key(&None)).then(|| key.namespace.clone());
+        let batch = batches.get_mut(&scope);
+        batch
+            .map(|batch| batch.insert(key.clone(), revision))
+            .is_some()
+    }
+
+    pub(crate) fn close_batch(&self, scope: Option<&str>) -> BTreeMap<Key, i64> {
+        let batch = self.batches.lock().remove(&scope.map(str::to_owned));
+        batch.unwrap_or_default()
+    }
+
     /// Waits for a turn. Returns `None` if the config already waits for one.
     pub async fn turn(&self, key: &Key) -> Option<Turn> {
         if !self.waiting.lock().insert(key.clone()) {

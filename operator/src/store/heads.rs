@@ -117,6 +117,15 @@ impl Store {
         (slot.epoch, slot.snapshot.clone())
     }
 
+    /// The epoch of a head that is neither cached nor being written.
+    pub(crate) fn unread_head(&self, key: &Key) -> Option<u64> {
+        let mut inner = self.lock();
+        let epoch = inner.tick();
+        let entry = inner.live_entry(key)?;
+        let slot = entry.head.get_or_insert_with(|| HeadSlot::new(epoch));
+        (slot.snapshot.is_none() && slot.writing.is_none()).then_some(slot.epoch)
+    }
+
     /// Caches a head that was read, unless an event arrived meanwhile.
     pub fn cache_head(&self, key: &Key, epoch: u64, snapshot: HeadSnapshot) {
         let mut inner = self.lock();

@@ -19,6 +19,7 @@ mod failures;
 mod heads;
 pub mod health;
 mod holds;
+mod milestone;
 mod pods;
 mod replicas;
 mod resolvers;
@@ -47,6 +48,7 @@ use self::{
     budget::Budgets,
     failures::StatusPace,
     heads::HeadSlot,
+    milestone::Milestone,
     replicas::{ActiveListings, PodListing},
     sources::ContentSlot,
 };
@@ -95,6 +97,10 @@ pub struct Store {
     pub gate_checks: NamespaceLimit<4>,
     /// The clock of restarts.
     pub clock: SteadyClock,
+    /// The first lists of configs, sources and ConfigReplicas are over.
+    pub(crate) listed: Milestone,
+    /// The first lists of Roles and `RoleBindings` are over.
+    pub(crate) access_listed: Milestone,
     term: OnceLock<u64>,
     inner: Mutex<Inner>,
 }

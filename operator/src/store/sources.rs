@@ -9,7 +9,7 @@ use std::{
 use jiff::Timestamp;
 use kube::ResourceExt;
 use quorate_crds::{Cause, DistributedConfig, ObjectVersion};
-use quorate_resolve::{Keys, SourceKind, SourceRef, Sources};
+use quorate_resolve::{Keys, SourceKind, SourceRef, Sources, references};
 
 use super::{Inner, Members, Store, config_ref, key_of};
 use crate::Key;
@@ -221,6 +221,49 @@ impl Store {
         if inner.live_entry(key).is_some() {
             inner.set_references(key, references);
         }
+    }
+
+    /// Records and returns the sources of a config that has had no run, as far as the known configs
+    /// show them.
+    pub(crate) fn follow_references(&self, config: &DistributedConfig) -> BTreeSet<SourceRef> {
+        let mut sources = Sources::default();
+        loop {
+            let (all, known) = (references(config, &sources), sources.configs.len());
+            for target in all
+                .iter()
+                .filter(|of| of.kind == SourceKind::DistributedConfig)
+            {
+                sources
+                    .configs
+                    .insert(target.clone(), self.config(&key_of(target)));
+            }
+            if sources.configs.len() == known {
+                self.set_references(&Key::of(config), all.clone());
+                return all;
+            }
+        }
+    }
+
+    /// Whether another source is likely to fit into the cache.
+    pub(crate) fn has_room_for_content(&self) -> bool {
+        self.lock().content_bytes < CONTENT_BUDGET / 4 * 3
+    }
+
+    /// Takes the content of a namespace (`None` is all) out of the cache, with the epochs to cache it
+    /// under again.
+    pub(crate) fn take_contents(
+        &self,
+        namespace: Option<&str>,
+    ) -> Vec<(SourceRef, u64, SourceContent)> {
+        let inner = &mut *self.lock();
+        let taken = inner.contents.iter_mut().filter_map(|(source, slot)| {
+            let content = slot
+                .known
+                .take_if(|_| namespace.is_none_or(|n| n == source.namespace))?;
+            inner.content_bytes -= content.bytes();
+            Some((source.clone(), slot.epoch, content))
+        });
+        taken.collect()
     }
 
     /// Adds the cached sources to the snapshot, and returns the others.

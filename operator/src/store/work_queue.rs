@@ -7,6 +7,8 @@
 //! Changes run before routine work, and namespaces take turns. No namespace can take all slots, and
 //! a run that waits for a slow call gives its slot to the next one (ADR 044).
 
+mod first_runs;
+
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     time::Duration,
@@ -61,6 +63,8 @@ struct Inner {
     lanes: BTreeMap<String, Lane>,
     /// The namespaces whose configs may run; `None` is all.
     open: HashSet<Option<String>>,
+    /// The namespaces whose routine first runs wait for lists; `None` is all.
+    held: Vec<Option<String>>,
     /// Whether anybody takes configs from the queue. A standby does not.
     is_served: bool,
     started_runs: u64,
@@ -156,17 +160,6 @@ impl WorkQueue {
         }
     }
 
-    /// Waits while first runs follow each other closely. Those that hang delay nobody.
-    pub async fn after_first_runs(&self) {
-        loop {
-            let last = self.inner.lock().last_first_run;
-            match last.map(|last| last + ROUTINE_SLOT_TIME) {
-                Some(end) if end > Instant::now() => tokio::time::sleep_until(end).await,
-                _ => return,
-            }
-        }
-    }
-
     /// Returns when the operator began to lead, or a namespace opened.
     #[must_use]
     pub fn began(&self) -> Option<Instant> {
@@ -193,9 +186,14 @@ impl WorkQueue {
     /// Whether a config runs for a change that is not one of a burst.
     #[must_use]
     pub fn is_single_change(&self, key: &Key) -> bool {
+        self.is_change(key) && !self.has_burst(&key.namespace)
+    }
+
+    /// Whether a config runs for a change.
+    pub(crate) fn is_change(&self, key: &Key) -> bool {
         let priority = (self.inner.lock().lanes.get(&key.namespace))
             .and_then(|lane| Some(lane.running.get(&key.name)?.1));
-        priority == Some(Priority::Change) && !self.has_burst(&key.namespace)
+        priority == Some(Priority::Change)
     }
 
     /// Returns the names of a namespace's configs that are due or running.
@@ -281,15 +279,16 @@ impl Inner {
                 continue;
             }
             let due = self.lanes.iter().filter_map(|(namespace, lane)| {
+                let held = self.held_up_to(namespace);
                 // This run takes the slot of a change. Routine slots may always go to others.
                 let yields = priority == Priority::Change
                     && lane.changes_in_a_row >= MAX_CHANGES_IN_A_ROW
                     && lane
-                        .first(Priority::Routine, runs_of_namespace)
+                        .first(Priority::Routine, runs_of_namespace, held)
                         .is_some_and(|(at, _)| at <= now);
                 let priority = if yields { Priority::Routine } else { priority };
                 let (at, name) = lane
-                    .first(priority, runs_of_namespace)
+                    .first(priority, runs_of_namespace, held)
                     .filter(|_| self.is_open(namespace))?;
                 retry_at = retry_at.min(at);
                 (at <= now).then_some((
@@ -342,12 +341,22 @@ fn full_until(
 }
 
 impl Lane {
-    /// Returns the next config of this priority and its time, if there is room for its run.
-    fn first(&self, priority: Priority, most: usize) -> Option<(Instant, &String)> {
+    /// Returns the next config of this priority and its time, if there is room for its run. Skips
+    /// routine runs that were due by the time `held`.
+    fn first(
+        &self,
+        priority: Priority,
+        most: usize,
+        held: Option<Instant>,
+    ) -> Option<(Instant, &String)> {
         if !self.has_room(priority, most) {
             return None;
         }
-        let mut by_time = self.timetables[priority as usize].by_time.iter();
+        let by_time = &self.timetables[priority as usize].by_time;
+        let mut by_time = match held.filter(|_| priority == Priority::Routine) {
+            Some(held) => by_time.range(((held, u64::MAX), String::new())..),
+            None => by_time.range(..),
+        };
         let ((at, _), name) = by_time.find(|(_, name)| !self.running.contains_key(name))?;
         Some((*at, name))
     }

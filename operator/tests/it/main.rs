@@ -19,6 +19,7 @@ mod rollout_simulation;
 mod silent_holders;
 mod stale_views;
 mod support;
+mod takeover;
 mod tenants;
 mod upgrades;
 mod watches;
