@@ -41,7 +41,7 @@ impl Backoff {
 
     /// Returns the next delay after a call. During an outage it stays short, so that the return of
     /// the API server is noticed soon: one that is down has no load to be spared, and a call that
-    /// timed out has waited already (ADR 074).
+    /// timed out has waited already (docs/design/scale.md#outages).
     pub fn after_error(&mut self, is_outage: bool) -> Duration {
         if is_outage {
             self.jitter.up_to(OUTAGE_LIMIT.min(self.longest))

@@ -1,7 +1,7 @@
 //! Connections without a proxy, which send at once.
 //!
 //! kube's builder leaves Nagle's algorithm on, and takes no connector. A request that follows the
-//! TLS handshake then waits 40 ms for the server's delayed acknowledgement (ADR 072).
+//! TLS handshake then waits 40 ms for the server's delayed acknowledgement (docs/design/scale.md).
 
 use http::Response;
 use http_body_util::BodyExt;

@@ -1,7 +1,7 @@
 //! When a config runs again after a failed run. Pure.
 //!
 //! Each config backs off by itself. During an outage, one of them retries often, and finds the
-//! return of the API server for all others (ADR 074).
+//! return of the API server for all others (docs/design/scale.md#outages).
 
 use std::{
     collections::{BTreeSet, HashMap},

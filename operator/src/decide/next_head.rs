@@ -143,8 +143,8 @@ impl NextHead<'_> {
     }
 }
 
-/// The seconds over which this many pods spread their reports (ADR 073). All of them must arrive
-/// well before the deadline, and before the end of the bake time.
+/// The seconds over which this many pods spread their reports (docs/design/scale.md). All of them
+/// must arrive well before the deadline, and before the end of the bake time.
 fn report_window(spec: &DistributedConfigSpec, pods: usize) -> u16 {
     let wanted = pods.saturating_sub(REPORT_BURST) / REPORTS_PER_SECOND;
     let rollout = rollout_of(spec);
