@@ -124,8 +124,9 @@ async fn a_start_serves_changes_first_and_shares_lists() {
     let log = server.log().split_off(calls);
     let first = log.iter().find(|call| call.ends_with(".quorate"));
     assert_eq!(first.unwrap(), "get c99.quorate");
-    // Each of the 11 namespaces has one list for its watch. The change has one of its own.
-    assert_eq!(server.calls("list secrets") - lists, 11 + 1 + 1);
+    // Each of the 11 namespaces has one list for its watch. All configs share those of versions,
+    // heads and logs, and the change has one of its own.
+    assert_eq!(server.calls("list secrets") - lists, 11 + 3 + 1);
     let history = |key| {
         stored(&server, key)["status"]["history"]
             .as_array()
