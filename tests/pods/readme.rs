@@ -1,4 +1,5 @@
-//! Follows the README's quick start on an empty cluster with a real node, and then the guides.
+//! Follows the README's quick start on an empty cluster with a real node, and then tutorial and
+//! guides.
 
 use std::fs;
 
@@ -12,6 +13,8 @@ use quorate_harness::{
     tools,
 };
 
+const TUTORIAL: &str = "get-started";
+
 /// Returns the names of the guides: all, or those in the variable GUIDES.
 fn guides() -> Vec<String> {
     let files = fs::read_dir(root().join("docs/guides")).unwrap();
@@ -24,6 +27,7 @@ fn guides() -> Vec<String> {
                 .display()
                 .to_string()
         })
+        .chain([TUTORIAL.to_owned()])
         .collect();
     if let Ok(chosen) = std::env::var("GUIDES") {
         names.retain(|name| chosen.contains(name));
@@ -39,7 +43,12 @@ fn follow(cluster: &Cluster, guide: &str) -> anyhow::Result<()> {
     let mut shell = Shell::new(cluster, guide)?.in_a_clone()?;
     shell.install(&path_of("kubectl-quorate")?)?;
     shell.install(&tools::debian("lua5.1")?)?;
-    let page = fs::read_to_string(root().join(format!("docs/guides/{guide}.md")))?;
+    let folder = if guide == TUTORIAL {
+        "docs"
+    } else {
+        "docs/guides"
+    };
+    let page = fs::read_to_string(root().join(format!("{folder}/{guide}.md")))?;
     if page.contains("$REGISTRY") {
         shell.use_registry()?;
         shell.run(&format!(

@@ -122,7 +122,7 @@ pub enum Command {
     },
     /// Offline: render the files that pods would read from the configs in manifests.
     Render(RenderArgs),
-    /// Offline: report every mistake in manifests, with file and line.
+    /// Offline: report mistakes in manifests, with file and line.
     Lint(LintArgs),
     /// Offline: add the sidecar to labelled pods in manifests, like the chart's admission policy.
     Inject(InjectArgs),

@@ -1,5 +1,6 @@
-//! Prepares the first runs of a leader: finds the urgent configs, and fills the caches of the others
-//! from lists. A standby reads ahead, so that it only has to confirm versions when it is elected.
+//! Prepares the first runs of a leader: finds the urgent configs, and fills the caches of the
+//! others from lists. A standby reads ahead, so that it only has to confirm versions when it is
+//! elected.
 //!
 //! Every config still gets a whole run, which reads whatever these lists have not brought.
 

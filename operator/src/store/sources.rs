@@ -249,8 +249,8 @@ impl Store {
         self.lock().content_bytes < CONTENT_BUDGET / 4 * 3
     }
 
-    /// Takes the content of a namespace (`None` is all) out of the cache, with the epochs to cache it
-    /// under again.
+    /// Takes the content of a namespace (`None` is all) out of the cache, with the epochs to cache
+    /// it under again.
     pub(crate) fn take_contents(
         &self,
         namespace: Option<&str>,

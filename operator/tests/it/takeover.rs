@@ -1,4 +1,5 @@
-//! The first reconciles after a start or a fail-over: their order, their calls, and what they trust.
+//! The first reconciles after a start or a fail-over: their order, their calls, and what they
+//! trust.
 
 use std::time::Duration;
 
