@@ -9,6 +9,9 @@ use quorate_client::{Backoff, Jitter};
 pub const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(15));
 /// The time over which sidecars return after their watches broke, unless they are very many.
 const RETURN_WINDOW: Duration = Duration::from_millis(1500);
+/// An API server closes a connection that has been idle for 90 s. Reads at this interval keep
+/// theirs, even with jitter.
+const KEEP_ALIVE: Duration = Duration::from_secs(80);
 
 /// How a session ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,9 +46,18 @@ impl Schedule {
         self.window = (window / 4).clamp(self.window, BACKOFF.1);
     }
 
-    /// Returns the length of the next watch.
+    /// Returns the length of the next watch: 6 to 18 minutes. It can be longer than other watches,
+    /// because reads find out what it misses.
     pub fn watch_seconds(&mut self) -> u32 {
-        self.jitter.watch_seconds()
+        4 * self.jitter.watch_seconds()
+    }
+
+    /// Returns the time until the next regular read. Reading a little early costs the API server
+    /// less than a TLS handshake for each read.
+    pub fn read_delay(&mut self, interval: Duration) -> Duration {
+        let is_near = (KEEP_ALIVE..KEEP_ALIVE * 3 / 2).contains(&interval);
+        self.jitter
+            .apply(if is_near { KEEP_ALIVE } else { interval })
     }
 
     /// Returns the delay after a session. The window is within `read_interval`, so that it alone

@@ -2,13 +2,19 @@
 //!
 //! Each session begins with a quorum read and then watches from the version that was read. During
 //! the watch, the read is repeated as often as `spec.freshness` demands, and soon after an error. A
-//! session ends when the API server ends the watch, when the watch has been silent for long, or
-//! when the watch shows an older revision than a read did: only another quorum read may take the
-//! pod back to an older revision.
+//! watch that reaches its time or falls silent is renewed from a recent read, if there is one.
+//! Otherwise the session ends. It also ends when the watch breaks, misses a change, or shows an
+//! older revision than a read did: only another quorum read may take the pod back to an older one.
 
-use std::{future, pin::pin, sync::Arc, time::Duration};
+use std::{
+    future,
+    ops::ControlFlow::{self, Break, Continue},
+    pin::pin,
+    sync::Arc,
+    time::Duration,
+};
 
-use futures::StreamExt;
+use futures::{StreamExt, future::OptionFuture};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
@@ -17,7 +23,7 @@ use kube::{
     core::Status,
 };
 use parking_lot::Mutex;
-use quorate_client::{Backoff, Cause, Jitter, WATCH_SILENCE};
+use quorate_client::{Backoff, Cause, WATCH_SILENCE};
 use quorate_crds::{ContentRef, ReplicaState, head::Head, names};
 use quorate_telemetry::Category;
 use tokio::{
@@ -44,6 +50,8 @@ use crate::{
 const CALL_LIMIT: Duration = Duration::from_secs(10);
 /// The watch loop records its progress at least this often.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// A watch that has not shown a change this long after a read did is replaced.
+const MAX_WATCH_LAG: Duration = Duration::from_secs(10);
 
 /// Why a pod cannot follow the head.
 #[derive(Debug, thiserror::Error)]
@@ -120,7 +128,6 @@ pub struct HeadWatcher<D> {
     quiet_until: Mutex<Instant>,
     schedule: Schedule,
     backoff: Backoff,
-    jitter: Jitter,
 }
 
 impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
@@ -155,7 +162,6 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             quiet_until: Mutex::new(Instant::now()),
             schedule: Schedule::new(&seed),
             backoff: Backoff::new(BACKOFF.0, BACKOFF.1, &seed),
-            jitter: Jitter::new(&seed),
             shared,
         }
     }
@@ -247,11 +253,15 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
     }
 
     async fn session(&mut self) -> Result<SessionEnd, WatchError> {
-        let version = self.read().await?;
-        if self.is_done() {
-            return Ok(SessionEnd::Other);
+        let mut version = self.read().await?;
+        while !self.is_done() {
+            version = match self.watch(&version).await? {
+                Continue(version) => version,
+                Break(end) => return Ok(end),
+            };
+            self.shared.metrics.reconnects.inc();
         }
-        self.watch(&version).await
+        Ok(SessionEnd::Other)
     }
 
     /// Reads the head by quorum and applies it, then answers the strong reads that were requested
@@ -310,7 +320,11 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         Ok(version)
     }
 
-    async fn watch(&mut self, version: &str) -> Result<SessionEnd, WatchError> {
+    /// Follows one watch. Returns the version for the next one, unless the session ends.
+    async fn watch(
+        &mut self,
+        version: &str,
+    ) -> Result<ControlFlow<SessionEnd, String>, WatchError> {
         let name = self.secret_name();
         let selector = format!("metadata.name={name}");
         let seconds = self.schedule.watch_seconds();
@@ -326,13 +340,24 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             .await?;
         let mut events = pin!(events);
         let mut last_event = Instant::now();
+        let (mut last_read, mut event_due) = (None, None);
         while !self.is_done() {
             self.record_progress();
             let read_in = self.next_read_at.saturating_sub(self.shared.health.now());
             if read_in.is_zero() {
-                // The watch continues even if the read fails.
-                if let Err(error) = self.read().await {
-                    self.handle_error(&error);
+                let known = self.newest_version;
+                match self.read().await {
+                    Ok(version) => last_read = Some((version, Instant::now())),
+                    // The API server checks the rights of a watch only at its start.
+                    Err(
+                        error @ WatchError::Api {
+                            code: Some(403), ..
+                        },
+                    ) => return Err(error),
+                    Err(error) => self.handle_error(&error),
+                }
+                if self.newest_version != known {
+                    event_due.get_or_insert_with(|| Instant::now() + MAX_WATCH_LAG);
                 }
                 continue;
             }
@@ -343,7 +368,8 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                     self.follow_reloads().await;
                     continue;
                 }
-                () = sleep_until(last_event + WATCH_SILENCE) => return Ok(SessionEnd::Other),
+                () = sleep_until(last_event + WATCH_SILENCE) => break,
+                Some(()) = OptionFuture::from(event_due.map(sleep_until)) => break,
                 () = changed(&mut self.replica_created_at), if self.has_canary => {
                     self.next_read_at = Duration::ZERO;
                     continue;
@@ -357,6 +383,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             last_event = Instant::now();
             match event {
                 Some(Ok(WatchEvent::Added(secret) | WatchEvent::Modified(secret))) => {
+                    (last_read, event_due) = (None, None);
                     let Some(head) = self.verify(&secret) else {
                         continue;
                     };
@@ -365,7 +392,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                         .is_some_and(|highest| head.revision < highest)
                     {
                         // The next session begins with a quorum read, which decides.
-                        return Ok(SessionEnd::Other);
+                        return Ok(Break(SessionEnd::Other));
                     }
                     if self.is_newer(&secret) {
                         self.handle_head(&secret, head).await;
@@ -374,28 +401,30 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                 // A quorum read finds out whether the head is gone or was recreated.
                 Some(Ok(WatchEvent::Deleted(_))) => self.next_read_at = Duration::ZERO,
                 Some(Ok(WatchEvent::Bookmark(_))) => {}
-                None if last_event >= regular_end => return Ok(SessionEnd::Other),
+                None if last_event >= regular_end => break,
                 // The watch broke, or its version is too old (410): the next session reads again.
-                None => return Ok(SessionEnd::Interrupted),
+                None => return Ok(Break(SessionEnd::Interrupted)),
                 Some(Ok(WatchEvent::Error(status))) => {
                     self.obey(&kube::Error::Api(status).into());
-                    return Ok(SessionEnd::Interrupted);
+                    return Ok(Break(SessionEnd::Interrupted));
                 }
                 Some(Err(error)) => {
                     self.handle_error(&self.api_error(&name, "list and watch", &error.into()));
-                    return Ok(SessionEnd::Interrupted);
+                    return Ok(Break(SessionEnd::Interrupted));
                 }
             }
         }
-        Ok(SessionEnd::Other)
+        // The API server may have forgotten the version of an older read.
+        Ok(match last_read {
+            Some((version, at)) if at.elapsed() < WATCH_SILENCE => Continue(version),
+            _ => Break(SessionEnd::Other),
+        })
     }
 
     /// The time of the next regular read, with jitter.
     fn regular_read(&mut self) -> Duration {
-        self.shared.health.now()
-            + self
-                .jitter
-                .apply(self.shared.health.read_interval(&self.config))
+        let interval = self.shared.health.read_interval(&self.config);
+        self.shared.health.now() + self.schedule.read_delay(interval)
     }
 
     /// Whether the head is newer than the last one: a read may have overtaken the watch.

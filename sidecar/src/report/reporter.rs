@@ -73,6 +73,8 @@ pub struct Reporter {
     reports: watch::Receiver<Option<ReplicaReport>>,
     created_at: watch::Sender<Option<Timestamp>>,
     stored: StoredReplica,
+    /// When a read or a write last showed what is stored.
+    seen_at: Instant,
     /// Whether a failed write may have replaced `stored`, or may still do so. Only another write of
     /// that version rules it out.
     in_doubt: bool,
@@ -105,6 +107,7 @@ impl Reporter {
             reports,
             created_at,
             stored: StoredReplica::Unknown,
+            seen_at: Instant::now(),
             in_doubt: false,
             last: None,
             routine_at: None,
@@ -119,7 +122,7 @@ impl Reporter {
         let mut backoff = Backoff::new(BACKOFF.0, BACKOFF.1, &seed);
         let mut jitter = Jitter::new(&seed);
         let mut warned = None;
-        let mut reread_at = Instant::now() + jitter.apply(REREAD_INTERVAL);
+        let reread_interval = jitter.apply(REREAD_INTERVAL);
         loop {
             let delay = match self.sync(&mut jitter).await {
                 Ok(routine_at) => {
@@ -134,13 +137,13 @@ impl Reporter {
                         .fresh_for(&self.config)
                         .unwrap_or(MAX_IDLE)
                         .min(MAX_IDLE);
+                    let reread_at = self.seen_at + reread_interval;
                     tokio::select! {
                         changed = self.reports.changed() => if changed.is_err() { return },
                         // One more millisecond, so that the config is stale then.
                         () = sleep(idle + Duration::from_millis(1)) => {}
                         Some(()) = OptionFuture::from(routine_at.map(sleep_until)) => {}
                         () = sleep_until(reread_at) => {
-                            reread_at = Instant::now() + jitter.apply(REREAD_INTERVAL);
                             self.stored = StoredReplica::Unknown;
                         }
                     }
@@ -266,6 +269,7 @@ impl Reporter {
                 Ok(())
             }
             Ok(None) => {
+                self.seen_at = Instant::now();
                 self.stored = StoredReplica::Absent;
                 Ok(())
             }
@@ -350,6 +354,7 @@ impl Reporter {
 
     fn set_stored(&mut self, mut replica: ConfigReplica) {
         self.in_doubt = false;
+        self.seen_at = Instant::now();
         self.shared.lamport.observe(replica.spec.lamport);
         let created_at = replica.creation_timestamp().map(|time| time.0);
         self.created_at.send_if_modified(|known| {

@@ -16,6 +16,7 @@ mod head_watcher;
 mod hooks;
 mod hooks_https;
 mod hooks_timing;
+mod idle;
 mod lock_run;
 mod pins;
 mod refused_reloads;
