@@ -229,6 +229,9 @@ injection:
   # replicas. auto: the policy if the cluster serves that kind, else the webhook. none: only
   # `kubectl quorate inject`.
   mode: auto
+  # The oldest Kubernetes version that a node has or will have, in quotes. From "1.35" on, pods
+  # start over a second sooner. By default, it is three versions before that of the API server.
+  minNodeVersion: ""
   webhook:
     # Port on which API servers call the operator's pods. Firewalls usually let them reach this one,
     # which is kubelet's too. Choose another where a pod shares kubelet's address (EKS Fargate).
@@ -249,8 +252,8 @@ injection:
     # last: it starts after them.
     order: first
     # How containers wait for their files. hook starts them sooner than probe, and needs Kubernetes
-    # 1.35 on all nodes.
-    startup: probe
+    # 1.35 on all nodes. auto chooses hook where that is known to be safe: see minNodeVersion.
+    startup: auto
     # Port for probes and metrics. An application in the same pod must not use it.
     port: 8281
     # The sidecar's UID, and the group of the files in pods without an fsGroup. "" leaves each to

@@ -299,7 +299,9 @@ fn variable_problem(
             "the variable {name} is read before the sidecar starts: set quorate.io/order: first"
         )));
     }
-    if reference["path"] == startup::FILE && startup::is_by_hook(request) {
+    // The pod may have been injected with other defaults.
+    if reference["path"] == startup::FILE && (startup::is_by_hook(request) || request.is_injected())
+    {
         return None;
     }
     let parts = reference["path"]

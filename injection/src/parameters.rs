@@ -28,6 +28,10 @@ const FIXED: [&str; 4] = ["image", "image-pull-policy", "listen", "log-format"];
 /// ConfigMaps of older charts lack it.
 const PROBE: &str = "probe";
 
+/// Is `hook` if the chart has found that nodes and image can start by the hook, and absent
+/// otherwise. `startup` is then `probe`, which a program that does not know this parameter uses.
+pub(crate) const AUTO_STARTUP: &str = "auto-startup";
+
 /// The parameters. Their default is that of the chart's values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Parameters(BTreeMap<String, String>);
@@ -88,6 +92,7 @@ impl Parameters {
             .chain(&SETTINGS)
             .map(value)
             .chain([Ok(probe)])
+            .chain(value(&AUTO_STARTUP).ok().map(Ok))
             .collect::<Result<_, _>>()
             .map(Self)
     }
@@ -97,6 +102,7 @@ impl Parameters {
     pub fn with_image(mut self, image: String) -> Self {
         self.0.insert("image".into(), image);
         self.0.insert(PROBE.into(), "http".into());
+        self.0.remove(AUTO_STARTUP);
         self
     }
 

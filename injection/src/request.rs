@@ -97,7 +97,10 @@ impl<'v> Request<'v> {
         }
         crate::compat::rename(&mut annotations);
         let setting = |name: &'static str| {
-            let default = || parameters.get(name).to_owned();
+            let default = || match name {
+                "startup" => crate::startup::default(&annotations, parameters).to_owned(),
+                _ => parameters.get(name).to_owned(),
+            };
             (name, annotations.get(name).cloned().unwrap_or_else(default))
         };
         let settings = SETTINGS.into_iter().map(setting).collect();

@@ -1,15 +1,34 @@
 //! How the containers after the sidecar wait for their files.
 //! docs/adr/066-startup-hook.md has the reasons.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
-use super::request::Request;
+use super::{
+    parameters::{AUTO_STARTUP, Parameters},
+    request::Request,
+    volumes::VOLUME,
+};
 
 /// The file that the sidecar adds to the volume when it is ready for the first time.
 pub(super) const FILE: &str = ".started";
 
 /// The variable in that file. Its value is `.`.
 pub(super) const VARIABLE: &str = "QUORATE_STARTED";
+
+/// Returns how a pod starts that does not say so. One that replaces a volume keeps the probe: the
+/// hook's guard is a mount of all files, also in containers that never had that volume.
+pub(super) fn default<'p>(
+    annotations: &BTreeMap<String, String>,
+    parameters: &'p Parameters,
+) -> &'p str {
+    let replaces_volume = annotations.keys().any(|name| name.starts_with(VOLUME));
+    match parameters.get(AUTO_STARTUP) {
+        "hook" if !replaces_volume => "hook",
+        _ => parameters.get("startup"),
+    }
+}
 
 /// Whether a `postStart` hook takes the place of the startup probe.
 pub(super) fn is_by_hook(request: &Request<'_>) -> bool {

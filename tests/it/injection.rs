@@ -3,6 +3,7 @@
 
 mod namespaces;
 mod platforms;
+mod startup;
 mod warnings;
 mod webhook;
 

@@ -1,6 +1,6 @@
 # Turns on everything that is off by default, and fills every list.
 commonAnnotations: {example.com/owner: platform}
-injection: {mode: webhook}
+injection: {mode: webhook, minNodeVersion: "1.35"}
 volumeRefresh: {enabled: true}
 outputs: {enabled: true}
 collectors: [{namespace: monitoring, label: grafana_dashboard}]

@@ -78,7 +78,7 @@
     .filter(variable, variable.?valueFrom.?fileKeyRef.?volumeName.orValue('') == 'quorate')
     .map(variable, container.name in variables.earlier ?
     'the variable ' + string(variable.name) + ' is read before the sidecar starts: set quorate.io/order: first' :
-    variables.startsByHook && variable.valueFrom.fileKeyRef.path == '.started' ? '' :
+    (variables.startsByHook || variables.isInjected) && variable.valueFrom.fileKeyRef.path == '.started' ? '' :
     !variables.configs.exists(config, variable.valueFrom.fileKeyRef.path.startsWith(config + '/')) ?
     'the fileKeyRef of the variable ' + string(variable.name) + ' needs a path that begins with a config of quorate.io/config,'
     + ' such as web/app.env' : '')).flatten()

@@ -29,7 +29,9 @@
 - name: isFirst
   expression: variables.settings['order'] == 'first'
 - name: startsByHook
-  expression: variables.settings['startup'] == 'hook'
+  expression: >-
+    variables.settings['startup'] == 'hook' || variables.parameters[?'auto-startup'].orValue('') == 'hook'
+    && !variables.annotations.exists(name, name == 'startup' || name.startsWith('volume.'))
 - name: hasCompanion
   expression: "'check-container' in variables.annotations"
 # The names of the containers whose command runs under a lock.
@@ -116,13 +118,14 @@ image-pull-policy: {{ .Values.sidecar.image.pullPolicy | quote }}
 listen: {{ .Values.injection.listen | quote }}
 log-format: {{ .Values.injection.log.format | quote }}
 {{- /* An image other than the chart's own may be too old for the probe that says what it waits for. */}}
-{{- $isOwn := has (.Values.sidecar.image.tag | default "" | toString) (list "" .Chart.AppVersion) }}
-{{- with .Values.sidecar.image.digest }}{{ $isOwn = contains . (index $.Chart.Annotations "artifacthub.io/images" | default "") }}{{ end }}
-probe: {{ ternary "exec" "http" $isOwn }}
+probe: {{ if include "quorate.injection.hasOwnImage" . }}exec{{ else }}http{{ end }}
+{{- if eq (include "quorate.injection.autoStartup" .) "hook" }}
+auto-startup: hook
+{{- end }}
 {{- with .Values.injection.defaults }}
 path: {{ .path | quote }}
 order: {{ .order | quote }}
-startup: {{ .startup | quote }}
+startup: {{ eq (toString .startup) "hook" | ternary "hook" "probe" | quote }}
 port: {{ .port | toString | quote }}
 {{- /* Helm reads numbers as floats, and would write large ones with an exponent. */}}
 user: "{{ with .user }}{{ int64 . }}{{ end }}"

@@ -66,3 +66,28 @@ async fn no_application_starts_when_the_hook_gives_up() {
     }
     app.close(&cluster);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_application_starts_before_its_companion_accepts_the_files() {
+    let Some(cluster) = cluster().await else {
+        return;
+    };
+    let app = TestApp::new(&cluster);
+    app.kubectl(&cluster, &["create", "serviceaccount", "web"])
+        .unwrap();
+    app.apply(&cluster, &config("bad", "strategy: Immediate"));
+    let check = "grep good /etc/quorate/web/f.yaml";
+    let mut checked = pod(
+        &json!({"name": "checked", "labels": {"quorate.io/inject": "true"},
+        "annotations": {"quorate.io/config": "web", "quorate.io/startup": "hook",
+            "quorate.io/check-container": "app", "quorate.io/check-command": check}}),
+    );
+    checked["spec"]["serviceAccountName"] = json!("web");
+    checked["spec"]["restartPolicy"] = json!("Never");
+    checked["spec"]["containers"][0]["command"] = json!(["sh", "-c", check]);
+    app.apply(&cluster, &checked.to_string());
+    until(&app, &cluster, "checked", "env file").await;
+    app.apply(&cluster, &config("good", "strategy: Immediate"));
+    until(&app, &cluster, "checked", r#""exitCode":0,"#).await;
+    app.close(&cluster);
+}
