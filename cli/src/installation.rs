@@ -111,6 +111,14 @@ pub async fn operators(cluster: &Cluster) -> Result<Vec<Operator>, ApiError> {
 /// # Errors
 /// Fails when the API server rejects the pod, as for an annotation that its policy does not know.
 pub async fn injects(cluster: &Cluster, template: &Value) -> Result<bool, ApiError> {
+    Ok(injected_sidecar(cluster, template).await?.is_some())
+}
+
+/// Like [`injects`], but returns the sidecar's container.
+pub(crate) async fn injected_sidecar(
+    cluster: &Cluster,
+    template: &Value,
+) -> Result<Option<Value>, ApiError> {
     let resource = ApiResource::erase::<Pod>(&());
     let mut pod =
         DynamicObject::new("quorate-check", &resource).data(json!({"spec": template["spec"]}));
@@ -127,5 +135,7 @@ pub async fn injects(cluster: &Cluster, template: &Value) -> Result<bool, ApiErr
         .as_array()
         .into_iter()
         .flatten();
-    Ok(containers.any(|container| container["name"] == "quorate-sidecar"))
+    Ok(containers
+        .find(|container| container["name"] == "quorate-sidecar")
+        .cloned())
 }

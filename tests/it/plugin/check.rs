@@ -39,7 +39,23 @@ async fn check_names_each_fault_of_an_installation() {
     );
     until(&env, "operator", "ok").await;
     let results = plugin(&env, "check -o jsonpath={.checks[?(@.result!='ok')].name}");
-    assert_eq!(results.ok(), "node-clocks", "{:?}", plugin(&env, "check"));
+    assert_eq!(
+        results.ok(),
+        "pod-start node-clocks",
+        "{:?}",
+        plugin(&env, "check")
+    );
+    for (os, version) in [("linux", "v1.36.1"), ("windows", "v1.34.0")] {
+        let node = json!({
+            "apiVersion": "v1", "kind": "Node", "metadata": {"name": os, "labels": {"kubernetes.io/os": os}},
+            "status": {"nodeInfo": {"kubeletVersion": version}},
+        });
+        fixture
+            .cluster
+            .create("/api/v1/nodes", &node.to_string())
+            .unwrap();
+    }
+    plugin(&env, "check").says(0, "sooner with injection.minNodeVersion=1.36");
     let versions = plugin(&env, "version -o json").json();
     assert_eq!(versions["operators"][0]["version"], versions["plugin"]);
     assert_eq!(

@@ -8,12 +8,14 @@ use kube::{
     Api, ResourceExt,
     api::{ListParams, PartialObjectMeta, PostParams},
 };
+use quorate_client::ApiError;
 use quorate_crds::names;
+use serde_json::Value;
 
 use super::{Checked, Finding};
 use crate::{
     cluster::{Cluster, call, list_readable},
-    installation::{Operator, injects, is_of_the_chart},
+    installation::{Operator, injected_sidecar, is_of_the_chart},
 };
 
 /// The ends of the names of the policies that docs/reference/security.md relies on.
@@ -125,8 +127,8 @@ pub(super) async fn heads(cluster: &Cluster) -> Checked {
     }
 }
 
-pub(super) async fn injection(cluster: &Cluster) -> Checked {
-    let namespace = &cluster.namespace;
+/// Returns the sidecar that a labelled pod gets.
+pub(super) async fn sidecar(cluster: &Cluster) -> Result<Option<Value>, ApiError> {
     // Pod Security's level `restricted` admits this pod.
     let pod = serde_json::json!({
         "metadata": {"labels": {quorate_injection::LABEL: "true"}, "annotations": {"quorate.io/config": "check"}},
@@ -135,9 +137,13 @@ pub(super) async fn injection(cluster: &Cluster) -> Checked {
             "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},
         }}]},
     });
-    Ok(match injects(cluster, &pod).await {
-        Ok(true) => Finding::Ok(format!("a labelled pod in {namespace} gets the sidecar")),
-        Ok(false) => Finding::Warning(format!(
+    injected_sidecar(cluster, &pod).await
+}
+
+pub(super) fn injection(namespace: &str, sidecar: &Result<Option<Value>, ApiError>) -> Finding {
+    match sidecar {
+        Ok(Some(_)) => Finding::Ok(format!("a labelled pod in {namespace} gets the sidecar")),
+        Ok(None) => Finding::Warning(format!(
             "a labelled pod in {namespace} gets no sidecar: see injection.mode and operator.namespaces, or use `kubectl quorate inject`"
         )),
         Err(error) if error.to_string().contains(UNREACHABLE) => Finding::Failed(format!(
@@ -148,5 +154,5 @@ pub(super) async fn injection(cluster: &Cluster) -> Checked {
         }
         // Quotas and the policies of others say nothing about the injection.
         Err(error) => Finding::Skipped(error.to_string()),
-    })
+    }
 }

@@ -4,6 +4,7 @@ mod admission;
 mod clocks;
 mod crds;
 pub(super) mod rights;
+mod startup;
 
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -99,7 +100,14 @@ pub async fn run(cluster: &Cluster, printer: Printer) -> Result {
     report.add("your-rights", rights::of_user(cluster).await);
     report.add("policies", policies);
     report.add("heads", admission::heads(cluster).await);
-    report.add("injection", admission::injection(cluster).await);
+    let sidecar = admission::sidecar(cluster).await;
+    report.add(
+        "injection",
+        Ok(admission::injection(&cluster.namespace, &sidecar)),
+    );
+    if let Ok(Some(sidecar)) = &sidecar {
+        report.add("pod-start", startup::check(cluster, sidecar).await);
+    }
     report.add("your-clock", Ok(clock.finding()));
     report.add("node-clocks", clocks::of_nodes(cluster).await);
     printer.print(&report, |style| report.text(style))?;
