@@ -134,12 +134,12 @@ images: tools restored ## builds the images of operator and sidecar as OCI archi
 release-dry-run: tools restored ## builds a release in target/dist/files, and installs it on a real node; as root; PROFILE=dev is faster
 	@PROFILE=$(PROFILE) release/dry-run.sh
 
-bench: tools restored $(if $(PART)$(RIVALS),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: propagation, memory, sidecar-memory, rollout, scale, pods or pod-start (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); RIVALS=1 measures other systems beside Quorate instead; BESIDE=FOLDER also measures the programs of another build; PERF=1 adds a profile
+bench: tools restored $(if $(PART)$(RIVALS),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: headline (the README's figures), idle, propagation, memory, sidecar-memory, rollout, scale, pods or pod-start (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); RIVALS=1 measures other systems beside Quorate instead; BESIDE=FOLDER also measures the programs of another build; PERF=1 adds a profile
 	@$(TOGETHER) '$(KUBE) && $(NODE)' '$(BUILD_MEASURED)'
 	@$(BENCH) $(if $(RIVALS),rivals,$(PART))
 	@bench/figures.py report
 
-scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs, with pictures in target/bench; PART= selects one: sidecars, configs, hot or one-namespace; SIZES=100,1000, SAMPLES= and REST=0 shorten it; PERF=1 adds a profile
+scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs, with pictures in target/bench; PART= selects one: sidecars, configs, hot or one-namespace; SIZES=100,1000, SAMPLES=, REST=0 and PODS=0 shorten it; PERF=1 adds a profile
 	@$(TOGETHER) '$(KUBE)' '$(BUILD_MEASURED)'
 	@$(BENCH) $(if $(PART),scale-$(PART),growth)
 

@@ -7,6 +7,7 @@ mod agreement;
 mod counter;
 mod crowd;
 mod handover;
+mod headline;
 mod memory;
 mod naive_lock;
 mod objects;
@@ -79,6 +80,8 @@ async fn main() -> Result<()> {
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => measure(&PARTS).await,
         ["growth"] => measure(&scale::PARTS).await,
+        ["headline"] => Box::pin(headline::run()).await,
+        ["idle"] => Box::pin(scale::idle::run(beside())).await,
         [part @ "pod-start"] => measure(&[part]).await,
         [part] if PARTS.contains(&part) || scale::PARTS.contains(&part) => measure(&[part]).await,
         // Processes that the parts start.
@@ -94,11 +97,16 @@ async fn main() -> Result<()> {
         }
         ["watches", ref pods @ ..] => rollout::floor::run(pods).await,
         _ => bail!(
-            "usage: bench [{} | steady | tenant-floor | pod-start | growth | {}]",
+            "usage: bench [{} | headline | idle | steady | tenant-floor | pod-start | growth | {}]",
             PARTS.join(" | "),
             scale::PARTS.join(" | ")
         ),
     }
+}
+
+fn beside() -> Option<PathBuf> {
+    let folder = std::env::var_os(BESIDE).filter(|folder| !folder.is_empty());
+    folder.map(PathBuf::from)
 }
 
 async fn measure(parts: &[&str]) -> Result<()> {
@@ -107,8 +115,7 @@ async fn measure(parts: &[&str]) -> Result<()> {
         images::own_profile(),
         env!("CARGO_PKG_VERSION")
     );
-    let beside = std::env::var_os(BESIDE).filter(|folder| !folder.is_empty());
-    let beside = beside.map(PathBuf::from);
+    let beside = beside();
     if beside.is_some() && span::is_profiled() {
         bail!("a profile would mix both builds: leave out PERF or {BESIDE}");
     }
@@ -146,7 +153,7 @@ async fn measure_part(part: &str) -> Result<Vec<Value>> {
             "crowd" => crowd::measure().await,
             "memory" => memory::measure(&BenchEnv::start(&[]).await?).await,
             "sidecar-memory" => Box::pin(memory::sidecar(&BenchEnv::start(&[]).await?)).await,
-            "pods" | "pod-start" => Box::pin(pods::measure(part == "pod-start")).await,
+            "pods" | "pod-start" => Box::pin(pods::measure(part)).await,
             _ if part.starts_with("scale") => Box::pin(scale::measure(part)).await,
             _ => {
                 let arguments = ["--namespace", rollout::NAMESPACE];

@@ -19,8 +19,9 @@ struct BenchEnv {
     client: Client,
 }
 
-/// Returns no rows, and prints the reason, where no node can run.
-pub async fn measure(only_starts: bool) -> Result<Vec<Value>> {
+/// Measures `pods`, `pod-start`, or the pods of `headline`. Returns no rows, and prints the reason,
+/// where no node can run.
+pub async fn measure(part: &str) -> Result<Vec<Value>> {
     if let Err(why) = machine::check() {
         println!("\nskipped: pods: {why}");
         return Ok(Vec::new());
@@ -36,12 +37,21 @@ pub async fn measure(only_starts: bool) -> Result<Vec<Value>> {
         client: cluster.client().await?,
         cluster,
     };
-    if only_starts {
-        return Box::pin(startup::measure(&env)).await;
+    if part == "pod-start" {
+        return Box::pin(startup::measure(&env, 9)).await;
+    }
+    if part == "headline" {
+        // The volume mostly waits for kubelet's period.
+        let (mut rows, volume) = tokio::try_join!(
+            Box::pin(startup::measure(&env, 5)),
+            Box::pin(crate::rivals::pods::volume(&env.cluster)),
+        )?;
+        rows.push(volume);
+        return Ok(rows);
     }
     let mut rows = Box::pin(propagation::measure(&env)).await?;
     rows.push(memory::measure(&env).await?);
-    rows.extend(startup::measure(&env).await?);
+    rows.extend(startup::measure(&env, 9).await?);
     Ok(rows)
 }
 

@@ -4,7 +4,7 @@
 pub mod coordination;
 mod election;
 mod files;
-mod pods;
+pub mod pods;
 
 use std::{
     collections::BTreeMap,
@@ -44,7 +44,10 @@ pub async fn run() -> Result<()> {
 
 async fn measure(rivals: &Rivals) -> Result<Vec<Value>> {
     let env = BenchEnv::start(&[]).await?;
-    let mut rows = Box::pin(files::measure(&env, rivals)).await?;
+    let mut rows = Vec::new();
+    if files::RIVALS.iter().any(|name| rivals.0.contains_key(name)) {
+        rows.extend(Box::pin(files::measure(&env, rivals)).await?);
+    }
     rows.extend(Box::pin(coordination::measure(&env.cluster, rivals)).await?);
     if rivals.0.contains_key("client-go") {
         rows.extend(Box::pin(election::measure(&env.cluster)).await?);
@@ -58,6 +61,14 @@ async fn measure(rivals: &Rivals) -> Result<Vec<Value>> {
         }
     }
     Ok(rows)
+}
+
+/// Measures the files of Quorate, and of k8s-sidecar if this machine can have it.
+pub async fn headline() -> Result<Vec<Value>> {
+    let name = "k8s-sidecar";
+    let folder = install(name).inspect_err(|error| println!("skipped: {name}: {error}"));
+    let rivals = Rivals(folder.into_iter().map(|folder| (name, folder)).collect());
+    Box::pin(files::measure(&BenchEnv::start(&[]).await?, &rivals)).await
 }
 
 impl Rivals {

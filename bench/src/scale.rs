@@ -3,6 +3,7 @@
 
 mod configs;
 mod growth;
+pub mod idle;
 mod seed;
 pub mod sidecars;
 

@@ -25,7 +25,7 @@ use tokio::time::timeout;
 use super::{BenchEnv, injected, uid};
 use crate::{objects::config, results::percentile, settings};
 
-pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
+pub async fn measure(env: &BenchEnv, samples: usize) -> Result<Vec<Value>> {
     let mut start = config("start", 0)?;
     start.spec.access = Some(Access {
         service_accounts: vec!["default".into()],
@@ -33,10 +33,17 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
     Api::default_namespaced(env.client.clone())
         .create(&PostParams::default(), &start)
         .await?;
-    let runs = settings::number("SAMPLES", 9)?;
+    let runs = settings::number("SAMPLES", samples)?;
     eprintln!("  pods: {runs} starts of each kind");
-    let mut rows =
-        ["no-sidecar", "sidecar", "sidecar-hook", "sidecar-init"].map(|name| (name, Vec::new()));
+    let mut rows = [
+        "no-sidecar",
+        "sidecar",
+        "sidecar-hook",
+        "sidecar-init",
+        "companion",
+        "companion-hook",
+    ]
+    .map(|name| (name, Vec::new()));
     for run in 0..runs {
         // In turns, so that noise affects all equally.
         for (kind, times) in &mut rows {
@@ -54,14 +61,20 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
 /// Returns the pod of a row.
 async fn of_kind(env: &BenchEnv, kind: &str, name: &str) -> Result<Value> {
     let mut object = pod(&injected(name));
-    object["metadata"]["annotations"]["quorate.io/config"] = json!("start");
+    let annotations = &mut object["metadata"]["annotations"];
+    annotations["quorate.io/config"] = json!("start");
+    let is_by_hook = kind.ends_with("-hook");
+    annotations["quorate.io/startup"] = json!(if is_by_hook { "hook" } else { "probe" });
+    if kind.starts_with("companion") {
+        annotations["quorate.io/check-container"] = json!("app");
+        annotations["quorate.io/check-command"] = json!("cat /etc/quorate/start/value.json");
+    }
     object["spec"]["volumes"] = json!([{"name": "out", "emptyDir": {}}]);
     let container = &mut object["spec"]["containers"][0];
     container["command"] = json!(["sh", "-c", "touch /out/started && exec sleep 86400"]);
     container["volumeMounts"] = json!([{"name": "out", "mountPath": "/out"}]);
     match kind {
         "no-sidecar" => object["metadata"] = json!({"name": name}),
-        "sidecar-hook" => object["metadata"]["annotations"]["quorate.io/startup"] = json!("hook"),
         // What ADR 066 has not chosen: an init container with --once in place of the probe.
         "sidecar-init" => {
             let dry = PostParams {

@@ -20,12 +20,15 @@ use tokio::{
 use super::{Rivals, latency_row, samples, start, text};
 use crate::{
     BenchEnv,
+    memory::evict_sidecar,
     objects::{config, map, next, payload},
     results::rounded,
     timed::{file_seen, timed},
     volume,
 };
 
+/// The rivals that deliver files.
+pub const RIVALS: [&str; 3] = ["k8s-sidecar", "consul-template", "kubelet"];
 const WARM_UP: usize = 5;
 /// The pauses of one round. consul-template delays changes that are less than 120 ms apart.
 const PAUSES: Duration = Duration::from_millis(150);
@@ -56,9 +59,6 @@ pub(super) async fn measure(env: &BenchEnv, rivals: &Rivals) -> Result<Vec<Value
     }
     if let Some(folder) = rivals.0.get("consul-template") {
         mirrors.push(consul_template(env, folder, &volume.path().join("consul")).await?);
-    }
-    if mirrors.is_empty() && !rivals.0.contains_key("kubelet") {
-        return Ok(Vec::new());
     }
     mirrors.insert(0, quorate(env, &volume.path().join("quorate")).await?);
     let pause = PAUSES / u32::try_from(mirrors.len())?;
@@ -150,6 +150,7 @@ async fn quorate(env: &BenchEnv, directory: &Path) -> Result<Mirror> {
         &text(directory),
     ];
     let log = env.cluster.folder().join("sidecar.log");
+    evict_sidecar()?;
     let sidecar = programs::sidecar(&env.cluster.kubeconfig(0), &arguments, &log).await?;
     Mirror::new(
         Source::Config(api),

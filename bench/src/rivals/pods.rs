@@ -59,7 +59,7 @@ pub(super) async fn measure(rivals: &Rivals) -> Result<Vec<Value>> {
 
 /// Changes a ConfigMap each second for one period of kubelet. A change has arrived when the file
 /// has it or a later one. A single change would measure only its place in the period.
-async fn volume(cluster: &Cluster) -> Result<Value> {
+pub async fn volume(cluster: &Cluster) -> Result<Value> {
     let (client, params) = (cluster.client().await?, PostParams::default());
     let maps = Api::default_namespaced(client.clone());
     maps.create(&params, &map(0)).await?;

@@ -66,7 +66,7 @@ pub async fn measure(size: usize, layout: Layout, rest: usize) -> Result<Vec<Val
         .changes(settings::number("SAMPLES", 50)?.min(size.div_ceil(20)))
         .await?;
     let mut startup = row("startup", vec![took]);
-    startup["calls_each"] = json!(rounded(env.until_quiet(0).await? / float(size)));
+    let (start_calls, start_changes) = (env.until_quiet(0).await?, env.changes.get());
     startup["until_quiet_ms"] = json!(start.elapsed().as_millis());
     startup["api_cpu_ms_each"] = json!(rounded((cpu(server)? - cpu_before) * 1e3 / float(size)));
     startup["operator_cpu_ms_each"] = json!(rounded(cpu(&leader.process)? * 1e3 / float(size)));
@@ -77,20 +77,49 @@ pub async fn measure(size: usize, layout: Layout, rest: usize) -> Result<Vec<Val
     );
     // `operator-1000` is a row of the part `memory`, with other configs.
     let seeded = if size == 1_000 { "-seeded" } else { "" };
-    let mut memory = memory::row(&format!("operator-{size}{seeded}{suffix}"), &leader.process)?;
-    let anonymous = leader.process.anonymous_mib().context("no memory figure")?;
-    memory["kb_each"] = json!(rounded(anonymous * 1048.576 / float(size)));
+    let memory = env.memory(&format!("operator-{size}{seeded}{suffix}"), &leader)?;
 
     let after = env.changes(settings::number("SAMPLES", 50)?).await?;
+    let before_standby = env.until_quiet(0).await?;
+    // A slow start has more changes beside it, whose calls are not its own.
+    let of_change = (before_standby - start_calls) / float(after.len());
+    let count = |row: &mut Value, calls: f64, changes: usize| {
+        let own = of_change.mul_add(-float(changes), calls);
+        row["calls_each"] = json!(rounded(calls / float(size)));
+        row["calls_each_without_changes"] = json!(rounded(own / float(size)));
+    };
+    count(&mut startup, start_calls, start_changes);
 
+    let start = Instant::now();
     let standby = env.operator("second").await?;
-    standby.ready().await?;
+    env.until_warm(&standby).await?;
+    let (warming, before_failover) = (start.elapsed(), env.until_quiet(0).await?);
+    let mut waiting = env.memory(&format!("standby-{size}{suffix}"), &standby)?;
+    waiting["until_warm_ms"] = json!(warming.as_millis());
+    count(&mut waiting, before_failover - before_standby, 0);
     leader.process.signal(Signal::TERM);
     let (took, changes) = env
         .change_until_reconciled(&standby, Instant::now())
         .await?;
     let mut failover = row("operator-failover", vec![took]);
     failover["first_change_ms"] = json!(rounded(changes[0].milliseconds()));
+    count(
+        &mut failover,
+        env.until_quiet(0).await? - before_failover,
+        changes.len(),
+    );
+
+    let mut rows = vec![startup, failover, memory, waiting];
+    for (bench, spans) in [
+        ("change-at-startup", during),
+        ("change-after-startup", assessing),
+        ("change", after),
+    ] {
+        rows.push(row(bench, kept(bench, &spans)?));
+    }
+    if settings::number("PODS", 1)? == 0 {
+        return Ok(rows);
+    }
 
     // One namespace has few runs at a time, and would list its pods for many minutes.
     let pods = match layout {
@@ -101,19 +130,9 @@ pub async fn measure(size: usize, layout: Layout, rest: usize) -> Result<Vec<Val
     let (took, peak) = env.status().await?;
     let mut status = row("status", vec![took]);
     (status["peak_mib"], status["pods"]) = (json!(rounded(peak)), json!(pods));
-    startup["each_minute_at_rest"] = at_rest(&env.cluster, size, rest).await?;
-    Ok(vec![
-        startup,
-        row("change-at-startup", kept("change-at-startup", &during)?),
-        row(
-            "change-after-startup",
-            kept("change-after-startup", &assessing)?,
-        ),
-        row("change", kept("change", &after)?),
-        status,
-        failover,
-        memory,
-    ])
+    rows[0]["each_minute_at_rest"] = at_rest(&env.cluster, size, rest).await?;
+    rows.push(status);
+    Ok(rows)
 }
 
 /// Measures the time from a change of a ConfigMap until the heads of all its configs have it,
@@ -176,11 +195,32 @@ impl Seeded {
         programs::operator(&self.cluster.kubeconfig(0), &arguments, &log).await
     }
 
+    fn memory(&self, name: &str, operator: &Program) -> Result<Value> {
+        let mut row = memory::row(name, &operator.process)?;
+        let anonymous = operator
+            .process
+            .anonymous_mib()
+            .context("no memory figure")?;
+        row["kb_each"] = json!(rounded(anonymous * 1048.576 / float(self.size)));
+        Ok(row)
+    }
+
+    /// Reads the metrics after a pause, since they go through all configs.
+    async fn poll(&self, operator: &Program) -> Result<String> {
+        sleep(Duration::from_secs_f64(0.01 + float(self.size) / 20_000.0)).await;
+        Ok(operator.get("/metrics").await?.1)
+    }
+
+    /// Waits until a standby has prepared all configs. A build without the gauge prepares none.
+    async fn until_warm(&self, standby: &Program) -> Result<()> {
+        standby.ready().await?;
+        while self.poll(standby).await?.contains("_standby_warm 0\n") {}
+        Ok(())
+    }
+
     async fn until_reconciled(&self, operator: &Program) -> Result<()> {
         loop {
-            // The metrics go through all configs.
-            sleep(Duration::from_secs_f64(0.01 + float(self.size) / 20_000.0)).await;
-            let (_, metrics) = operator.get("/metrics").await?;
+            let metrics = self.poll(operator).await?;
             let value = |name: &str| sum(&metrics, |line| line.starts_with(name));
             if value("quorate_operator_reconcile_duration_seconds_count") >= float(self.size)
                 && value("quorate_operator_queue_depth") < 1.0

@@ -33,7 +33,7 @@ use crate::{
 
 /// Who receives the change.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Reader {
+pub(super) enum Reader {
     Sidecar,
     /// A sidecar that writes no ConfigReplica, which shows what the reports cost.
     Silent,
@@ -48,12 +48,25 @@ pub async fn measure(size: usize, rest: usize) -> Result<Vec<Value>> {
         ("quorate-no-reports", Reader::Silent, 0),
         ("bare-watch", Reader::Bare, rest),
     ] {
-        rows.push(fleet(name, reader, size, rest).await.context(name)?);
+        rows.push(fleet((name, reader), size, 3, rest).await.context(name)?);
     }
     Ok(rows)
 }
 
-async fn fleet(name: &str, reader: Reader, size: usize, rest: usize) -> Result<Value> {
+/// Measures one change, for sidecars and for bare watches.
+pub async fn headline(size: usize) -> Result<[Value; 2]> {
+    Ok([
+        fleet(("quorate", Reader::Sidecar), size, 1, 0).await?,
+        fleet(("bare-watch", Reader::Bare), size, 1, 0).await?,
+    ])
+}
+
+async fn fleet(
+    (name, reader): (&str, Reader),
+    size: usize,
+    samples: usize,
+    rest: usize,
+) -> Result<Value> {
     let env = BenchEnv::start(&[]).await?;
     rollout::admit(&env, NAMESPACE).await?;
     let pods = match reader {
@@ -88,7 +101,7 @@ async fn fleet(name: &str, reader: Reader, size: usize, rest: usize) -> Result<V
     };
     delivered(1).await?;
     let (with, cpu_before) = (resident()?, cpu(server)?);
-    let (samples, mut times) = (settings::number("SAMPLES", 3)?, Vec::new());
+    let (samples, mut times) = (settings::number("SAMPLES", samples)?, Vec::new());
     for revision in (2..).take(samples) {
         let start = SystemTime::now();
         publish(&env, reader, revision).await?;
@@ -105,7 +118,7 @@ async fn fleet(name: &str, reader: Reader, size: usize, rest: usize) -> Result<V
     Ok(row)
 }
 
-async fn publish(env: &BenchEnv, reader: Reader, revision: usize) -> Result<()> {
+pub(super) async fn publish(env: &BenchEnv, reader: Reader, revision: usize) -> Result<()> {
     let secrets: Api<Secret> = Api::namespaced(env.client.clone(), NAMESPACE);
     let configs: Api<DistributedConfig> = Api::namespaced(env.client.clone(), NAMESPACE);
     let (put, bare) = (PostParams::default(), secret(SECRET, revision));
@@ -124,7 +137,11 @@ async fn publish(env: &BenchEnv, reader: Reader, revision: usize) -> Result<()> 
 
 /// Waits until all pods have a revision. Returns the time of the last file, which the kernel's
 /// clock puts up to 4 ms early.
-async fn last_written(directory: &Path, size: usize, revision: usize) -> Result<SystemTime> {
+pub(super) async fn last_written(
+    directory: &Path,
+    size: usize,
+    revision: usize,
+) -> Result<SystemTime> {
     let (start, text) = (SystemTime::now(), payload(revision));
     let mut last = SystemTime::UNIX_EPOCH;
     for pod in 0..size {
