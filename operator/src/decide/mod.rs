@@ -14,6 +14,7 @@ pub mod restart;
 pub mod rollout;
 mod second_vote;
 mod types;
+mod urgency;
 
 use std::borrow::Cow;
 
@@ -32,6 +33,7 @@ pub use archive::good_revisions;
 pub use inputs_hash::inputs_hash;
 pub use next_head::{NextHead, prunable_revisions};
 pub use types::*;
+pub(crate) use urgency::is_urgent;
 
 /// Decides on the next action.
 #[must_use]
