@@ -1,8 +1,10 @@
-//! An API server in memory. It stores objects of any kind with compare-and-swap, lists and watches
-//! them by selectors, and lets each call meet a [`Fault`].
+//! The simulator's model of kube-apiserver behind a client, whose calls are logged and may each
+//! meet a [`Fault`].
+//!
+//! Calls pass the schemas of the CRDs and the policies of the model. What a test stores directly,
+//! by [`ApiServer::put`] or [`ApiServer::edit`], only gets its defaults.
 
 use std::{
-    collections::BTreeMap,
     convert::Infallible,
     future, io,
     sync::{Arc, Mutex, MutexGuard},
@@ -15,34 +17,18 @@ use http_body_util::{BodyExt, Full, StreamBody, combinators::UnsyncBoxBody};
 use hyper::body::{Bytes, Frame};
 use jiff::Timestamp;
 use kube::{Client, client::Body};
+use quorate_crds::names::WRITER;
+use quorate_sim_api_server::{self as model, Reply, Server, Store, User, Watch};
 use serde_json::{Value, json};
 use tokio::{sync::mpsc, time::sleep};
-
-/// The collections that exist, even without objects.
-const COLLECTIONS: &[&str] = &[
-    "acceptors",
-    "clusterquorums",
-    "configmaps",
-    "configreplicas",
-    "controllerrevisions",
-    "deployments",
-    "distributedconfigs",
-    "distributedcounters",
-    "distributedqueues",
-    "leases",
-    "pods",
-    "queueitems",
-    "replicasets",
-    "rolebindings",
-    "roles",
-    "secrets",
-];
 
 /// A fault of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// The call fails with this status and has no effect.
     Status(u16),
+    /// The call fails with 429, and the server asks to wait for so many seconds.
+    Overloaded(u32),
     /// The connection is refused.
     Refused,
     /// The call takes effect, but the connection is lost before the response.
@@ -67,7 +53,7 @@ pub struct Call {
     pub path: String,
     /// The JSON that the call sends.
     pub body: Value,
-    /// Whether the call asks for metadata only. The response has whole objects all the same.
+    /// Whether the call asks for metadata only.
     pub is_metadata_only: bool,
     pub query: String,
 }
@@ -108,6 +94,23 @@ impl Call {
     pub fn is_watch(&self) -> bool {
         self.method == Method::GET && is_watch(&self.query)
     }
+
+    /// Clients have no credentials here, so each is the pod that it signs its write as.
+    fn to_request(&self) -> model::Request {
+        let signature = self.body["metadata"]["annotations"][WRITER].as_str();
+        let signature = signature.or(self.body["status"]["lastWrite"]["uid"].as_str());
+        let uri = format!("{}?{}", self.path, self.query);
+        model::Request {
+            method: self.method.clone(),
+            uri: uri.trim_end_matches('?').to_owned(),
+            body: self.body.clone(),
+            metadata_only: self.is_metadata_only,
+            user: User {
+                pod_uid: signature.map(str::to_owned),
+                ..User::default()
+            },
+        }
+    }
 }
 
 fn is_watch(query: &str) -> bool {
@@ -127,21 +130,28 @@ pub struct ApiServer {
     fault_rule: Arc<Mutex<Option<FaultRule>>>,
 }
 
-#[derive(Default)]
 struct State {
-    /// By path.
-    objects: BTreeMap<String, Value>,
-    version: u64,
-    /// The server's time, in seconds.
-    second: i64,
-    watches: Vec<(Selection, mpsc::UnboundedSender<Value>)>,
+    store: Store,
+    now: Timestamp,
+    watches: Vec<(Watch, mpsc::UnboundedSender<String>)>,
     calls: Vec<String>,
+}
+
+impl Default for State {
+    fn default() -> Self {
+        Self {
+            store: Store::new(0),
+            now: Timestamp::UNIX_EPOCH,
+            watches: Vec::new(),
+            calls: Vec::new(),
+        }
+    }
 }
 
 impl ApiServer {
     /// Numbers a new server among several, so that its versions and uids differ from theirs.
     pub fn set_number(&self, number: u64) {
-        self.state().version = number * 1_000_000;
+        self.state().store.skip(number * 1_000_000);
     }
 
     /// Returns a client, whose default namespace is `shop`.
@@ -163,7 +173,8 @@ impl ApiServer {
             }
         };
         match fault {
-            Some(Fault::Status(code)) => return Ok(failure(code)),
+            Some(Fault::Status(code)) => return Ok(failure(code, 0)),
+            Some(Fault::Overloaded(seconds)) => return Ok(failure(429, seconds)),
             Some(Fault::Refused) => return Err(io::ErrorKind::ConnectionRefused.into()),
             Some(Fault::Ignored) => return future::pending().await,
             Some(Fault::Stalled) => return Ok(events(stream::pending())),
@@ -205,266 +216,109 @@ impl ApiServer {
 
     /// Sets the server's time, in seconds, which new objects get.
     pub fn set_time(&self, second: i64) {
-        self.state().second = second;
+        self.state().now = Timestamp::from_second(second).unwrap();
     }
 
     /// Creates or replaces an object, as somebody else. Returns what is stored.
     pub fn put(&self, collection: &str, object: Value) -> Value {
-        let path = format!("{collection}/{}", name_of(&object));
-        self.state().store(&path, object)
+        let name = object["metadata"]["name"].as_str().unwrap_or_default();
+        let path = format!("{collection}/{name}");
+        self.state().change(|store| store.put(&path, object))
     }
 
     /// Changes an object, as somebody else.
     pub fn edit(&self, path: &str, edit: impl FnOnce(&mut Value)) {
-        let mut state = self.state();
-        let mut object = state.objects[path].clone();
-        edit(&mut object);
-        state.store(path, object);
+        self.state().change(|store| {
+            let mut object = store.find(path).expect(path).clone();
+            edit(&mut object);
+            store.put(path, object);
+        });
     }
 
     /// Deletes an object, as somebody else.
     pub fn remove(&self, path: &str) {
-        assert!(self.state().remove(path).is_some(), "no {path}");
+        self.state().change(|store| store.remove(path));
     }
 
     /// Shows an object to the watches, as a stale server may do.
     pub fn replay(&self, path: &str, object: &Value) {
-        self.state().notify("MODIFIED", path, object);
+        self.state().watches.retain(|(watch, sender)| {
+            let event = watch.replay(path, object);
+            event.is_none_or(|event| sender.send(event).is_ok())
+        });
     }
 
     /// Returns an object.
     pub fn get(&self, path: &str) -> Option<Value> {
-        self.state().objects.get(path).cloned()
+        self.state().store.find(path).cloned()
     }
 
     /// Returns all objects whose path contains `part`.
     pub fn under(&self, part: &str) -> Vec<Value> {
         let state = self.state();
-        let found = state.objects.iter().filter(|(path, _)| path.contains(part));
+        let found = state.store.all().filter(|(path, _)| path.contains(part));
         found.map(|(_, object)| object.clone()).collect()
     }
 }
 
 impl State {
-    /// Stores an object at a new version. A new object without a uid gets one.
-    fn store(&mut self, path: &str, mut object: Value) -> Value {
-        self.version += 1;
-        let old = self.objects.get(path);
-        let kind = if old.is_some() { "MODIFIED" } else { "ADDED" };
-        let metadata = &mut object["metadata"];
-        if metadata["uid"].is_null() {
-            metadata["uid"] = match old {
-                Some(old) => old["metadata"]["uid"].clone(),
-                None => json!(format!("uid-{}", self.version)),
-            };
-        }
-        metadata["resourceVersion"] = json!(self.version.to_string());
-        self.notify(kind, path, &object);
-        self.objects.insert(path.to_owned(), object.clone());
-        object
+    fn change<T>(&mut self, change: impl FnOnce(&mut Store) -> T) -> T {
+        let result = change(&mut self.store);
+        self.notify();
+        result
     }
 
-    fn remove(&mut self, path: &str) -> Option<Value> {
-        let mut object = self.objects.remove(path)?;
-        self.version += 1;
-        object["metadata"]["resourceVersion"] = json!(self.version.to_string());
-        self.notify("DELETED", path, &object);
-        Some(object)
-    }
-
-    fn notify(&mut self, kind: &str, path: &str, object: &Value) {
-        let event = json!({"type": kind, "object": object});
-        self.watches.retain(|(selection, watch)| {
-            !selection.includes(path, object) || watch.send(event.clone()).is_ok()
+    fn notify(&mut self) {
+        self.watches.retain_mut(|(watch, sender)| {
+            let events = watch.events(&self.store).expect("nothing is compacted");
+            !sender.is_closed() && events.into_iter().all(|event| sender.send(event).is_ok())
         });
     }
 
     fn handle(&mut self, call: &Call) -> Answer {
-        match call.method.as_str() {
-            "GET" if call.is_watch() => self.watch(call),
-            "GET" => self.read(call),
-            "POST" => self.create(call),
-            "DELETE" => self.delete(call),
-            _ => self.update(call),
-        }
-    }
-
-    fn watch(&mut self, call: &Call) -> Answer {
-        let (sender, receiver) = mpsc::unbounded_channel();
-        self.watches.push((Selection::of(call), sender));
-        events(stream::unfold(receiver, |mut receiver| async move {
-            let event = receiver.recv().await?;
-            Some((event, receiver))
-        }))
-    }
-
-    fn read(&self, call: &Call) -> Answer {
-        if let Some(object) = self.objects.get(&call.path) {
-            return response(200, object);
-        }
-        if call.path == "/version" {
-            let now = Timestamp::from_second(self.second).unwrap();
-            let date = now.strftime("%a, %d %b %Y %T GMT").to_string();
-            let mut answer = response(200, &json!({}));
-            answer.headers_mut().insert("date", date.parse().unwrap());
-            return answer;
-        }
-        let last = call.path.rsplit('/').next().unwrap_or_default();
-        if !COLLECTIONS.contains(&last) {
-            return failure(404);
-        }
-        let selection = Selection::of(call);
-        let items: Vec<&Value> = self
-            .objects
-            .iter()
-            .filter(|(path, object)| selection.includes(path, object))
-            .map(|(_, object)| object)
-            .collect();
-        let list = json!({"apiVersion": "v1", "kind": "List",
-            "metadata": {"resourceVersion": self.version.to_string()}, "items": items});
-        response(200, &list)
-    }
-
-    fn create(&mut self, call: &Call) -> Answer {
-        let mut object = call.body.clone();
-        let path = format!("{}/{}", call.path, name_of(&object));
-        if self.objects.contains_key(&path) {
-            return failure(409);
-        }
-        let created_at = Timestamp::from_second(self.second).unwrap();
-        object["metadata"]["uid"] = Value::Null;
-        object["metadata"]["creationTimestamp"] = json!(created_at.to_string());
-        response(201, &self.store(&path, object))
-    }
-
-    fn delete(&mut self, call: &Call) -> Answer {
-        let Some(old) = self.objects.get(&call.path) else {
-            return failure(404);
+        let server = Server {
+            now: self.now,
+            cached: self.store.revision(),
+            page: usize::MAX,
         };
-        let expected = &call.body["preconditions"]["uid"];
-        if !expected.is_null() && *expected != old["metadata"]["uid"] {
-            return failure(409);
-        }
-        response(200, &self.remove(&call.path).unwrap_or_default())
-    }
-
-    /// Replaces or patches an object, or replaces its status.
-    fn update(&mut self, call: &Call) -> Answer {
-        let (path, is_status) = match call.path.strip_suffix("/status") {
-            Some(path) => (path, true),
-            None => (call.path.as_str(), false),
-        };
-        let Some(old) = self.objects.get(path) else {
-            return failure(404);
-        };
-        let sent = &call.body;
-        let is_outdated = ["uid", "resourceVersion"].into_iter().any(|field| {
-            let expected = &sent["metadata"][field];
-            !expected.is_null() && *expected != old["metadata"][field]
-        });
-        if is_outdated {
-            return failure(409);
-        }
-        let mut object = old.clone();
-        if is_status {
-            object["status"] = sent["status"].clone();
-        } else if call.method == Method::PATCH {
-            merge(&mut object, sent);
-            if let Some(generation) = old["metadata"]["generation"].as_i64()
-                && object["spec"] != old["spec"]
-            {
-                object["metadata"]["generation"] = json!(generation + 1);
+        let mut answer = match server.handle(&mut self.store, &call.to_request()) {
+            Ok(Reply::Json(code, text)) => response(code, text),
+            Ok(Reply::Watch(watch)) => {
+                let (sender, mut receiver) = mpsc::unbounded_channel();
+                self.watches.push((*watch, sender));
+                events(stream::poll_fn(move |context| receiver.poll_recv(context)))
             }
-        } else {
-            object = sent.clone();
-            object["metadata"]["uid"] = old["metadata"]["uid"].clone();
+            Err(status) => response(status.0, status.to_json()),
+        };
+        self.notify();
+        if call.path == "/version" {
+            let date = self.now.strftime("%a, %d %b %Y %T GMT").to_string();
+            answer.headers_mut().insert("date", date.parse().unwrap());
         }
-        response(200, &self.store(path, object))
+        answer
     }
 }
 
-/// The objects that a list or a watch shows.
-struct Selection {
-    collection: String,
-    query: String,
-}
-
-impl Selection {
-    fn of(call: &Call) -> Self {
-        let encoded = [("%3D", "="), ("%2C", ","), ("%2F", "/"), ("%21", "!")];
-        let query = encoded
-            .iter()
-            .fold(call.query.clone(), |query, (from, to)| {
-                query.replace(from, to)
-            });
-        Self {
-            collection: format!("{}/", call.path),
-            query,
-        }
-    }
-
-    fn includes(&self, path: &str, object: &Value) -> bool {
-        let selectors = self
-            .query
-            .split('&')
-            .filter_map(|pair| pair.split_once("Selector="));
-        let mut terms = selectors.flat_map(|(kind, terms)| {
-            let terms = terms.split(',').filter_map(|term| term.split_once('='));
-            terms.map(move |(name, value)| (kind, name, value))
-        });
-        let namespace = object["metadata"]["namespace"].as_str().unwrap_or_default();
-        let in_any_namespace = path.replace(&format!("/namespaces/{namespace}/"), "/");
-        (path.starts_with(&self.collection) || in_any_namespace.starts_with(&self.collection))
-            && terms.all(|(kind, name, value)| match kind {
-                "label" => object["metadata"]["labels"][name] == value,
-                _ => match name.strip_suffix('!') {
-                    Some(name) => *field(object, name) != value,
-                    None => *field(object, name) == value,
-                },
-            })
-    }
-}
-
-/// Returns a field by its name in selectors, such as `metadata.name`.
-fn field<'a>(object: &'a Value, name: &str) -> &'a Value {
-    name.split('.').fold(object, |value, part| &value[part])
-}
-
-fn name_of(object: &Value) -> &str {
-    object["metadata"]["name"].as_str().unwrap_or_default()
-}
-
-/// Applies a merge patch (RFC 7396), without deletions.
-fn merge(old: &mut Value, patch: &Value) {
-    match patch {
-        Value::Object(fields) => fields
-            .iter()
-            .for_each(|(name, value)| merge(&mut old[name], value)),
-        other => *old = other.clone(),
-    }
-}
-
-fn response(status: u16, body: &Value) -> Answer {
-    let body = Full::new(Bytes::from(body.to_string())).boxed_unsync();
+fn response(status: u16, body: String) -> Answer {
+    let body = Full::new(Bytes::from(body)).boxed_unsync();
     Response::builder().status(status).body(body).unwrap()
 }
 
-fn events(events: impl Stream<Item = Value> + Send + 'static) -> Answer {
-    let frames = events.map(|event| {
-        let line = Bytes::from(format!("{event}\n"));
-        Ok::<_, Infallible>(Frame::data(line))
-    });
+fn events(lines: impl Stream<Item = String> + Send + 'static) -> Answer {
+    let frames = lines.map(|line| Ok::<_, Infallible>(Frame::data(Bytes::from(line))));
     Response::new(StreamBody::new(frames).boxed_unsync())
 }
 
-fn failure(code: u16) -> Answer {
+fn failure(code: u16, retry_after: u32) -> Answer {
     let reason = match code {
         403 => "Forbidden",
         404 => "NotFound",
         409 => "Conflict",
+        429 => "TooManyRequests",
         _ => "InternalError",
     };
     let status = json!({"apiVersion": "v1", "kind": "Status", "metadata": {}, "status": "Failure",
-        "message": format!("scripted {reason}"), "reason": reason, "code": code});
-    response(code, &status)
+        "message": format!("scripted {reason}"), "reason": reason, "code": code,
+        "details": {"retryAfterSeconds": retry_after}});
+    response(code, status.to_string())
 }

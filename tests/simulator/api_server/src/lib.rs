@@ -11,6 +11,7 @@
     clippy::unwrap_used
 )]
 
+mod fixtures;
 mod kinds;
 mod policies;
 mod read;

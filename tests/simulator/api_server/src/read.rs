@@ -2,10 +2,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
-    Object, Reply, Server, Status, Store, request::Target, selector::Selector, store::PARTIAL,
+    Object, Reply, Server, Status, Store, fixtures, request::Target, selector::Selector,
+    store::PARTIAL,
 };
 
 impl Server {
@@ -16,7 +17,11 @@ impl Server {
         let revision = asked.map_or(store.revision(), |asked| asked.max(cached));
         if !target.name.is_empty() {
             let (kind, path) = target.key(&target.name);
-            let object = store.at(kind, revision).remove(&path);
+            let object = if revision == store.revision() {
+                store.get(kind, &path).cloned()
+            } else {
+                store.at(kind, revision).remove(&path)
+            };
             let object = object.ok_or_else(|| Status::not_found(&target.name))?;
             return Ok(Reply::Json(200, object.text(target.metadata_only).into()));
         }
@@ -110,6 +115,13 @@ impl Watch {
         }
         (self.revision, self.owes_state) = (self.revision.max(store.revision()), false);
         Some(events)
+    }
+
+    /// Returns the event by which a stale server shows this object, if the watch selects it.
+    pub fn replay(&self, path: &str, object: &Value) -> Option<String> {
+        let (kind, object) = (fixtures::target(path).kind, Object::new(object.clone()));
+        (kind.name == self.kind() && self.selector.matches(&object.json))
+            .then(|| line("MODIFIED", object.text(self.target.metadata_only)))
     }
 
     /// Returns a bookmark, if the client wants them.

@@ -80,6 +80,22 @@ impl Target {
         self.query.get(name).map_or("", String::as_str)
     }
 
+    /// Adds what every stored object has: its type, its namespace and its defaults.
+    pub fn complete(&self, object: &mut Value) {
+        let kind = self.kind;
+        if !self.namespace.is_empty() {
+            object["metadata"]["namespace"] = self.namespace.as_str().into();
+        }
+        if let Some(schema) = &kind.schema {
+            schema.add_defaults(object);
+        }
+        if kind.name == "Secret" && object["type"].is_null() {
+            object["type"] = "Opaque".into();
+        }
+        object["kind"] = kind.name.as_str().into();
+        object["apiVersion"] = kind.api_version.as_str().into();
+    }
+
     pub fn key(&self, name: &str) -> Key {
         (&self.kind.name, format!("{}/{name}", self.namespace))
     }

@@ -41,13 +41,23 @@ impl Schema {
         }
     }
 
-    pub fn prune_and_default(&self, object: &mut Value) {
-        self.root.prune_and_default(object);
+    pub fn prune(&self, object: &mut Value) {
+        self.root.prune(object);
+    }
+
+    pub fn add_defaults(&self, object: &mut Value) {
+        self.root.add_defaults(object);
     }
 
     pub fn validate(&self, old: Option<&Value>, new: &Value) -> Result<(), Status> {
-        if !self.validator.is_valid(new) {
-            let error = self.validator.validate(new).unwrap_err();
+        // Ratcheting: an update may keep an invalid value.
+        let is_changed = |error: &jsonschema::ValidationError<'_>| {
+            let path = error.instance_path().to_string();
+            old.is_none_or(|old| old.pointer(&path) != new.pointer(&path))
+        };
+        if !self.validator.is_valid(new)
+            && let Some(error) = self.validator.iter_errors(new).find(is_changed)
+        {
             return Err(Status::invalid(&format!(
                 "{}: {error}",
                 error.instance_path()
@@ -103,16 +113,34 @@ impl Node {
         self.properties.get(name).or(self.elements.as_deref())
     }
 
-    fn prune_and_default(&self, value: &mut Value) {
+    fn prune(&self, value: &mut Value) {
         match (value, &self.elements) {
             (Value::Object(members), _) if !self.keeps_unknown => {
                 members.retain(|name, member| match self.member(name) {
                     Some(node) => {
-                        node.prune_and_default(member);
+                        node.prune(member);
                         !member.is_null()
                     }
                     None => false,
                 });
+            }
+            (Value::Array(items), Some(node)) => {
+                for item in items {
+                    node.prune(item);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn add_defaults(&self, value: &mut Value) {
+        match (value, &self.elements) {
+            (Value::Object(members), _) => {
+                for (name, member) in &mut *members {
+                    if let Some(node) = self.member(name) {
+                        node.add_defaults(member);
+                    }
+                }
                 for (name, node) in &self.properties {
                     if let Some(default) = &node.default {
                         members.entry(name).or_insert_with(|| default.clone());
@@ -121,7 +149,7 @@ impl Node {
             }
             (Value::Array(items), Some(node)) => {
                 for item in items {
-                    node.prune_and_default(item);
+                    node.add_defaults(item);
                 }
             }
             _ => {}

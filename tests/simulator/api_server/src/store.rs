@@ -98,6 +98,10 @@ impl Store {
         self.objects.0.get(kind)?.get(path)
     }
 
+    pub(crate) fn of_kind(&self, kind: &str) -> impl Iterator<Item = (&String, &Arc<Object>)> {
+        self.objects.0.get(kind).into_iter().flatten()
+    }
+
     /// Returns the objects of a kind as they were at a revision.
     pub fn at(&self, kind: &str, revision: u64) -> Objects {
         let mut objects = self.objects.0.get(kind).cloned().unwrap_or_default();
@@ -132,6 +136,11 @@ impl Store {
     pub fn compact(&mut self) {
         self.compacted = self.revision;
         self.log.clear();
+    }
+
+    /// Leaves out revisions, as the writes of other kinds would.
+    pub const fn skip(&mut self, revisions: u64) {
+        self.revision += revisions;
     }
 
     pub fn snapshot(&self) -> Snapshot {

@@ -84,6 +84,7 @@ fn updated(target: &Target, old: &Value, mut new: Value) -> Result<Value, Status
         return Err(Status::invalid("an update needs a resourceVersion"));
     }
     precondition("resourceVersion", &new["metadata"], old)?;
+    normalize(target, &mut new);
     if target.is_status {
         copy("metadata", old, &mut new);
         copy("spec", old, &mut new);
@@ -91,7 +92,6 @@ fn updated(target: &Target, old: &Value, mut new: Value) -> Result<Value, Status
         copy("status", old, &mut new);
     }
     precondition("uid", &new["metadata"], old).map_err(|_| Status::invalid("uid is immutable"))?;
-    normalize(target, &mut new);
     for field in ["uid", "resourceVersion", "creationTimestamp", "generation"] {
         copy(field, &old["metadata"], &mut new["metadata"]);
     }
@@ -100,7 +100,8 @@ fn updated(target: &Target, old: &Value, mut new: Value) -> Result<Value, Status
         return Err(Status::invalid("the field is immutable"));
     }
     if has_generation(kind) && differs("spec") {
-        new["metadata"]["generation"] = json!(old["metadata"]["generation"].as_i64().unwrap() + 1);
+        let generation = old["metadata"]["generation"].as_i64().unwrap_or(1);
+        new["metadata"]["generation"] = json!(generation + 1);
     }
     Ok(new)
 }
@@ -118,7 +119,6 @@ const fn has_generation(kind: &Kind) -> bool {
 }
 
 fn normalize(target: &Target, object: &mut Value) {
-    let kind = target.kind;
     let drop_empty = |value: &mut Value| {
         let is_empty = |value: &Value| value.as_object().is_some_and(serde_json::Map::is_empty);
         let members = value.as_object_mut().unwrap();
@@ -127,19 +127,12 @@ fn normalize(target: &Target, object: &mut Value) {
     let mut metadata = object["metadata"].take();
     copy("managedFields", &Value::Null, &mut metadata);
     drop_empty(&mut metadata);
-    if !target.namespace.is_empty() {
-        metadata["namespace"] = target.namespace.as_str().into();
-    }
-    match &kind.schema {
-        Some(schema) => schema.prune_and_default(object),
+    match &target.kind.schema {
+        Some(schema) => schema.prune(object),
         None => drop_empty(object),
     }
-    if kind.name == "Secret" && object["type"].is_null() {
-        object["type"] = "Opaque".into();
-    }
     object["metadata"] = metadata;
-    object["kind"] = kind.name.as_str().into();
-    object["apiVersion"] = kind.api_version.as_str().into();
+    target.complete(object);
 }
 
 fn precondition(field: &str, given: &Value, old: &Value) -> Result<(), Status> {
