@@ -38,4 +38,4 @@ spec:
   - path: cart.json
   headTemplate:
     metadata:
-      labels: {velero.io/exclude-from-backup: "true"}
+      labels: {example.com/tier: frontend}

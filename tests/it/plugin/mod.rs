@@ -49,6 +49,7 @@ async fn install() -> Fixture {
         "--set=crds.install=false",
         // The sidecars of these tests have no pod's token.
         "--set=policies.replicaIdentity.exemptUsers={admin}",
+        "--set=policies.heads.exemptUsers={velero}",
     ]);
     let env = namespace(&cluster);
     env.kubectl_apply(&[], &chart.unwrap()).unwrap();

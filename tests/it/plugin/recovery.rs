@@ -32,18 +32,21 @@ fn published(env: &TestEnv<'_>, name: &str) -> String {
     text.unwrap().trim().to_owned()
 }
 
-/// Creates Secrets as Velero does: with labels and annotations, and without uid and owners.
+/// Creates Secrets as Velero does: with two more labels, and without uid and owners.
 fn restore_like_velero(env: &TestEnv<'_>, backup: &str) -> Ran {
     let mut list: Value = serde_json::from_str(backup).unwrap();
     for secret in list["items"].as_array_mut().unwrap() {
         let old = secret["metadata"].take();
         secret["metadata"] = json!({"name": old["name"], "labels": old["labels"],
             "annotations": old["annotations"]});
+        for label in ["velero.io/backup-name", "velero.io/restore-name"] {
+            secret["metadata"]["labels"][label] = json!("shop");
+        }
         // The other cluster was older.
         secret["metadata"]["annotations"][names::FENCING_TOKEN] = json!("50000000");
     }
     write(env, "velero.json", &list.to_string());
-    let exempt = "--as=velero --as-group=system:masters --as-group=quorate:recovery";
+    let exempt = "--as=velero --as-group=system:masters";
     kubectl(env, &format!("create -f velero.json {exempt}"))
 }
 

@@ -93,12 +93,22 @@ impl Backup {
         }
         let namespace = secret.namespace().unwrap_or_else(|| namespace.to_owned());
         let history = self.0.entry((namespace, config)).or_default();
-        let before = if is_head {
-            history.head.replace(portable(secret))
+        let secret = portable(secret);
+        let first = if is_head {
+            history.head.get_or_insert_with(|| secret.clone())
         } else {
-            history.entries.insert(revision, portable(secret))
+            history
+                .entries
+                .entry(revision)
+                .or_insert_with(|| secret.clone())
         };
-        before.map_or(Ok(()), |_| Err(format!("{what} is in the backup twice")))
+        // An archive of Velero has two copies of each object.
+        if *first != secret {
+            return Err(format!(
+                "{what} is in the backup twice, and the copies differ"
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -163,6 +173,7 @@ mod tests {
             list.to_string(),
             serde_yaml::to_string(&list).unwrap(),
             format!("{entry}\n{head}"),
+            format!("{entry}{head}{entry}{head}"),
             format!("---\n{entry}\n---\n{head}\n---\n"),
         ] {
             let backup = read(&text).unwrap();
@@ -182,13 +193,15 @@ mod tests {
             *head.pointer_mut(pointer).unwrap() = value;
             head.to_string()
         };
+        let mut other = head.clone();
+        other["metadata"]["labels"]["team"] = json!("shop");
         for (text, problem) in [
             ("{\"a\":\n hunter2".to_owned(), "line 2 is not valid JSON"),
             ("a: [hunter2".to_owned(), "is not valid YAML"),
             (with("/data", json!("hunter2")), "is malformed"),
             (with("/data", json!({})), "is damaged"),
             (with("/metadata/name", json!("x")), "does not have the name"),
-            (format!("{head}{head}"), "twice"),
+            (format!("{head}{other}"), "twice"),
         ] {
             let error = read(&text).unwrap_err();
             assert!(error.contains(problem), "{error}");
