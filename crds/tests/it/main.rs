@@ -4,3 +4,4 @@
 mod compat;
 mod counter;
 mod drift;
+mod kstatus;
