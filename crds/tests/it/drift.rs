@@ -35,7 +35,8 @@ fn the_api_reference_is_up_to_date() {
         "docs/reference/api.md is not what the types say: run `make crds`"
     );
     for said in [
-        "| `spec.layers[].secretRef.name` |",
+        "| `spec.layers[].configMapRef.name` |",
+        "It has the fields of DistributedConfig `spec.layers[].configMapRef`.",
         "Default: `10`",
         "**required.**",
         "### ConfigReplica spec",
