@@ -10,7 +10,9 @@ of its facts says how that fact may change:
 """
 
 import json
+import re
 from collections.abc import Iterator
+from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
@@ -18,29 +20,44 @@ Json = Any
 Facts = dict[str, dict[str, Json]]
 
 DEMANDS = ("needs ", "max", "min", "only ")
+# The fact of a deprecated Rust type that names its successor.
+ALIAS = "alias of"
 
 
 def breaks(old: Facts, new: Facts) -> set[str]:
     """Returns what is gone or narrower. A subject that is gone stands for all below it."""
     found = set()
+    aliases = {(name.split()[-1], facts[ALIAS]) for name, facts in new.items() if ALIAS in facts}
     for subject, facts in old.items():
         parent = subject.rpartition(" ")[0]
         if subject in new:
-            found |= {f"{subject}: {change}" for change in changes(facts, new[subject])}
+            own = aliases if subject.startswith("rust ") else set()
+            found |= {f"{subject}: {change}" for change in changes(facts, new[subject], own)}
         elif parent in new or parent not in old:
             found.add(f"{subject}: is gone")
     return found
 
 
-def changes(old: dict[str, Json], new: dict[str, Json]) -> Iterator[str]:
+def is_same(old: Json, new: Json, aliases: set[tuple[str, str]]) -> bool:
+    """Compares two offers. A type may have a new name, if its old one is an alias of that."""
+    if not (isinstance(old, str) and isinstance(new, str)):
+        return bool(old == new)
+    words = zip_longest(re.split(r"\b", old), re.split(r"\b", new))
+    return all(before == now or (before, now) in aliases for before, now in words)
+
+
+def changes(
+    old: dict[str, Json], new: dict[str, Json], aliases: set[tuple[str, str]]
+) -> Iterator[str]:
     """Yields the offers that changed, and the demands that grew."""
     for name, value in old.items():
         if name.startswith(DEMANDS):
             continue
-        if name not in new:
+        current = next((one for one in new if is_same(name, one, aliases)), None)
+        if current is None:
             yield f"lost {name}"
-        elif new[name] != value:
-            yield f"{name} is now {json.dumps(new[name])}"
+        elif not is_same(value, new[current], aliases):
+            yield f"{name} is now {json.dumps(new[current])}"
     for name, value in new.items():
         if name.startswith("only ") and name in old:
             yield from (f"lost {json.dumps(one)}" for one in old[name] if one not in value)

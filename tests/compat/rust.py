@@ -1,6 +1,6 @@
 """The facts of a crate's public API, from rustdoc's JSON."""
 
-from facts import Facts, Json
+from facts import ALIAS, Facts, Json
 from signatures import demands, text
 
 # Stable Rust cannot name these traits.
@@ -32,7 +32,8 @@ class Crate:
 
     def add(self, subject: str, item: Json) -> None:
         """Records an item and all below it."""
-        item = self.renamed(item) or item
+        if successor := self.renamed(item):
+            self.facts[subject], item = {ALIAS: successor["name"]}, successor
         ((kind, inner),) = item["inner"].items()
         own = self.facts.setdefault(subject, {})
         if "generics" in inner:

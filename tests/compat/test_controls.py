@@ -177,6 +177,14 @@ class Controls(unittest.TestCase):
             ("inner", "moved", None),
             ("name", "title", None),
         )
+        renamed = "C; #[deprecated] pub type A = C; pub fn f(_: "
+        self.check(
+            describe,
+            "pub struct B; pub struct A; pub fn f(_: A) {}",
+            ("A; pub fn f(_: A", renamed + "C", None),
+            ("A; pub fn f(_: A", renamed + "B", "f: fn is now"),
+            ("A; pub fn f(_: A", renamed + "&C", "f: fn is now"),
+        )
 
     def test_known_gaps_only_shrink(self):
         self.assertEqual(verdict({"a"}, {"a"}, {"a"}), [])
