@@ -6,6 +6,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{ApiError, Cause};
 
+/// How often a read is repeated. It is the number of client-go.
+pub const RETRIES: u32 = 10;
+
 /// Runs a call that may take `limit`. `name` is for the error, and says what is done with which
 /// object: `create Secret shop/web.quorate`.
 ///
@@ -80,6 +83,24 @@ pub async fn timed_patiently<T>(
         sleep(wait).await;
     }
     Err(error)
+}
+
+/// Runs a read like [`timed_patiently`], for a caller that does not try again. The read is repeated
+/// up to ten times if the API server asks for that, as kubectl does.
+///
+/// # Errors
+/// The last attempt failed, or had no response in time.
+pub async fn read_patiently<T, F: Future<Output = kube::Result<T>>>(
+    limit: Duration,
+    request: impl Fn() -> F,
+) -> Result<T, Cause> {
+    let mut retries = 0;
+    loop {
+        match timed_patiently(limit, request()).await {
+            Err(cause) if cause.retry_after().is_some() && retries < RETRIES => retries += 1,
+            result => return result,
+        }
+    }
 }
 
 /// Turns the error for a missing object into `None`.

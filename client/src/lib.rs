@@ -40,7 +40,7 @@ mod wrap;
 
 pub use backoff::{Backoff, Jitter, random_seed};
 pub use bounded::bounded;
-pub use call::{call, call_patiently, found, timed, timed_patiently};
+pub use call::{call, call_patiently, found, read_patiently, timed, timed_patiently};
 pub use connect::{
     ConnectError, WATCH_SILENCE, client, connect, connects_as_pod, has_pod_token, infer_config,
 };

@@ -11,12 +11,10 @@ use kube::{
 use serde::Deserialize;
 use tokio::time::Instant;
 
-use crate::{Cause, Raw, splitter::Splitter, timed_patiently};
+use crate::{Cause, Raw, call::RETRIES, splitter::Splitter, timed_patiently};
 
 /// The most objects of a page.
 const PAGE: u32 = 250;
-/// How often a page is requested again. It is the number of client-go.
-const RETRIES: u32 = 10;
 
 /// Lists objects, and passes each one on when it arrives. Returns the version to watch from. Use it
 /// within [`crate::call`], which ends an endless list.

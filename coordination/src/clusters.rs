@@ -6,10 +6,10 @@ use futures::future::join_all;
 use http::Request;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::{Api, Client, Config, ResourceExt, client::Body, config::Kubeconfig};
-use quorate_client::{ConnectError, config_of};
+use quorate_client::{ConnectError, config_of, read_patiently, timed};
 use quorate_crds::{ClusterQuorum, KubeconfigRef};
 
-use crate::{compat::MIGRATE, register::kube_register::timed_call};
+use crate::{RegisterError, compat::MIGRATE, register::kube_register::classify};
 
 pub use crate::compat::clusters::*;
 
@@ -62,6 +62,26 @@ pub enum ClusterQuorumError {
     },
 }
 
+/// What a read does when an API server asks to wait (`Retry-After`).
+#[derive(Clone, Copy)]
+pub(crate) enum OnOverload {
+    Fail,
+    Wait,
+}
+
+impl OnOverload {
+    async fn get<T, F: Future<Output = kube::Result<T>>>(
+        self,
+        request: impl Fn() -> F,
+    ) -> Result<T, RegisterError> {
+        let result = match self {
+            Self::Fail => timed(CALL_TIMEOUT, request()).await,
+            Self::Wait => read_patiently(CALL_TIMEOUT, request).await,
+        };
+        result.map_err(|cause| classify("get", &cause))
+    }
+}
+
 /// Returns a client for each member of the ClusterQuorum `name`.
 ///
 /// # Errors
@@ -72,10 +92,33 @@ pub async fn members(
     namespace: &str,
     name: &str,
 ) -> Result<Vec<NamedClient>, ClusterQuorumError> {
+    read_members(own, namespace, name, OnOverload::Fail).await
+}
+
+/// Returns the clients like [`members`], for a caller without a deadline: a cluster that asks to
+/// wait (`Retry-After`) is asked again after that wait.
+///
+/// # Errors
+/// See [`members`].
+pub async fn members_patiently(
+    own: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<Vec<NamedClient>, ClusterQuorumError> {
+    read_members(own, namespace, name, OnOverload::Wait).await
+}
+
+async fn read_members(
+    own: &Client,
+    namespace: &str,
+    name: &str,
+    on_overload: OnOverload,
+) -> Result<Vec<NamedClient>, ClusterQuorumError> {
     let set = || format!("{namespace}/{name}");
     let unread = |why: String| ClusterQuorumError::Unread { set: set(), why };
     let sets: Api<ClusterQuorum> = Api::namespaced(own.clone(), namespace);
-    let found = timed_call(CALL_TIMEOUT, "get", sets.get_opt(name))
+    let found = on_overload
+        .get(|| sets.get_opt(name))
         .await
         .map_err(|failure| unread(failure.to_string()))?;
     let found = found.ok_or_else(|| {
@@ -83,10 +126,13 @@ pub async fn members(
             "it does not exist: create it (docs/coordination/multi-cluster.md), {MIGRATE}"
         ))
     })?;
-    let (members, _) = clients(own, namespace, &found, &quorate_client::client).await;
-    let uids = cluster_uids(&members).await;
-    check_distinct(uids.iter().map(|(name, uid)| (*name, uid.as_str())))
-        .map_err(|same| ClusterQuorumError::Same { set: set(), same })?;
+    let (members, _) =
+        read_clients(own, namespace, &found, &quorate_client::client, on_overload).await;
+    let uids = cluster_uids(&members, on_overload).await;
+    let known = uids
+        .iter()
+        .filter_map(|(name, uid)| Some((name.as_str(), uid.as_deref().ok()?)));
+    check_distinct(known).map_err(|same| ClusterQuorumError::Same { set: set(), same })?;
     Ok(members)
 }
 
@@ -99,12 +145,22 @@ pub async fn clients(
     set: &ClusterQuorum,
     connect: Connect<'_>,
 ) -> (Vec<NamedClient>, SecretVersions) {
+    read_clients(own, namespace, set, connect, OnOverload::Fail).await
+}
+
+async fn read_clients(
+    own: &Client,
+    namespace: &str,
+    set: &ClusterQuorum,
+    connect: Connect<'_>,
+    on_overload: OnOverload,
+) -> (Vec<NamedClient>, SecretVersions) {
     let secrets: &Api<Secret> = &Api::namespaced(own.clone(), namespace);
     let members = set.spec.members.iter().map(|member| async move {
         let Some(reference) = &member.kubeconfig_secret_ref else {
             return ((member.name.clone(), own.clone()), None);
         };
-        let secret = timed_call(CALL_TIMEOUT, "get", secrets.get_opt(&reference.name)).await;
+        let secret = on_overload.get(|| secrets.get_opt(&reference.name)).await;
         let version = secret
             .iter()
             .flatten()
@@ -210,15 +266,18 @@ pub(crate) fn failing_client(why: String) -> Client {
     Client::new(service, "default")
 }
 
-/// Returns the identity of each reachable cluster: the uid of its namespace kube-system.
-async fn cluster_uids(members: &[NamedClient]) -> Vec<(&str, String)> {
+/// Returns the uid of each cluster's namespace kube-system, or why it is unknown.
+pub(crate) async fn cluster_uids(
+    members: &[NamedClient],
+    on_overload: OnOverload,
+) -> Vec<(String, Result<String, String>)> {
     let uids = members.iter().map(|(name, client)| async move {
         let namespaces: Api<Namespace> = Api::all(client.clone());
-        let namespace = namespaces.get_metadata("kube-system");
-        let namespace = timed_call(CALL_TIMEOUT, "get", namespace).await.ok()?;
-        Some((name.as_str(), namespace.metadata.uid.unwrap_or_default()))
+        let read = on_overload.get(|| namespaces.get_metadata("kube-system"));
+        let uid = read.await.map(|found| found.uid().unwrap_or_default());
+        (name.clone(), uid.map_err(|failure| failure.to_string()))
     });
-    join_all(uids).await.into_iter().flatten().collect()
+    join_all(uids).await
 }
 
 /// Checks that no two of these clusters are the same one. Each has a name, and the uid of its

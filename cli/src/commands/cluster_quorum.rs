@@ -83,7 +83,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, command: &options::Members
         options::Members::Change(options) => &options.of.set,
         options::Members::Forget(options) => &options.of.set,
     };
-    let members = clusters::members(&cluster.client, &cluster.namespace, set).await;
+    let members = clusters::members_patiently(&cluster.client, &cluster.namespace, set).await;
     let members = members.map_err(|error| CliError::new(error.to_string()))?;
     let (register_statuses, silent) =
         list_registers(&members, &cluster.namespace, CALL_TIMEOUT).await;

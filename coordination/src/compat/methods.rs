@@ -3,13 +3,17 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use quorate_crds::QueueCounts;
 
 use crate::{
     Delivery, Election, Hlc, KubeRegister, KubeState, Lamport, Lock, LockState, Process, Random,
-    Register, RetryPolicy, Session, Stamp, TooFarAhead,
-    lock::{self, Observer},
-    queue::{Item, QueueState, Store, item},
-    quorum::{AcceptorReply, AcceptorState, Member},
+    Register, RetryPolicy, Session, Stamp, Step, TooFarAhead,
+    lock::{self, Observer, Repair},
+    queue::{Item, QueueState, SequenceRange, Store, item},
+    quorum::{
+        AcceptorReply, AcceptorState, Member, Membership, ReconfigurableRegister, ReconfigureError,
+        Transport, Value,
+    },
     redlock::{self, MemberState},
 };
 #[cfg(feature = "simulation")]
@@ -96,6 +100,29 @@ impl<R: Register<State = LockState>> Lock<R> {
 }
 
 impl LockState {
+    /// Grants what is free to the first waiters. Returns whether there were any.
+    #[deprecated(note = "use `repair`, which passes over dead waiters")]
+    #[must_use]
+    pub fn settle(&self, now: Timestamp) -> Step<Self, bool> {
+        if !self.is_vacant() {
+            return Step::Answer(false);
+        }
+        let mut next = self.clone();
+        next.promote(now);
+        Step::Write(next, true)
+    }
+
+    /// Removes the holder that still has this heartbeat, and grants the lock to the next waiters.
+    #[deprecated(note = "use `repair` with `Repair::Expire`")]
+    #[must_use]
+    pub fn steal(&self, heartbeat: &lock::Heartbeat, now: Timestamp) -> Step<Self, bool> {
+        let mut step = self.repair(&Repair::Expire(vec![heartbeat.clone()]), "", now);
+        if let Step::Write(next, _) = &mut step {
+            next.promote(now);
+        }
+        step
+    }
+
     /// The former name of `heartbeats`.
     #[deprecated(note = "use `heartbeats`")]
     pub fn signs(&self) -> impl Iterator<Item = (lock::Heartbeat, Duration)> {
@@ -123,6 +150,13 @@ impl MemberState {
 }
 
 impl Observer {
+    /// Returns the time of the first expiry, unless the state changes.
+    #[deprecated(note = "use `next_repair`")]
+    #[must_use]
+    pub fn next(&self, state: &LockState) -> Option<Duration> {
+        self.next_expiry(state)
+    }
+
     /// The former name of `observe`.
     #[deprecated(note = "use `observe`")]
     pub fn see(&mut self, state: &LockState, now: Duration) {
@@ -131,11 +165,41 @@ impl Observer {
 }
 
 impl QueueState {
+    /// The former form of `with_counts`.
+    #[deprecated(note = "use `with_counts`")]
+    #[must_use]
+    pub fn counted(&self, counts: QueueCounts) -> Step<Self, bool> {
+        self.with_counts(&self.uid, counts)
+    }
+
+    /// The former form of `allocate`. The sizes of the messages are unknown until the next count.
+    #[deprecated(note = "use `allocate`")]
+    #[must_use]
+    pub fn number(&self, wanted: i64, length: Option<i64>) -> Step<Self, SequenceRange> {
+        let count = usize::try_from(wanted.min(self.spec.max_length.into()));
+        self.allocate(&vec![0; count.unwrap_or_default()], length)
+    }
+
     /// The former name of `estimated_length`.
     #[deprecated(note = "use `estimated_length`")]
     #[must_use]
     pub fn longest(&self) -> i64 {
         self.estimated_length()
+    }
+}
+
+impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
+    /// The former name of `reconfigure`.
+    #[deprecated(note = "use `reconfigure`")]
+    pub async fn change(&self, clusters: &[String]) -> Result<Membership, ReconfigureError> {
+        self.reconfigure(clusters).await
+    }
+
+    /// The former name of `membership`.
+    #[deprecated(note = "use `membership`")]
+    #[must_use]
+    pub fn place(&self) -> Membership {
+        self.membership()
     }
 }
 

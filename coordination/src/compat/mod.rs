@@ -35,7 +35,9 @@ pub(crate) mod root {
 pub(crate) mod clusters {
     use std::time::Duration;
 
-    use crate::clusters::{CALL_TIMEOUT, SameCluster, check_distinct};
+    use crate::clusters::{
+        CALL_TIMEOUT, NamedClient, OnOverload, SameCluster, check_distinct, cluster_uids,
+    };
 
     /// The former name of [`NamedClient`](crate::clusters::NamedClient).
     #[deprecated(note = "use `NamedClient`")]
@@ -48,6 +50,12 @@ pub(crate) mod clusters {
     /// The former name of [`CALL_TIMEOUT`].
     #[deprecated(note = "use `CALL_TIMEOUT`")]
     pub const CALL: Duration = CALL_TIMEOUT;
+
+    /// Returns the uid of each cluster's namespace kube-system, or why it is unknown.
+    #[deprecated(note = "use `members`, which checks that the clusters are distinct")]
+    pub async fn identities(members: &[NamedClient]) -> Vec<(String, Result<String, String>)> {
+        cluster_uids(members, OnOverload::Fail).await
+    }
 
     /// The former name of `check_distinct`.
     #[deprecated(note = "use `check_distinct`")]

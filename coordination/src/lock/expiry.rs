@@ -146,7 +146,7 @@ impl Observer {
         Some(*since + share(poll_interval(claim.ttl()), position, MAX_WAITERS))
     }
 
-    fn next_expiry(&self, state: &LockState) -> Option<Duration> {
+    pub(crate) fn next_expiry(&self, state: &LockState) -> Option<Duration> {
         self.expiries(state).map(|(_, due)| due).min()
     }
 

@@ -335,7 +335,7 @@ impl LockState {
     }
 
     /// Grants the lock to the first waiters, as far as the current holders allow.
-    pub(super) fn promote(&mut self, now: Timestamp) {
+    pub(crate) fn promote(&mut self, now: Timestamp) {
         let mut granted = Vec::new();
         while let Some(first) = (self.waiters.iter()).position(|c| !self.is_passed_over(&c.id))
             && self.fits(self.waiters[first].mode)

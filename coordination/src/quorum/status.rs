@@ -8,13 +8,14 @@ use std::{
 use futures::future::join_all;
 use kube::{Api, Client, ResourceExt, api::ListParams};
 use quorate_crds::{Acceptor, names};
+use tokio::sync::Notify;
 
 use super::{
     AcceptorState, Chosen, Membership,
     object::{half_created, joined_membership, why_no_member},
     registry::RegistryEntries,
 };
-use crate::{KubeState, register::kube_register::timed_call};
+use crate::{KubeState, register::kube_register::classify};
 
 /// The status of a register.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +31,8 @@ pub struct RegisterStatus {
 }
 
 /// Returns the registers of a namespace, sorted by name, and the clusters that do not reply, with
-/// the reasons. `limit` is the time limit of a call.
+/// the reasons. `limit` is the time limit of a call. A cluster that asks to wait (`Retry-After`) is
+/// asked again after that wait.
 pub async fn list_registers(
     clusters: &[(String, Client)],
     namespace: &str,
@@ -89,15 +91,20 @@ fn recorded(acceptor: &Acceptor) -> Option<RegistryEntries> {
 async fn readable_acceptors(api: &Api<Acceptor>, limit: Duration) -> Result<Vec<Acceptor>, String> {
     const MAX_MIB: usize = 256;
     let (all, mut found, mut weight) = (ListParams::default(), Vec::new(), 0);
-    let listed = quorate_client::list(api, &all, |raw| {
+    let too_many = Notify::new();
+    let listed = quorate_client::list_patiently(api, &all, limit, |raw| {
         weight += raw.weight() + size_of::<Acceptor>();
         if weight <= MAX_MIB << 20 {
             found.extend(raw.parse());
+        } else {
+            too_many.notify_one();
         }
     });
-    timed_call(limit, "list", listed)
-        .await
-        .map_err(|failure| failure.to_string())?;
+    tokio::select! {
+        biased;
+        () = too_many.notified() => {}
+        listed = listed => listed.map_err(|cause| classify("list", &cause).to_string())?,
+    }
     if weight > MAX_MIB << 20 {
         return Err(format!("its Acceptors need more than {MAX_MIB} MiB"));
     }

@@ -368,7 +368,7 @@ pub(crate) async fn timed_call<T>(
 }
 
 /// Classifies an error by what it says about the request's effect.
-fn classify(verb: &str, cause: &Cause) -> RegisterError {
+pub(crate) fn classify(verb: &str, cause: &Cause) -> RegisterError {
     let message = || cause.to_string();
     let Some(status) = cause.status() else {
         return RegisterError::Unknown(match cause {

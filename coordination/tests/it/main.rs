@@ -1,6 +1,7 @@
 //! All integration tests of this crate, in one program: it is linked once.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
+mod compat;
 mod counter;
 mod crowds;
 mod lock;
@@ -15,6 +16,7 @@ mod lock_scope;
 mod lock_state;
 mod lock_waiters;
 mod maintenance;
+mod overload;
 mod queue;
 mod quorum;
 mod quorum_histories;

@@ -66,7 +66,11 @@ pub struct QuorumClients {
     pub unusable_reason: Option<String>,
     /// The watches on the other members, once a config needs them.
     watches: OnceLock<JoinSet<()>>,
+    overloaded: Overloaded,
 }
+
+/// The members that have asked to wait (`Retry-After`): until when, and their errors.
+type Overloaded = Mutex<BTreeMap<String, (Instant, String)>>;
 
 impl QuorumClients {
     /// Holds these clients for the members of `spec`.
@@ -78,6 +82,7 @@ impl QuorumClients {
             secrets: Vec::new(),
             unusable_reason: None,
             watches: OnceLock::new(),
+            overloaded: Mutex::new(BTreeMap::new()),
         }
     }
 
@@ -211,18 +216,24 @@ async fn probe_quorum(operator: &Operator, cluster_quorum: &ClusterQuorum) -> Re
         Some(open) => (open.members.clone(), secrets),
         None => clients(&operator.client, &key.namespace, cluster_quorum, &connect).await,
     };
+    let none = Overloaded::default();
+    let overloaded = known.as_ref().map_or(&none, |open| &open.overloaded);
     let probes = join_all(
         members
             .iter()
-            .map(|(name, client)| probe_member(name, client, &key.namespace)),
+            .map(|(name, client)| probe_member(name, client, &key.namespace, overloaded)),
     )
     .await;
     let unusable_reason = health::unusable_reason(&probes);
     // Without a change, the clients are kept, since open registers use them.
-    if known.is_none_or(|open| open.unusable_reason != unusable_reason) {
+    if known
+        .as_ref()
+        .is_none_or(|open| open.unusable_reason != unusable_reason)
+    {
         let open = QuorumClients {
             secrets,
             unusable_reason,
+            overloaded: Mutex::new(overloaded.lock().clone()),
             ..QuorumClients::new(cluster_quorum.spec.clone(), members)
         };
         operator.clusters.insert(key.clone(), open);
@@ -264,8 +275,21 @@ async fn secret_versions(client: &Client, cluster_quorum: &ClusterQuorum) -> Sec
     join_all(requests).await
 }
 
-/// Checks that a member can be used, and reads which cluster it is.
-async fn probe_member(name: &str, client: &Client, namespace: &str) -> Probe {
+/// Checks that a member can be used, and reads which cluster it is. One that has asked to wait
+/// keeps its error meanwhile, so that it does not delay the probes of the others.
+async fn probe_member(
+    name: &str,
+    client: &Client,
+    namespace: &str,
+    overloaded: &Overloaded,
+) -> Probe {
+    let asked = overloaded.lock().get(name).cloned();
+    if let Some((_, error)) = asked.filter(|(until, _)| Instant::now() < *until) {
+        return Probe {
+            name: name.to_owned(),
+            info: Err(error),
+        };
+    }
     let response = timed(CALL_TIMEOUT, async {
         let began = Instant::now();
         // Both texts are cut at once, since the member can delay its next response.
@@ -290,9 +314,16 @@ async fn probe_member(name: &str, client: &Client, namespace: &str) -> Probe {
             round_trip,
         })
     });
-    let info = response.await.map_err(|cause| match cause {
-        Cause::Kube(error) => health::describe_error(&error, namespace),
-        Cause::TimeOut(_) => cause.to_string(),
+    let info = response.await.map_err(|cause| {
+        let error = match &cause {
+            Cause::Kube(error) => health::describe_error(error, namespace),
+            Cause::TimeOut(_) => cause.to_string(),
+        };
+        if let Some(wait) = cause.retry_after() {
+            let entry = (Instant::now() + wait, format!("{error:.1024}"));
+            overloaded.lock().insert(name.to_owned(), entry);
+        }
+        error
     });
     Probe {
         name: name.to_owned(),

@@ -333,3 +333,24 @@ async fn members_are_probed_every_five_seconds() {
         assert_eq!(server.calls("list version"), probes, "in {seconds} s");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_asks_to_wait_is_not_probed() {
+    for (fault, seconds, probes) in [
+        (Fault::Status(429), 29, 6),
+        (Fault::Overloaded(30), 29, 1),
+        (Fault::Overloaded(30), 39, 2),
+    ] {
+        let server = Server::default();
+        server.inject_faults(move |call| (call.name == "list version").then_some(fault));
+        let members = json!([{"name": "eu", "self": true}]);
+        let quorum = json!({"metadata": {"name": "world"}, "spec": {"members": members}});
+        server.put(&format!("{API}/clusterquorums"), quorum);
+        let operator = server.operator(&["shop"]);
+        let probing = Box::pin(quorate_operator::clusters::probe_all(&operator));
+        timeout(SECOND * seconds, probing).await.unwrap_err();
+        assert_eq!(server.calls("list version"), probes, "{fault:?}");
+        let status = server.under("clusterquorums/world")[0]["status"].to_string();
+        assert!(status.contains("(429)"), "{status}");
+    }
+}

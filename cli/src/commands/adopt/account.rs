@@ -7,13 +7,13 @@ use kube::{
     Api, ResourceExt,
     api::{ApiResource, DynamicObject, ListParams},
 };
-use quorate_client::ApiError;
+use quorate_client::{ApiError, read_patiently};
 use quorate_crds::DistributedConfig;
 use serde_json::{Value, json};
 
 use super::workloads;
 use crate::{
-    cluster::{Cluster, call},
+    cluster::{Cluster, request_timeout},
     exit::Result,
     format::some_of,
     manifest::pods::account,
@@ -83,14 +83,18 @@ async fn list(
     resource: &str,
     params: ListParams,
 ) -> std::result::Result<Vec<DynamicObject>, ApiError> {
-    match call(&format!("list {resource}"), api.list(&params)).await {
+    match read_patiently(request_timeout(), || api.list(&params)).await {
         Err(error) if error.code() == Some(403) => {
             note(&format!(
                 "warning: you may not list {resource}: one that shares the account could read the secret files too"
             ));
             Ok(Vec::new())
         }
-        listed => Ok(listed?.items),
+        Err(cause) => Err(ApiError {
+            call: format!("list {resource}"),
+            cause,
+        }),
+        Ok(listed) => Ok(listed.items),
     }
 }
 
