@@ -69,7 +69,7 @@ fn the_notes_name_the_value_for_a_faster_start() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn policy_and_plugin_choose_the_hook_alike() {
+async fn both_injectors_choose_the_hook_alike() {
     let cluster = cluster_with_injection(&[NEW_NODES]).await;
     let file = cluster.folder().join("parameters.yaml");
     fs::write(&file, rendered(&["parameters"], &[NEW_NODES])).unwrap();
