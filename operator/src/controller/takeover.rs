@@ -59,7 +59,7 @@ pub(super) async fn stand_by(operator: &Operator, takeovers: &mut [Takeover<'_>]
 
 /// Takes over. Call it before the first run: the call itself holds routine runs back, and hides
 /// what was read as a standby.
-pub(super) fn lead(takeovers: Vec<Takeover<'_>>) -> impl Future {
+pub(super) fn lead(takeovers: Vec<Takeover<'_>>) -> impl Future<Output = Vec<()>> {
     let begun = takeovers.into_iter().map(|takeover| {
         let Scope {
             operator,
