@@ -126,8 +126,8 @@ async fn read_members(
             "it does not exist: create it (docs/coordination/multi-cluster.md), {MIGRATE}"
         ))
     })?;
-    let (members, _) =
-        read_clients(own, namespace, &found, &quorate_client::client, on_overload).await;
+    let secrets = Api::namespaced(own.clone(), namespace);
+    let (members, _) = read_clients(&secrets, &found, &quorate_client::client, on_overload).await;
     let uids = cluster_uids(&members, on_overload).await;
     let known = uids
         .iter()
@@ -145,20 +145,20 @@ pub async fn clients(
     set: &ClusterQuorum,
     connect: Connect<'_>,
 ) -> (Vec<NamedClient>, SecretVersions) {
-    read_clients(own, namespace, set, connect, OnOverload::Fail).await
+    let secrets = Api::namespaced(own.clone(), namespace);
+    read_clients(&secrets, set, connect, OnOverload::Fail).await
 }
 
 async fn read_clients(
-    own: &Client,
-    namespace: &str,
+    secrets: &Api<Secret>,
     set: &ClusterQuorum,
     connect: Connect<'_>,
     on_overload: OnOverload,
 ) -> (Vec<NamedClient>, SecretVersions) {
-    let secrets: &Api<Secret> = &Api::namespaced(own.clone(), namespace);
+    let namespace = secrets.namespace().unwrap_or_default();
     let members = set.spec.members.iter().map(|member| async move {
         let Some(reference) = &member.kubeconfig_secret_ref else {
-            return ((member.name.clone(), own.clone()), None);
+            return ((member.name.clone(), secrets.clone().into_client()), None);
         };
         let secret = on_overload.get(|| secrets.get_opt(&reference.name)).await;
         let version = secret

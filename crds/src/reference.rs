@@ -66,7 +66,7 @@ pub fn api_reference() -> String {
                     "\n### {} {part}\n\n| Field | Type | Meaning |\n|---|---|---|\n",
                     names.kind
                 );
-                rows(&names.kind, part, schema, &mut listed, &mut text);
+                text += &rows(&names.kind, part, schema, &mut listed);
             }
         }
     }
@@ -75,7 +75,8 @@ pub fn api_reference() -> String {
 
 /// A row for each field below `path`, a field before those inside it. The fields of a type are
 /// listed only where it first occurs.
-fn rows(kind: &str, path: &str, schema: &JSONSchemaProps, listed: &mut Listed, text: &mut String) {
+fn rows(kind: &str, path: &str, schema: &JSONSchemaProps, listed: &mut Listed) -> String {
+    let mut text = String::new();
     let required = schema.required.clone().unwrap_or_default();
     for (name, field) in schema.properties.iter().flatten() {
         let (inner, suffix) = inside(field);
@@ -107,16 +108,17 @@ fn rows(kind: &str, path: &str, schema: &JSONSchemaProps, listed: &mut Listed, t
         let same = first
             .as_ref()
             .map(|place| format!(" It has the fields of {place}."));
-        *text += &format!(
+        text += &format!(
             "| `{path}` | {} | {meaning}{must}{}{rules}{} |\n",
             type_of(field),
             limits(field),
             same.unwrap_or_default()
         );
         if first.is_none() {
-            rows(kind, &path, inner, listed, text);
+            text += &rows(kind, &path, inner, listed);
         }
     }
+    text
 }
 
 /// Returns where the fields of this object are listed already, or else records this place.
