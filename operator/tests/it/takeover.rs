@@ -144,7 +144,7 @@ async fn urgent_configs_come_first() {
             "older status" => {
                 put_map(&shop, "own", "three");
                 shop.api.edit(&format!("{CONFIGS}/web"), |web| {
-                    web["status"]["observedSources"] = json!({})
+                    web["status"]["observedSources"] = json!({});
                 });
             }
             "lost head" => shop.api.remove(HEAD),
@@ -263,14 +263,14 @@ async fn access_that_changed_in_the_gap_is_repaired() {
     let gap = || {
         shop.api.remove(&lost);
         shop.api.edit(&widened, |binding| {
-            binding["subjects"][0]["name"] = json!("other")
+            binding["subjects"][0]["name"] = json!("other");
         });
         shop.api.edit(&revoked, |binding| {
-            binding["metadata"]["labels"] = json!({})
+            binding["metadata"]["labels"] = json!({});
         });
         shop.api.remove(&format!("{RBAC}/roles/c3.quorate"));
         shop.api.edit(&format!("{CONFIGS}/c3"), |config| {
-            config["spec"]["access"] = json!({})
+            config["spec"]["access"] = json!({});
         });
     };
     let (_next, calls) = replace(&shop, leader, false, gap).await;
