@@ -28,12 +28,12 @@ KUBE := tests/cluster/build.sh control-plane >/dev/null
 PREBUILT := $(if $(KUBECONFIG)$(KUBEBUILDER_ASSETS),,KUBEBUILDER_ASSETS=$$(hack/prebuilt.sh control-plane 2>/dev/null))
 # After the control plane, because both share packages that are compiled once.
 NODE := tests/cluster/build.sh node >/dev/null
-# After it too. Its test reports a failure.
-STATE_METRICS := (tests/interop/kube-state-metrics/build.sh >/dev/null || true)
+# After it too. Their tests report a failure.
+GO_CLIENTS := (for script in tests/interop/{kube-state-metrics,elect}/build.sh; do $$script >/dev/null; done; true)
 HELM_PROGRAM := hack/helm.sh >/dev/null
 # For a few tests, which would run these scripts themselves, and slow down others. Without what they
 # make, these tests fail or are skipped.
-FOR_FEW := for script in tests/{interop/{readers,openapi,elect,watchers},dashboard}/build.sh hack/{faketime,helm3}.sh \
+FOR_FEW := for script in tests/{interop/{readers,openapi,watchers},dashboard}/build.sh hack/{faketime,helm3}.sh \
   "hack/debian.sh prometheus promtool docker-registry skopeo lua5.1" \
   "tests/cluster/node.sh check"; do $$script >/dev/null; done; true
 TOGETHER := hack/together.sh
@@ -72,7 +72,7 @@ demo-stop: ## ends the demo that KEEP=1 left running
 # Builds programs and tests once, and the Go programs at the same time. The static programs are
 # linked last, since tests run those that they replace.
 build-test: tools restored
-	@$(TOGETHER) '$(CARGO) build --workspace $(UNTESTED) --bins --tests --examples $(NOTED)' '$(KUBE) && $(HELM_PROGRAM) && $(NODE) && $(STATE_METRICS)' '$(FOR_FEW)'
+	@$(TOGETHER) '$(CARGO) build --workspace $(UNTESTED) --bins --tests --examples $(NOTED)' '$(KUBE) && $(HELM_PROGRAM) && $(NODE) && $(GO_CLIENTS)' '$(FOR_FEW)'
 	@[ "$$(id -u)" != 0 ] || release/static.sh >/dev/null
 	@hack/cache.sh save-rust || echo "The libraries of Rust are not saved for other clones" >&2
 	@hack/skew.sh >/dev/null || true # after the libraries are saved; its test reports a failure

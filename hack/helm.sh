@@ -1,5 +1,5 @@
 #!/bin/bash
-# Builds Helm once per machine, from its Go module. Prints its path, target/tools/bin/helm. HELM can
+# Fetches or builds Helm 4 once per machine. Prints its path, target/tools/bin/helm. HELM can
 # name an installed one.
 set -euo pipefail
 [ -z "${HELM:-}" ] || { echo "$HELM"; exit; }
@@ -17,13 +17,15 @@ case ${1:-} in
     exit
     ;;
 esac
-command -v go >/dev/null || {
-  echo "Helm is built with Go, which is not on the PATH: install Go 1.26 or newer, or set HELM to" \
-    "Helm 4's program" >&2
-  exit 1
-}
-key=$({ echo "$version"; go env GOVERSION GOOS GOARCH; } | "$here/cache.sh" key)
-folder=$("$here/cache.sh" tool helm "$key" "$here/helm.sh")
+if ! folder=$("$here/prebuilt.sh" helm4); then
+  command -v go >/dev/null || {
+    echo "Helm is built with Go, which is not on the PATH: install Go 1.26 or newer, or set HELM to" \
+      "Helm 4's program" >&2
+    exit 1
+  }
+  key=$({ echo "$version"; go env GOVERSION GOOS GOARCH; } | "$here/cache.sh" key)
+  folder=$("$here/cache.sh" tool helm "$key" "$here/helm.sh")
+fi
 helm=$(cd "$here/.." && pwd)/target/tools/bin/helm
 "$here/cache.sh" link "$folder/helm" "$helm"
 echo "$helm"

@@ -8,7 +8,7 @@ exec 9>"$out/.elect.lock"; flock 9 # one build at a time
 want=$(cat ./*.go go.mod go.sum build.sh | sha256sum)
 if [ "$(cat "$out/.elect" 2>/dev/null)" != "$want" ] || [ ! -x "$out/elect" ]; then
   ../../../hack/go.sh "client-go's leader election" "a minute" build -trimpath -buildvcs=false \
-    -ldflags="-s -w" -o "$out/elect" .
+    -gcflags=all=-dwarf=false -ldflags="-s -w" -o "$out/elect" .
   echo "$want" >"$out/.elect"
 fi
 echo "$out/elect"
