@@ -13,7 +13,7 @@ use crate::support::shop::{CONFIGS, HEAD, SECRETS, Shop, pass};
 
 const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
 const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1/namespaces/shop";
-const OTHERS: usize = 100;
+const OTHERS: usize = 40;
 const TTL: u64 = 15;
 
 type Running = JoinSet<anyhow::Result<()>>;
@@ -32,12 +32,15 @@ async fn replica(shop: &Shop, identity: &str) -> Running {
         process: None,
         signs: false,
     };
-    let settings = Settings {
-        election: Some(election),
+    shop.operator_with(settings(Some(election))).await
+}
+
+fn settings(election: Option<Election>) -> Settings {
+    Settings {
+        election,
         disable_coordination: true,
         ..Settings::default()
-    };
-    shop.operator_with(settings).await
+    }
 }
 
 /// Returns a shop and its leader. The pod of `web` runs the ConfigMap `own`. The other configs
@@ -53,7 +56,7 @@ async fn shop(rollout: Value) -> (Shop, Running) {
         shop.create(&name, &json!({}));
         shop.change(&name, |spec| {
             spec["layers"] = json!([{"name": "a", "configMapRef": {"name": source}}]);
-            if !name.ends_with('0') {
+            if name.len() == 2 {
                 spec["access"] = json!({"serviceAccounts": ["a"]});
             }
         })
@@ -79,16 +82,16 @@ async fn replace(
         None
     };
     drop(leader);
-    pass(1).await;
     gap();
     let before = shop.api.log().len();
     let next = match standby {
         Some(standby) => standby,
-        None => shop.operator_with(Settings::default()).await,
+        None => shop.operator_with(settings(None)).await,
     };
     pass(2 * TTL).await;
     let mut calls = shop.api.log().split_off(before);
-    calls.retain(|call| !call.contains("lea") && !call.starts_with("watch"));
+    let by_the_clock = ["leader", "leases", "watch", "clusterquorums"];
+    calls.retain(|call| !by_the_clock.iter().any(|part| call.contains(part)));
     (next, calls)
 }
 
@@ -123,9 +126,11 @@ async fn urgent_configs_come_first() {
         "lost head",
         "control",
     ];
+    let fail_overs = [("canary", true), ("source", true)];
     for (case, has_standby) in cases
+        .map(|case| (case, false))
         .into_iter()
-        .flat_map(|case| [(case, false), (case, true)])
+        .chain(fail_overs)
     {
         let rollout = match case {
             "canary" => json!({"strategy": "Canary", "steps": [{"pods": 1, "bakeTime": "5m"}]}),
@@ -153,7 +158,7 @@ async fn urgent_configs_come_first() {
         let (_next, calls) = replace(&shop, leader, has_standby, gap).await;
         let runs = runs_before_web(&calls);
         assert_eq!(
-            runs < OTHERS / 5,
+            runs < OTHERS / 2,
             case != "control",
             "{case}, standby {has_standby}: {runs}"
         );

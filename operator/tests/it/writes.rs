@@ -209,7 +209,8 @@ async fn a_failed_event_delays_the_status() {
         run(&operator, &key()).await,
         Err(RunError::Report(_))
     ));
-    assert!(status(&server).is_null() && server.under("/events/").is_empty());
+    assert_eq!(status(&server), json!({"observedGeneration": -1}));
+    assert!(server.under("/events/").is_empty());
     run(&operator, &key()).await.unwrap();
     check(&server, "1", "after the second run");
 }
@@ -251,7 +252,7 @@ async fn a_result_is_not_reported_for_a_newer_spec() {
         }
     });
     run(&operator, &key()).await.unwrap();
-    assert!(status(&server).is_null(), "{}", status(&server));
+    assert_eq!(status(&server), json!({"observedGeneration": -1}));
     assert_eq!(server.under("/events/").len(), 1);
     run(&operator, &key()).await.unwrap();
     assert_eq!(
