@@ -1,12 +1,44 @@
 //! Says what an adopted workload still needs to get every change. Pure.
 
 use kube::{ResourceExt, api::DynamicObject};
-use quorate_crds::{DistributedConfig, names::RESTART_ON};
+use quorate_crds::{
+    DistributedConfig,
+    names::{PIN_PREFIX, RESTART_ON},
+};
+use quorate_injection::Parameters;
 use serde_json::Value;
 
 use crate::{manifest::pods::names, options::Workload};
 
 const HOOKS: [&str; 4] = ["http", "signal", "command", "exec"];
+
+/// Whether the workload's pods are replaced after a change of the config.
+fn is_restarted(config: &DistributedConfig, workload: &Workload, object: &DynamicObject) -> bool {
+    let (name, kind) = (config.name_any(), workload.kind.name);
+    let mut named = config.spec.restart.iter().flat_map(|of| &of.workloads);
+    let restart_on = Value::from(object.annotations().get(RESTART_ON).cloned());
+    // Each run of a CronJob starts with the newest files.
+    kind == "CronJob"
+        || named.any(|of| format!("{:?}", of.kind) == kind && of.name == workload.name)
+        || names(&restart_on).any(|config| config == name)
+}
+
+/// The warnings of injection, except those that ask for restarts which the workload has.
+pub fn warnings(
+    config: &DistributedConfig,
+    workload: &Workload,
+    object: &DynamicObject,
+) -> Vec<String> {
+    let template = object.data.pointer(workload.kind.template);
+    let mut template = template.cloned().unwrap_or_default();
+    if is_restarted(config, workload, object) {
+        // Injection sees no config, and knows of restarts only by the pin that they leave.
+        let pin = format!("{PIN_PREFIX}{}", config.name_any());
+        template["metadata"]["annotations"][pin] = "1".into();
+    }
+    let all = quorate_injection::warnings(&template, &Parameters::default());
+    all.iter().map(ToString::to_string).collect()
+}
 
 /// Asks how the application learns of new files, unless the workload or the config says so.
 pub fn on_reloads(
@@ -16,13 +48,7 @@ pub fn on_reloads(
 ) -> Option<String> {
     let (name, kind) = (config.name_any(), workload.kind.name);
     let template = object.data.pointer(workload.kind.template)?;
-    let mut named = config.spec.restart.iter().flat_map(|of| &of.workloads);
-    let restart_on = Value::from(object.annotations().get(RESTART_ON).cloned());
-    // Each run of a CronJob starts with the newest files.
-    if kind == "CronJob"
-        || named.any(|of| format!("{:?}", of.kind) == kind && of.name == workload.name)
-        || names(&restart_on).any(|config| config == name)
-    {
+    if is_restarted(config, workload, object) {
         return None;
     }
     let annotations = &template["metadata"]["annotations"];
@@ -44,6 +70,27 @@ mod tests {
     use serde_json::{from_value, json};
 
     use super::*;
+
+    #[test]
+    fn a_restarted_workload_may_mount_by_sub_path() {
+        let mount = json!({"name": "conf", "mountPath": "/a", "subPath": "a"});
+        let object = json!({"metadata": {}, "spec": {"template": {
+            "metadata": {
+                "labels": {"quorate.io/inject": "true"},
+                "annotations": {"quorate.io/config": "web", "quorate.io/volume.web": "conf"},
+            },
+            "spec": {
+                "containers": [{"name": "app", "volumeMounts": [mount]}],
+                "volumes": [{"name": "conf", "configMap": {"name": "web"}}],
+            },
+        }}});
+        let restart = json!({"workloads": [{"kind": "Deployment", "name": "front"}]});
+        let config = json!({"metadata": {"name": "web"}, "spec": {"restart": restart}});
+        let (config, object) = (from_value(config).unwrap(), from_value(object).unwrap());
+        let of = |workload: &str| warnings(&config, &workload.parse().unwrap(), &object).concat();
+        assert_eq!(of("deploy/front"), "");
+        assert!(of("deploy/other").contains("is mounted by subPath"));
+    }
 
     #[test]
     fn advice_ends_when_changes_reach_the_application() {

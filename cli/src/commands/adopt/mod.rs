@@ -11,7 +11,7 @@ use kube::{
     api::{ApiResource, DynamicObject, GroupVersionKind, PostParams},
 };
 use quorate_crds::{DistributedConfig, head::Bundle, names};
-use quorate_injection::{Parameters, denied_the_token, warnings};
+use quorate_injection::{Parameters, denied_the_token};
 use quorate_resolve::{SourceRef, to_yaml};
 use serde_json::{Value, json};
 
@@ -137,7 +137,7 @@ async fn plan(cluster: &Cluster, options: &AdoptArgs) -> Result<Plan> {
     plan.objections.extend(shared);
     let lost = lost_tokens(&plan.before, &plan.after);
     plan.objections.extend(lost.filter(|_| !options.hide_token));
-    for warning in warnings(&plan.after, &Parameters::default()) {
+    for warning in advice::warnings(&plan.config, what, &plan.workload) {
         note(&format!("warning: {warning}"));
     }
     if let Some(advice) = advice::on_reloads(&plan.config, what, &plan.workload) {
