@@ -89,10 +89,21 @@ async fn replace(
         None => shop.operator_with(settings(None)).await,
     };
     pass(2 * TTL).await;
+    (next, calls_since(shop, before))
+}
+
+fn calls_since(shop: &Shop, before: usize) -> Vec<String> {
     let mut calls = shop.api.log().split_off(before);
     let by_the_clock = ["leader", "leases", "watch", "clusterquorums"];
     calls.retain(|call| !by_the_clock.iter().any(|part| call.contains(part)));
-    (next, calls)
+    calls
+}
+
+async fn calls_of_a_change(shop: &Shop) -> Vec<String> {
+    let before = shop.api.log().len();
+    put_map(shop, "own", "two");
+    pass(1).await;
+    calls_since(shop, before)
 }
 
 fn count(calls: &[String], start: &str) -> usize {
@@ -197,11 +208,8 @@ async fn unchanged_configs_only_list_their_pods() {
             "{calls:?}"
         );
 
-        let before = shop.api.log().len();
-        put_map(&shop, "own", "two");
-        tokio::time::sleep(Duration::from_millis(1)).await;
         assert_eq!(
-            shop.api.log()[before..][..2],
+            calls_of_a_change(&shop).await[..2],
             ["get own", "put web.quorate"]
         );
         assert_eq!(shop.head().last_good, Some(1));
@@ -248,10 +256,7 @@ async fn no_revision_is_assessed_by_a_lagging_watch() {
             _ => {}
         };
         let (_next, _) = replace(&shop, leader, true, gap).await;
-        let before = shop.api.log().len();
-        put_map(&shop, "own", "two");
-        tokio::time::sleep(Duration::from_millis(1)).await;
-        let calls = shop.api.log().split_off(before);
+        let calls = calls_of_a_change(&shop).await;
         assert_eq!(
             calls[1] == "put web.quorate",
             case == "control",

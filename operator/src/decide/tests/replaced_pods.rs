@@ -114,12 +114,14 @@ impl Upgrade {
     }
 
     fn action(&self, content: &str) -> Action {
+        let mut log = log(&[1, 2]);
+        log.get_mut(&2).unwrap().hash.clone_from(&self.head.hash);
         let context = DecisionInput {
             is_archiving: false,
             spec: &self.spec,
             observed: &owned(self.head.clone()),
             candidate: &ObservedCandidate::Absent,
-            log: &log(&[1, 2]),
+            log: &log,
             desired: &Ok(desired(bundle(content))),
             inputs: &self.inputs,
         };
