@@ -15,7 +15,7 @@ use crate::jsonpath::Template;
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Global options")]
 pub struct Target {
-    /// Namespace; by default the one of the context.
+    /// Namespace; by default the one of the context, or `default` for offline commands.
     #[arg(short, long, global = true)]
     pub namespace: Option<String>,
 
