@@ -351,7 +351,8 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                     // The API server checks the rights of a watch only at its start.
                     Err(
                         error @ WatchError::Api {
-                            code: Some(403), ..
+                            code: Some(401 | 403),
+                            ..
                         },
                     ) => return Err(error),
                     Err(error) => self.handle_error(&error),

@@ -109,7 +109,7 @@ async fn a_watch_that_misses_a_change_is_replaced() {
 
 #[tokio::test(start_paused = true)]
 async fn a_watch_ends_with_the_right_to_read() {
-    for (code, open) in [(403, 0), (500, 1)] {
+    for (code, open) in [(401, 0), (403, 0), (500, 1)] {
         let idle = Idle::start(MINUTE);
         sleep(MINUTE).await;
         idle.server
