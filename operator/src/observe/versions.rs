@@ -32,9 +32,13 @@ impl Versions {
     pub async fn list(scope: Scope<'_>, sources: BTreeSet<SourceRef>) -> Result<Self, ApiError> {
         let (store, mut versions) = (&scope.operator.store, Self::default());
         let has_maps = sources.iter().any(|of| of.kind == SourceKind::ConfigMap);
-        for source in sources.into_iter().filter(|of| scope.covers(&of.namespace)) {
+        let is_config = |of: &SourceRef| of.kind == SourceKind::DistributedConfig;
+        for source in sources
+            .into_iter()
+            .filter(|of| is_config(of) || scope.covers(&of.namespace))
+        {
             let generation = (store.config(&key_of(&source)))
-                .filter(|_| source.kind == SourceKind::DistributedConfig)
+                .filter(|_| is_config(&source))
                 .and_then(|config| Some(config.metadata.generation?.to_string()));
             (versions.sources).insert(source.to_string(), generation.unwrap_or_default());
         }
@@ -80,7 +84,7 @@ impl Versions {
     }
 
     /// Whether a source has this version, which is empty for a missing one. That is never known of
-    /// a source in another scope, or of ConfigMaps that are selected by label.
+    /// a ConfigMap or Secret in another scope, or of ConfigMaps that are selected by label.
     pub fn has(&self, source: &str, version: &str) -> bool {
         self.sources.get(source).is_some_and(|own| own == version)
     }
