@@ -269,7 +269,7 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
     if let Some(rolled_back) = &rollout_state.rolled_back
         && desired.is_known_as(&rolled_back.hash, rolled_back.inputs.as_ref())
         && context.inputs.control.retry != Some(rolled_back.revision)
-        && !second_vote::is_due(context.spec, rolled_back, context.inputs)
+        && !second_vote::is_due(context.spec, head.revision, rolled_back, context.inputs)
     {
         // The next version of the operator must recognize the current inputs.
         if desired.inputs.is_some() && desired.inputs != rolled_back.inputs {

@@ -11,10 +11,15 @@ use super::{
 };
 use crate::store::Pod;
 
+/// The most candidates after the published revision. Pods that keep being replaced, as those of a
+/// `CronJob`, would otherwise vote forever.
+const MAX_CANDIDATES: i64 = 6;
+
 /// Whether rolled back content is proposed again. No application has seen it, and none does unless
-/// the new pods accept it. Their rejection stays in their reports, which prevents a third vote.
+/// the new pods accept it. Their rejection stays in their reports, so no pod votes twice.
 pub(super) fn is_due(
     spec: &DistributedConfigSpec,
+    published: i64,
     rolled_back: &RolledBack,
     inputs: &RolloutInputs,
 ) -> bool {
@@ -28,6 +33,7 @@ pub(super) fn is_due(
     // Other configs promise that only a person or other content ends a rollback.
     !spec.files_from.is_empty()
         && rollout.strategy == Strategy::Quorum
+        && rolled_back.revision.saturating_sub(published) < MAX_CANDIDATES
         && rolled_back.reason.contains(VOTED_DOWN)
         && inputs.seconds_since(rolled_back.at) < rollout.progress_deadline().seconds()
         && !inputs.pods.is_empty()

@@ -141,7 +141,10 @@ fn new_pods_vote_on_what_the_old_ones_rejected() {
         upgrade.action("b")
     };
     assert!(matches!(action(|_| {}), Action::CreateCandidate(_)));
-    let controls: [Control; 8] = [
+    let controls: [Control; 9] = [
+        ("too many candidates", |it| {
+            it.head.rollout_state.rolled_back.as_mut().unwrap().revision += 5;
+        }),
         ("they rejected it too", Upgrade::vote_down),
         ("an old pod is left", |it| it.start_pod("other", 0)),
         ("no pod", |it| it.inputs.pods.clear()),
