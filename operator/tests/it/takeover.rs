@@ -245,21 +245,22 @@ async fn a_standby_trusts_nothing_that_its_watch_missed() {
 
 #[tokio::test(start_paused = true)]
 async fn no_revision_is_assessed_by_a_lagging_watch() {
+    let entry = format!("{SECRETS}/{}", names::revision_name("web", 1));
     for case in ["report", "log entry", "control"] {
         let (shop, leader) = shop(json!({})).await;
         stall_watches(&shop, &["secrets", "configreplicas"]);
         let gap = || match case {
             "report" => shop.put_report("a", 1, "Rejected"),
-            "log entry" => shop
-                .api
-                .remove(&format!("{SECRETS}/{}", names::revision_name("web", 1))),
+            "log entry" => shop.api.remove(&entry),
             _ => {}
         };
         let (_next, _) = replace(&shop, leader, true, gap).await;
+        // Only an assessment of this config alone finds the loss, and has the entry written again.
+        assert!(shop.api.get(&entry).is_some(), "{case}");
         let calls = calls_of_a_change(&shop).await;
         assert_eq!(
             calls[1] == "put web.quorate",
-            case == "control",
+            case != "report",
             "{case}: {calls:?}"
         );
     }
