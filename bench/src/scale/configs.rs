@@ -56,6 +56,13 @@ pub async fn measure(size: usize, layout: Layout, rest: usize) -> Result<Vec<Val
         spans.iter().map(|span| span.keep(&bench, &name)).collect()
     };
 
+    // The copied sources have other versions than the copied statuses name.
+    let settling = env.operator("settling").await?;
+    env.until_reconciled(&settling).await?;
+    settling.process.signal(Signal::TERM);
+    let calls_before = env.until_quiet(0).await?;
+    let writes_before = calls(&env.client, r#"verb="PUT""#).await?;
+
     let (start, server) = (Instant::now(), &env.cluster.api_servers[0]);
     let cpu_before = cpu(server)?;
     let leader = env.operator("first").await?;
@@ -70,7 +77,7 @@ pub async fn measure(size: usize, layout: Layout, rest: usize) -> Result<Vec<Val
     startup["until_quiet_ms"] = json!(start.elapsed().as_millis());
     startup["api_cpu_ms_each"] = json!(rounded((cpu(server)? - cpu_before) * 1e3 / float(size)));
     startup["operator_cpu_ms_each"] = json!(rounded(cpu(&leader.process)? * 1e3 / float(size)));
-    let writes = calls(&env.client, r#"verb="PUT""#).await?;
+    let writes = calls(&env.client, r#"verb="PUT""#).await? - writes_before;
     ensure!(
         writes <= float(4 * env.changes.get() + 4),
         "{writes} writes: the seeded configs were not up to date"
@@ -88,7 +95,7 @@ pub async fn measure(size: usize, layout: Layout, rest: usize) -> Result<Vec<Val
         row["calls_each"] = json!(rounded(calls / float(size)));
         row["calls_each_without_changes"] = json!(rounded(own / float(size)));
     };
-    count(&mut startup, start_calls, start_changes);
+    count(&mut startup, start_calls - calls_before, start_changes);
 
     let start = Instant::now();
     let standby = env.operator("second").await?;
