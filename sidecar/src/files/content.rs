@@ -351,7 +351,12 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             Err(HookError::Rejected(reason)) => self.rejected(content, reason),
             Err(HookError::NoAnswer(reason)) => match self.count_unanswered(content) {
                 MAX_UNANSWERED.. => {
-                    self.rejected(content, format!("{reason}, {MAX_UNANSWERED} times"))
+                    let result =
+                        self.rejected(content, format!("{reason}, {MAX_UNANSWERED} times"));
+                    if self.checks_again() {
+                        return Ok(result);
+                    }
+                    result
                 }
                 times => {
                     return Err(unchecked(
@@ -362,6 +367,8 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             },
             Err(HookError::Unavailable(reason)) => return Err(unchecked(content, reason)),
         };
+        self.unanswered
+            .retain(|(checked, _)| !is_same(checked, content));
         self.check_results.push((content.clone(), result.clone()));
         Ok(result)
     }
@@ -416,6 +423,12 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             "rejected by the pre-publish check; the files stay as they are: {reason}"
         );
         CheckResult::Rejected(reason)
+    }
+
+    /// Whether a rejection for lack of answers is not final. The node may have been too busy, and a
+    /// pod without files would never start.
+    pub(crate) fn checks_again(&self) -> bool {
+        self.active.is_none() && !self.unanswered.is_empty()
     }
 
     /// Counts how often the check gave no answer about this content, this time included.

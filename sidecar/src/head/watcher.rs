@@ -448,6 +448,9 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         };
         self.settled = None;
         match self.reconcile(&content, &Arc::new(head)).await {
+            Ok(()) if self.content.checks_again() => {
+                self.next_read_at = self.shared.health.now() + self.backoff.next_delay();
+            }
             Ok(()) => {
                 self.settled = self.content.active().map(|_| secret.metadata.clone());
                 self.recovered();

@@ -127,6 +127,26 @@ async fn a_companion_outlives_its_worst_commands() {
 }
 
 #[tokio::test]
+async fn a_new_pod_starts_when_its_check_answers_at_last() {
+    let home = tempfile::tempdir().unwrap();
+    let pod = Pod::web(
+        &Server::default(),
+        &[&socket(home.path()), "--companion-checks"],
+    );
+    let _companion = companion(
+        home.path(),
+        pod.directory.path(),
+        "--check-command=sh view/web/f",
+    );
+    let script = "test -e calm || kill -KILL $$";
+    assert!(verdict(&pod, 1, script).await.ends_with("3 times"));
+    assert_eq!(pod.text(), "");
+    fs::write(home.path().join("calm"), "").unwrap();
+    pod.wait_for_report("Applied 1").await;
+    assert_eq!(pod.text(), script);
+}
+
+#[tokio::test]
 async fn a_missing_program_is_no_verdict() {
     let home = tempfile::tempdir().unwrap();
     let pod = Pod::web(
