@@ -80,6 +80,10 @@ init() { # CGROUP
   else
     for controller in /sys/fs/cgroup/*/; do mkdir "$controller$1"; done
   fi
+  # On a real node, the pods outweigh all else. With the default weight, all pods together would get
+  # only as much CPU as a single thread of the other tests.
+  [ ! -f "/sys/fs/cgroup/$1/cpu.weight" ] || echo 800 >"/sys/fs/cgroup/$1/cpu.weight"
+  [ ! -f "/sys/fs/cgroup/cpu/$1/cpu.shares" ] || echo 8192 >"/sys/fs/cgroup/cpu/$1/cpu.shares"
   exec catatonit -P
 }
 
