@@ -22,8 +22,7 @@ from functools import cache
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-from docs import ROOT
-from figures import number
+from figures import ROOT, number
 
 # A prime, so that no timer of a program stays in step with the ticks.
 TICKS_PER_SECOND = 499
