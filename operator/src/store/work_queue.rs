@@ -8,6 +8,7 @@
 //! a run that waits for a slow call gives its slot to the next one (ADR 044).
 
 mod first_runs;
+mod turns;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
@@ -59,8 +60,9 @@ pub struct WorkQueue {
 
 #[derive(Default)]
 struct Inner {
-    /// By namespace.
+    /// By namespace. Only [`Inner::update`] changes them.
     lanes: BTreeMap<String, Lane>,
+    turns: turns::Turns,
     /// The namespaces whose configs may run; `None` is all.
     open: HashSet<Option<String>>,
     /// The namespaces whose routine first runs wait for lists; `None` is all.
@@ -119,9 +121,9 @@ impl WorkQueue {
 
     /// Makes a config due after a delay, unless it runs before.
     pub fn schedule(&self, key: Key, delay: Duration, priority: Priority) {
-        let mut inner = self.inner.lock();
-        let lane = inner.lanes.entry(key.namespace).or_default();
-        lane.timetables[priority as usize].insert(key.name, Instant::now() + delay);
+        self.inner.lock().update(&key.namespace, |lane| {
+            lane.timetables[priority as usize].insert(key.name, Instant::now() + delay);
+        });
         self.changed.notify_one();
     }
 
@@ -231,13 +233,7 @@ impl WorkQueue {
     }
 
     fn release(&self, key: &Key, change: impl FnOnce(&mut Lane)) {
-        let mut inner = self.inner.lock();
-        if let Some(lane) = inner.lanes.get_mut(&key.namespace) {
-            change(lane);
-            if lane.running.is_empty() && lane.timetables.iter().all(|t| t.by_name.is_empty()) {
-                inner.lanes.remove(&key.namespace);
-            }
-        }
+        self.inner.lock().update(&key.namespace, change);
         self.changed.notify_one();
     }
 }
@@ -252,9 +248,8 @@ impl Inner {
     /// Returns the config to run now, or the time when there may be one.
     fn choose(&self, now: Instant) -> Result<(Key, Priority), Instant> {
         let never = now + Duration::from_secs(3600);
-        let runs: Vec<_> = self
-            .lanes
-            .values()
+        let runs: Vec<_> = (self.turns.running.iter())
+            .filter_map(|namespace| self.lanes.get(namespace))
             .flat_map(|lane| lane.running.values())
             .collect();
         let runs_of_namespace = match runs.len() {
@@ -278,8 +273,13 @@ impl Inner {
             if priority == Priority::Routine && routine_end.is_some() {
                 continue;
             }
-            let due = self.lanes.iter().filter_map(|(namespace, lane)| {
-                let held = self.held_up_to(namespace);
+            let waiting = self.turns.waiting[priority as usize].iter();
+            let due = waiting.filter_map(|(_, earliest, namespace)| {
+                if *earliest > now {
+                    retry_at = retry_at.min(*earliest);
+                    return None;
+                }
+                let (lane, held) = (self.lanes.get(namespace)?, self.held_up_to(namespace));
                 // This run takes the slot of a change. Routine slots may always go to others.
                 let yields = priority == Priority::Change
                     && lane.changes_in_a_row >= MAX_CHANGES_IN_A_ROW
@@ -291,16 +291,17 @@ impl Inner {
                     .first(priority, runs_of_namespace, held)
                     .filter(|_| self.is_open(namespace))?;
                 retry_at = retry_at.min(at);
-                (at <= now).then_some((
-                    lane.running.len(),
-                    lane.last_run,
-                    at,
-                    namespace,
-                    name,
-                    priority,
-                ))
+                (at <= now).then_some((lane.running.len(), namespace, name, priority))
             });
-            if let Some((.., namespace, name, priority)) = due.min() {
+            // The first namespace among those with the fewest runs.
+            let mut best: Option<(usize, _, _, _)> = None;
+            for next @ (runs, ..) in due {
+                best = best.filter(|(fewest, ..)| *fewest <= runs).or(Some(next));
+                if runs == 0 {
+                    break;
+                }
+            }
+            if let Some((_, namespace, name, priority)) = best {
                 let (namespace, name) = (namespace.clone(), name.clone());
                 return Ok((Key { namespace, name }, priority));
             }
@@ -310,23 +311,26 @@ impl Inner {
 
     fn start(&mut self, key: &Key, priority: Priority, now: Instant) {
         self.started_runs += 1;
-        let lane = self.lanes.entry(key.namespace.clone()).or_default();
-        for in_a_row in [&mut self.changes_in_a_row, &mut lane.changes_in_a_row] {
-            *in_a_row = match priority {
-                Priority::Change => *in_a_row + 1,
-                Priority::Routine => 0,
-            };
-        }
-        let due = lane.timetables[priority as usize].by_name.get(&key.name);
+        let in_a_row = |before: usize| match priority {
+            Priority::Change => before + 1,
+            Priority::Routine => 0,
+        };
+        self.changes_in_a_row = in_a_row(self.changes_in_a_row);
+        let number = self.started_runs;
+        let due = self.update(&key.namespace, |lane| {
+            let due = lane.timetables[priority as usize].remove(&key.name);
+            lane.unschedule(&key.name);
+            lane.running.insert(key.name.clone(), (now, priority));
+            lane.changes_in_a_row = in_a_row(lane.changes_in_a_row);
+            lane.last_run = number;
+            due
+        });
         if let (Some((due, _)), Some(began)) = (due, self.began)
-            && *due <= began
+            && due <= began
             && now < began + FIRST_RUNS_TIME
         {
             self.last_first_run = Some(now);
         }
-        lane.unschedule(&key.name);
-        lane.running.insert(key.name.clone(), (now, priority));
-        lane.last_run = self.started_runs;
     }
 }
 
@@ -482,6 +486,30 @@ mod tests {
             queue.done(&next);
         }
         unreachable!("the retry has starved");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn namespaces_take_turns_and_leave_nothing_behind() {
+        let queue = WorkQueue::default();
+        queue.open(None);
+        for (number, namespace) in (0_u64..).zip("cccaaabb".chars()) {
+            let (namespace, name) = (namespace.into(), number.to_string());
+            let delay = Duration::from_millis(number);
+            queue.schedule(Key { namespace, name }, delay, Priority::Change);
+        }
+        tokio::time::advance(SLOT_TIME).await;
+        let slow = queue.next().await;
+        let mut order = slow.namespace.clone();
+        while queue.depth() > 0 {
+            let next = queue.next().await;
+            queue.done(&next);
+            order += &next.namespace;
+        }
+        assert_eq!(order, "cababacc", "a namespace with a run comes last");
+        queue.done(&slow);
+        let Inner { lanes, turns, .. } = queue.inner.into_inner();
+        assert!(lanes.is_empty() && turns.running.is_empty());
+        assert!(turns.waiting.iter().all(BTreeSet::is_empty));
     }
 
     #[tokio::test(start_paused = true)]
