@@ -13,8 +13,12 @@ use tokio::time::Instant;
 
 use crate::{Cause, Raw, call::RETRIES, splitter::Splitter, timed_patiently};
 
-/// The most objects of a page.
-const PAGE: u32 = 250;
+/// The most objects of the first page, and of any page. For each page, the API server's cache goes
+/// through all objects that remain, so a long list needs long pages.
+const PAGE: (u32, u32) = (250, 2000);
+
+/// The size that pages aim at, since the API server holds a whole page in memory.
+const PAGE_BYTES: usize = 8 << 20;
 
 /// Lists objects, and passes each one on when it arrives. Returns the version to watch from. Use it
 /// within [`crate::call`], which ends an endless list.
@@ -94,6 +98,8 @@ pub struct Listing {
     collection: Request,
     params: ListParams,
     page: Option<Splitter>,
+    /// The bytes of the present page so far.
+    bytes: usize,
 }
 
 impl Listing {
@@ -101,8 +107,9 @@ impl Listing {
         Self {
             client: api.clone().into_client(),
             collection: Request::new(api.resource_url()),
-            params: params.clone().limit(PAGE),
+            params: params.clone().limit(PAGE.0),
             page: None,
+            bytes: 0,
         }
     }
 
@@ -124,6 +131,7 @@ impl Listing {
                 continue;
             };
             if let Some(json) = page.next().await? {
+                self.bytes = self.bytes.saturating_add(json.len());
                 return Raw::new(&json)
                     .map(Listed::Object)
                     .map_err(kube::Error::SerdeError);
@@ -132,11 +140,24 @@ impl Listing {
             let Envelope { metadata } =
                 serde_json::from_slice(&page.envelope).map_err(kube::Error::SerdeError)?;
             self.page = None;
+            let bytes = std::mem::take(&mut self.bytes);
+            self.params.limit = self.params.limit.map(|limit| next_limit(limit, bytes));
             self.params.continue_token = metadata.continue_.filter(|token| !token.is_empty());
             if self.params.continue_token.is_none() {
                 let version = metadata.resource_version.unwrap_or_default();
                 return Ok(Listed::End { version });
             }
         }
+    }
+}
+
+/// Returns the limit of the page that follows one with this limit and size.
+fn next_limit(limit: u32, bytes: usize) -> u32 {
+    if bytes <= PAGE_BYTES / 2 {
+        PAGE.1.min(limit * 2)
+    } else if bytes <= PAGE_BYTES {
+        limit
+    } else {
+        PAGE.0
     }
 }

@@ -119,8 +119,23 @@ async fn pages_are_split_wherever_their_parts_end() {
         let texts: Vec<_> = texts(&api).await.unwrap().into_iter().flatten().collect();
         assert_eq!(texts, TEXTS.repeat(2));
         let second = queries.lock().unwrap()[1].clone();
-        assert!(second.contains("limit=250&continue=more"), "{second}");
+        assert!(second.contains("limit=500&continue=more"), "{second}");
     }
+}
+
+#[tokio::test]
+async fn pages_grow_only_while_they_are_small() {
+    let (api, queries) = server(|number| {
+        let mebibytes = [0, 5, 0, 0, 0, 9, 0][number];
+        let items = vec![map("a", &"x".repeat(1 << 20)); mebibytes];
+        (200, [page(&items, if number < 6 { "more" } else { "" })])
+    });
+    list(&api, &ListParams::default(), drop).await.unwrap();
+    let queries = queries.lock().unwrap().clone();
+    let limits: Vec<_> = (queries.iter())
+        .filter_map(|query| query.split_once("limit=")?.1.split('&').next())
+        .collect();
+    assert_eq!(limits, ["250", "500", "500", "1000", "2000", "2000", "250"]);
 }
 
 #[tokio::test(start_paused = true)]
