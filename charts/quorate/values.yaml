@@ -36,7 +36,7 @@ image:
 # Secrets of type kubernetes.io/dockerconfigjson in the release's namespace: [{name: registry}].
 imagePullSecrets: []
 
-# With 1,000 configs, the operator needs 35 to 74 MiB (docs/guides/sizing.md), of which up to 8 MiB
+# These defaults fit 1,000 small configs (docs/guides/sizing.md). Up to 8 MiB of the memory
 # cache contents. Half of the limit is room for operator.resolver. There is no CPU limit, since
 # throttling delays changes.
 resources:
