@@ -39,10 +39,11 @@ FOR_FEW := for script in tests/{interop/{readers,openapi,watchers},dashboard}/bu
 TOGETHER := hack/together.sh
 # These packages have no tests, and what they run is built for them separately.
 UNTESTED := --exclude quorate-demo --exclude quorate-bench
-# Builds the measured programs, linked as in a release, and the one that measures.
-BUILD_MEASURED := QUORATE_LINK=static RUSTC_WRAPPER="$(CURDIR)/release/static-rustc.sh" \
-  $(CARGO) build --release --workspace --bin quorate-operator --bin quorate-sidecar \
-  --bin kubectl-quorate --bin bench
+# The measured programs are those of a release, which the images of pods need too. In one build with
+# the program that measures, they would get its features for tests.
+BUILD_MEASURED := $(CARGO) build --release --workspace --bin bench && \
+  echo "Building the programs of a release" >&2 && \
+  PROFILE=release release/static.sh quorate-operator quorate-sidecar kubectl-quorate >/dev/null
 # With PERF=1, a profile says what the processors did during the samples.
 BENCH := ulimit -Sn hard; BESIDE=$(BESIDE) $(if $(PERF),bench/profiler.py) target/release/bench
 
