@@ -19,7 +19,7 @@ pub async fn run() -> Result<()> {
     print(&rows, size);
     println!("\nThis took {} s.", start.elapsed().as_secs());
     // The full benchmarks have more systems, so these rows must not replace their tables.
-    for row in rows.iter_mut().filter(|row| row["bench"] != "pod-start") {
+    for row in &mut rows {
         row["bench"] = format!("headline-{}", row["bench"].as_str().unwrap_or_default()).into();
     }
     results::store(&rows)

@@ -38,12 +38,12 @@ pub async fn measure(part: &str) -> Result<Vec<Value>> {
         cluster,
     };
     if part == "pod-start" {
-        return Box::pin(startup::measure(&env, 9)).await;
+        return Box::pin(startup::measure(&env, &startup::KINDS, 9)).await;
     }
     if part == "headline" {
         // The volume mostly waits for kubelet's period.
         let (mut rows, volume) = tokio::try_join!(
-            Box::pin(startup::measure(&env, 5)),
+            Box::pin(startup::measure(&env, &startup::KINDS[..3], 5)),
             Box::pin(crate::rivals::pods::volume(&env.cluster)),
         )?;
         rows.push(volume);
@@ -51,7 +51,7 @@ pub async fn measure(part: &str) -> Result<Vec<Value>> {
     }
     let mut rows = Box::pin(propagation::measure(&env)).await?;
     rows.push(memory::measure(&env).await?);
-    rows.extend(startup::measure(&env, 9).await?);
+    rows.extend(startup::measure(&env, &startup::KINDS, 9).await?);
     Ok(rows)
 }
 

@@ -25,7 +25,17 @@ use tokio::time::timeout;
 use super::{BenchEnv, injected, uid};
 use crate::{objects::config, results::percentile, settings};
 
-pub async fn measure(env: &BenchEnv, samples: usize) -> Result<Vec<Value>> {
+/// The kinds of pods, beginning with the three of the README.
+pub const KINDS: [&str; 6] = [
+    "no-sidecar",
+    "sidecar",
+    "sidecar-hook",
+    "sidecar-init",
+    "companion",
+    "companion-hook",
+];
+
+pub async fn measure(env: &BenchEnv, kinds: &[&str], samples: usize) -> Result<Vec<Value>> {
     let mut start = config("start", 0)?;
     start.spec.access = Some(Access {
         service_accounts: vec!["default".into()],
@@ -35,15 +45,7 @@ pub async fn measure(env: &BenchEnv, samples: usize) -> Result<Vec<Value>> {
         .await?;
     let runs = settings::number("SAMPLES", samples)?;
     eprintln!("  pods: {runs} starts of each kind");
-    let mut rows = [
-        "no-sidecar",
-        "sidecar",
-        "sidecar-hook",
-        "sidecar-init",
-        "companion",
-        "companion-hook",
-    ]
-    .map(|name| (name, Vec::new()));
+    let mut rows: Vec<_> = kinds.iter().map(|&name| (name, Vec::new())).collect();
     for run in 0..runs {
         // In turns, so that noise affects all equally.
         for (kind, times) in &mut rows {
@@ -55,7 +57,7 @@ pub async fn measure(env: &BenchEnv, samples: usize) -> Result<Vec<Value>> {
         let (n, at) = (times.len(), percentile(times));
         json!({"bench": "pod-start", "name": name, "unit": "ms", "n": n, "p50": at(50), "max": at(100)})
     };
-    Ok(rows.map(row).into())
+    Ok(rows.into_iter().map(row).collect())
 }
 
 /// Returns the pod of a row.
