@@ -125,6 +125,7 @@ async fn measure(parts: &[&str]) -> Result<()> {
             continue;
         }
         results::print(&rows);
+        scale::growth::draw(part, &rows)?;
         if images::own_profile() == images::SHIPPED {
             results::store(&rows)?;
         } else {

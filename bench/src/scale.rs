@@ -2,7 +2,7 @@
 //! plane.
 
 mod configs;
-mod growth;
+pub mod growth;
 pub mod idle;
 mod seed;
 pub mod sidecars;
@@ -60,7 +60,6 @@ pub async fn measure(part: &str) -> Result<Vec<Value>> {
             rows.extend(measured);
         }
     }
-    growth::draw(part, &rows)?;
     Ok(rows)
 }
 

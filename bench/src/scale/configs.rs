@@ -239,12 +239,18 @@ impl Seeded {
 
     /// Waits for the end of the operator's work in the background. Returns all calls so far.
     async fn until_quiet(&self, pods: usize) -> Result<f64> {
-        let mut before = 0.0;
+        // The pages of a long list are few calls, but keep the API server busy.
+        let longest_page = Duration::from_secs_f64(float(self.size) / 2_500.0);
+        let (mut before, mut lists, mut listed) = (0.0, 0.0, Instant::now());
         loop {
             sleep(Duration::from_secs(1)).await;
             let now = calls(&self.client, "").await?;
+            let pages = calls(&self.client, r#"verb="LIST""#).await?;
             // The periodic runs of configs with pods never end.
-            if now - before < 3.0 + float(pods) / 125.0 {
+            if pods == 0 && pages > lists {
+                (lists, listed) = (pages, Instant::now());
+            }
+            if now - before < 3.0 + float(pods) / 125.0 && listed.elapsed() > longest_page {
                 return Ok(now);
             }
             before = now;
