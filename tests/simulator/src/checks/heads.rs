@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use quorate_testing::{history::Check, require};
 
 use super::{PASSWORD, values};
@@ -107,15 +108,22 @@ fn events_once(trace: &Trace) -> Result<(), String> {
 
 /// No object shows a value of a Secret. The data of Secrets are encoded, and so do not match.
 fn secrets_stay(trace: &Trace) -> Result<(), String> {
+    // Base64 encodes groups of three bytes, so a password within a file has one of three forms.
+    let encoded: Vec<_> = format!("{PASSWORD}-")
+        .as_bytes()
+        .windows(6)
+        .map(|part| BASE64_STANDARD.encode(part))
+        .collect();
     for write in trace
         .writes
         .iter()
         .filter(|write| write.kind != "Lease" && write.by != "admin")
     {
+        let text = write.after.to_string();
+        require!(!text.contains(PASSWORD), "{text}");
         require!(
-            !write.after.to_string().contains(PASSWORD),
-            "{}",
-            write.after
+            write.kind == "Secret" || !encoded.iter().any(|part| text.contains(part)),
+            "in base64: {text}"
         );
     }
     Ok(())
