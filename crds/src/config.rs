@@ -38,9 +38,12 @@ pub type Object = Map<String, Value>;
     printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#,
     validation = Rule::new("self.metadata.name.size() <= 63").message("metadata.name must have at most 63 characters, because it is used as a directory name and a label"),
     validation = Rule::new("has(self.spec.files) || has(self.spec.filesFrom) || !has(self.spec.selector) && !has(self.spec.access)").message("a config for pods (spec.selector, spec.access) needs spec.files or spec.filesFrom, or the pods would lose their files"),
-    validation = Rule::new("has(self.spec.layers) || has(self.spec.filesFrom)").message("a config needs spec.layers or spec.filesFrom"),
+    validation = Rule::new("has(self.spec.layers) || has(self.spec.filesFrom) || has(self.spec.workload)").message("a config needs spec.layers, spec.filesFrom or spec.workload"),
+    validation = Rule::new("!has(self.spec.workload) || !(has(self.spec.layers) || has(self.spec.files) || has(self.spec.filesFrom) || has(self.spec.selector) || has(self.spec.access) || has(self.spec.outputs) || has(self.spec.agreement) || has(self.spec.compression) || has(self.spec.sharedWith) || has(self.spec.restart) && has(self.spec.restart.workloads))").message("spec.workload takes its sources and pods from the workload: remove layers, files, filesFrom, selector, access, outputs, agreement, compression, sharedWith and restart.workloads"),
+    validation = Rule::new("!has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.steps) && !has(self.spec.rollout.onChange) && self.spec.rollout.strategy != 'Quorum'").message("the workload's own strategy replaces its pods, so spec.workload allows no steps, pauses, onChange or Quorum: use bakeTime and gates").field_path(".spec.rollout"),
+    validation = Rule::new("has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.gates) || self.spec.rollout.strategy == 'Canary' || has(self.spec.rollout.bakeTime)").message("gates require strategy Canary, or a bakeTime in which they are checked").field_path(".spec.rollout"),
     validation = Rule::new("!has(self.spec.compression) || !has(self.spec.agreement)").message("spec.compression cannot be combined with spec.agreement: clusters exchange at most 1 MiB"),
-    validation = Rule::new("has(self.spec.selector) || !has(self.spec.rollout) || !has(self.spec.rollout.strategy) || self.spec.rollout.strategy == 'Immediate'").message("Quorum and Canary need spec.selector, which selects the pods that vote").field_path(".spec.rollout.strategy")
+    validation = Rule::new("has(self.spec.selector) || has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.strategy) || self.spec.rollout.strategy == 'Immediate'").message("Quorum and Canary need spec.selector, which selects the pods that vote").field_path(".spec.rollout.strategy")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DistributedConfigSpec {
@@ -62,6 +65,12 @@ pub struct DistributedConfigSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 16), extend("x-kubernetes-list-type" = "atomic"))]
     pub files_from: Vec<FilesFrom>,
+
+    /// A workload to protect, in place of layers, files and a selector. The annotation
+    /// quorate.io/protect on a workload creates such a config. Requires the chart's value
+    /// protection.enabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workload: Option<crate::ProtectedWorkload>,
 
     /// How files are stored that do not fit into 1 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -138,6 +147,12 @@ impl DistributedConfigSpec {
     #[must_use]
     pub fn has_files(&self) -> bool {
         !self.files.is_empty() || !self.files_from.is_empty()
+    }
+
+    /// Whether the config knows its pods without their reports, by a selector or a workload.
+    #[must_use]
+    pub const fn selects_pods(&self) -> bool {
+        self.selector.is_some() || self.workload.is_some()
     }
 }
 

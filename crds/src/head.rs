@@ -344,6 +344,21 @@ impl Head {
         secret
     }
 
+    /// The Secret, immutable, that fixes the content of one version of a pod template.
+    #[must_use]
+    pub fn to_version_secret(&self, metadata: ObjectMeta) -> Secret {
+        Secret {
+            metadata: ObjectMeta {
+                annotations: Some(self.annotations()),
+                ..metadata
+            },
+            type_: Some(names::VERSION_TYPE.into()),
+            immutable: Some(true),
+            data: Some(self.data()),
+            ..Secret::default()
+        }
+    }
+
     fn secret(&self, config: &DistributedConfig, role: Role) -> Secret {
         let of = config.name_any();
         let (name, type_, kind) = match role {
@@ -364,6 +379,26 @@ impl Head {
                 names::KIND_AGREED_CONTENT,
             ),
         };
+        Secret {
+            metadata: ObjectMeta {
+                name: Some(name),
+                namespace: config.namespace(),
+                annotations: Some(self.annotations()),
+                labels: Some(BTreeMap::from([
+                    ("app.kubernetes.io/managed-by".into(), "quorate".into()),
+                    (names::LABEL_CONFIG.into(), of),
+                    (names::LABEL_KIND.into(), kind.into()),
+                ])),
+                owner_references: owner(config).map(|owner| vec![owner]),
+                ..ObjectMeta::default()
+            },
+            type_: Some(type_.into()),
+            data: Some(self.data()),
+            ..Secret::default()
+        }
+    }
+
+    fn data(&self) -> BTreeMap<String, ByteString> {
         let manifest = self.bundle.manifest();
         let mut data: BTreeMap<String, ByteString> = if self.bundle.is_compressed() {
             [(
@@ -382,23 +417,7 @@ impl Head {
             names::PROVENANCE_KEY.into(),
             ByteString(self.bundle.provenance.clone()),
         );
-        Secret {
-            metadata: ObjectMeta {
-                name: Some(name),
-                namespace: config.namespace(),
-                annotations: Some(self.annotations()),
-                labels: Some(BTreeMap::from([
-                    ("app.kubernetes.io/managed-by".into(), "quorate".into()),
-                    (names::LABEL_CONFIG.into(), of),
-                    (names::LABEL_KIND.into(), kind.into()),
-                ])),
-                owner_references: owner(config).map(|owner| vec![owner]),
-                ..ObjectMeta::default()
-            },
-            type_: Some(type_.into()),
-            data: Some(data),
-            ..Secret::default()
-        }
+        data
     }
 
     fn annotations(&self) -> BTreeMap<String, String> {

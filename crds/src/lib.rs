@@ -34,6 +34,7 @@ mod skew;
 mod span;
 mod status;
 mod step;
+mod workload;
 mod yaml;
 
 pub use acceptor::*;
@@ -59,4 +60,5 @@ pub use skew::unknown_field;
 pub use span::{ParseSpanError, Span};
 pub use status::*;
 pub use step::*;
+pub use workload::ProtectedWorkload;
 pub use yaml::{crd_documents, crds};

@@ -105,6 +105,18 @@ pub const REMAP_PREFIX: &str = "outputs.quorate.io/";
 /// The longest name of a config that fits into the key of a pin.
 pub const MAX_PINNED_NAME: usize = 54;
 
+/// Annotation of a workload or its pod template, or label of a namespace: "true" protects the
+/// workloads, and "false" exempts one from its namespace's label.
+pub const PROTECT: &str = "quorate.io/protect";
+/// Annotation of a protected workload's pod template. Each value makes a version of the template.
+pub const STAMP: &str = "quorate.io/stamp";
+/// Annotation of a pod that uses copies of its sources: the end of their names.
+pub const COPIES: &str = "quorate.io/copies";
+/// Value of [`LABEL_KIND`] on the copy of a ConfigMap or Secret.
+pub const KIND_COPY: &str = "copy";
+/// Type of the Secret with the content of one version of a pod template, immutable.
+pub const VERSION_TYPE: &str = "quorate.io/version";
+
 /// Annotation on a Lease: the lock's holders and waiters, as JSON.
 pub const LOCK: &str = "quorate.io/lock";
 /// Annotation on a Lease: the state of one member of a `RedLock`. The member's token is in

@@ -15,7 +15,6 @@ use crate::{IntOrPercent, Span, Step, field_path, names};
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.quorum) || self.strategy == 'Quorum'").message("quorum requires strategy Quorum"))]
 #[x_kube(validation = Rule::new("!has(self.steps) || self.strategy == 'Canary'").message("steps require strategy Canary"))]
-#[x_kube(validation = Rule::new("!has(self.gates) || self.strategy == 'Canary' || has(self.bakeTime)").message("gates require strategy Canary, or a bakeTime in which they are checked"))]
 #[x_kube(validation = Rule::new("!has(self.onChange) || self.strategy != 'Immediate'").message("onChange requires strategy Quorum or Canary"))]
 pub struct Rollout {
     /// Immediate (the default): every pod gets a new revision at once, and too many rejections roll
@@ -38,7 +37,7 @@ pub struct Rollout {
 
     /// How long a revision is observed after it is published to all pods, and its workloads have
     /// restarted. A failing gate restores the last good content. The config is ready only after
-    /// this time. A duration such as 10m; none by default.
+    /// this time. A duration such as 10m; by default none, or 1m with spec.workload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bake_time: Option<Span>,
 
@@ -95,14 +94,30 @@ impl Rollout {
             step(IntOrPercent::Count(1)),
             step(IntOrPercent::Percent(50)),
         ];
+        Cow::Owned(rules.with_health_gate())
+    }
+
+    /// Returns the rules that apply to a protected workload, whose first new pods are the canary.
+    #[must_use]
+    pub fn for_workload(&self) -> Self {
+        let rules = Self {
+            strategy: Strategy::Immediate,
+            bake_time: self.bake_time.or(Some(Span::of_seconds(60))),
+            max_rejected: self.max_rejected.or(Some(IntOrPercent::Count(0))),
+            ..self.clone()
+        };
+        rules.with_health_gate()
+    }
+
+    fn with_health_gate(mut self) -> Self {
         if self.health_gate().is_none() {
-            rules.gates.push(Gate {
+            self.gates.push(Gate {
                 name: Self::DEFAULT_GATE.to_owned(),
                 pods_ready: Some(PodsReady {}),
                 ..Gate::default()
             });
         }
-        Cow::Owned(rules)
+        self
     }
 
     /// The first `podsReady` gate.

@@ -141,6 +141,29 @@ pub struct RolledBack {
     pub at: Timestamp,
 }
 
+/// Records that pods have started on some content, and worked.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Proof {
+    /// The content's hash.
+    pub hash: String,
+    /// A digest of the pod template's spec, with its containers and volumes.
+    pub code: String,
+    /// How the pods started.
+    pub start: StartUp,
+    /// When this was recorded.
+    pub at: Timestamp,
+}
+
+/// What it takes the pods of a workload to become ready.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StartUp {
+    /// The longest time from the start of a container, in seconds.
+    pub seconds: i64,
+    /// The most crashes on the way.
+    pub crashes: i32,
+}
+
 /// The rollout state that a head carries beside its content.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -161,6 +184,13 @@ pub struct RolloutState {
     /// The revision of the last candidate that newer content, other rules or a pin replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub superseded: Option<i64>,
+    /// The contents with which a protected workload has worked, newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub proven: Vec<Proof>,
+    /// The hash of content that has returned after its rollback, because the older content failed
+    /// too. Failing pods do not take it back again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub excused: Option<String>,
     /// The highest revision that was ever proposed. The next one is above it.
     #[serde(default)]
     pub highest: i64,

@@ -19,8 +19,8 @@ pub struct DistributedConfigStatus {
     pub observed_generation: Option<i64>,
 
     /// The versions of the sources that this status describes, by kind, namespace and name: the
-    /// resourceVersion of a ConfigMap or Secret, the generation of a config, or "" if it is
-    /// missing.
+    /// resourceVersion of a ConfigMap or Secret, the generation of a config or a protected
+    /// workload, or "" if it is missing.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub observed_sources: BTreeMap<String, String>,
 
@@ -77,6 +77,10 @@ pub struct DistributedConfigStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub warnings: Vec<String>,
+
+    /// With spec.workload: the sources that its pods use directly, each with the reason.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub live_sources: BTreeMap<String, String>,
 
     /// The last candidate that newer content replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]

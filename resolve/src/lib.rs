@@ -38,6 +38,7 @@ mod tree;
 mod types;
 mod value;
 mod weight;
+pub mod workload;
 pub mod yaml;
 
 pub use bundle::{Resolution, has_same_values, resolve, resolve_observed};

@@ -218,7 +218,7 @@ impl Linter<'_> {
                 return findings;
             }
         };
-        let has_selector = config.spec.selector.is_some();
+        let has_selector = config.spec.selects_pods();
         for problem in config
             .spec
             .rollout

@@ -303,7 +303,7 @@ async fn content(
         .spec
         .rollout
         .iter()
-        .flat_map(|rollout| rollout.problems(config.spec.selector.is_some()));
+        .flat_map(|rollout| rollout.problems(config.spec.selects_pods()));
     if let Some(problem) = rules.next() {
         return Err(CliError::failed(problem.to_string()));
     }

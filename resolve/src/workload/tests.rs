@@ -1,0 +1,192 @@
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::*;
+use crate::Sources;
+
+fn source(text: &str) -> Source {
+    origin(text).unwrap().0
+}
+
+fn keys(pairs: &[(&str, &str)]) -> Keys {
+    let all = pairs.iter();
+    Keys(
+        all.map(|(key, text)| ((*key).into(), (*text).into()))
+            .collect(),
+    )
+}
+
+fn config(workload: &Value) -> DistributedConfig {
+    let mut workload = workload.clone();
+    (workload["kind"], workload["name"]) = (json!("Deployment"), json!("web"));
+    serde_json::from_value(json!({
+        "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig",
+        "metadata": {"name": "web", "namespace": "shop"}, "spec": {"workload": workload},
+    }))
+    .unwrap()
+}
+
+/// The content of a pod that mounts all these sources. Names with `owned` have a controller.
+fn content(workload: &Value, all: &[(&str, Keys)]) -> Content {
+    let uses = all.iter().map(|(name, _)| (source(name), Use::default()));
+    let workload = config(workload).spec.workload.unwrap();
+    Content::of(&workload, &uses.collect(), |wanted| {
+        let (name, keys) = all.iter().find(|(name, _)| source(name) == *wanted)?;
+        let has_controller = name.contains("owned");
+        Some(Found {
+            keys,
+            has_controller,
+        })
+    })
+}
+
+fn pod() -> Value {
+    json!({
+        "metadata": {"annotations": {"quorate.io/volume.other": "x, theirs"}},
+        "spec": {
+            "initContainers": [{"envFrom": [{"secretRef": {"name": "init", "optional": true}}]}],
+            "containers": [{
+                "envFrom": [{"configMapRef": {"name": "env"}}],
+                "env": [{"value": "plain"}, {"valueFrom": {"secretKeyRef": {"name": "db", "key": "pw"}}},
+                        {"valueFrom": {"configMapKeyRef": {"name": "files", "key": "a"}}}],
+                "volumeMounts": [{"name": "part", "subPath": "b"}, {"name": "both"}],
+            }],
+            "volumes": [
+                {"name": "part", "configMap": {"name": "files", "items": [{"key": "b"}]}},
+                {"name": "both", "projected": {"sources": [
+                    {"configMap": {"name": "left"}}, {"secret": {"name": "right"}}]}},
+                {"name": "plain", "secret": {"secretName": "whole"}},
+                {"name": "theirs", "configMap": {"name": "replaced"}},
+                {"name": "odd", "configMap": {"name": "../secrets/x?watch=1"}},
+            ],
+        },
+    })
+}
+
+#[test]
+fn every_kind_of_reference_is_found() {
+    let pod = pod();
+    for reference in references(&pod) {
+        assert_eq!(
+            pod.pointer(&reference.pointer).unwrap(),
+            &reference.source.name
+        );
+    }
+    let shown = uses(&pod).into_iter().map(|(source, of)| {
+        let flags = [of.is_required, of.is_read_once, of.is_replaced].map(u8::from);
+        format!("{source} {flags:?} {:?}", of.required_keys)
+    });
+    assert_eq!(
+        shown.collect::<Vec<_>>(),
+        [
+            "configmap/env [1, 1, 0] {}",
+            r#"configmap/files [1, 1, 0] {"a", "b"}"#,
+            "configmap/left [1, 0, 0] {}",
+            "configmap/replaced [0, 0, 1] {}",
+            r#"secret/db [1, 1, 0] {"pw"}"#,
+            "secret/init [0, 1, 0] {}",
+            "secret/right [1, 0, 0] {}",
+            "secret/whole [1, 0, 0] {}",
+        ]
+    );
+}
+
+#[test]
+fn what_a_pod_cannot_start_without_is_named() {
+    let (workload, found) = (
+        config(&json!({})).spec.workload.unwrap(),
+        keys(&[("a", "1")]),
+    );
+    let content = Content::of(&workload, &uses(&pod()), |source| {
+        (!["init", "env", "replaced"].contains(&source.name.as_str())).then_some(Found {
+            keys: &found,
+            has_controller: false,
+        })
+    });
+    let problems: Vec<_> = content.problems.iter().map(ToString::to_string).collect();
+    let starts = [
+        "configmap/env does not",
+        "configmap/files has no key \"b\"",
+        "secret/db has no",
+    ];
+    assert_eq!(problems.len(), 3, "{problems:?}");
+    for (problem, start) in problems.iter().zip(starts) {
+        assert!(problem.contains(start), "{problem}");
+    }
+}
+
+#[test]
+fn what_is_renewed_in_place_stays_live_by_default() {
+    let one = || keys(&[("a", "1")]);
+    let all = [
+        ("configmap/kube-root-ca.crt", keys(&[("ca.crt", "")])),
+        ("configmap/mixed", keys(&[("ca.crt", ""), ("app.conf", "")])),
+        ("configmap/owned", one()),
+        ("secret/owned", one()),
+        ("secret/plain", one()),
+        ("secret/tls", keys(&[("tls.crt", ""), ("tls.key", "")])),
+        (
+            "secret/token",
+            keys(&[("token", ""), ("namespace", ""), ("ca.crt", "")]),
+        ),
+        ("secret/web.quorate", one()),
+    ];
+    let copied = |workload: Value| {
+        let copied = copies(&content(&workload, &all).bundle).into_keys();
+        copied.map(|source| source.to_string()).collect::<Vec<_>>()
+    };
+    assert_eq!(
+        copied(json!({})),
+        ["configmap/mixed", "configmap/owned", "secret/plain"]
+    );
+    let chosen = json!({"live": ["secret/plain", "configmap/mixed"], "copied": ["secret/tls"]});
+    assert_eq!(copied(chosen), ["configmap/owned", "secret/tls"]);
+}
+
+#[test]
+fn sources_that_do_not_fit_stay_live() {
+    let (large, long) = (
+        "x".repeat(600_000),
+        format!("configmap/{}", "n".repeat(241)),
+    );
+    let all = [
+        ("configmap/a", keys(&[("k", &large), ("l", "")])),
+        ("configmap/b", keys(&[("k", &large)])),
+        (&long, keys(&[("k", "")])),
+    ];
+    let content = content(&json!({}), &all);
+    let live = [
+        (source("configmap/a"), Live::TooLarge),
+        (source(&long), Live::LongName),
+    ];
+    assert_eq!(content.live, live.into());
+    assert!((600_000..MAX_BYTES).contains(&content.bundle.size()));
+}
+
+#[test]
+fn a_revision_resolves_and_unpacks_unchanged() {
+    let all = [
+        ("configmap/empty", keys(&[])),
+        (
+            "configmap/web",
+            keys(&[("app.yaml", "not: [yaml"), (".env", "")]),
+        ),
+        ("secret/empty", keys(&[])),
+        ("secret/web", keys(&[("app.yaml", "secret")])),
+    ];
+    let bundle = content(&json!({}), &all).bundle;
+    let expected: BTreeMap<_, _> = all
+        .into_iter()
+        .map(|(of, keys)| (source(of), keys))
+        .collect();
+    assert_eq!(copies(&bundle), expected);
+    let mut sources = Sources::default();
+    for (source, keys) in expected {
+        sources
+            .keys
+            .insert(source.within("shop"), Some(Arc::new(keys)));
+    }
+    let resolved = crate::resolve(&with_files(&config(&json!({})), &bundle), &sources);
+    assert_eq!(resolved.unwrap().hash(), bundle.hash());
+}
