@@ -335,9 +335,16 @@ outputs:
 # label a ConfigMap can then send files to the pods of these configs.
 collectors: []
 
+protection:
+  # Protects the workloads that have the annotation quorate.io/protect: docs/config/protect.md. Gives
+  # the operator the rights of workloads.enabled, and those to copy their ConfigMaps and Secrets and to
+  # create their configs. Adds webhooks that fail open.
+  enabled: false
+
 workloads:
   # Restarts workloads, and keeps the revisions that they pin: docs/config/workloads.md. Gives the operator
-  # the right to read workloads, and to change the pins of their pod templates.
+  # the right to read workloads, to change the pins of their pod templates, and to delete the stuck
+  # pod of a StatefulSet.
   enabled: false
   # Add Rollout if Argo Rollouts is installed.
   kinds: [Deployment, StatefulSet, DaemonSet]

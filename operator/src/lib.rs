@@ -29,6 +29,7 @@ pub mod observe;
 mod operator;
 pub mod options;
 pub mod outputs;
+pub mod protection;
 mod reason;
 pub mod revisions;
 pub mod server;

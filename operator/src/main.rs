@@ -57,6 +57,7 @@ fn run() -> anyhow::Result<()> {
             namespaces,
             refresh_volumes: options.refresh_volumes,
             workload_kinds: options.workload_kinds.clone(),
+            protect_workloads: options.protect_workloads,
             collectors: options.collectors.clone(),
             disable_coordination: options.disable_coordination,
             allowed_destinations: options.allowed_destinations.clone(),

@@ -40,6 +40,11 @@ pub struct Options {
     #[arg(long, env = "QUORATE_WORKLOAD_KINDS", value_delimiter = ',')]
     pub workload_kinds: Vec<WorkloadKind>,
 
+    /// Protect the workloads of these kinds that have the annotation quorate.io/protect, or a
+    /// config with spec.workload. Requires --webhook.
+    #[arg(long, env = "QUORATE_PROTECT_WORKLOADS", requires_all = ["webhook", "workload_kinds"])]
+    pub protect_workloads: bool,
+
     /// Let the configs of a namespace select the ConfigMaps with a label in all other namespaces.
     /// Repeat it, or separate several by commas.
     #[arg(

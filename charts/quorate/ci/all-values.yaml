@@ -3,6 +3,7 @@ commonAnnotations: {example.com/owner: platform}
 injection: {mode: webhook, minNodeVersion: "1.35"}
 volumeRefresh: {enabled: true}
 outputs: {enabled: true}
+protection: {enabled: true}
 collectors: [{namespace: monitoring, label: grafana_dashboard}]
 workloads: {enabled: true, kinds: [Deployment, StatefulSet, DaemonSet, Rollout]}
 resources: {requests: {cpu: 1, memory: 1Gi}, limits: {cpu: 2, memory: 1Gi}}

@@ -16,9 +16,10 @@
 {{- end }}
 {{- end }}
 
-{{/* The name of the webhook's configuration, Service and Secret. Empty in other modes. */}}
+{{/* The name of the webhooks' configuration, Service and Secret. Empty if neither injection nor
+     protection needs them. */}}
 {{- define "quorate.webhook" -}}
-{{- if eq (include "quorate.injection.mode" .) "webhook" }}{{ include "quorate.fullname" . }}-webhook{{ end }}
+{{- if or (eq (include "quorate.injection.mode" .) "webhook") .Values.protection.enabled }}{{ include "quorate.fullname" . }}-webhook{{ end }}
 {{- end }}
 
 {{/* The webhook's parameters, as JSON. It reads no namespace, so discovery recognizes OpenShift. */}}

@@ -89,9 +89,10 @@
   resources: [configmaps]
   verbs: [create, update, delete]
 {{- end }}
-{{- if .Values.workloads.enabled }}
+{{- if include "quorate.restarts" . }}
 {{- range .Values.workloads.kinds }}
-# (workloads.enabled) Restarts them. A policy restricts the patch to the pins of the pod template.
+# (workloads.enabled, protection.enabled) Restarts them. A policy restricts the patch to Quorate's
+# annotations of the pod template, and to minReadySeconds.
 - apiGroups: [{{ eq . "Rollout" | ternary "argoproj.io" "apps" }}]
   resources: [{{ lower . }}s]
   verbs: [get, list, watch, patch]
@@ -100,6 +101,29 @@
 - apiGroups: [apps]
   resources: [replicasets, controllerrevisions]
   verbs: [list, watch]
+# Has the pod replaced at which a StatefulSet is stuck. A policy restricts this to unready pods of
+# protected workloads and pinned StatefulSets.
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [delete]
+{{- end }}
+{{- if .Values.protection.enabled }}
+# (protection.enabled) Reads the stored template of a new pod, which says what is copied for it.
+- apiGroups: [apps]
+  resources: [replicasets, controllerrevisions]
+  verbs: [get]
+# Makes the copies. A policy restricts this to immutable objects that a version of a template owns.
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [create]
+# Makes the config that an annotation stands for. A policy restricts this to such configs.
+- apiGroups: [quorate.io]
+  resources: [distributedconfigs]
+  verbs: [create, delete]
+# Reads the label that protects the workloads of a namespace.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [get{{ if not .Values.operator.namespaces }}, list, watch{{ end }}]
 {{- end }}
 # Emits events.
 - apiGroups: [events.k8s.io]

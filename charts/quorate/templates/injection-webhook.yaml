@@ -1,6 +1,8 @@
 {{- $name := include "quorate.webhook" . }}
+{{- $injects := eq (include "quorate.injection.mode" .) "webhook" }}
 {{- if $name }}
-# Sends pods that ask for a sidecar to the operator, which adds it. The operator writes the caBundles.
+# Sends pods that ask for a sidecar to the operator, which adds it, and then those of protected
+# workloads. The operator writes the caBundles.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
@@ -10,7 +12,7 @@ metadata:
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
 webhooks:
-{{- range $byNamespace := list false true }}
+{{- range $byNamespace := ternary (list false true) list $injects }}
 {{- with $ }}
 - name: {{ ternary "namespace" "sidecar" $byNamespace }}-injection.quorate.io
   admissionReviewVersions: [v1]
@@ -41,6 +43,7 @@ webhooks:
     expression: object.spec.?initContainers.orValue([]).all(container, container.name != 'quorate-sidecar')
 {{- end }}
 {{- end }}
+{{- include "quorate.protection.webhooks" . }}
 ---
 apiVersion: v1
 kind: Service
@@ -67,6 +70,7 @@ metadata:
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
 type: Opaque
+{{- if $injects }}
 ---
 # Rejects labelled pods that have missed the webhook.
 apiVersion: admissionregistration.k8s.io/v1
@@ -89,4 +93,5 @@ spec:
       the pod has the label quorate.io/inject, but no sidecar: is there the MutatingWebhookConfiguration {{ $name }}?
 ---
 {{ include "quorate.policyBinding" (list . "webhook-injection") }}
+{{- end }}
 {{- end }}

@@ -62,8 +62,11 @@ spec:
         {{- range .Values.collectors }}
         - --collector={{ .namespace }}:{{ .label }}
         {{- end }}
-        {{- if .Values.workloads.enabled }}
+        {{- if include "quorate.restarts" . }}
         - --workload-kinds={{ join "," .Values.workloads.kinds }}
+        {{- end }}
+        {{- if .Values.protection.enabled }}
+        - --protect-workloads
         {{- end }}
         {{- if .Values.volumeRefresh.enabled }}
         - --refresh-volumes

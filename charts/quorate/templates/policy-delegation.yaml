@@ -15,7 +15,7 @@ spec:
     - {apiGroups: [quorate.io], apiVersions: ["*"], operations: [CREATE, UPDATE], resources: [distributedconfigs]}
   matchConditions:
   - name: delegates
-    expression: has(object.spec.outputs) || has(object.spec.restart)
+    expression: has(object.spec.outputs) || has(object.spec.restart) || has(object.spec.workload)
   - name: changes-the-spec
     expression: oldObject == null || object.spec != oldObject.spec
   {{- with .Values.policies.references.exemptUsers }}
@@ -36,6 +36,15 @@ spec:
     reason: Forbidden
   {{- end }}
   {{- end }}
+  - expression: >-
+      !has(object.spec.workload) || authorizer.group('apps').resource(object.spec.workload.kind.lowerAscii() + 's')
+      .namespace(request.namespace).name(object.spec.workload.name).check('patch').allowed()
+    message: 'spec.workload is a workload that you may not patch: ask for this right, or let somebody who has it write the config'
+    reason: Forbidden
+  # A policy cannot see which Secrets the workload uses.
+  - expression: "!has(object.spec.workload) || authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()"
+    message: 'spec.workload can read any Secret of the namespace, some of which you may not get: ask for the right to get all, or annotate the workload instead'
+    reason: Forbidden
   {{- range $index := until 16 }}
   {{- $workload := printf "variables.workloads[%d]" $index }}
   - expression: >-

@@ -35,19 +35,25 @@ spec:
       version.metadata.?labels[?'quorate.io/kind'].orValue('') == 'output' &&
       version.metadata.?ownerReferences.orValue([]).exists(owner, owner.apiVersion.startsWith('quorate.io/') && owner.kind == 'DistributedConfig') &&
       version.?type.orValue('Opaque') in ['Opaque', 'kubernetes.io/tls', 'kubernetes.io/basic-auth', 'kubernetes.io/dockerconfigjson'])
+  - name: isCopy
+    expression: >-
+      {{ .Values.protection.enabled }} && oldObject == null && variables.name.matches('[.]q-[0-9a-f]{10}$') &&
+      variables.written.all(copy, copy.?immutable.orValue(false) && copy.?type.orValue('Opaque') == 'Opaque' && !has(copy.metadata.annotations) &&
+      copy.metadata.?labels.orValue({}) == {'app.kubernetes.io/managed-by': 'quorate', 'quorate.io/kind': 'copy'} &&
+      copy.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['ReplicaSet', 'ControllerRevision']))
   - name: isRestored
     expression: >-
       oldObject != null && oldObject.metadata.?ownerReferences.orValue([]).size() == 0 &&
       oldObject.metadata.?labels[?'app.kubernetes.io/managed-by'].orValue('') == 'quorate' &&
       oldObject.metadata.?labels[?'quorate.io/config'].orValue('') + '.quorate' == variables.name
   validations:
-  - expression: variables.resource != 'configmaps' || variables.isOutput
-    message: Quorate's operator may only write ConfigMaps that are outputs of a config
+  - expression: variables.resource != 'configmaps' || variables.isOutput || variables.isCopy
+    message: Quorate's operator may only write ConfigMaps that are outputs of a config{{ if .Values.protection.enabled }}, and copies for protected workloads{{ end }}
     reason: Forbidden
   # The name matters, since a pod may mount a Secret that does not exist yet.
   - expression: >-
       variables.resource != 'secrets' || variables.name.matches('[.]quorate(-[a-z0-9]+)?$') &&
-      variables.versions.all(secret, secret.?type.orValue('').startsWith('quorate.io/')) || variables.isOutput
+      variables.versions.all(secret, secret.?type.orValue('').startsWith('quorate.io/')) || variables.isOutput || variables.isCopy
       {{- with include "quorate.webhook" . }} ||
       request.operation == 'UPDATE' && request.namespace == '{{ $.Release.Namespace }}' && variables.name == '{{ . }}' &&
       ['labels', 'annotations', 'finalizers', 'ownerReferences'].all(key, dyn(object.metadata)[?key] == dyn(oldObject.metadata)[?key])
@@ -67,7 +73,7 @@ spec:
       rule.apiGroups == ['quorate.io'] && rule.resources == ['configreplicas'] ||
       rule.apiGroups == [''] && rule.resources == ['secrets'] && rule.verbs.all(verb, verb in ['get', 'list', 'watch']) &&
       has(rule.resourceNames) && rule.resourceNames.all(name, name in [variables.name, variables.name + '-next'] ||
-      {{ .Values.workloads.enabled }} && name.startsWith(variables.name) && name.substring(variables.name.size()).matches('^-r[0-9]+$'))))
+      {{ or .Values.workloads.enabled .Values.protection.enabled }} && name.startsWith(variables.name) && name.substring(variables.name.size()).matches('^-r[0-9]+$'))))
     message: a Role of Quorate's operator may only allow reading the config's published Secret, candidate and log, and reporting
     reason: Forbidden
   - expression: >-

@@ -1,4 +1,4 @@
-{{- if and .Values.workloads.enabled .Values.policies.operator.enabled }}
+{{- if and (include "quorate.restarts" .) .Values.policies.operator.enabled }}
 # RBAC has no rights for single fields: an operator that may patch workloads could run any image
 # under any service account. This policy restricts it to its annotations of the pod template.
 apiVersion: admissionregistration.k8s.io/v1
@@ -21,19 +21,23 @@ spec:
   # Both directions, for fields that are added and fields that are removed.
   - name: pairs
     expression: '[[dyn(object), dyn(oldObject)], [dyn(oldObject), dyn(object)]]'
+  # The first new pods of a protected Deployment wait by minReadySeconds.
+  - name: isProtected
+    expression: >-
+      {{ .Values.protection.enabled }} && dyn(object).?spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue()
   validations:
   # The API server itself counts the templates of a DaemonSet in an annotation.
   {{- range $path, $free := dict
     "metadata" "key in ['annotations', 'generation', 'managedFields']"
     "metadata.?annotations" "key == 'deprecated.daemonset.template.generation'"
-    "spec" "key == 'template'"
+    "spec" "key == 'template' || key == 'minReadySeconds' && variables.isProtected && request.kind.kind == 'Deployment'"
     "spec.?template" "key == 'metadata'"
     "spec.?template.?metadata" "key == 'annotations'"
-    "spec.?template.?metadata.?annotations" "key.startsWith('quorate.io/revision.') || key.startsWith('outputs.quorate.io/')" }}
+    "spec.?template.?metadata.?annotations" "key.startsWith('quorate.io/revision.') || key.startsWith('outputs.quorate.io/') || key == 'quorate.io/stamp' && variables.isProtected" }}
   - expression: >-
       variables.pairs.all(pair, pair[0].?{{ $path }}.orValue({}).all(key, {{ $free }} ||
       pair[0].?{{ $path }}[?key] == pair[1].?{{ $path }}[?key]))
-    message: Quorate's operator may only change the annotations quorate.io/revision.CONFIG and outputs.quorate.io/CONFIG of a pod template, not {{ replace "?" "" $path }}
+    message: Quorate's operator may only change the annotations quorate.io/revision.CONFIG, outputs.quorate.io/CONFIG and quorate.io/stamp of a pod template, not {{ replace "?" "" $path }}
     reason: Forbidden
   {{- end }}
 ---

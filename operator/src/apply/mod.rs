@@ -25,7 +25,7 @@ use crate::{
 };
 
 pub use archive::archive_published;
-pub use report::{emit_events, write_status};
+pub use report::{emit_events, write_event, write_status};
 
 /// Why an action failed.
 #[derive(Debug, thiserror::Error)]

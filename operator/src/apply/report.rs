@@ -8,6 +8,7 @@ use quorate_crds::{DistributedConfig, DistributedConfigStatus};
 use crate::{
     Key, Operator,
     api::{ApiError, call},
+    status,
 };
 
 /// Emits events that this operator has not emitted yet. An event that the API server rejects is
@@ -26,7 +27,22 @@ pub async fn emit_events(
         if operator.store.was_emitted(&key, &name) {
             continue;
         }
-        match write_event(&operator.client, &event).await {
+        // People look at their workload, and may not know of its config.
+        let workload = operator.store.protections.get(&key).workload;
+        let is_own = event
+            .regarding
+            .as_ref()
+            .is_some_and(|of| of.uid == config.metadata.uid);
+        let copy = workload
+            .filter(|_| is_own)
+            .map(|of| status::on_workload(&event, (&key.namespace, &of.reference, &of.state.uid)));
+        let written = async {
+            for event in [&event].into_iter().chain(&copy) {
+                write_event(&operator.client, event).await?;
+            }
+            Ok::<_, ApiError>(())
+        };
+        match written.await {
             Err(error) if error.is_rejection() => {
                 operator.metrics.error(&error);
                 tracing::warn!(config = %key, %error, "the API server rejected an event");
@@ -42,7 +58,7 @@ pub async fn emit_events(
 ///
 /// # Errors
 /// Those of the API server.
-async fn write_event(client: &Client, event: &Event) -> Result<(), ApiError> {
+pub async fn write_event(client: &Client, event: &Event) -> Result<(), ApiError> {
     let namespace = event.namespace().unwrap_or_default();
     let events: Api<Event> = Api::namespaced(client.clone(), &namespace);
     let params = PostParams::default();

@@ -9,9 +9,10 @@ use super::run::Run;
 use crate::{
     Key, Operator,
     decide::{ApplyOutcome, BlockReason},
-    outputs,
+    observe::pods,
+    outputs, protection,
     store::OUTPUT_INTERVAL,
-    workloads::restart::Restarter,
+    workloads::{restart::Restarter, stuck},
 };
 
 /// The longest time for the outputs of a run, and for its restarts. The status waits for both.
@@ -27,6 +28,15 @@ pub(super) async fn deliver(
     run: &Run,
 ) -> Option<Duration> {
     let (key, revision) = (Key::of(config), run.snapshot.published()?);
+    if config.spec.workload.is_some() {
+        let restarter = protection::Restarter {
+            operator,
+            config,
+            snapshot: &run.snapshot,
+            sources: run.findings.sources.as_ref(),
+        };
+        return yielding(operator, &key, Box::pin(restarter.reconcile())).await;
+    }
     let outputs = outputs::reconcile(operator, config, revision);
     let outputs = yielding(operator, &key, Box::pin(outputs)).await;
     let restarter = Restarter {
@@ -39,6 +49,18 @@ pub(super) async fn deliver(
         ),
     };
     let restarts = yielding(operator, &key, Box::pin(restarter.reconcile())).await;
+    if operator.store.delivery(config).is_restarting() {
+        let inputs = pods::rollout_inputs(&operator.store, config, &run.snapshot);
+        let replace = async {
+            if let Err(error) =
+                stuck::replace_pinned(operator, config, (&run.snapshot, &inputs)).await
+            {
+                tracing::warn!(config = %key, %error, "a StatefulSet stays on a stuck pod");
+            }
+            None
+        };
+        yielding(operator, &key, Box::pin(replace)).await;
+    }
     outputs.into_iter().chain(restarts).min()
 }
 

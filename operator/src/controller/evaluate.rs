@@ -30,7 +30,9 @@ pub(super) async fn decide_run(
 ) -> Result<(Decision, RolloutInputs), RunError> {
     let (client, store, key) = (&operator.client, &operator.store, Key::of(config));
     // An unknown pod that reported may count.
-    if snapshot.is_active() || store.pods_age(&key).is_none() && !store.replicas(&key).is_empty() {
+    let has_news = store.pods_age(&key).is_none() && !store.replicas(&key).is_empty();
+    // Those of a protected workload were listed with it.
+    if (snapshot.is_active() || has_news) && config.spec.workload.is_none() {
         pods::refresh_pods(client, store, config, polling::while_active(store, config))
             .await
             .map_err(ReadError::Head)?;
@@ -127,7 +129,7 @@ pub(super) fn assess_at_rest(
             // A batch lists no pods, so this run must have, unless there can be none.
             let knows_pods = match store.pods_age(&key) {
                 Some(age) => age <= began.elapsed(),
-                None => config.spec.selector.is_none() && store.replicas(&key).is_empty(),
+                None => !config.spec.selects_pods() && store.replicas(&key).is_empty(),
             };
             if let Some(revision) = run.snapshot.published().filter(|_| knows_pods)
                 && store.assessments.join_batch(&key, revision)
@@ -183,7 +185,11 @@ pub(super) fn expected_assessment(
     snapshot: &HeadSnapshot,
 ) -> Option<Assessment> {
     let rolls_back = rollout_of(&config.spec).strategy == Strategy::Immediate;
-    if !rolls_back || snapshot.published().is_none() || snapshot.active_rollout().is_some() {
+    if !rolls_back
+        || config.spec.workload.is_some()
+        || snapshot.published().is_none()
+        || snapshot.active_rollout().is_some()
+    {
         return None;
     }
     let (inputs, key) = (

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_crds::{DistributedConfig, Gate};
+use quorate_crds::{DistributedConfig, Gate, Span};
 
 use crate::{
     Key, Operator,
@@ -33,6 +33,18 @@ pub(super) fn subjects(
         Baseline::Healthy => one.pod.ready || !is_gated,
         Baseline::Unhealthy | Baseline::Unknown => one.is_steady(0),
     });
+    let started = snapshot
+        .head()
+        .filter(|_| snapshot.active_rollout().is_none());
+    let started = started
+        .into_iter()
+        .flat_map(|head| health::started(head, inputs));
+    // Without a readiness probe, a pod is ready before its application listens.
+    let patience = rollout_of(&config.spec).bake_time.map_or(0, Span::seconds) / 2;
+    pods.extend(started.filter(|one| match one.pod.health.probes.recovery {
+        0 => one.is_steady(patience.cast_signed()),
+        _ => one.pod.ready,
+    }));
     pods.iter()
         .map(|one| Subject {
             name: one.pod.name.clone(),

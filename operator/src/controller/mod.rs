@@ -12,6 +12,7 @@ mod hold;
 pub mod leader;
 mod orphans;
 mod polling;
+mod protected;
 mod publish;
 pub mod reconcile;
 mod report;
@@ -40,6 +41,7 @@ use crate::{
     gates::GateClient,
     inventory, lock_reclaim,
     observe::watches,
+    protection,
     server::{self, health::Health, metrics::Metrics},
     store::{Collector, PoolSize, Priority, Resolvers, Store},
     webhook::{self, Webhook},
@@ -68,6 +70,8 @@ pub struct Settings {
     pub refresh_volumes: bool,
     /// The kinds of workloads that are watched and restarted.
     pub workload_kinds: Vec<WorkloadKind>,
+    /// Whether workloads of these kinds are protected if they ask for it.
+    pub protect_workloads: bool,
     /// Who may select ConfigMaps in other namespaces.
     pub collectors: Vec<Collector>,
     /// Whether queues and locks are left alone.
@@ -112,6 +116,7 @@ pub async fn run(
         namespaces,
         refresh_volumes,
         workload_kinds,
+        protect_workloads,
         collectors,
         disable_coordination,
         allowed_destinations,
@@ -125,6 +130,7 @@ pub async fn run(
     let mut store = namespace_budget_mib.map_or_else(Store::default, Store::with_budget);
     store.resolvers = resolvers.map(Resolvers::new);
     store.collectors = collectors;
+    store.protections.is_enabled = protect_workloads;
     let client = bounded(client, MAX_RESPONSE_MIB);
     let leader = Arc::new(leader::Leader::default());
     let operator = Arc::new(Operator {
@@ -144,7 +150,7 @@ pub async fn run(
         agreements: Agreements::default(),
     });
     let webhook = match webhook {
-        Some(settings) => Some(Webhook::bind(settings, &operator.health).await?),
+        Some(settings) => Some(Webhook::bind(settings, &operator, &client).await?),
         None => None,
     };
     // Standbys serve it too, so its client writes without leadership.
@@ -160,6 +166,7 @@ pub async fn run(
         Some(()) = injection => Ok(()),
         () = watches::run(Arc::clone(&operator)) => Ok(()),
         () = workloads::watch(&operator, &workload_kinds) => Ok(()),
+        () = Box::pin(protection::watch_namespaces(&client, &operator.namespaces, &operator.store.protections)), if protect_workloads => Ok(()),
         // This does not depend on leadership, since the lock to reclaim may be that of the leader.
         () = Box::pin(lock_reclaim::run(&client, &operator)), if operator.serves_coordination => Ok(()),
         finished = Box::pin(run_as_leader(client.clone(), &operator, &leader, election.as_ref())) => finished,
@@ -226,6 +233,7 @@ async fn run_controllers(
         run_due_configs(Arc::clone(operator)),
         Box::pin(access::watch(operator)),
         Box::pin(orphans::sweep(operator)),
+        Box::pin(protection::configs::run(operator)),
         coordination,
         Box::pin(clusters::probe_all(operator))
     );

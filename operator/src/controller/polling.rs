@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
-use quorate_crds::DistributedConfig;
+use quorate_crds::{DistributedConfig, RestartState};
 
 use super::{deliver::yielding, evaluate::PODS_AGE};
 use crate::{
     Key, Operator,
     decide::{health::WINDOW, rollout_of},
     observe::pods,
+    protection,
     store::{HeadSnapshot, Store},
 };
 
@@ -59,10 +60,17 @@ pub(super) fn interval(
     config: &DistributedConfig,
     snapshot: &HeadSnapshot,
 ) -> Option<Duration> {
+    if config.spec.workload.is_some() {
+        return protection::interval(store, config, snapshot.head());
+    }
     if snapshot.is_active() {
         return Some(while_active(store, config));
     }
     let (pods, last_incident) = store.pod_changes(&Key::of(config));
+    let mut restarts = store.delivery(config).restarts.into_iter();
+    if pods > 0 && restarts.any(|restart| restart.state == RestartState::Restarting) {
+        return Some(Duration::from_secs(AFTER_NEWS.0) + for_pods(pods));
+    }
     let age = age(
         store,
         last_incident.max(snapshot.head()?.decided_at.as_second()),

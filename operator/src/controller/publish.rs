@@ -13,6 +13,7 @@ use super::{
     evaluate::decide_run,
     failure::Attempt,
     hold::{self, Screening},
+    protected,
     run::Run,
 };
 use crate::{
@@ -20,7 +21,7 @@ use crate::{
     apply::{Applier, archive_published, emit_events},
     decide::{Action, ApplyOutcome, Desired, RestoreReason},
     observe::{self, ReadError, View},
-    revisions, status,
+    protection, revisions, status,
     store::{HeadSnapshot, ObservedCandidate, ObservedHead, key_of},
 };
 
@@ -33,6 +34,13 @@ pub(super) async fn publish(
     triggered_at: &mut Option<tokio::time::Instant>,
 ) -> Result<Option<Run>, RunError> {
     let (client, store) = (&operator.client, &operator.store);
+    let is_protected = config.spec.workload.is_some();
+    if is_protected {
+        attempt.step("reading the workload");
+        Box::pin(protection::observe(operator, config))
+            .await
+            .map_err(ReadError::Head)?;
+    }
     let Some(View {
         sources,
         unknown,
@@ -60,6 +68,14 @@ pub(super) async fn publish(
     let desired =
         if let Some(problems) = unread.or_else(|| observe::selected::denial(operator, config)) {
             Err(problems)
+        } else if is_protected {
+            Box::pin(protected::desired(
+                operator,
+                config,
+                (sources, &snapshot),
+                &mut findings,
+            ))
+            .await?
         } else {
             let screening = Screening {
                 operator,
@@ -174,6 +190,7 @@ fn has_successor(
 fn can_defer(config: &DistributedConfig, snapshot: &HeadSnapshot, action: &Action) -> bool {
     let reported = config.status.as_ref().and_then(|status| status.revision);
     matches!(action, Action::Publish(_))
+        && config.spec.workload.is_none()
         && snapshot.unarchived().is_none()
         && [snapshot.published(), reported] == [Some(snapshot.highest); 2]
 }

@@ -150,12 +150,15 @@ async fn finish(
         ApplyOutcome::Published { .. } if operator.refresh_volumes => Duration::ZERO,
         _ => IDLE_PODS_AGE,
     };
-    if !matches!(run.outcome, ApplyOutcome::Published { .. }) {
-        polling::poll(operator, config, &run.snapshot).await;
+    // The status of a protected workload shows the pods that its decision has seen.
+    if config.spec.workload.is_none() {
+        if !matches!(run.outcome, ApplyOutcome::Published { .. }) {
+            polling::poll(operator, config, &run.snapshot).await;
+        }
+        pods::refresh_pods(client, store, config, age)
+            .await
+            .map_err(ReadError::Head)?;
     }
-    pods::refresh_pods(client, store, config, age)
-        .await
-        .map_err(ReadError::Head)?;
     if config.spec.agreement.is_some() {
         agreement::catch_up(operator, config).await;
     }
@@ -171,10 +174,13 @@ async fn finish(
     if let Some(head) = run
         .snapshot
         .head()
-        .filter(|head| head.rollout_state.blamed.is_some())
+        .filter(|head| head.rollout_state.blamed.is_some() || store.has_pinned_pods(&key))
     {
         let inputs = pods::rollout_inputs(store, config, &run.snapshot);
         conditions = status::with_health(conditions, head, &inputs);
+    }
+    if config.spec.workload.is_some() {
+        conditions = status::with_restart(conditions, store.delivery(config).restarts.first());
     }
     let conditions = status::with_start_command(conditions, config, &run.snapshot);
     let report = Report {
@@ -201,7 +207,9 @@ fn next_run(config: &DistributedConfig, run: &Run) -> Duration {
             ..
         } => Some(Duration::ZERO),
         // A bake time begins or goes on, or newer content has waited for a failed one.
-        ApplyOutcome::Published { .. } if rollout_of(&config.spec).bake_time.is_some() => {
+        ApplyOutcome::Published { .. }
+            if rollout_of(&config.spec).bake_time.is_some() || run.snapshot.is_active() =>
+        {
             Some(Duration::ZERO)
         }
         // The candidate is deleted next. If all pods were canary pods, no report triggers that run.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::events::v1::Event;
-use quorate_crds::{DistributedConfig, DistributedConfigStatus};
+use quorate_crds::{DistributedConfig, DistributedConfigStatus, WorkloadRef};
 
 use super::run::Run;
 use crate::{
@@ -91,6 +91,14 @@ impl Report<'_> {
                 delivery: store.delivery(config),
                 templates: store.templates(&Key::of(config), &[]),
                 retained: pins::retained(store, config, &snapshot.log),
+                workload: store.protections.get(&Key::of(config)).workload.map(|of| {
+                    let (namespace, WorkloadRef { kind, name }) =
+                        (Key::of(config).namespace, &of.reference);
+                    (
+                        format!("{kind:?} {namespace}/{name}"),
+                        of.generation.to_string(),
+                    )
+                }),
             }),
             conditions: self.conditions,
             access: self.access,

@@ -10,9 +10,12 @@ mod bake;
 pub mod health;
 mod inputs_hash;
 mod next_head;
+pub mod protection;
 pub mod restart;
 pub mod rollout;
+pub mod second_try;
 mod second_vote;
+pub mod stuck;
 mod types;
 mod urgency;
 
@@ -63,7 +66,14 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
     if spec.suspend {
         return decide_suspended(active).into();
     }
-    let problems = rollout_of(spec).problems(spec.selector.is_some());
+    // The next revision must find that this one is good.
+    if let Some(published) = published
+        && let Some(action) =
+            protection::record_proof(&rollout_of(spec), &published.head, context.inputs)
+    {
+        return action.into();
+    }
+    let problems = rollout_of(spec).problems(spec.selects_pods());
     let problems: Vec<String> = problems.iter().map(ToString::to_string).collect();
     let mut decision = match (published, active, &spec.pin) {
         // A pin or contradictory rules end the active rollout before anything else.
@@ -181,6 +191,9 @@ fn after_upkeep(
 /// `spec.rollout`, or its default.
 #[must_use]
 pub fn rollout_of(spec: &DistributedConfigSpec) -> Cow<'_, Rollout> {
+    if spec.workload.is_some() {
+        return Cow::Owned(spec.rollout.clone().unwrap_or_default().for_workload());
+    }
     spec.rollout
         .as_ref()
         .map_or_else(|| Cow::Owned(Rollout::default()), Rollout::with_defaults)
@@ -271,6 +284,16 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
         && context.inputs.control.retry != Some(rolled_back.revision)
         && !second_vote::is_due(context.spec, head.revision, rolled_back, context.inputs)
     {
+        let rollout = rollout_of(context.spec);
+        let second_try = second_try::due(&rollout, head, rolled_back, context.inputs);
+        let mut workload = context.inputs.workload.iter();
+        if second_try.is_some() || workload.any(|of| protection::tries_again(head, of)) {
+            return Action::UpdateRollout(Box::new(RolloutState {
+                rolled_back: None,
+                second_try,
+                ..rollout_state.clone()
+            }));
+        }
         // The next version of the operator must recognize the current inputs.
         if desired.inputs.is_some() && desired.inputs != rolled_back.inputs {
             return Action::UpdateRollout(Box::new(RolloutState {
@@ -365,6 +388,8 @@ fn propose(context: &DecisionInput<'_>, head: &Head, desired: &Desired) -> Actio
                 highest: candidate.revision,
                 baking_since: head.rollout_state.baking_since,
                 blamed: head.rollout_state.blamed.clone(),
+                proven: Vec::new(),
+                second_try: second_try::carried_over(head, &candidate.hash),
             }))
         }
         _ => Action::DeleteCandidate(version.clone()),
@@ -480,17 +505,37 @@ fn roll_back(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
 /// Why the pods that follow the head cannot stay on its revision.
 fn failure(context: &DecisionInput<'_>, head: &Head) -> Option<String> {
     let (rollout, last_good) = (rollout_of(context.spec), restorable(head, context.log));
+    let may_go_back = last_good.is_some() && obstacle(context, head).is_none();
     rollout::immediate::rejection(&rollout, head, last_good.is_some(), context.inputs)
-        .or_else(|| last_good.and_then(|_| collapse(&rollout, head, context.inputs)))
+        .or_else(|| collapse(&rollout, head, context.inputs).filter(|_| may_go_back))
 }
 
-/// Why a `podsReady` gate takes a revision back that does not bake: most pods have failed with it.
+/// Why pods take a revision back that does not bake: its restart cannot succeed, or a `podsReady`
+/// gate has seen grave failures.
 fn collapse(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<String> {
     let is_chosen = head.restored.is_some() || inputs.control.force_promote == Some(head.revision);
-    let gate = rollout.health_gate().filter(|_| !is_chosen)?;
+    if is_chosen || second_try::is_excused(head) {
+        return None;
+    }
     let finding = health::of_head(rollout, head, inputs);
-    let blame = finding.blame().filter(|_| finding.is_widespread())?;
-    Some(format!("gate {}: {blame}", gate.name))
+    let blame = finding.blame()?;
+    match rollout.health_gate() {
+        Some(gate) if finding.is_grave() => Some(format!("gate {}: {blame}", gate.name)),
+        _ => (inputs.restarts == RestartOutcome::Unfinished && finding.cannot_start())
+            .then_some(blame),
+    }
+}
+
+/// Why the last good content of a protected workload must not be restored.
+fn obstacle(context: &DecisionInput<'_>, head: &Head) -> Option<&'static str> {
+    let code = &context.inputs.workload.as_ref()?.template.code;
+    let good = context.log.get(&restorable(head, context.log)?)?;
+    protection::proof(head, &good.hash, code)
+        .is_none()
+        .then_some(
+            "the containers or volumes changed too, and the last good content may not suit them: \
+         correct the release, or take all of it back by `helm rollback` or `kubectl rollout undo`",
+        )
 }
 
 /// Records in the head that pods have failed with its revision, since they and their history may be
@@ -500,7 +545,8 @@ fn record_blame(context: &DecisionInput<'_>, head: &Head, action: &Action) -> Op
         action,
         Action::NoOp(_) | Action::Block(_) | Action::CreateCandidate(_)
     );
-    if !stays || head.rollout_state.blamed.is_some() {
+    // Content of a protected workload is good only by its proof.
+    if !stays || head.rollout_state.blamed.is_some() || context.spec.workload.is_some() {
         return None;
     }
     let finding = health::of_head(&rollout_of(context.spec), head, context.inputs);
@@ -526,6 +572,9 @@ fn restorable(head: &Head, log: &Log) -> Option<i64> {
 
 /// Replaces the published revision by the last good content.
 fn reject(context: &DecisionInput<'_>, head: &Head, reason: String) -> Action {
+    if let Some(obstacle) = obstacle(context, head) {
+        return Action::Block(BlockReason::Kept(format!("{reason}; {obstacle}")));
+    }
     match restorable(head, context.log) {
         _ if !context.inputs.relisted => Action::Relist,
         Some(revision) => Action::Restore {

@@ -8,8 +8,9 @@ use quorate_crds::{
 use super::{
     Action, RestoreReason,
     archive::archived_as,
+    bake,
     rollout::{self, RolloutInputs},
-    rollout_of,
+    rollout_of, second_try,
 };
 use crate::store::{Log, ObservedHead, PublishedHead};
 
@@ -50,6 +51,8 @@ impl NextHead<'_> {
                 let mut head = self.revision(desired.bundle.clone());
                 head.inputs.clone_from(&desired.inputs);
                 head.rollout_state.rolled_back = None;
+                head.rollout_state.second_try =
+                    before.and_then(|before| second_try::carried_over(before, &desired.hash));
                 head.changed_by.clone_from(&inputs.changed_by);
                 head
             }
@@ -81,6 +84,8 @@ impl NextHead<'_> {
                 head.restored = Some(*revision);
                 match (reason, before) {
                     (RestoreReason::Rejected(reason), Some(before)) => {
+                        head.rollout_state.second_try =
+                            second_try::after_rollback(&rollout_of(spec), before, inputs);
                         head.rollout_state.rolled_back = Some(RolledBack {
                             revision: before.revision,
                             hash: before.hash.clone(),
@@ -106,7 +111,7 @@ impl NextHead<'_> {
         // The first content does not bake: no pod, and so no gate, can be healthy before it.
         let is_change =
             head.restored.is_none() && before.is_some_and(|before| before.hash != head.hash);
-        if is_change && rollout_of(spec).bake_time.is_some() {
+        if is_change && bake::time(&rollout_of(spec), inputs).is_some() {
             head.rollout_state.baking_since = Some(inputs.now);
         }
         // Otherwise a config that keeps changing might never get a good revision.

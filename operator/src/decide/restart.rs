@@ -79,7 +79,7 @@ pub fn last_age(
     restarts.iter().filter_map(age).min()
 }
 
-fn settle_time(spec: &DistributedConfigSpec) -> Span {
+pub(super) fn settle_time(spec: &DistributedConfigSpec) -> Span {
     let own = spec
         .restart
         .as_ref()

@@ -82,7 +82,9 @@ fn inputs() -> RolloutInputs {
     RolloutInputs {
         pods: Vec::new(),
         replicas: BTreeMap::new(),
-        pinned_pods: 0,
+        pinned: Vec::new(),
+        workload: None,
+        is_held: false,
         restarts: RestartOutcome::NoWorkloads,
         last_restart_age: None,
         notified_revisions: BTreeMap::new(),

@@ -194,6 +194,8 @@ pub enum BlockReason {
     /// Pods reject the published revision, for these reasons, and there is no good revision to roll
     /// back to.
     NoGoodRevision(String),
+    /// Pods fail with the published revision, and it stays: the failure, and the reason.
+    Kept(String),
 }
 
 /// A hash that identifies the provenance.

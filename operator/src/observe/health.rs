@@ -1,6 +1,7 @@
 //! Reads the health of an application from its pod. Pure.
 
 pub(super) mod readers;
+mod start;
 
 use k8s_openapi::{
     api::core::v1::{ContainerState, ContainerStateTerminated, PodCondition},
@@ -27,6 +28,13 @@ pub(super) struct Container {
     liveness_probe: Option<Probe>,
     startup_probe: Option<Probe>,
     volume_mounts: Vec<readers::Mount>,
+}
+
+impl Container {
+    /// Whether an init container runs beside the others.
+    fn is_sidecar(&self) -> bool {
+        self.restart_policy.as_deref() == Some("Always")
+    }
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -136,7 +144,7 @@ pub(super) fn read(spec: &PodSpec, status: &PodStatus, now: i64) -> PodHealth {
         .init_containers
         .iter()
         .filter(|one| !one.name.starts_with(INJECTED));
-    let init = init.map(|one| (one, is_job || one.restart_policy.is_none()));
+    let init = init.map(|one| (one, is_job || !one.is_sidecar()));
     for (container, may_finish) in spec.containers.iter().map(|one| (one, is_job)).chain(init) {
         let mut all = status
             .container_statuses
@@ -148,9 +156,15 @@ pub(super) fn read(spec: &PodSpec, status: &PodStatus, now: i64) -> PodHealth {
             add_runs(&mut health, state);
         }
     }
-    // Ready also turns false when the node is lost, or a load balancer's readiness gate says so.
-    let ready = status
-        .condition("ContainersReady")
+    // Ready also turns false when the node is lost, which kubelet gives no reason for.
+    let with_gates = status.condition("Ready").filter(|ready| {
+        let reason = ready.reason.as_deref().unwrap_or_default();
+        !spec.readiness_gates.is_empty()
+            && (ready.status == "True"
+                || ["ReadinessGatesNotReady", "ContainersNotReady"].contains(&reason))
+    });
+    let ready = with_gates
+        .or_else(|| status.condition("ContainersReady"))
         .or_else(|| status.condition("Ready"));
     // A Job's pod is not ready once its first container has finished.
     let is_finishing = is_job
@@ -170,6 +184,7 @@ pub(super) fn read(spec: &PodSpec, status: &PodStatus, now: i64) -> PodHealth {
         }
     }
     health.incidents.sort_by_key(|incident| incident.from);
+    health.start = start::read(spec, status, &health);
     health
 }
 

@@ -7,6 +7,7 @@ mod head;
 mod health;
 mod listed_heads;
 pub mod logs;
+mod pinned;
 pub mod pods;
 mod reporting_pods;
 mod scope;
@@ -22,7 +23,10 @@ use quorate_resolve::SourceRef;
 use crate::api::ApiError;
 
 pub(crate) use self::{
-    listed_heads::ListedHeads, scope::Scope, sources::cache_sources, versions::Versions,
+    listed_heads::ListedHeads,
+    scope::Scope,
+    sources::{cache_sources, fetch},
+    versions::Versions,
 };
 pub use view::{View, read_config, read_view};
 

@@ -11,14 +11,14 @@ use kube::{
 };
 use quorate_client::Raw;
 use quorate_crds::{
-    ActiveRollout, ConfigReplica, DistributedConfig, Placement, RolloutControl, Step, Strategy,
-    names,
+    ActiveRollout, ConfigReplica, DistributedConfig, Placement, RestartState, RolloutControl, Step,
+    Strategy, names,
 };
 use tokio::time::Instant;
 
 use super::{
     health::{self, PodStatus},
-    reporting_pods,
+    pinned, reporting_pods,
     volumes::PodSpec,
     watches::parse_replica,
 };
@@ -52,7 +52,14 @@ pub fn rollout_inputs(
 ) -> RolloutInputs {
     let key = Key::of(config);
     let mut replicas = store.replicas(&key);
-    let mut pods = store.pods(&key);
+    let workload = store.protections.get(&key).workload;
+    let (pinned, mut pods): (Vec<_>, Vec<_>) =
+        (store.pods(&key).into_iter()).partition(|pod| pod.health.origin.is_some());
+    let pinned = pinned
+        .into_iter()
+        .filter(|_| workload.is_some() == config.spec.workload.is_some());
+    let pinned = pinned.filter_map(|pod| pinned::with_content(pod, snapshot, workload.as_deref()));
+    let pinned = pinned.collect();
     if config.spec.selector.is_none() {
         pods.retain(|pod| replicas.contains_key(&pod.uid));
     }
@@ -79,7 +86,13 @@ pub fn rollout_inputs(
     let step_state = current_step(store, config, snapshot)
         .or_else(|| store.step_state(&key))
         .unwrap_or_default();
-    let restarts = store.delivery(config).restarts;
+    let mut restarts = store.delivery(config).restarts;
+    let is_held = restarts
+        .iter()
+        .zip(snapshot.head())
+        .any(|(restart, head)| restart.state == RestartState::Held && restart.hash == head.hash);
+    // The pods of a protected workload speak for themselves.
+    restarts.retain(|_| config.spec.workload.is_none());
     if let Some(head) = snapshot.head() {
         let history = History {
             config: &key.name,
@@ -99,9 +112,12 @@ pub fn rollout_inputs(
         pods,
         replicas,
         notified_revisions,
-        pinned_pods: store.pinned_pods(&key),
+        pinned,
+        is_held: is_held && workload.is_some(),
+        workload,
         restarts: snapshot
             .head()
+            .filter(|_| config.spec.workload.is_none())
             .map(|head| RestartOutcome::of(&store.restarts_with_pods(config), &head.hash))
             .unwrap_or_default(),
         last_restart_age: restart::last_age(&restarts, &config.spec, store.clock.now()),
@@ -200,6 +216,9 @@ pub async fn list(
     store: &Store,
     config: &DistributedConfig,
 ) -> Result<(), ApiError> {
+    if config.spec.workload.is_some() {
+        return Box::pin(list_pods(client, store, config)).await;
+    }
     if config.spec.selector.is_none() {
         list_replicas(client, store, config).await?;
         return reporting_pods::list(client, store, &Key::of(config)).await;
@@ -266,33 +285,36 @@ async fn list_pods(
     config: &DistributedConfig,
 ) -> Result<(), ApiError> {
     let key = Key::of(config);
-    let Some(selector) = &config.spec.selector else {
-        return reporting_pods::list(client, store, &key).await;
+    let selector = match (&config.spec.selector, store.protections.get(&key).workload) {
+        (Some(selector), _) => labels(selector),
+        (None, Some(workload)) => workload.state.selector.clone(),
+        (None, None) => return reporting_pods::list(client, store, &key).await,
     };
     let (pods, rollout) = (api(client, &key.namespace), rollout_of(&config.spec));
-    let params = ListParams::default().labels(&labels(selector));
+    let params = ListParams::default().labels(&selector);
     let began = Instant::now();
     let head = names::head_name(&key.name);
     let (mut living, mut volume_pods) = (Vec::new(), Vec::new());
-    let (pin, reports, mut pinned) = (names::pin(&key.name), store.replicas(&key), 0);
+    let (pin, reports) = (names::pin(&key.name), store.replicas(&key));
     let listed = quorate_client::list(&pods, &params, |raw| {
         let object = parse(&raw);
-        if let Some(pod) = living_pod(&object, &rollout.steps, Timestamp::now()) {
+        if let Some(mut pod) = living_pod(&object, &rollout.steps, Timestamp::now()) {
             if pod.health.lifetime == Lifetime::Succeeded {
                 living.extend(reports.contains_key(&pod.uid).then_some(pod));
                 return;
             }
             // A sidecar that reports does not know of the pin, and follows the head.
-            if object.annotations().contains_key(&pin) && !reports.contains_key(&pod.uid) {
-                pinned += usize::from(!pod.terminating);
-            } else {
-                living.push(pod);
+            if object.annotations().contains_key(&pin) && !reports.contains_key(&pod.uid)
+                || config.spec.workload.is_some()
+            {
+                pod.health.origin = Some(pinned::origin(&object, &pin));
             }
+            living.push(pod);
             volume_pods.extend(object.spec.mount(&head).then(|| VolumePod::of(&object)));
         }
     });
     call(|| format!("list the pods of {key}"), listed).await?;
-    store.pods_listed(&key, began, (living, volume_pods, pinned));
+    store.pods_listed(&key, began, (living, volume_pods));
     Ok(())
 }
 

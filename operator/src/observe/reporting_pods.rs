@@ -45,7 +45,7 @@ pub(super) async fn list(client: &Client, store: &Store, key: &Key) -> Result<()
         store.namespace_pods_listed(&key.namespace, all);
         living
     };
-    store.pods_listed(key, began, (living, Vec::new(), 0));
+    store.pods_listed(key, began, (living, Vec::new()));
     Ok(())
 }
 

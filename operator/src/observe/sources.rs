@@ -45,7 +45,9 @@ pub(super) async fn read_sources(
     let limit = store.budget() / MAX_RUNS_OF_NAMESPACE;
     loop {
         store.set_references(&key, references(config, &sources.content));
-        let needed: BTreeSet<SourceRef> = required(config, &sources.content);
+        let mut needed = store.protections.sources(&key);
+        needed.retain(|source| !sources.content.keys.contains_key(source));
+        needed.extend(required(config, &sources.content));
         if needed.is_empty() {
             let room = limit - sources.bytes;
             if let Some(members) =
@@ -166,7 +168,11 @@ async fn read_unlisted_config(
     Ok(configs::parse(&raw).map_or(ReadConfig::Unknown, found))
 }
 
-async fn fetch(client: &Client, source: &SourceRef) -> Result<SourceContent, ApiError> {
+/// Reads a ConfigMap or Secret by quorum.
+///
+/// # Errors
+/// Those of the API server. A missing source is no error.
+pub async fn fetch(client: &Client, source: &SourceRef) -> Result<SourceContent, ApiError> {
     let name = || format!("get {source}");
     Ok(match source.kind {
         SourceKind::ConfigMap => {
@@ -190,6 +196,7 @@ where
         resource_version: object.resource_version(),
         uid: object.uid(),
         keys: Some(Arc::new(Keys::from(&object))),
+        has_controller: (object.owner_references().iter()).any(|of| of.controller == Some(true)),
         changed: SourceChange::of(&object, &source.kind.to_string()),
     })
 }

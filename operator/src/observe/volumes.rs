@@ -16,6 +16,8 @@ pub struct PodSpec {
     #[serde(default)]
     pub(super) init_containers: Vec<Container>,
     #[serde(default)]
+    pub(super) readiness_gates: Vec<serde::de::IgnoredAny>,
+    #[serde(default)]
     volumes: Vec<Volume>,
 }
 

@@ -463,7 +463,12 @@ impl<'a> SourceListing<'a> {
             Event::Apply(object) => {
                 store.source_changed(&source(object), object.metadata.resource_version.as_deref());
             }
-            Event::Delete(object) => store.source_changed(&source(object), None),
+            Event::Delete(object) => {
+                store.source_changed(&source(object), None);
+                if let Some(config) = store.protections.object_deleted(&(&object.metadata).into()) {
+                    store.queue.add(config);
+                }
+            }
         }
     }
 }

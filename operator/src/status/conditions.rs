@@ -134,6 +134,10 @@ fn blocked(reason: &BlockReason, revision: i64, current_state: &str) -> Conditio
                 "revision {revision} is published, but {reason}; there is no earlier revision to roll back to"
             ),
         ),
+        BlockReason::Kept(reason) => stalled(
+            Reason::PodsFailing,
+            format!("revision {revision} is published, but {reason}"),
+        ),
         BlockReason::RolloutInvalid(problems) => stalled(
             Reason::RolloutInvalid,
             format!("{current_state}: {}", problems.join("; ")),
@@ -266,7 +270,7 @@ fn ready(reason: Reason, message: String) -> ConditionSet {
 }
 
 /// The conditions while the operator continues by itself.
-fn reconciling(reason: Reason, message: String) -> ConditionSet {
+pub(super) fn reconciling(reason: Reason, message: String) -> ConditionSet {
     ConditionSet {
         ready: Some(false),
         reconciling: true,

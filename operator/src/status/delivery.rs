@@ -26,6 +26,8 @@ pub struct DeliveryInputs {
     pub templates: Result<Templates, WorkloadsUnknown>,
     /// The revisions that are kept beyond the history limit.
     pub retained: BTreeSet<i64>,
+    /// The protected workload and its generation, as an entry of `observedSources`.
+    pub workload: Option<(String, String)>,
 }
 
 impl DeliveryInputs {
@@ -73,11 +75,13 @@ impl DeliveryInputs {
 
     fn of_restarts(&self, config: &DistributedConfig, revision: i64) -> Option<(Reason, String)> {
         let (name, restarts) = (config.name_any(), &self.delivery.restarts);
-        if restarts.is_empty() && config.spec.restart.is_none() {
+        let is_protected = config.spec.workload.is_some();
+        if restarts.is_empty() && (config.spec.restart.is_none() || is_protected) {
             return None;
         }
         let blocked = |message| Some((Reason::RestartBlocked, message));
         match &self.templates {
+            _ if is_protected => {}
             Err(unknown) => return blocked(unknown.to_string()),
             Ok(_) if name.len() > names::MAX_PINNED_NAME => {
                 let limit = names::MAX_PINNED_NAME;
@@ -128,6 +132,10 @@ impl DeliveryInputs {
             Some((reason, format!("{} {text}", restart.workload)))
         });
         let held = restarts.iter().find(|restart| restart.outdated).map(|restart| {
+            if is_protected {
+                let message = format!("{} is back on an earlier template, with the ConfigMaps and Secrets of that time, whose passwords may be outdated: that holds until a source changes, or until `kubectl rollout restart`", restart.workload);
+                return (Reason::RestartHeld, message);
+            }
             let remedy = format!("set {}: \"{revision}\" in its pod template", names::pin(&name));
             let message = format!("{} is held on older content, since somebody changed its pin: {remedy}, or wait for the next revision", restart.workload);
             (Reason::RestartHeld, message)

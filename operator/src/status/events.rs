@@ -1,8 +1,11 @@
 //! Builds the events of a config.
 
 use jiff::Timestamp;
-use k8s_openapi::{api::events::v1::Event, apimachinery::pkg::apis::meta::v1::MicroTime};
-use kube::{Resource, ResourceExt, api::ObjectMeta};
+use k8s_openapi::{
+    api::{core::v1::ObjectReference, events::v1::Event},
+    apimachinery::pkg::apis::meta::v1::MicroTime,
+};
+use kube::{Resource, api::ObjectMeta};
 use quorate_crds::{
     ContentRef, DistributedConfig, Phase, RestartState, RestartStatus, RolledBack, RolloutState,
     head::{Head, hex},
@@ -349,7 +352,7 @@ pub fn volume_refresh_warning(
 
 /// An event before it is built. Its name is derived from the config's uid, the revision and the
 /// step, so that emitting it twice creates one event.
-struct Draft<'a> {
+pub(super) struct Draft<'a> {
     revision: i64,
     type_: &'static str,
     reason: &'a str,
@@ -368,7 +371,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    const fn warning(revision: i64, reason: &'a str, note: &'a str) -> Self {
+    pub const fn warning(revision: i64, reason: &'a str, note: &'a str) -> Self {
         Self {
             type_: "Warning",
             ..Self::normal(revision, reason, note)
@@ -376,11 +379,15 @@ impl<'a> Draft<'a> {
     }
 
     /// Distinguishes events with the same revision and reason.
-    const fn of_step(self, step: &'a str) -> Self {
+    pub const fn of_step(self, step: &'a str) -> Self {
         Self { step, ..self }
     }
 
     fn build(self, config: &DistributedConfig, now: Timestamp) -> Event {
+        self.about(config.object_ref(&()), now)
+    }
+
+    pub fn about(self, object: ObjectReference, now: Timestamp) -> Event {
         let Self {
             revision,
             type_,
@@ -388,12 +395,17 @@ impl<'a> Draft<'a> {
             note,
             step,
         } = self;
-        let uid = config.uid().unwrap_or_default();
+        let uid = object.uid.as_deref().unwrap_or_default();
+        let name = format!("{:.200}", object.name.as_deref().unwrap_or_default());
         let id = hex(&Sha256::digest(format!("{uid}\n{revision}\n{step}")));
         Event {
             metadata: ObjectMeta {
-                name: Some(format!("{}.{}", config.name_any(), &id[..16])),
-                namespace: config.namespace(),
+                name: Some(format!(
+                    "{}.{}",
+                    name.trim_end_matches(['.', '-']),
+                    &id[..16]
+                )),
+                namespace: object.namespace.clone(),
                 ..ObjectMeta::default()
             },
             event_time: Some(MicroTime(microseconds(now))),
@@ -401,7 +413,7 @@ impl<'a> Draft<'a> {
             reason: Some(reason.to_owned()),
             note: Some(truncated(note, MAX_NOTE_BYTES)),
             type_: Some(type_.to_owned()),
-            regarding: Some(config.object_ref(&())),
+            regarding: Some(object),
             reporting_controller: Some("quorate.io/operator".into()),
             reporting_instance: Some("quorate-operator".into()),
             ..Event::default()

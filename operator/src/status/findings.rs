@@ -1,8 +1,9 @@
 //! What resolving has found beside content and problems.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use quorate_crds::{DistributedConfig, DistributedConfigStatus};
+use quorate_resolve::workload::{Content, MAX_SOURCES};
 
 /// The findings of one reconcile.
 #[derive(Clone, Debug, Default)]
@@ -13,6 +14,8 @@ pub struct Findings {
     pub denied: Option<String>,
     /// When the grace time of a vanished source ends.
     pub recheck_after: Option<Duration>,
+    /// What the sources of a protected workload amount to.
+    pub sources: Option<Content>,
 }
 
 impl Findings {
@@ -23,13 +26,23 @@ impl Findings {
         config: &DistributedConfig,
         new: Option<DistributedConfigStatus>,
     ) -> Option<DistributedConfigStatus> {
-        let outdated = config
-            .status
-            .as_ref()
-            .filter(|old| old.warnings != self.warnings || old.denied != self.denied);
+        let live = self
+            .sources
+            .iter()
+            .flat_map(|content| &content.live)
+            .take(MAX_SOURCES);
+        let live_sources: BTreeMap<_, _> = live
+            .map(|(source, reason)| (source.to_string(), reason.to_string()))
+            .collect();
+        let outdated = config.status.as_ref().filter(|old| {
+            old.warnings != self.warnings
+                || old.denied != self.denied
+                || old.live_sources != live_sources
+        });
         Some(DistributedConfigStatus {
             warnings: self.warnings.clone(),
             denied: self.denied.clone(),
+            live_sources,
             ..new.or_else(|| outdated.cloned())?
         })
     }

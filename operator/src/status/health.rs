@@ -7,7 +7,7 @@ use crate::{
     Reason,
     decide::{
         health::{Baseline, Exposure},
-        rollout::{RolloutInputs, inputs::name_list},
+        rollout::{PinnedPod, RolloutInputs, inputs::name_list},
     },
     store::{Pod, ReplicaReport},
 };
@@ -41,7 +41,10 @@ impl Troubles {
             let since = report.and_then(ReplicaReport::switched_at);
             let exposure = Exposure {
                 pod,
-                since: since.unwrap_or(head.decided_at.as_second()),
+                since: match pod.health.origin {
+                    Some(_) => 0,
+                    None => since.unwrap_or(head.decided_at.as_second()),
+                },
             };
             match symptom(exposure) {
                 Some((_, text))
@@ -71,6 +74,7 @@ impl Troubles {
             }
         };
         let staying = inputs.pods.iter().filter(|pod| !pod.terminating);
+        let staying = staying.chain(inputs.staying_pinned().map(|of| &of.pod));
         let mut all: Vec<_> = staying.filter_map(trouble).collect();
         all.sort_by_key(|(reason, _)| REASONS.iter().position(|one| one == reason));
         Self(all)
@@ -127,7 +131,8 @@ fn symptom(exposure: Exposure<'_>) -> Option<(Reason, String)> {
     }
 }
 
-/// Takes `Ready` from a revision that is to blame, for as long as pods fail.
+/// Takes `Ready` from a revision that is to blame, for as long as pods fail. Pinned pods need no
+/// blame for that, if half of them fail or all that have the current template.
 #[must_use]
 pub fn with_health(conditions: ConditionSet, head: &Head, inputs: &RolloutInputs) -> ConditionSet {
     let still_fail = || {
@@ -144,6 +149,32 @@ pub fn with_health(conditions: ConditionSet, head: &Head, inputs: &RolloutInputs
                 conditions.message
             ),
         ),
+        _ if conditions.ready == Some(true) => match failing_pinned(inputs) {
+            Some(how) => stalled(
+                Reason::PodsFailing,
+                format!("{}, but {how}", conditions.message),
+            ),
+            None => conditions,
+        },
         _ => conditions,
     }
+}
+
+fn failing_pinned(inputs: &RolloutInputs) -> Option<String> {
+    let symptom = |of: &PinnedPod| {
+        let exposure = Exposure {
+            pod: &of.pod,
+            since: 0,
+        };
+        symptom(exposure)
+            .filter(|_| !of.pod.ready)
+            .map(|(_, text)| text)
+    };
+    let failing: Vec<_> = inputs.staying_pinned().filter_map(symptom).collect();
+    let total = inputs.staying_pinned().count() + inputs.pods.len();
+    let current = || inputs.staying_pinned().filter(|pod| pod.is_current);
+    let is_stalled =
+        current().all(|of| !of.pod.ready) && current().any(|pod| symptom(pod).is_some());
+    (!failing.is_empty() && (failing.len() * 2 >= total || is_stalled && inputs.pods.is_empty()))
+        .then(|| name_list(failing.iter().map(String::as_str)))
 }

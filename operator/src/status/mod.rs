@@ -9,6 +9,7 @@ mod findings;
 mod gates;
 mod health;
 mod pods;
+mod protection;
 mod unstarted;
 mod withheld;
 
@@ -40,6 +41,7 @@ pub use events::{
 };
 pub use findings::Findings;
 pub use health::with_health;
+pub use protection::{on_workload, refusal_event, with_restart, workload_event};
 pub use unstarted::with_start_command;
 pub use withheld::withheld;
 
@@ -176,6 +178,7 @@ pub fn new_status(
             .collect();
         status.history = history(config, snapshot, inputs.delivery.as_ref());
         if let Some(known) = &inputs.delivery {
+            status.observed_sources.extend(known.workload.clone());
             status.outputs.clone_from(&known.delivery.outputs);
             status.restarts.clone_from(&known.delivery.restarts);
             status.pins = known

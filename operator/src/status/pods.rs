@@ -17,6 +17,9 @@ pub(super) fn pod_counts(
     head: &Head,
     inputs: &RolloutInputs,
 ) -> Option<PodCounts> {
+    if config.spec.workload.is_some() {
+        return Some(super::protection::pod_counts(head, inputs));
+    }
     let (mut applied, mut rejected, mut stale, mut delivered) = (0, 0, 0, 0);
     let mut pending = 0;
     let late = inputs.seconds_since(head.decided_at) >= STALE_AFTER + u64::from(head.report_window);
@@ -51,7 +54,7 @@ pub(super) fn pod_counts(
     if delivered > 0 {
         summary += &format!(" ({delivered} delivered)");
     }
-    let pinned = count(inputs.pinned_pods);
+    let pinned = count(inputs.staying_pinned().count());
     if pinned > 0 {
         summary += &format!(" ({pinned} pinned)");
     }

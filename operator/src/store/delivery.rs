@@ -61,6 +61,13 @@ impl Delivery {
         remapped(&self.outputs)
     }
 
+    /// Whether a workload is replacing its pods, or has failed to.
+    #[must_use]
+    pub fn is_restarting(&self) -> bool {
+        let mut states = self.restarts.iter().map(|restart| restart.state);
+        states.any(|state| matches!(state, RestartState::Restarting | RestartState::Failed))
+    }
+
     /// Whether all outputs are as the spec says, and have this revision.
     #[must_use]
     pub fn has_outputs_of(&self, config: &DistributedConfig, revision: i64) -> bool {
@@ -168,7 +175,7 @@ impl Store {
                 };
                 let restart = delivery.restarts.iter().find(is_pending)?;
                 // The status comes first, so that the next leader knows of every restart.
-                let config = inner.config(key)?;
+                let config = inner.config(key).filter(|of| of.spec.workload.is_none())?;
                 let stored = config.status.as_ref()?;
                 let is_stored = stored.restarts.iter().find(is_pending)?.due == restart.due
                     && remapped(&stored.outputs) == delivery.remapped();

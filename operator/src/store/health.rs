@@ -48,6 +48,50 @@ pub struct PodHealth {
     pub readers: Option<Box<Readers>>,
     /// Those of them that started on older content. Only the inputs of a reconcile have them.
     pub outdated: Vec<String>,
+    /// How the application has started.
+    pub start: Start,
+    /// Where a pod comes from whose content was fixed when it was created.
+    pub origin: Option<Box<Origin>>,
+}
+
+/// The start of a pod's application.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Start {
+    /// When the containers began to run that must now finish or become ready; `None` while one
+    /// waits for its image or its volumes.
+    pub running_since: Option<i64>,
+    /// The most times that one container has ended.
+    pub crashes: i32,
+    /// Whether a container cannot be created, as when a source of its variables is gone.
+    pub lacks_source: bool,
+    /// The first time that a list showed the pod ready.
+    pub ready: Option<FirstReady>,
+}
+
+/// The first readiness of a pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FirstReady {
+    /// When it began.
+    pub at: i64,
+    /// The same by the operator's clock.
+    pub seen_at: i64,
+    /// The seconds that the containers took to become ready, or the slowest init container to end.
+    pub took: i64,
+}
+
+/// The origin of a pod that is pinned to a revision, or belongs to a protected workload.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Origin {
+    /// The uid of its controller.
+    pub owner: String,
+    /// Its label `controller-revision-hash`.
+    pub version: String,
+    /// The revision that it is pinned to.
+    pub pin: Option<i64>,
+    /// Whether it uses copies of its sources.
+    pub has_copies: bool,
+    /// Its creation time, by the API server's clock.
+    pub created_at: i64,
 }
 
 /// The containers of a pod that read a replaced volume only when they start.
@@ -129,6 +173,7 @@ impl PodHealth {
         };
         let listed = std::mem::replace(&mut self.incidents, before.incidents.clone());
         self.first_start = before.first_start.or(self.first_start);
+        self.start.ready = before.start.ready.or(self.start.ready);
         self.unknown_until = before.unknown_until;
         self.changed_at = before.changed_at.min(self.listed_at);
         let is_ready = listed.iter().all(|incident| incident.until.is_some());

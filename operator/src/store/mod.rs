@@ -21,6 +21,7 @@ pub mod health;
 mod holds;
 mod milestone;
 mod pods;
+pub mod protections;
 mod replicas;
 mod resolvers;
 mod rollout;
@@ -62,6 +63,7 @@ pub use delivery::{Delivery, OUTPUT_INTERVAL, OutputPass, SteadyClock};
 pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
 pub use holds::Verdict;
 pub use pods::{Pod, Reload, ReplicaReport};
+pub use protections::{ObservedWorkload, Protections, TemplateId, TemplateVersion, Wait};
 pub use replicas::ReplicaListing;
 pub use resolvers::{PoolSize, Refusal, Resolvers, Turn};
 pub use rollout::{GateState, StepState};
@@ -73,7 +75,7 @@ pub use snapshot::{
 pub use sources::{SourceChange, SourceContent, SourceSnapshot, Unfetched};
 pub use volume_pods::VolumePod;
 pub use work_queue::{MAX_RUNS_OF_NAMESPACE, Priority, WorkQueue};
-pub use workloads::{Availability, Template, TemplateKind, Templates, WorkloadsUnknown};
+pub use workloads::{Availability, Marks, Template, TemplateKind, Templates, WorkloadsUnknown};
 
 /// How many events are remembered for each config. A status that shows an event ends the need.
 const REMEMBERED_EVENTS: usize = 16;
@@ -95,6 +97,8 @@ pub struct Store {
     pub assessments: Assessments,
     /// The turns to check gates, whose responses may take a megabyte each.
     pub gate_checks: NamespaceLimit<4>,
+    /// The protected workloads.
+    pub protections: Protections,
     /// The clock of restarts.
     pub clock: SteadyClock,
     /// The first lists of configs, sources and ConfigReplicas are over.
@@ -191,6 +195,9 @@ impl Store {
         if entry.withheld.is_some() {
             return;
         }
+        for rival in self.protections.config_changed(&key, Some(&config)) {
+            self.queue.add(rival);
+        }
         match entry.config.replace(Arc::clone(&config)) {
             Some(known) if has_same_intent(&known, &config) => {
                 // The report of a failure may land after a later run has succeeded.
@@ -204,7 +211,10 @@ impl Store {
                 }
                 return;
             }
-            Some(known) if known.spec.selector != config.spec.selector => {
+            Some(known)
+                if (&known.spec.selector, &known.spec.workload)
+                    != (&config.spec.selector, &config.spec.workload) =>
+            {
                 entry.pods = PodListing::default();
             }
             Some(_) => {}
@@ -247,6 +257,9 @@ impl Store {
     pub fn config_deleted(&self, key: &Key) {
         let mut inner = self.lock();
         self.queue.cancel(key);
+        for rival in self.protections.config_changed(key, None) {
+            self.queue.add(rival);
+        }
         // A last run closes the register, which the store does not hold.
         if inner
             .config(key)

@@ -34,8 +34,6 @@ pub(super) struct PodListing {
     pods: Vec<Pod>,
     /// The pods that mount the head as a plain volume.
     volume_pods: Vec<VolumePod>,
-    /// How many further pods are pinned to a revision.
-    pinned: usize,
 }
 
 /// The lists of a config's ConfigReplicas that are in progress.
@@ -277,13 +275,16 @@ impl Store {
         )
     }
 
-    /// How many further pods of that list are pinned to a revision.
+    /// Whether that list has a pod whose content is fixed.
     #[must_use]
-    pub fn pinned_pods(&self, key: &Key) -> usize {
-        self.lock()
+    pub fn has_pinned_pods(&self, key: &Key) -> bool {
+        let inner = self.lock();
+        let mut pods = inner
             .entries
             .get(key)
-            .map_or(0, |entry| entry.pods.pinned)
+            .into_iter()
+            .flat_map(|entry| &entry.pods.pods);
+        pods.any(|pod| pod.health.origin.is_some())
     }
 
     /// The age of that list; `None` if there is none, or a pod that is not on it has reported
@@ -315,7 +316,7 @@ impl Store {
         &self,
         key: &Key,
         began: Instant,
-        (mut pods, volume_pods, pinned): (Vec<Pod>, Vec<VolumePod>, usize),
+        (mut pods, volume_pods): (Vec<Pod>, Vec<VolumePod>),
     ) {
         let mut inner = self.lock();
         let Some(entry) = inner.live_entry(key) else {
@@ -340,7 +341,7 @@ impl Store {
         }
         let mut unlisted = std::mem::take(&mut listed.unlisted);
         unlisted.retain(|uid, at| *at >= began && pods.iter().all(|pod| pod.uid != *uid));
-        let pause = POD_LIST_PAUSE.1 * u32::try_from(pods.len() + pinned).unwrap_or(u32::MAX);
+        let pause = POD_LIST_PAUSE.1 * u32::try_from(pods.len()).unwrap_or(u32::MAX);
         *listed = PodListing {
             pause_end: Some(Instant::now() + pause.max(POD_LIST_PAUSE.0)),
             at: unlisted.is_empty().then_some(began),
@@ -348,7 +349,6 @@ impl Store {
             unlisted,
             pods,
             volume_pods,
-            pinned,
         };
     }
 

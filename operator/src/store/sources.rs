@@ -8,8 +8,11 @@ use std::{
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-use quorate_crds::{Cause, DistributedConfig, ObjectVersion};
-use quorate_resolve::{Keys, SourceKind, SourceRef, Sources, references};
+use quorate_crds::{Cause, DistributedConfig, ObjectVersion, ProtectedWorkload};
+use quorate_resolve::{
+    Keys, SourceKind, SourceRef, Sources, references,
+    workload::{Content, Found, Source, Use},
+};
 
 use super::{Inner, Members, Store, config_ref, key_of};
 use crate::Key;
@@ -30,6 +33,8 @@ pub struct SourceSnapshot {
     pub bytes: usize,
     /// The uids of the Secrets among them.
     pub secret_uids: BTreeMap<SourceRef, String>,
+    /// The ConfigMaps and Secrets among them that a controller owns.
+    pub controlled: BTreeSet<SourceRef>,
     /// The versions of the ConfigMaps and Secrets.
     versions: BTreeMap<SourceRef, ObjectVersion>,
     /// One version for all ConfigMaps that the config selects.
@@ -53,6 +58,23 @@ impl SourceSnapshot {
             None,
             Some(&newest.to_string()),
         ));
+    }
+
+    /// What these sources amount to for a workload that uses them so.
+    #[must_use]
+    pub fn of_workload(
+        &self,
+        namespace: &str,
+        choices: &ProtectedWorkload,
+        uses: &BTreeMap<Source, Use>,
+    ) -> Content {
+        Content::of(choices, uses, |source| {
+            let source = source.within(namespace);
+            Some(Found {
+                keys: self.content.keys.get(&source)?.as_deref()?,
+                has_controller: self.controlled.contains(&source),
+            })
+        })
     }
 
     /// The versions of a config and of these sources.
@@ -113,6 +135,8 @@ pub struct SourceContent {
     pub keys: Option<Arc<Keys>>,
     /// Its last change.
     pub changed: Option<SourceChange>,
+    /// Whether a controller owns it.
+    pub has_controller: bool,
 }
 
 impl SourceContent {
@@ -124,6 +148,9 @@ impl SourceContent {
         let version =
             ObjectVersion::new(self.uid.as_deref(), None, self.resource_version.as_deref());
         snapshot.versions.insert(source.clone(), version);
+        snapshot
+            .controlled
+            .extend(self.has_controller.then(|| source.clone()));
         if let (SourceKind::Secret, Some(uid)) = (source.kind, &self.uid) {
             snapshot.secret_uids.insert(source.clone(), uid.clone());
         }
@@ -216,7 +243,8 @@ impl Store {
 
     /// Records the sources that a config refers to. Call it before fetching them, or an event is
     /// missed.
-    pub fn set_references(&self, key: &Key, references: BTreeSet<SourceRef>) {
+    pub fn set_references(&self, key: &Key, mut references: BTreeSet<SourceRef>) {
+        references.extend(self.protections.sources(key));
         let mut inner = self.lock();
         if inner.live_entry(key).is_some() {
             inner.set_references(key, references);

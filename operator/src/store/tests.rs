@@ -386,7 +386,7 @@ async fn a_run_that_outlives_its_config_leaves_nothing() {
             placement: quorate_crds::Placement::default(),
             health: crate::store::health::PodHealth::default(),
         };
-        store.pods_listed(&key, Instant::now(), (vec![pod], Vec::new(), 0));
+        store.pods_listed(&key, Instant::now(), (vec![pod], Vec::new()));
         store.keep_step_state(&key, StepState::default());
         store.record_emitted(&key, "e");
         store.run_failed(&key, Instant::now());

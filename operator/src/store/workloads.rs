@@ -28,6 +28,17 @@ pub enum TemplateKind {
     ControllerRevision,
 }
 
+impl TemplateKind {
+    /// The kind that stores the versions of a workload's template.
+    #[must_use]
+    pub const fn of_versions(workload: WorkloadKind) -> Self {
+        match workload {
+            WorkloadKind::Deployment | WorkloadKind::Rollout => Self::ReplicaSet,
+            WorkloadKind::StatefulSet | WorkloadKind::DaemonSet => Self::ControllerRevision,
+        }
+    }
+}
+
 /// How far a workload has replaced its pods.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Availability {
@@ -68,6 +79,31 @@ pub struct Template {
     /// Its pods with the current template, plus those of them that are surely available; `None`
     /// while its status is about an earlier template.
     pub progress: Option<i64>,
+    /// The lowest ordinal of a StatefulSet's pods that gets a new template.
+    pub partition: i64,
+    /// What a workload says about its protection.
+    pub marks: Marks,
+}
+
+/// What a workload says about its protection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Marks {
+    /// The value of its annotation, or else of its template's.
+    pub protect: Option<bool>,
+    /// Whether a controller owns it.
+    pub has_controller: bool,
+    /// Whether its template has a stamp, and it has `minReadySeconds`.
+    pub may_wait: bool,
+    /// With a stamp: its generation and its ready pods, whose changes concern its config.
+    pub activity: Option<(i64, i64)>,
+}
+
+impl Marks {
+    /// Whether the workload is to be protected, in a namespace with or without the label.
+    #[must_use]
+    pub fn asks(self, is_labelled: bool) -> bool {
+        self.protect.unwrap_or(is_labelled && !self.has_controller)
+    }
 }
 
 impl Template {
@@ -241,13 +277,33 @@ impl Store {
             namespace: object.namespace.clone(),
             name: name.clone(),
         });
-        for key in named.chain(inner.restarters_of(kind, object)) {
+        let mut protectors = Vec::new();
+        if let TemplateKind::Workload(kind) = kind {
+            let name = object.name.clone();
+            let protections = &self.protections;
+            protectors =
+                protections.workload_changed(&object.namespace, &WorkloadRef { kind, name });
+            let wish = |of: &Template| {
+                let marks = Marks {
+                    activity: None,
+                    ..of.marks
+                };
+                (of.uid.clone(), marks)
+            };
+            if old.as_ref().map(wish) != new.as_ref().map(wish) {
+                protections.touch(&object.namespace);
+            }
+        }
+        for key in named
+            .chain(inner.restarters_of(kind, object))
+            .chain(protectors)
+        {
             if let Some(entry) = inner.live_entry(&key) {
                 // Pinned pods do not report, so nothing else shows that they come and go.
                 if entry
                     .config
                     .as_ref()
-                    .is_some_and(|config| config.spec.selector.is_some())
+                    .is_some_and(|config| config.spec.selects_pods())
                 {
                     entry.pods.expire();
                 }
@@ -271,24 +327,34 @@ impl Store {
         key: &Key,
         named: &[WorkloadRef],
     ) -> Result<Templates, WorkloadsUnknown> {
+        self.select_templates(&key.namespace, |kind, name, template| {
+            template.configs().any(|config| *config == key.name)
+                || named.iter().any(|named| refers_to(named, kind, name))
+        })
+    }
+
+    /// The objects of a namespace that pass a test.
+    pub fn select_templates(
+        &self,
+        namespace: &str,
+        is_wanted: impl Fn(TemplateKind, &str, &Template) -> bool,
+    ) -> Result<Templates, WorkloadsUnknown> {
         let workloads = &self.lock().workloads;
         let mut unlisted = workloads.unlisted.iter();
         if !workloads.are_watched {
             return Err(WorkloadsUnknown::Disabled);
         }
-        if unlisted.any(|(scope, _)| scope.as_ref().is_none_or(|scope| *scope == key.namespace)) {
+        if unlisted.any(|(scope, _)| scope.as_ref().is_none_or(|scope| scope == namespace)) {
             return Err(WorkloadsUnknown::Unlisted);
         }
-        let Some(known) = workloads.namespaces.get(&key.namespace) else {
+        let Some(known) = workloads.namespaces.get(namespace) else {
             return Ok(Templates::new());
         };
         if !known.dropped.is_empty() {
             return Err(WorkloadsUnknown::OverBudget);
         }
-        let related = known.templates.iter().filter(|((kind, name), template)| {
-            template.configs().any(|config| *config == key.name)
-                || named.iter().any(|named| refers_to(named, *kind, name))
-        });
+        let all = known.templates.iter();
+        let related = all.filter(|((kind, name), template)| is_wanted(*kind, name, template));
         Ok(related
             .map(|(id, template)| (id.clone(), template.clone()))
             .collect())

@@ -1,9 +1,10 @@
-//! The admission webhook that injects sidecars, for clusters without mutating admission policies.
-//! Every replica serves it.
+//! The admission webhooks: one injects sidecars, for clusters without mutating admission policies,
+//! and one leads the pods of protected workloads to their copies. Every replica serves them.
 //!
-//! Only `rotation` calls the API server. A review depends on nothing but its request.
+//! `rotation` and `protection` call the API server. An injection depends only on its request.
 
 mod certificates;
+mod protection;
 mod review;
 mod rotation;
 
@@ -12,7 +13,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use anyhow::Context;
 use axum::{
     Router,
-    body::{Body, to_bytes},
+    body::{Body, Bytes, to_bytes},
     extract::State,
     response::IntoResponse,
     routing::{get, post},
@@ -24,14 +25,14 @@ use quorate_injection::Parameters;
 use rustls::{ServerConfig, crypto::ring};
 use tokio::{
     net::TcpListener,
-    sync::{Mutex, Semaphore},
+    sync::{Mutex, Semaphore, SemaphorePermit},
     task::spawn_blocking,
     time::timeout,
 };
 use tokio_rustls::TlsAcceptor;
 
 use self::{review::review_annotated, rotation::Rotation};
-use crate::{Key, Operator, server::health::Health};
+use crate::{Key, Operator};
 
 pub use review::review;
 
@@ -64,7 +65,11 @@ impl Webhook {
     ///
     /// # Errors
     /// The address cannot be used.
-    pub async fn bind(settings: Settings, health: &Health) -> anyhow::Result<Self> {
+    pub async fn bind(
+        settings: Settings,
+        operator: &Arc<Operator>,
+        client: &Client,
+    ) -> anyhow::Result<Self> {
         let Settings {
             objects,
             listen,
@@ -73,13 +78,17 @@ impl Webhook {
         let listener = TcpListener::bind(listen)
             .await
             .with_context(|| format!("--webhook-listen {listen}: cannot listen there"))?;
-        let rotation = Arc::new(Rotation::new(objects, health));
+        let rotation = Arc::new(Rotation::new(objects, &operator.health));
         let tls = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_cert_resolver(rotation.clone());
         let tls = TlsAcceptor::from(Arc::new(tls));
-        let server = Server::new(listener, routes(parameters))
+        let mut routes = routes(parameters);
+        if operator.store.protections.is_enabled {
+            routes = routes.merge(protection::routes(Arc::clone(operator), client.clone()));
+        }
+        let server = Server::new(listener, routes)
             .with_small_bodies(USUAL_REVIEW_BYTES)
             .with_handshake(move |socket| {
                 let accepted = tls.accept(socket);
@@ -128,25 +137,37 @@ async fn inject(
     State(reviewer): State<Arc<Reviewer>>,
     body: Body,
 ) -> Result<impl IntoResponse, StatusCode> {
-    let body = timeout(BODY_TIMEOUT, to_bytes(body, MAX_BODY_BYTES))
-        .await
-        .map_err(|_| StatusCode::REQUEST_TIMEOUT)?
-        .map_err(|_| StatusCode::PAYLOAD_TOO_LARGE)?;
-    let _waiting = reviewer
-        .waiting_bytes
-        .try_acquire_many(body.len().try_into().unwrap_or(u32::MAX))
-        .map_err(|_| StatusCode::TOO_MANY_REQUESTS)?;
+    let (body, _waiting) = read_body(body, &reviewer.waiting_bytes).await?;
     let parameters = Arc::clone(&reviewer.parameters).lock_owned().await;
     let response = spawn_blocking(move || review(&body, &parameters))
         .await
         .map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)??;
+    Ok(respond(&response))
+}
+
+/// Reads a request, and takes its size from the bytes that may wait.
+async fn read_body(
+    body: Body,
+    waiting_bytes: &Semaphore,
+) -> Result<(Bytes, SemaphorePermit<'_>), StatusCode> {
+    let body = timeout(BODY_TIMEOUT, to_bytes(body, MAX_BODY_BYTES))
+        .await
+        .map_err(|_| StatusCode::REQUEST_TIMEOUT)?
+        .map_err(|_| StatusCode::PAYLOAD_TOO_LARGE)?;
+    let waiting = waiting_bytes
+        .try_acquire_many(body.len().try_into().unwrap_or(u32::MAX))
+        .map_err(|_| StatusCode::TOO_MANY_REQUESTS)?;
+    Ok((body, waiting))
+}
+
+fn respond(review: &serde_json::Value) -> impl IntoResponse + use<> {
     // An API server would keep using an open connection to a replica that ends, or whose node is
     // gone, and it repeats no call.
     let headers = [
         ("content-type", "application/json"),
         ("connection", "close"),
     ];
-    Ok((headers, response.to_string()))
+    (headers, review.to_string())
 }
 
 #[cfg(test)]

@@ -39,23 +39,35 @@ pub fn review_annotated(body: &[u8], parameters: &Parameters) -> Result<Value, S
 }
 
 fn review_by(inject: Injector, body: &[u8], parameters: &Parameters) -> Result<Value, StatusCode> {
-    if weight(body) > MAX_WEIGHT {
-        return Err(StatusCode::PAYLOAD_TOO_LARGE);
-    }
-    let review: Value = serde_json::from_slice(body).map_err(|_| StatusCode::BAD_REQUEST)?;
-    let request = &review["request"];
-    let uid = request["uid"]
-        .as_str()
-        .filter(|uid| uid.len() <= MAX_UID_BYTES);
-    let uid = uid.ok_or(StatusCode::BAD_REQUEST)?;
-    let mut response = admit(inject, &request["object"], parameters).unwrap_or_else(|message| {
+    let (request, uid) = parse(body)?;
+    let response = admit(inject, &request["object"], parameters).unwrap_or_else(|message| {
         let message = &message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)];
         json!({"allowed": false, "status": {"code": 400, "message": message}})
     });
+    Ok(answer(&uid, response))
+}
+
+/// Returns the request of a review, and its uid.
+pub(super) fn parse(body: &[u8]) -> Result<(Value, String), StatusCode> {
+    if weight(body) > MAX_WEIGHT {
+        return Err(StatusCode::PAYLOAD_TOO_LARGE);
+    }
+    let mut review: Value = serde_json::from_slice(body).map_err(|_| StatusCode::BAD_REQUEST)?;
+    let request = review
+        .get_mut("request")
+        .map(Value::take)
+        .unwrap_or_default();
+    let uid = request["uid"]
+        .as_str()
+        .filter(|uid| uid.len() <= MAX_UID_BYTES);
+    let uid = uid.ok_or(StatusCode::BAD_REQUEST)?.to_owned();
+    Ok((request, uid))
+}
+
+/// Returns the review with this response.
+pub(super) fn answer(uid: &str, mut response: Value) -> Value {
     response["uid"] = uid.into();
-    Ok(
-        json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response}),
-    )
+    json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response})
 }
 
 fn weight(body: &[u8]) -> usize {

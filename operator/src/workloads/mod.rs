@@ -4,7 +4,8 @@
 
 pub mod pins;
 pub mod restart;
-mod template;
+pub mod stuck;
+pub(crate) mod template;
 
 use std::time::Duration;
 
@@ -92,6 +93,14 @@ fn record(operator: &Operator, kind: TemplateKind, object: &Raw<DynamicObject>) 
 }
 
 fn api(operator: &Operator, scope: Option<&str>, kind: TemplateKind) -> Api<DynamicObject> {
+    let (client, resource) = (operator.client.clone(), resource(kind));
+    match scope {
+        Some(namespace) => Api::namespaced_with(client, namespace, &resource),
+        None => Api::all_with(client, &resource),
+    }
+}
+
+pub(crate) fn resource(kind: TemplateKind) -> ApiResource {
     let (group, version, kind) = match kind {
         TemplateKind::Workload(WorkloadKind::Rollout) => {
             ("argoproj.io", "v1alpha1", "Rollout".into())
@@ -99,9 +108,5 @@ fn api(operator: &Operator, scope: Option<&str>, kind: TemplateKind) -> Api<Dyna
         TemplateKind::Workload(kind) => ("apps", "v1", format!("{kind:?}")),
         kind => ("apps", "v1", format!("{kind:?}")),
     };
-    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, &kind));
-    match scope {
-        Some(namespace) => Api::namespaced_with(operator.client.clone(), namespace, &resource),
-        None => Api::all_with(operator.client.clone(), &resource),
-    }
+    ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, &kind))
 }

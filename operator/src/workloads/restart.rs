@@ -8,8 +8,7 @@ use kube::{
     core::Request,
 };
 use quorate_crds::{
-    DistributedConfig, RestartState, RestartStatus, RolloutControl, WorkloadKind, WorkloadRef,
-    names,
+    DistributedConfig, RestartState, RestartStatus, RolloutControl, WorkloadRef, names,
 };
 use serde_json::{Value, json};
 
@@ -26,7 +25,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Describes why a restart has not begun. The patch has only the annotations that the chart's
 /// policy allows, so if that policy denies it, something has changed it on the way.
-fn explain(error: &ApiError) -> String {
+pub(crate) fn explain(error: &ApiError) -> String {
     let denial = error.cause.status().map_or("", |status| &status.message);
     if !denial.contains("Quorate's operator may only change the annotations") {
         return format!("{:.512}", error.to_string());
@@ -223,10 +222,7 @@ impl Restarter<'_> {
         workload: &WorkloadRef,
         template: &Template,
     ) -> Result<(), ApiError> {
-        let kind = match workload.kind {
-            WorkloadKind::Deployment | WorkloadKind::Rollout => TemplateKind::ReplicaSet,
-            WorkloadKind::StatefulSet | WorkloadKind::DaemonSet => TemplateKind::ControllerRevision,
-        };
+        let kind = TemplateKind::of_versions(workload.kind);
         let (operator, own) = (
             self.operator,
             ListParams::default().labels(&template.selector),

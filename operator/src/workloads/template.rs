@@ -10,7 +10,7 @@ use kube::core::Selector;
 use quorate_crds::{WorkloadKind, names};
 use serde::Deserialize;
 
-use crate::store::{Availability, Template, TemplateKind};
+use crate::store::{Availability, Marks, Template, TemplateKind};
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -36,6 +36,8 @@ struct Metadata {
 #[derive(Deserialize)]
 struct Owner {
     uid: String,
+    #[serde(default)]
+    controller: bool,
 }
 
 #[derive(Default, Deserialize)]
@@ -43,6 +45,7 @@ struct Owner {
 struct Spec {
     replicas: Option<i64>,
     paused: bool,
+    min_ready_seconds: i64,
     selector: Option<LabelSelector>,
     template: Option<PodTemplate>,
     update_strategy: UpdateStrategy,
@@ -81,6 +84,8 @@ struct Status {
     updated_replicas: i64,
     #[serde(alias = "numberAvailable")]
     available_replicas: i64,
+    #[serde(alias = "numberReady")]
+    ready_replicas: i64,
     desired_number_scheduled: Option<i64>,
 }
 
@@ -132,7 +137,34 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
         .map(|selector| selector.to_string())
         .unwrap_or_default();
     template.is_scaled_to_zero = desired_pods(&object) == 0;
+    template.partition = spec.update_strategy.rolling_update.partition;
+    template.marks = marks(&object, &pods.metadata);
     Some(template)
+}
+
+/// Reads the marks of a workload that may not be stored yet.
+pub fn marks_of(workload: &serde_json::Value) -> Marks {
+    let object = Object::deserialize(workload).unwrap_or_default();
+    let pods = object.spec.template.as_ref();
+    pods.map(|pods| marks(&object, &pods.metadata))
+        .unwrap_or_default()
+}
+
+fn marks(workload: &Object, pods: &Metadata) -> Marks {
+    let Object {
+        metadata,
+        spec,
+        status,
+        ..
+    } = workload;
+    let says = |of: &Metadata| of.annotations.get(names::PROTECT)?.parse().ok();
+    let has_stamp = pods.annotations.contains_key(names::STAMP);
+    Marks {
+        protect: says(metadata).or_else(|| says(pods)),
+        has_controller: metadata.owner_references.iter().any(|of| of.controller),
+        may_wait: has_stamp && spec.min_ready_seconds > 0,
+        activity: has_stamp.then_some((metadata.generation, status.ready_replicas)),
+    }
 }
 
 fn desired_pods(Object { spec, status, .. }: &Object) -> i64 {

@@ -569,7 +569,9 @@ impl Simulation {
             replicas: replicas
                 .map(|(uid, replica)| (uid.clone(), replica.clone()))
                 .collect(),
-            pinned_pods: 0,
+            pinned: Vec::new(),
+            workload: None,
+            is_held: false,
             restarts: match self.restarted_at {
                 None => RestartOutcome::NoWorkloads,
                 Some(at) if at > self.now => RestartOutcome::Unfinished,

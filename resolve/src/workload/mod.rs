@@ -14,7 +14,7 @@ use quorate_crds::{
 
 use crate::{Keys, Problem, ProblemKind, limits::MAX_FILES};
 
-pub use references::{Reference, Source, Use, references, uses};
+pub use references::{Reference, Source, Use, is_name, references, uses};
 
 /// The most sources of a workload that are read.
 pub const MAX_SOURCES: usize = 64;

@@ -172,8 +172,10 @@ fn replaced_volumes(pod: &Value) -> BTreeSet<&str> {
         .collect()
 }
 
-/// The API server accepts any text as the name of a volume's source, and names become part of URLs.
-fn is_name(name: &str) -> bool {
+/// Whether a text can be the name of an object. Names become part of URLs, and the API server
+/// accepts any text as the source of a volume.
+#[must_use]
+pub fn is_name(name: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
     name.len() <= 253
         && name.starts_with(is_plain)

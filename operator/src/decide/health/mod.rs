@@ -5,19 +5,27 @@
 
 mod exposure;
 mod outdated;
+mod starts;
 mod trial;
 
 use quorate_crds::{ActiveRollout, Rollout, Span, Strategy, head::Head};
 
-use super::rollout::{RolloutInputs, immediate};
+use super::{
+    protection,
+    rollout::{RolloutInputs, immediate},
+};
 use crate::store::Pod;
 
 pub use exposure::{Baseline, Exposure};
 pub use outdated::History;
+pub use starts::{Starts, start_up};
 pub use trial::{Finding, Trial};
 
 /// How long failures count against a published revision that has no bake time, in seconds.
 pub const WINDOW: u64 = 120;
+
+/// How long the content of a protected workload stays under watch after it has worked, in seconds.
+pub const WATCH: i64 = 600;
 
 /// How far a window reaches into the step before, for late reports of kubelet and for clocks that
 /// differ, in seconds.
@@ -63,6 +71,55 @@ pub fn readers<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<Exposure<'a>> 
         .collect()
 }
 
+/// The pods that have started on the published content.
+#[must_use]
+pub fn started<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<Exposure<'a>> {
+    let exposure = |pod: &'a Pod| Exposure {
+        pod,
+        since: pod.health.origin.as_ref().map_or(0, |of| of.created_at),
+    };
+    let exposed = inputs.staying_pinned().filter(|pod| pod.has(head));
+    exposed.map(|of| exposure(&of.pod)).collect()
+}
+
+/// What is expected of these pods, and for how long.
+#[must_use]
+pub fn starts(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Starts {
+    let state = &head.rollout_state;
+    let (usual, until) = if let Some(workload) = &inputs.workload {
+        let code = &workload.template.code;
+        let alike = state.proven.iter().find(|proof| proof.code == *code);
+        let own = protection::proof(head, &head.hash, code);
+        // Content that comes back has an old proof.
+        let watched =
+            |proof: &quorate_crds::Proof| proof.at.max(head.decided_at).as_second() + WATCH;
+        (
+            alike.or(state.proven.first()).map(|proof| proof.start),
+            own.map_or(i64::MAX, watched),
+        )
+    } else {
+        let earlier = inputs.pinned.iter().filter(|pod| !pod.has(head));
+        let age = inputs.last_restart_age.map(u64::cast_signed);
+        (
+            start_up(earlier.map(|of| &of.pod).chain(&inputs.pods)),
+            age.map_or(i64::MIN, |age| {
+                inputs.now.as_second() - age + WINDOW.cast_signed()
+            }),
+        )
+    };
+    Starts {
+        usual,
+        deadline: rollout.progress_deadline().seconds().cast_signed(),
+        until: match state.baking_since {
+            Some(_) => i64::MAX,
+            // Pods may suffer from the revision that a rollback replaced.
+            None if head.restored.is_some() => i64::MIN,
+            None => until,
+        },
+        forgives: state.baking_since.is_some(),
+    }
+}
+
 /// A bake time in seconds, which a `podsReady` gate extends to what the pods' probes need.
 #[must_use]
 pub fn bake_time(rollout: &Rollout, asked: Option<Span>, pods: &[Exposure<'_>]) -> u64 {
@@ -98,6 +155,7 @@ pub fn of_candidate<'a>(
         window: from..last.saturating_add_unsigned(bake + rollout.progress_deadline().seconds()),
         bake: i64::try_from(bake).unwrap_or(i64::MAX),
         allowed,
+        starts: Starts::default(),
     };
     trial.judge()
 }
@@ -113,6 +171,7 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
             .get(&one.pod.uid)
             .is_none_or(|report| !report.is_stale())
     });
+    exposed.extend(started(head, inputs));
     let (published, state) = (head.decided_at.as_second(), &head.rollout_state);
     let bake = bake_time(rollout, rollout.bake_time, &exposed);
     let until = match rollout.bake_time {
@@ -133,13 +192,18 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
         i64::MIN
     };
     let rejected = immediate::counted_rejections(rollout, head, inputs);
+    let others = inputs.staying_pinned().filter(|pod| !pod.has(head));
     let trial = Trial {
         allowed: rollout
             .max_rejected()
             .at_most(exposed.len() + rejected)
             .saturating_sub(rejected),
         exposed,
-        others: Vec::new(),
+        others: others
+            .filter(|_| inputs.pods.is_empty())
+            .map(|of| &of.pod)
+            .collect(),
+        starts: starts(rollout, head, inputs),
         window: from..until,
         bake: i64::try_from(bake).unwrap_or(i64::MAX),
     };

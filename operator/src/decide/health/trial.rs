@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, ops::Range};
 
 use quorate_crds::Gate;
 
-use super::{Baseline, Exposure};
+use super::{Baseline, Exposure, Starts};
 use crate::{
     decide::rollout::{gates::GateResults, inputs::name_list},
     store::{Pod, health::Incident},
@@ -19,6 +19,9 @@ const SPREAD: i64 = 15;
 /// Kubelet's longest back-off, by which one pod may recover later than another, in seconds.
 const BACK_OFF: i64 = 300;
 
+/// How long a pod may be down after a stray crash, in seconds.
+const RECOVERY: i64 = 60;
+
 /// A revision on trial.
 pub struct Trial<'a> {
     /// The pods that have the revision.
@@ -31,6 +34,8 @@ pub struct Trial<'a> {
     pub bake: i64,
     /// How many pods may fail.
     pub allowed: usize,
+    /// What is expected of pinned pods, which have started on the revision.
+    pub starts: Starts,
 }
 
 /// What one pod says about the revision.
@@ -106,6 +111,23 @@ impl<'a> Trial<'a> {
     fn verdict(&self, pod: Exposure<'_>, outage: Option<&Range<i64>>) -> Verdict {
         let (health, is_steady) = (&pod.pod.health, pod.is_steady(self.bake));
         let has_crashed = pod.incidents().any(|one| one.exit.is_some());
+        let is_shared = |one: &&Incident| {
+            outage.is_some_and(|outage| {
+                outage.contains(&one.from) && one.from + health.length(one) - BACK_OFF < outage.end
+            })
+        };
+        let is_unconfirmed = |incident: &Incident| {
+            !self.others.is_empty() && health.listed_at - incident.seen_at < CONFIRMATION
+        };
+        if health.origin.is_some() {
+            return match self.starts.failure(pod.pod) {
+                Some(_) if is_steady && self.starts.forgives => Verdict::Sound,
+                Some((incident, _)) if is_shared(&incident) => Verdict::Shared,
+                Some((incident, _)) if is_unconfirmed(incident) => Verdict::Suspect,
+                Some((_, how)) => Verdict::Failed(how),
+                None => Verdict::Sound,
+            };
+        }
         match pod.baseline() {
             Baseline::Healthy => {}
             Baseline::Unhealthy if !is_steady => return Verdict::Excused,
@@ -118,22 +140,12 @@ impl<'a> Trial<'a> {
             }
             Baseline::Unhealthy | Baseline::Unknown => return Verdict::Sound,
         }
-        let is_shared = |one: &&Incident| {
-            outage.is_some_and(|outage| {
-                outage.contains(&one.from) && one.from + health.length(one) - BACK_OFF < outage.end
-            })
-        };
         let counted = pod
             .incidents()
             .filter(|one| self.window.contains(&one.from));
         let (shared, own): (Vec<_>, Vec<_>) = counted.partition(is_shared);
         match pod.failure(&own) {
-            Some((incident, _))
-                if !self.others.is_empty()
-                    && health.listed_at - incident.seen_at < CONFIRMATION =>
-            {
-                Verdict::Suspect
-            }
+            Some((incident, _)) if is_unconfirmed(incident) => Verdict::Suspect,
             Some((_, how)) => Verdict::Failed(how),
             None if own.iter().any(|one| one.until.is_none()) => Verdict::Suspect,
             None if !shared.is_empty() && !is_steady => Verdict::Shared,
@@ -194,10 +206,55 @@ impl<'a> Finding<'a> {
         self.failures().count() + self.with(Verdict::Suspect).count() > self.allowed
     }
 
-    /// Whether more than half of the pods have failed.
+    /// Whether the failures are grave enough to take a revision back that does not bake: most pods
+    /// have failed. Of pinned pods, which are watched for longer, a quarter that crash repeatedly
+    /// are enough, and one stray crash is not.
     #[must_use]
-    pub fn is_widespread(&self) -> bool {
-        self.failures().count() * 2 > self.verdicts.len()
+    pub fn is_grave(&self) -> bool {
+        let (failed, total) = (self.failures().count(), self.verdicts.len());
+        let crashes = |pod: &Pod| pod.health.start.crashes;
+        let repeating = self.failed_pinned().filter(|pod| crashes(pod) > 1).count();
+        let is_stray = failed == 1
+            && self.failed_pinned().any(|pod| {
+                let down = pod.health.lasting().map(|one| pod.health.length(one));
+                crashes(pod) == 1 && down < Some(RECOVERY)
+            });
+        failed * 2 > total && !is_stray || repeating > 0 && repeating * 4 >= total
+    }
+
+    fn failed_pinned(&self) -> impl Iterator<Item = &'a Pod> {
+        let failed = self
+            .verdicts
+            .iter()
+            .filter(|(_, of)| matches!(of, Verdict::Failed(_)));
+        failed
+            .map(|(one, _)| one.pod)
+            .filter(|pod| pod.health.origin.is_some())
+    }
+
+    /// Whether a pinned pod has failed.
+    #[must_use]
+    pub fn has_failed_start(&self) -> bool {
+        self.failed_pinned().next().is_some()
+    }
+
+    /// Whether a pinned pod is down, and has never run well.
+    #[must_use]
+    pub fn cannot_start(&self) -> bool {
+        self.failed_pinned().any(|pod| {
+            let start = pod.health.start;
+            !pod.ready && (start.ready.is_none() || start.crashes > 1)
+        })
+    }
+
+    /// Describes the pinned pods that have failed together with the pods without the revision.
+    #[must_use]
+    pub fn shared_failure(&self) -> Option<String> {
+        let shared = self
+            .with(Verdict::Shared)
+            .filter(|one| one.pod.health.origin.is_some());
+        let names = name_list(shared.map(|one| one.pod.name.as_str()));
+        (!names.is_empty()).then(|| format!("the other pods failed together with its own: {names}"))
     }
 
     /// Whether the pods cannot judge the revision now, through no fault of it.

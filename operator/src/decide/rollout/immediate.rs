@@ -71,6 +71,13 @@ pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     if head.rollout_state.baking_since.is_some() {
         return false;
     }
+    if inputs.workload.is_some() {
+        return head
+            .rollout_state
+            .proven
+            .iter()
+            .any(|of| of.hash == head.hash);
+    }
     if head.rollout_state.blamed.is_some() || health::of_head(rollout, head, inputs).is_suspect() {
         return false;
     }

@@ -1,15 +1,50 @@
 //! The inputs of a rollout decision: pods and their reports, gate results, commands, and the time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use jiff::Timestamp;
 use quorate_coordination::Lamport;
-use quorate_crds::{RolloutControl, pod_id};
+use quorate_crds::{RolloutControl, head::Head, pod_id};
 
 use crate::{
     decide::restart::RestartOutcome,
-    store::{GateState, Pod, ReplicaReport},
+    store::{GateState, ObservedWorkload, Pod, ReplicaReport},
 };
+
+/// A pod whose content was fixed when it was created: by a pin, or by the copies of a protected
+/// workload.
+#[derive(Clone, Debug)]
+pub struct PinnedPod {
+    /// The pod.
+    pub pod: Pod,
+    /// The hash of its content, if that is known.
+    pub hash: Option<String>,
+    /// Whether it has the template of the protected workload. A pin says nothing against it.
+    pub is_current: bool,
+    /// The same for the template's spec alone.
+    pub has_current_code: bool,
+}
+
+impl PinnedPod {
+    /// Whether the pod tries the content of this revision.
+    #[must_use]
+    pub fn has(&self, head: &Head) -> bool {
+        self.has_current_code && self.hash.as_ref() == Some(&head.hash)
+    }
+
+    /// Whether the pod uses copies of its sources.
+    #[must_use]
+    pub fn has_copies(&self) -> bool {
+        self.pod
+            .health
+            .origin
+            .as_ref()
+            .is_some_and(|of| of.has_copies)
+    }
+}
 
 /// Everything that a rollout decision depends on, except the spec and the stored objects.
 #[derive(Clone, Debug)]
@@ -20,8 +55,12 @@ pub struct RolloutInputs {
     pub replicas: BTreeMap<String, ReplicaReport>,
     /// By pod uid, the published revision that the operator announced to pods without a sidecar.
     pub notified_revisions: BTreeMap<String, i64>,
-    /// How many further pods are pinned to a revision. They take no part in rollouts.
-    pub pinned_pods: usize,
+    /// The further pods whose content is fixed. They get a revision only by their replacement.
+    pub pinned: Vec<PinnedPod>,
+    /// The protected workload.
+    pub workload: Option<Arc<ObservedWorkload>>,
+    /// Whether somebody holds that workload on an earlier template.
+    pub is_held: bool,
     /// What restarted workloads say about the published revision.
     pub restarts: RestartOutcome,
     /// The seconds since a workload has last been restarting, or about to.
@@ -55,7 +94,18 @@ impl RolloutInputs {
         staying.filter_map(|pod| Some((pod, self.replicas.get(&pod.uid)?)))
     }
 
-    /// Those of them that can follow the head.
+    /// The pinned pods that are not being deleted.
+    pub fn staying_pinned(&self) -> impl Iterator<Item = &PinnedPod> {
+        self.pinned.iter().filter(|of| !of.pod.terminating)
+    }
+
+    /// Whether only restarts can try a revision, since no pod follows the head.
+    #[must_use]
+    pub fn is_for_restarts(&self) -> bool {
+        self.pods.is_empty() && self.restarts != RestartOutcome::NoWorkloads
+    }
+
+    /// The reporting pods that can follow the head.
     pub fn following(&self) -> impl Iterator<Item = (&Pod, &ReplicaReport)> {
         self.reporting().filter(|(_, replica)| !replica.is_stale())
     }

@@ -15,9 +15,7 @@ use jiff::Timestamp;
 use quorate_crds::{ActiveRollout, ContentRef, Rollout, RolloutMode, Strategy, head::hex};
 use sha2::{Digest, Sha256};
 
-use super::restart::RestartOutcome;
-
-pub use inputs::RolloutInputs;
+pub use inputs::{PinnedPod, RolloutInputs};
 
 /// The clock difference between operators that is tolerated, in seconds. A start time further in
 /// the future comes from a clock that was set back since.
@@ -128,20 +126,31 @@ pub fn evaluate(rollout: &Rollout, active: &ActiveRollout, inputs: &RolloutInput
         progress.gates_due.clear();
         return (RolloutOutcome::Wait, progress);
     }
-    // Pinned pods can neither vote nor be canaries, so their restarts try the revision instead.
-    // Gates and pause steps are never skipped.
-    let is_for_restarts = inputs.pods.is_empty()
-        && inputs.pinned_pods > 0
-        && inputs.restarts != RestartOutcome::NoWorkloads;
-    let pauses = rollout.steps.iter().any(|step| step.pause.is_some());
-    let has_own_gates = rollout
-        .gates
-        .iter()
-        .any(|gate| gate.name != Rollout::DEFAULT_GATE);
-    if is_for_restarts && !has_own_gates && !pauses {
-        return (RolloutOutcome::Accept, progress);
+    if inputs.is_for_restarts() && inputs.staying_pinned().next().is_some() {
+        return (for_restarts(rollout, active, outcome, inputs), progress);
     }
     (outcome, progress)
+}
+
+/// Pinned pods cannot run a candidate, so their restarts try the revision after its publication,
+/// under the same gates. Only pause steps come before that.
+fn for_restarts(
+    rollout: &Rollout,
+    active: &ActiveRollout,
+    outcome: RolloutOutcome,
+    inputs: &RolloutInputs,
+) -> RolloutOutcome {
+    let current = active.mode.step().unwrap_or_default();
+    let mut rest = rollout.steps.iter().enumerate().skip(current);
+    match rest.find(|(_, step)| step.pause.is_some()) {
+        None => RolloutOutcome::Accept,
+        Some((index, _)) if index == current => outcome,
+        Some(pause) => RolloutOutcome::Update(ActiveRollout {
+            mode: selection::extend(active.mode.clone(), pause, &active.proposal.uid, inputs),
+            since: inputs.now,
+            ..active.clone()
+        }),
+    }
 }
 
 /// The first state of a candidate's rollout, or `None` for a strategy without candidates.

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::{
-    decide::health::{Exposure, Trial},
+    decide::health::{Exposure, Starts, Trial},
     observe::pods::living_pod,
     store::Pod,
 };
@@ -61,6 +61,7 @@ fn trial<'a>(pod: &'a Pod, others: &[&'a Pod]) -> Trial<'a> {
         window: 0..2000,
         bake: 30,
         allowed: 0,
+        starts: Starts::default(),
     }
 }
 

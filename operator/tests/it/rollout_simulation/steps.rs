@@ -416,19 +416,45 @@ fn a_bake_judges_pods_without_a_sidecar() {
 
 #[test]
 fn pinned_pods_do_not_skip_a_pause_step() {
-    use quorate_operator::decide::rollout::{RolloutOutcome, evaluate};
+    use quorate_operator::{
+        decide::rollout::{PinnedPod, RolloutOutcome, evaluate},
+        store::{Pod, health::PodHealth},
+    };
 
-    for (kind, outcome) in [(4, RolloutOutcome::Accept), (PAUSES, RolloutOutcome::Wait)] {
+    for (kind, is_accepted) in [(4, true), (PAUSES, false)] {
         let mut simulation = running_pods(kind, 0);
-        simulation.spec.rollout.as_mut().unwrap().gates.clear();
         simulation.desired = Some(1);
         run_until_idle(&mut simulation);
         let inputs = RolloutInputs {
-            pinned_pods: 1,
+            pods: Vec::new(),
+            pinned: vec![PinnedPod {
+                pod: Pod {
+                    uid: "pinned".into(),
+                    name: "pinned".into(),
+                    ready: true,
+                    terminating: false,
+                    placement: quorate_crds::Placement::default(),
+                    health: PodHealth::default(),
+                },
+                hash: None,
+                is_current: true,
+                has_current_code: true,
+            }],
             restarts: RestartOutcome::Succeeded,
             ..simulation.inputs()
         };
-        let active = state(&simulation).rollout.as_ref().unwrap();
-        assert_eq!(evaluate(&simulation.promised(), active, &inputs).0, outcome);
+        let mut active = state(&simulation).rollout.clone().unwrap();
+        let outcome = loop {
+            match evaluate(&simulation.promised(), &active, &inputs) {
+                (RolloutOutcome::Update(next), _) => active = next,
+                (outcome, progress) => break (outcome, progress.awaits_resume),
+            }
+        };
+        let expected = if is_accepted {
+            RolloutOutcome::Accept
+        } else {
+            RolloutOutcome::Wait
+        };
+        assert_eq!(outcome, (expected, !is_accepted));
     }
 }

@@ -1,0 +1,50 @@
+//! Reads how the application of a pod has started. Pure.
+
+use super::{ContainerStatus, INJECTED, PodSpec, PodStatus, second};
+use crate::store::health::{CLOCK_SKEW, FirstReady, PodHealth, Start};
+
+pub(super) fn read(spec: &PodSpec, status: &PodStatus, health: &PodHealth) -> Start {
+    let own = |one: &&ContainerStatus| !one.name.starts_with(INJECTED);
+    let main = || status.container_statuses.iter().filter(own);
+    let init = || status.init_container_statuses.iter().filter(own);
+    let is_step = |one: &&ContainerStatus| {
+        let mut all = spec.init_containers.iter();
+        all.any(|of| of.name == one.name && !of.is_sidecar())
+    };
+    let running = |one: &ContainerStatus| second(one.state.running.as_ref()?.started_at.as_ref());
+    let latest_starts = main().map(|one| one.starts().max());
+    let running_since = init()
+        .filter(is_step)
+        .find_map(running)
+        .or_else(|| latest_starts.collect::<Option<Vec<_>>>()?.into_iter().max());
+    let steps = init().filter(is_step).filter_map(|one| {
+        let end = one.state.terminated.as_ref()?;
+        Some(second(end.finished_at.as_ref())? - second(end.started_at.as_ref())?)
+    });
+    let ready = health.transition.filter(|_| status.is("Ready"));
+    let ready = ready.map(|at| FirstReady {
+        at,
+        seen_at: health.listed_at.min(at + CLOCK_SKEW),
+        took: steps
+            .fold(at - running_since.unwrap_or(at), i64::max)
+            .max(0),
+    });
+    let unfinished = init().filter(|one| !(is_step(one) && one.has_succeeded()));
+    let ends = main().chain(unfinished).map(|one| {
+        let is_down = one.state.running.is_none() && one.ends().next().is_some();
+        one.restart_count.saturating_add(is_down.into())
+    });
+    Start {
+        running_since,
+        crashes: ends.max().unwrap_or_default(),
+        lacks_source: main().chain(init()).any(|one| {
+            let reason = one
+                .state
+                .waiting
+                .as_ref()
+                .and_then(|of| of.reason.as_deref());
+            reason == Some("CreateContainerConfigError")
+        }),
+        ready,
+    }
+}

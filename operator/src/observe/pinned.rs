@@ -1,0 +1,71 @@
+//! Tells which content a pod has started on, if that was fixed when the pod was created. Pure.
+
+use kube::{ResourceExt, api::ObjectMeta};
+use quorate_crds::{head::Head, names};
+
+use super::pods::PodObject;
+use crate::{
+    decide::rollout::PinnedPod,
+    store::{HeadSnapshot, ObservedWorkload, Pod, health::Origin},
+};
+
+/// The origin of a pod, for the config with this pin annotation.
+pub(super) fn origin(pod: &PodObject, pin: &str) -> Box<Origin> {
+    let ObjectMeta {
+        owner_references,
+        creation_timestamp,
+        ..
+    } = &pod.metadata;
+    let mut owners = owner_references.iter().flatten();
+    let owner = owners.find(|owner| owner.controller == Some(true));
+    let version = pod.labels().get("controller-revision-hash");
+    Box::new(Origin {
+        // The API server accepts any text as the uid of an owner.
+        owner: owner
+            .map(|of| format!("{:.36}", of.uid))
+            .unwrap_or_default(),
+        version: version.cloned().unwrap_or_default(),
+        pin: pod
+            .annotations()
+            .get(pin)
+            .and_then(|pin| names::pinned_revision(pin)),
+        has_copies: pod.annotations().contains_key(names::COPIES),
+        created_at: creation_timestamp
+            .as_ref()
+            .map_or(0, |time| time.0.as_second()),
+    })
+}
+
+/// Returns `None` for a pod that a protected workload selects, but does not own.
+pub(super) fn with_content(
+    pod: Pod,
+    snapshot: &HeadSnapshot,
+    workload: Option<&ObservedWorkload>,
+) -> Option<PinnedPod> {
+    let (origin, head) = (pod.health.origin.as_deref()?, snapshot.head());
+    let Some(workload) = workload else {
+        let published = head.filter(|head| Some(head.revision) == origin.pin);
+        let archived = || Some(&snapshot.log.get(&origin.pin?)?.hash);
+        return Some(PinnedPod {
+            hash: published.map(|head| &head.hash).or_else(archived).cloned(),
+            is_current: true,
+            has_current_code: true,
+            pod,
+        });
+    };
+    let version = workload.version_of(origin)?;
+    // Without copies, a pod has read the sources, which the head mirrors unless it was restored.
+    let mirrors =
+        |head: &&Head| head.restored.is_none() && origin.created_at >= head.decided_at.as_second();
+    let hash = if origin.has_copies {
+        version.hash()
+    } else {
+        head.filter(mirrors).map(|head| &head.hash)
+    };
+    Some(PinnedPod {
+        hash: hash.cloned(),
+        is_current: version.template == workload.template,
+        has_current_code: version.template.code == workload.template.code,
+        pod,
+    })
+}

@@ -1,0 +1,177 @@
+//! Protects workloads: gives each version of a pod template copies of its sources, and has the
+//! workload follow its config. docs/design/protection.md has the design.
+//!
+//! Calls the API server.
+
+pub mod admission;
+pub mod configs;
+mod copies;
+mod events;
+mod namespaces;
+mod parse;
+mod restart;
+mod workload;
+
+use std::{sync::Arc, time::Duration};
+
+use quorate_crds::{DistributedConfig, RestartState, head::Head};
+
+pub(crate) use self::copies::read_record;
+pub use self::{namespaces::watch_namespaces, restart::Restarter};
+use crate::{
+    Key, Operator,
+    api::ApiError,
+    decide::{health::WATCH, rollout_of, second_try},
+    observe::pods,
+    store::{Availability, Store},
+};
+
+/// How often pods are listed while they are tried, while they are under watch, and while the
+/// workload stays unwell.
+const INTERVALS: [Duration; 3] = [
+    Duration::from_secs(1),
+    Duration::from_secs(10),
+    Duration::from_secs(30),
+];
+
+/// What each pod adds to these.
+const PER_POD: Duration = Duration::from_millis(10);
+
+/// For how long an incident keeps the shortest interval, in seconds.
+const AFTER_INCIDENT: i64 = 65;
+
+/// Why a config with `spec.workload` protects nothing.
+#[must_use]
+pub fn refusal(store: &Store, config: &DistributedConfig) -> Option<String> {
+    let (key, workload) = (Key::of(config), config.spec.workload.as_ref()?.reference());
+    if !store.protections.is_enabled {
+        let remedy = "set the chart's value protection.enabled";
+        return Some(format!("the operator does not protect workloads: {remedy}"));
+    }
+    let rivals = store.protections.configs_of(&key.namespace, &workload);
+    let first = rivals.first().filter(|first| **first != key)?;
+    Some(format!(
+        "the config {} protects {workload} already: delete one of the two",
+        first.name
+    ))
+}
+
+/// Reads what has changed of a config's workload and its pods. An idle one costs no call.
+///
+/// # Errors
+/// Those of the API server.
+pub async fn observe(operator: &Operator, config: &DistributedConfig) -> Result<(), ApiError> {
+    let (client, store, key) = (&operator.client, &operator.store, Key::of(config));
+    if refusal(store, config).is_some() {
+        store
+            .protections
+            .amend(&key, |known| *known = Default::default());
+        return Ok(());
+    }
+    if !store.protections.get(&key).is_fresh {
+        Box::pin(read_workload(operator, config)).await?;
+    }
+    let head = store.head(&key).1;
+    let age = interval(store, config, head.as_ref().and_then(|of| of.head()));
+    pods::refresh_pods(
+        client,
+        store,
+        config,
+        age.map_or(Duration::MAX, |age| age / 2),
+    )
+    .await?;
+    // The first pod of a version fixes its content, which no watch shows.
+    let known = store.protections.get(&key).workload;
+    let origins = store
+        .pods(&key)
+        .into_iter()
+        .filter_map(|pod| pod.health.origin);
+    let mut versions = origins
+        .filter(|origin| origin.has_copies)
+        .filter_map(|origin| {
+            let version = known.as_ref()?.version_of(&origin)?;
+            Some(version.content.is_some())
+        });
+    if versions.any(|has_content| !has_content) {
+        Box::pin(read_workload(operator, config)).await?;
+    }
+    Ok(())
+}
+
+async fn read_workload(operator: &Operator, config: &DistributedConfig) -> Result<(), ApiError> {
+    let (protections, key) = (&operator.store.protections, Key::of(config));
+    let Some(reference) = config.spec.workload.as_ref().map(|of| of.reference()) else {
+        return Ok(());
+    };
+    // An event during the read makes it stale again.
+    protections.amend(&key, |known| known.is_fresh = true);
+    let before = protections.get(&key).workload;
+    let api = workload::Workload {
+        client: &operator.client,
+        namespace: &key.namespace,
+        reference: &reference,
+    };
+    let mut stale = Stale(Some((operator, &key)));
+    let read = api
+        .read(before.as_deref(), operator.store.clock.now())
+        .await?;
+    stale.0 = None;
+    let has_pods_in_trouble = read
+        .as_ref()
+        .is_some_and(|workload| workload.state.availability == Availability::Progressing);
+    protections.amend(&key, |known| {
+        // A copy may have been deleted while no operator ran.
+        known.lacks_copies |= has_pods_in_trouble && before.is_none();
+        known.workload = read.map(Arc::new);
+    });
+    Ok(())
+}
+
+/// Has the workload read again, if a read fails or is given up.
+struct Stale<'a>(Option<(&'a Operator, &'a Key)>);
+
+impl Drop for Stale<'_> {
+    fn drop(&mut self) {
+        if let Some((operator, key)) = self.0 {
+            let protections = &operator.store.protections;
+            protections.amend(key, |known| known.is_fresh = false);
+        }
+    }
+}
+
+/// The time until the next list of a protected workload's pods; `None` while it is idle, since its
+/// status shows when a pod is lost.
+#[must_use]
+pub fn interval(
+    store: &Store,
+    config: &DistributedConfig,
+    head: Option<&Head>,
+) -> Option<Duration> {
+    let key = Key::of(config);
+    let (workload, head) = (store.protections.get(&key).workload?, head?);
+    let (state, now) = (&head.rollout_state, store.clock.now());
+    let age = |at: jiff::Timestamp| now.as_second() - at.as_second();
+    let (pods, last_incident) = store.pod_changes(&key);
+    let restarts = store.delivery(config).restarts;
+    let is_busy = state.baking_since.is_some()
+        || workload.state.availability == Availability::Progressing
+        || restarts.iter().any(|of| of.state == RestartState::Pending);
+    let deadline = rollout_of(&config.spec)
+        .progress_deadline()
+        .seconds()
+        .cast_signed();
+    let is_young = age(head.decided_at.max(workload.template_seen_at)) < deadline;
+    let mut proofs = state.proven.iter().filter(|of| of.hash == head.hash);
+    let is_watched = head.previous_hash.is_some()
+        && proofs.any(|of| age(of.at.max(head.decided_at)) < WATCH)
+        || (state.rolled_back.iter()).any(|entry| second_try::is_open(head, entry, now));
+    let has_incident = now.as_second() - last_incident < AFTER_INCIDENT;
+    let [shortest, watching, longest] = INTERVALS;
+    let interval = match () {
+        () if is_busy && is_young || has_incident && is_watched => shortest,
+        () if is_watched || has_incident => watching,
+        () if is_busy => longest,
+        () => return None,
+    };
+    Some(interval + PER_POD * u32::try_from(pods).unwrap_or(u32::MAX))
+}

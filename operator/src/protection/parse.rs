@@ -1,0 +1,186 @@
+//! Reads a protected workload and the versions of its pod template. Pure.
+
+use jiff::Timestamp;
+use quorate_client::Raw;
+use quorate_crds::{WorkloadKind, WorkloadRef, head::hex, names};
+use quorate_resolve::workload::uses;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use crate::{
+    store::{ObservedWorkload, TemplateId, TemplateKind, TemplateVersion, Wait},
+    workloads::template,
+};
+
+/// The field manager of the operator's changes to protected workloads.
+pub const MANAGER: &str = "quorate-protection";
+
+/// Reads a workload, without its versions.
+pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<ObservedWorkload> {
+    let pruned = Raw::<()>::new(json).ok()?;
+    // Its field sets may be nested more deeply than the parser reads.
+    let object: Value = serde_json::from_str(json)
+        .or_else(|_| serde_json::from_str(pruned.json()))
+        .ok()?;
+    let pods = pod_template(&object);
+    Some(ObservedWorkload {
+        reference: reference.clone(),
+        state: template::parse(TemplateKind::Workload(reference.kind), pruned.json())?,
+        generation: object["metadata"]["generation"]
+            .as_i64()
+            .unwrap_or_default(),
+        template: identify(pods),
+        template_seen_at: now,
+        uses: uses(pods),
+        wait: wait(&object).filter(|_| reference.kind == WorkloadKind::Deployment),
+        versions: Vec::new(),
+    })
+}
+
+/// Reads a ReplicaSet or ControllerRevision, without its content.
+pub fn version(object: &Value) -> TemplateVersion {
+    let text = |field: &str| {
+        object["metadata"][field]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned()
+    };
+    TemplateVersion {
+        name: text("name"),
+        uid: text("uid"),
+        template: identify(pod_template(object)),
+        content: None,
+    }
+}
+
+/// The pod template of a workload or of a version. A ControllerRevision has it below `data`.
+pub fn pod_template(object: &Value) -> &Value {
+    &object.get("data").unwrap_or(object)["spec"]["template"]
+}
+
+/// The reference to the controller of an object; null without one.
+pub fn controller(object: &Value) -> &Value {
+    let mut owners = object["metadata"]["ownerReferences"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    owners
+        .find(|owner| owner["controller"] == true)
+        .unwrap_or(&Value::Null)
+}
+
+/// Gives a workload's template and that of its version the same identity.
+pub fn identify(pods: &Value) -> TemplateId {
+    let without = |field: &str, key: &str| {
+        let mut map = pods["metadata"][field]
+            .as_object()
+            .cloned()
+            .unwrap_or_default();
+        map.remove(key);
+        map
+    };
+    let digest = |mut value: Value| {
+        value.sort_all_objects();
+        format!("{:.16}", hex(&Sha256::digest(value.to_string())))
+    };
+    let stamp = pods["metadata"]["annotations"][names::STAMP].as_str();
+    TemplateId {
+        stamp: stamp.map(|stamp| format!("{stamp:.64}")),
+        metadata: digest(json!([
+            without("labels", "pod-template-hash"),
+            without("annotations", names::STAMP)
+        ])),
+        code: digest(pods["spec"].clone()),
+    }
+}
+
+/// Returns `None` if somebody else manages `minReadySeconds`. A literal 0 in a chart is missing
+/// from the object, so only the records of its appliers show it.
+fn wait(deployment: &Value) -> Option<Wait> {
+    let (metadata, spec) = (&deployment["metadata"], &deployment["spec"]);
+    let entries = || metadata["managedFields"].as_array().into_iter().flatten();
+    let owns = |entry: &Value, field: &str| entry["fieldsV1"]["f:spec"].get(field).is_some();
+    let is_ours = |entry: &Value| entry["manager"] == MANAGER;
+    let applied =
+        metadata["annotations"]["kubectl.kubernetes.io/last-applied-configuration"].as_str();
+    let is_taken = entries().any(|entry| owns(entry, "f:minReadySeconds") && !is_ours(entry))
+        || applied.is_some_and(|text| text.contains("\"minReadySeconds\""))
+        || !entries().any(|entry| owns(entry, "f:selector"));
+    let limit = match spec["strategy"]["type"].as_str() {
+        Some("Recreate") => 0,
+        _ => spec["progressDeadlineSeconds"].as_i64().unwrap_or(600) / 2,
+    };
+    (!is_taken).then(|| Wait {
+        seconds: spec["minReadySeconds"].as_i64().unwrap_or_default(),
+        limit,
+        entry: entries().position(|entry| owns(entry, "f:minReadySeconds")),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_template_and_its_versions_have_one_identity() {
+        let template = |labels: Value, stamp, image| {
+            json!({"metadata": {"labels": labels, "annotations": {names::STAMP: stamp}},
+                   "spec": {"containers": [{"image": image}]}})
+        };
+        let own = identify(&template(json!({"app": "a"}), "1", "x"));
+        let hashed = template(json!({"app": "a", "pod-template-hash": "h"}), "1", "x");
+        let mut patch = template(json!({"app": "a"}), "1", "x");
+        (patch["$patch"], patch["metadata"]["creationTimestamp"]) = (json!("replace"), Value::Null);
+        assert_eq!(
+            version(&json!({"spec": {"template": hashed}})).template,
+            own
+        );
+        assert_eq!(
+            version(&json!({"data": {"spec": {"template": patch}}})).template,
+            own
+        );
+
+        let differs = |other: Value| {
+            let other = identify(&other);
+            [
+                other.stamp != own.stamp,
+                other.metadata != own.metadata,
+                other.code != own.code,
+            ]
+        };
+        assert_eq!(
+            differs(template(json!({"app": "a"}), "2", "x")),
+            [true, false, false]
+        );
+        assert_eq!(
+            differs(template(json!({"app": "b"}), "1", "x")),
+            [false, true, false]
+        );
+        assert_eq!(
+            differs(template(json!({"app": "a"}), "1", "y")),
+            [false, false, true]
+        );
+    }
+
+    #[test]
+    fn only_a_field_that_nobody_manages_may_wait() {
+        let entry =
+            |manager, field: &str| json!({"manager": manager, "fieldsV1": {"f:spec": {field: {}}}});
+        let wait = |more: &[Value], annotations: Value| {
+            let entries = [&[entry("helm", "f:selector")], more].concat();
+            wait(
+                &json!({"metadata": {"managedFields": entries, "annotations": annotations},
+                         "spec": {"progressDeadlineSeconds": 40}}),
+            )
+        };
+        let free = wait(&[], json!({})).unwrap();
+        assert_eq!((free.seconds, free.limit, free.entry), (0, 20, None));
+        let own = wait(&[entry(MANAGER, "f:minReadySeconds")], json!({}));
+        assert_eq!(own.unwrap().entry, Some(1));
+        assert_eq!(wait(&[entry("helm", "f:minReadySeconds")], json!({})), None);
+        let applied = r#"{"spec":{"minReadySeconds":0}}"#;
+        let applied = json!({"kubectl.kubernetes.io/last-applied-configuration": applied});
+        assert_eq!(wait(&[], applied), None);
+        assert_eq!(super::wait(&json!({"spec": {"minReadySeconds": 5}})), None);
+    }
+}

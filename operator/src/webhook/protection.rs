@@ -1,0 +1,117 @@
+//! The reviews of protected workloads and their pods. Each admits its object, changed or not.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{Router, body::Body, extract::State, response::IntoResponse, routing::post};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use http::StatusCode;
+use kube::Client;
+use quorate_resolve::workload::is_name;
+use quorate_telemetry::Category;
+use serde_json::{Value, json};
+use tokio::{sync::Semaphore, time::timeout};
+
+use super::{MAX_WAITING_BYTES, read_body, respond, review};
+use crate::{
+    Operator,
+    protection::admission::{Admission, CopyError},
+};
+
+/// The most reviews in progress. Each may hold its parsed request and the sources of a workload.
+const REVIEWS: usize = 8;
+
+/// A review gives up after this time, just before the API server does.
+const TIME_LIMIT: Duration = Duration::from_millis(4500);
+
+/// What a webhook of the chart is called for.
+#[derive(Clone, Copy)]
+enum Subject {
+    Pod,
+    Workload { is_labelled: bool },
+}
+
+struct Reviewer {
+    operator: Arc<Operator>,
+    client: Client,
+    waiting_bytes: Semaphore,
+    turns: Semaphore,
+}
+
+/// `client` must be able to write without leadership.
+pub fn routes(operator: Arc<Operator>, client: Client) -> Router {
+    let route = |subject| post(async move |state, body| answer(subject, state, body).await);
+    Router::new()
+        .route("/protect-pod", route(Subject::Pod))
+        .route(
+            "/protect-workload",
+            route(Subject::Workload { is_labelled: false }),
+        )
+        .route(
+            "/protect-namespace",
+            route(Subject::Workload { is_labelled: true }),
+        )
+        .with_state(Arc::new(Reviewer {
+            operator,
+            client,
+            waiting_bytes: Semaphore::new(MAX_WAITING_BYTES),
+            turns: Semaphore::new(REVIEWS),
+        }))
+}
+
+async fn answer(
+    subject: Subject,
+    State(reviewer): State<Arc<Reviewer>>,
+    body: Body,
+) -> Result<impl IntoResponse, StatusCode> {
+    let (body, _waiting) = read_body(body, &reviewer.waiting_bytes).await?;
+    let reviewed = timeout(TIME_LIMIT, async {
+        let _turn = reviewer.turns.acquire().await;
+        let (request, uid) = review::parse(&body)?;
+        let operations = Box::pin(reviewer.operations(subject, &request)).await;
+        let mut response = json!({"allowed": true});
+        if !operations.is_empty() {
+            response["patchType"] = "JSONPatch".into();
+            response["patch"] = STANDARD.encode(Value::from(operations).to_string()).into();
+        }
+        Ok(respond(&review::answer(&uid, response)))
+    });
+    reviewed.await.unwrap_or_else(|_| {
+        reviewer.operator.metrics.error(Category::Internal);
+        tracing::warn!("a review took too long, so its pod uses the sources directly");
+        Err(StatusCode::SERVICE_UNAVAILABLE)
+    })
+}
+
+impl Reviewer {
+    async fn operations(&self, subject: Subject, request: &Value) -> Vec<Value> {
+        let operator = &self.operator;
+        let namespace = request["namespace"].as_str();
+        let Some(namespace) = namespace.filter(|name| is_name(name) && operator.serves(name))
+        else {
+            return Vec::new();
+        };
+        let admission = Admission {
+            client: &self.client,
+            store: &operator.store,
+            namespace,
+        };
+        let object = &request["object"];
+        match subject {
+            Subject::Workload { is_labelled } => {
+                admission.stamp([object, &request["oldObject"]], is_labelled)
+            }
+            Subject::Pod if request["dryRun"] == true => Vec::new(),
+            Subject::Pod => admission
+                .lead_to_copies(object)
+                .await
+                .unwrap_or_else(|error| {
+                    operator.metrics.error(match &error {
+                        CopyError::Api(error) => error.into(),
+                        CopyError::Taken(_) | CopyError::Unfit(_) => Category::Config,
+                    });
+                    tracing::warn!(namespace, %error, "a pod uses its sources directly");
+                    Vec::new()
+                }),
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Deletes a pod that keeps its workload from going on.
+
+use k8s_openapi::api::core::v1 as core;
+use kube::{
+    Api,
+    api::{DeleteParams, Preconditions},
+};
+use quorate_crds::{DistributedConfig, RestartState, WorkloadKind};
+
+use crate::{
+    Key, Operator,
+    api::{ApiError, call},
+    decide::{health, restart::named, rollout::RolloutInputs, rollout_of, stuck::Replacement},
+    store::{HeadSnapshot, Pod, TemplateKind},
+};
+
+/// Deletes a pod, unless it has become ready or was replaced since it was listed.
+///
+/// # Errors
+/// Those of the API server.
+pub async fn delete(operator: &Operator, config: &Key, pod: &Pod) -> Result<(), ApiError> {
+    let pods: Api<core::Pod> = Api::namespaced(operator.client.clone(), &config.namespace);
+    let deleted = async {
+        let read = pods.get(&pod.name).await?;
+        let mut conditions = read
+            .status
+            .iter()
+            .flat_map(|status| status.conditions.iter().flatten());
+        if conditions.any(|one| one.type_ == "Ready" && one.status == "True") {
+            return Ok(());
+        }
+        let params = DeleteParams::default().preconditions(Preconditions {
+            uid: Some(pod.uid.clone()),
+            resource_version: read.metadata.resource_version,
+        });
+        pods.delete(&pod.name, &params).await?;
+        tracing::info!(%config, pod = pod.name, "deleted a stuck pod, so that it is replaced");
+        Ok(())
+    };
+    let deleted = call(|| format!("delete Pod {}", pod.name), deleted).await;
+    operator.store.expire_pods(config);
+    match deleted {
+        Err(error) if !matches!(error.code(), Some(404 | 409)) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Deletes the pinned pod at which a restarting StatefulSet is stuck.
+///
+/// # Errors
+/// Those of the API server.
+pub async fn replace_pinned(
+    operator: &Operator,
+    config: &DistributedConfig,
+    (snapshot, inputs): (&HeadSnapshot, &RolloutInputs),
+) -> Result<(), ApiError> {
+    let (store, key) = (&operator.store, Key::of(config));
+    let (Some(head), Ok(templates)) = (snapshot.head(), store.templates(&key, named(&config.spec)))
+    else {
+        return Ok(());
+    };
+    let kind = WorkloadKind::StatefulSet;
+    for restart in store.delivery(config).restarts {
+        let is_going = matches!(
+            restart.state,
+            RestartState::Restarting | RestartState::Failed
+        );
+        let workload =
+            templates.get(&(TemplateKind::Workload(kind), restart.workload.name.clone()));
+        let Some(workload) = workload.filter(|of| is_going && of.uid == restart.uid) else {
+            continue;
+        };
+        let replacement = Replacement {
+            workload,
+            restart: &restart,
+            head,
+            starts: health::starts(&rollout_of(&config.spec), head, inputs),
+        };
+        let outdated = inputs.pinned.iter().filter(|of| {
+            let origin = of.pod.health.origin.as_deref();
+            origin.is_some_and(|of| of.owner == workload.uid && of.pin != workload.pin(&key.name))
+        });
+        if let Some(pod) = replacement.stuck(outdated) {
+            delete(operator, &key, pod).await?;
+        }
+    }
+    Ok(())
+}
