@@ -18,6 +18,7 @@ COLUMNS = {
     "Webhook": ["injection::webhook::"],
     "Injection policy": ["injection::policy_and_plugin"],
     "Security policies": ["policies::"],
+    "Protection": ["protection::"],
     "Rollouts": ["rollouts::a_canary_advances", "rollouts::no_pod_reads_a_revision"],
     "Locks, counters, queues": [
         "local_api::two_pods_compete",

@@ -6,6 +6,7 @@ mod clusters;
 mod file_monitor;
 mod main_job;
 mod pods;
+mod protection;
 mod rollouts;
 
 use std::{future::Future, path::Path, process::ExitCode};
@@ -64,7 +65,7 @@ async fn on_given_cluster(kubeconfig: &Path) -> Result<()> {
     // From here on, the namespace belongs to the demo, which always deletes it.
     create_namespace(&client).await?;
     let folder = tempfile::tempdir()?;
-    let result = until_interrupted(run_acts(kubeconfig, folder.path()))
+    let result = until_interrupted(run_acts(kubeconfig, folder.path(), None))
         .await
         .map(drop);
     println!("\nDeleting namespace {NAMESPACE}");
@@ -87,7 +88,7 @@ async fn on_own_cluster(keep: bool) -> Result<()> {
     println!("  ready after {:.1} s", start.elapsed().as_secs_f64());
     let (kubeconfig, folder) = (cluster.kubeconfig(0), cluster.folder());
     create_namespace(&cluster.client().await?).await?;
-    let programs = run_acts(&kubeconfig, folder).await?;
+    let programs = run_acts(&kubeconfig, folder, Some(&cluster)).await?;
     if keep {
         let kubectl = format!("{} -n {NAMESPACE}", cluster.kubectl_path().display());
         println!("\nLeft running. To explore it:\n");
@@ -127,14 +128,23 @@ async fn create_namespace(client: &Client) -> Result<()> {
     }
 }
 
-/// Runs all steps in order. Returns the programs that are still running.
-async fn run_acts(kubeconfig: &Path, target: &Path) -> Result<Vec<Program>> {
+/// Runs all steps in order. Returns the programs that are still running. Protection needs a
+/// webhook, which only the demo's own control plane can reach.
+async fn run_acts(kubeconfig: &Path, target: &Path, own: Option<&Cluster>) -> Result<Vec<Program>> {
     let client = cluster::client(kubeconfig).await?;
     cluster::install_crds(&client).await?;
     println!("Starting the operator and two sidecars");
+    let webhook = own
+        .map(protection::register)
+        .transpose()?
+        .unwrap_or_default();
+    let arguments = webhook
+        .iter()
+        .map(String::as_str)
+        .chain(["--namespace", NAMESPACE]);
     let operator = programs::operator(
         kubeconfig,
-        &["--namespace", NAMESPACE],
+        &arguments.collect::<Vec<_>>(),
         &target.join("operator.log"),
     )
     .await?;
@@ -156,6 +166,9 @@ async fn run_acts(kubeconfig: &Path, target: &Path) -> Result<Vec<Program>> {
     rollouts.quorum_accepts().await?;
     rollouts.quorum_rejects().await?;
     rollouts.reload_is_refused().await?;
+    if let Some(cluster) = own {
+        protection::play(cluster).await?;
+    }
     println!("\nAll steps succeeded.");
     Ok(programs)
 }

@@ -22,6 +22,7 @@ mod monitoring;
 mod plugin;
 mod plugin_coordination;
 mod policies;
+mod protection;
 mod quorum;
 mod quorum_chaos;
 mod rollouts;

@@ -52,8 +52,12 @@ pub(super) async fn deliver(
     if operator.store.delivery(config).is_restarting() {
         let inputs = pods::rollout_inputs(&operator.store, config, &run.snapshot);
         let replace = async {
-            if let Err(error) =
-                stuck::replace_pinned(operator, config, (&run.snapshot, &inputs)).await
+            if let Err(error) = Box::pin(stuck::replace_pinned(
+                operator,
+                config,
+                (&run.snapshot, &inputs),
+            ))
+            .await
             {
                 tracing::warn!(config = %key, %error, "a StatefulSet stays on a stuck pod");
             }

@@ -63,6 +63,7 @@ const URGENT_WAIT: Duration = Duration::from_secs(60);
 
 /// The settings of an operator.
 #[derive(Clone, Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Settings {
     /// The namespaces to serve; none is all.
     pub namespaces: Vec<String>,

@@ -23,16 +23,16 @@ pub(super) async fn desired(
     findings: &mut Findings,
 ) -> Result<Result<Desired, Problems>, RunError> {
     let (store, key) = (&operator.store, Key::of(config));
-    let problem = |kind, reason: String| Ok(Err(Problems(vec![Problem::new(kind, reason)])));
+    let problem = |kind, reason: String| Problems(vec![Problem::new(kind, reason)]);
     if let Some(reason) = protection::refusal(store, config) {
-        return problem(ProblemKind::SourceInvalid, reason);
+        return Ok(Err(problem(ProblemKind::SourceInvalid, reason)));
     }
     let Some(choices) = &config.spec.workload else {
         return Ok(Err(Problems(Vec::new())));
     };
     let Some(workload) = store.protections.get(&key).workload else {
         let reason = format!("spec.workload: {} does not exist", choices.reference());
-        return problem(ProblemKind::SourceMissing, reason);
+        return Ok(Err(problem(ProblemKind::SourceMissing, reason)));
     };
     let content = sources.of_workload(&key.namespace, choices, &workload.uses);
     let (problems, files) = (

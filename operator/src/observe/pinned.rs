@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// The origin of a pod, for the config with this pin annotation.
-pub(super) fn origin(pod: &PodObject, pin: &str) -> Box<Origin> {
+pub(super) fn origin(pod: &PodObject, pin: &str) -> Origin {
     let ObjectMeta {
         owner_references,
         creation_timestamp,
@@ -19,7 +19,7 @@ pub(super) fn origin(pod: &PodObject, pin: &str) -> Box<Origin> {
     let mut owners = owner_references.iter().flatten();
     let owner = owners.find(|owner| owner.controller == Some(true));
     let version = pod.labels().get("controller-revision-hash");
-    Box::new(Origin {
+    Origin {
         // The API server accepts any text as the uid of an owner.
         owner: owner
             .map(|of| format!("{:.36}", of.uid))
@@ -29,11 +29,14 @@ pub(super) fn origin(pod: &PodObject, pin: &str) -> Box<Origin> {
             .annotations()
             .get(pin)
             .and_then(|pin| names::pinned_revision(pin)),
-        has_copies: pod.annotations().contains_key(names::COPIES),
+        copies: pod
+            .annotations()
+            .get(names::COPIES)
+            .map(|suffix| format!("{suffix:.16}")),
         created_at: creation_timestamp
             .as_ref()
             .map_or(0, |time| time.0.as_second()),
-    })
+    }
 }
 
 /// Returns `None` for a pod that a protected workload selects, but does not own.
@@ -57,10 +60,10 @@ pub(super) fn with_content(
     // Without copies, a pod has read the sources, which the head mirrors unless it was restored.
     let mirrors =
         |head: &&Head| head.restored.is_none() && origin.created_at >= head.decided_at.as_second();
-    let hash = if origin.has_copies {
-        version.hash()
-    } else {
-        head.filter(mirrors).map(|head| &head.hash)
+    let hash = match &origin.copies {
+        // A pod from a backup has the copies of a version that is gone.
+        Some(suffix) => version.hash().filter(|_| *suffix == version.suffix()),
+        None => head.filter(mirrors).map(|head| &head.hash),
     };
     Some(PinnedPod {
         hash: hash.cloned(),

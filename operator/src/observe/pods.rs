@@ -307,7 +307,7 @@ async fn list_pods(
             if object.annotations().contains_key(&pin) && !reports.contains_key(&pod.uid)
                 || config.spec.workload.is_some()
             {
-                pod.health.origin = Some(pinned::origin(&object, &pin));
+                pod.health.origin = Some(Box::new(pinned::origin(&object, &pin)));
             }
             living.push(pod);
             volume_pods.extend(object.spec.mount(&head).then(|| VolumePod::of(&object)));

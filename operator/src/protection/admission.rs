@@ -104,12 +104,11 @@ impl Admission<'_> {
         };
         let record = read_record(self.client, self.namespace, &version).await?;
         let are_new = record.is_none();
-        let content = match record {
-            Some(record) => record.bundle,
-            None => {
-                let chosen = self.choose(workload, config.as_deref(), pod_template(&stored));
-                copier.fix(Box::pin(chosen).await?).await?
-            }
+        let content = if let Some(record) = record {
+            record.bundle
+        } else {
+            let chosen = self.choose(workload, config.as_deref(), pod_template(&stored));
+            copier.fix(Box::pin(chosen).await?).await?
         };
         let copied = Box::pin(copier.ensure(&content, are_new)).await?;
         let renamed = references(pod).into_iter();

@@ -14,7 +14,7 @@ mod workload;
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_crds::{DistributedConfig, RestartState, head::Head};
+use quorate_crds::{DistributedConfig, ProtectedWorkload, RestartState, head::Head};
 
 pub(crate) use self::copies::read_record;
 pub use self::{namespaces::watch_namespaces, restart::Restarter};
@@ -23,7 +23,7 @@ use crate::{
     api::ApiError,
     decide::{health::WATCH, rollout_of, second_try},
     observe::pods,
-    store::{Availability, Store},
+    store::{Availability, Store, health::Origin, protections::Protection},
 };
 
 /// How often pods are listed while they are tried, while they are under watch, and while the
@@ -65,7 +65,7 @@ pub async fn observe(operator: &Operator, config: &DistributedConfig) -> Result<
     if refusal(store, config).is_some() {
         store
             .protections
-            .amend(&key, |known| *known = Default::default());
+            .amend(&key, |known| *known = Protection::default());
         return Ok(());
     }
     if !store.protections.get(&key).is_fresh {
@@ -82,17 +82,15 @@ pub async fn observe(operator: &Operator, config: &DistributedConfig) -> Result<
     .await?;
     // The first pod of a version fixes its content, which no watch shows.
     let known = store.protections.get(&key).workload;
-    let origins = store
+    let mut origins = store
         .pods(&key)
         .into_iter()
         .filter_map(|pod| pod.health.origin);
-    let mut versions = origins
-        .filter(|origin| origin.has_copies)
-        .filter_map(|origin| {
-            let version = known.as_ref()?.version_of(&origin)?;
-            Some(version.content.is_some())
-        });
-    if versions.any(|has_content| !has_content) {
+    let is_news = |origin: Box<Origin>| {
+        let version = known.as_ref().and_then(|known| known.version_of(&origin));
+        version.is_some_and(|of| of.content.is_none() && origin.copies == Some(of.suffix()))
+    };
+    if origins.any(is_news) {
         Box::pin(read_workload(operator, config)).await?;
     }
     Ok(())
@@ -100,7 +98,12 @@ pub async fn observe(operator: &Operator, config: &DistributedConfig) -> Result<
 
 async fn read_workload(operator: &Operator, config: &DistributedConfig) -> Result<(), ApiError> {
     let (protections, key) = (&operator.store.protections, Key::of(config));
-    let Some(reference) = config.spec.workload.as_ref().map(|of| of.reference()) else {
+    let Some(reference) = config
+        .spec
+        .workload
+        .as_ref()
+        .map(ProtectedWorkload::reference)
+    else {
         return Ok(());
     };
     // An event during the read makes it stale again.

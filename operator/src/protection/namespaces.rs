@@ -26,9 +26,9 @@ pub async fn watch_namespaces(client: &Client, served: &[String], protections: &
     // A Role can allow to get its own namespace, but not to watch it.
     loop {
         match read_each(client, served).await {
-            Ok(labelled) => protections.set_labelled(labelled),
+            Ok(labelled) => protections.set_labelled(&labelled),
             Err(error) => {
-                tracing::warn!(%error, "the labels of namespaces are not known; retrying")
+                tracing::warn!(%error, "the labels of namespaces are not known; retrying");
             }
         }
         tokio::time::sleep(INTERVAL).await;
@@ -79,7 +79,7 @@ async fn watch_all(client: &Client, protections: &Protections) {
             }
         }
         if is_complete {
-            protections.set_labelled(labelled.clone());
+            protections.set_labelled(&labelled);
         }
     }
 }

@@ -61,7 +61,7 @@ impl Restarter<'_> {
     /// Follows the restart, and takes its next steps. Returns when to look again.
     pub async fn reconcile(&self) -> Option<Duration> {
         let (store, key) = (&self.operator.store, Key::of(self.config));
-        let error = match self.take_steps().await {
+        let error = match Box::pin(self.take_steps()).await {
             Ok(next) => return next,
             Err(error) => error,
         };
@@ -78,11 +78,7 @@ impl Restarter<'_> {
     }
 
     async fn take_steps(&self) -> Result<Option<Duration>, ApiError> {
-        let (client, store, key) = (
-            &self.operator.client,
-            &self.operator.store,
-            Key::of(self.config),
-        );
+        let (client, store) = (&self.operator.client, &self.operator.store);
         let mut step = self.advance();
         if step
             .as_ref()

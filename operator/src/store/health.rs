@@ -60,6 +60,8 @@ pub struct Start {
     /// When the containers began to run that must now finish or become ready; `None` while one
     /// waits for its image or its volumes.
     pub running_since: Option<i64>,
+    /// When a list first showed that time, by the operator's clock.
+    pub running_seen_at: i64,
     /// The most times that one container has ended.
     pub crashes: i32,
     /// Whether a container cannot be created, as when a source of its variables is gone.
@@ -73,7 +75,7 @@ pub struct Start {
 pub struct FirstReady {
     /// When it began.
     pub at: i64,
-    /// The same by the operator's clock.
+    /// When a list first showed it, by the operator's clock.
     pub seen_at: i64,
     /// The seconds that the containers took to become ready, or the slowest init container to end.
     pub took: i64,
@@ -88,8 +90,8 @@ pub struct Origin {
     pub version: String,
     /// The revision that it is pinned to.
     pub pin: Option<i64>,
-    /// Whether it uses copies of its sources.
-    pub has_copies: bool,
+    /// The suffix of its copies, if it uses any.
+    pub copies: Option<String>,
     /// Its creation time, by the API server's clock.
     pub created_at: i64,
 }
@@ -173,6 +175,9 @@ impl PodHealth {
         };
         let listed = std::mem::replace(&mut self.incidents, before.incidents.clone());
         self.first_start = before.first_start.or(self.first_start);
+        if self.start.running_since == before.start.running_since {
+            self.start.running_seen_at = before.start.running_seen_at;
+        }
         self.start.ready = before.start.ready.or(self.start.ready);
         self.unknown_until = before.unknown_until;
         self.changed_at = before.changed_at.min(self.listed_at);

@@ -269,9 +269,9 @@ impl Protections {
     }
 
     /// Records all namespaces that have the label.
-    pub fn set_labelled(&self, new: BTreeSet<String>) {
+    pub fn set_labelled(&self, new: &BTreeSet<String>) {
         let old = self.inner.lock().labelled.replace(new.clone());
-        for namespace in old.unwrap_or_default().symmetric_difference(&new) {
+        for namespace in old.unwrap_or_default().symmetric_difference(new) {
             self.touch(namespace);
         }
     }

@@ -118,13 +118,11 @@ impl Content {
         let mut room = MAX_BYTES - ENTRY_BYTES;
         for (source, keys) in copied {
             let has_room = content.bundle.files.len() + keys.0.len() < MAX_FILES;
-            match room.checked_sub(size(source, keys)).filter(|_| has_room) {
-                Some(rest) => room = rest,
-                None => {
-                    content.live.insert(source.clone(), Live::TooLarge);
-                    continue;
-                }
-            }
+            let Some(rest) = room.checked_sub(size(source, keys)).filter(|_| has_room) else {
+                content.live.insert(source.clone(), Live::TooLarge);
+                continue;
+            };
+            room = rest;
             content.bundle.files.extend(files(source, keys));
         }
         content

@@ -93,7 +93,7 @@ pub fn uses(pod: &Value) -> BTreeMap<Source, Use> {
 pub fn references(pod: &Value) -> Vec<Reference> {
     let mut found = Vec::new();
     // `inner` is the object with the name, and `once` and `replaced` are as in `Use`.
-    let mut add = |pointer: String, inner: &Value, is_secret, (once, replaced)| {
+    let mut add = |pointer: String, inner: &Value, is_secret, (once, replaced): (bool, bool)| {
         let field = if inner.get("secretName").is_some() {
             "secretName"
         } else {

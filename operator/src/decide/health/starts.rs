@@ -2,7 +2,8 @@
 //! do. It has no past of its own, so the pods before it say what to expect.
 //!
 //! Guarantees that time counts only while a container runs, so that a slow image pull or a pod
-//! that cannot be scheduled is no failure. Assumes that kubelet's times come from one clock.
+//! that cannot be scheduled is no failure. That time is the operator's own measure, so it
+//! begins anew after a fail-over.
 
 use quorate_crds::StartUp;
 
@@ -68,13 +69,13 @@ impl Starts {
             return whole_life.failure(&losses.collect::<Vec<_>>());
         }
         let unready = counted().find(|one| one.until.is_none())?;
-        let running = health.listed_at - health.start.running_since?;
-        let limit = self.limit(pod);
-        // The operator's own measure bounds that by the node's clock.
-        (running.min(health.length(unready)) >= limit).then(|| {
-            let text = format!("{} did not become ready within {limit} s", pod.name);
-            (unready, text)
-        })
+        let (start, limit) = (health.start, self.limit(pod));
+        (start.running_since.is_some() && health.listed_at - start.running_seen_at >= limit).then(
+            || {
+                let text = format!("{} did not become ready within {limit} s", pod.name);
+                (unready, text)
+            },
+        )
     }
 
     fn limit(&self, pod: &Pod) -> i64 {

@@ -42,7 +42,7 @@ impl PinnedPod {
             .health
             .origin
             .as_ref()
-            .is_some_and(|of| of.has_copies)
+            .is_some_and(|of| of.copies.is_some())
     }
 }
 

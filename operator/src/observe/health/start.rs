@@ -1,7 +1,7 @@
 //! Reads how the application of a pod has started. Pure.
 
 use super::{ContainerStatus, INJECTED, PodSpec, PodStatus, second};
-use crate::store::health::{CLOCK_SKEW, FirstReady, PodHealth, Start};
+use crate::store::health::{FirstReady, PodHealth, Start};
 
 pub(super) fn read(spec: &PodSpec, status: &PodStatus, health: &PodHealth) -> Start {
     let own = |one: &&ContainerStatus| !one.name.starts_with(INJECTED);
@@ -24,7 +24,7 @@ pub(super) fn read(spec: &PodSpec, status: &PodStatus, health: &PodHealth) -> St
     let ready = health.transition.filter(|_| status.is("Ready"));
     let ready = ready.map(|at| FirstReady {
         at,
-        seen_at: health.listed_at.min(at + CLOCK_SKEW),
+        seen_at: health.listed_at,
         took: steps
             .fold(at - running_since.unwrap_or(at), i64::max)
             .max(0),
@@ -36,6 +36,7 @@ pub(super) fn read(spec: &PodSpec, status: &PodStatus, health: &PodHealth) -> St
     });
     Start {
         running_since,
+        running_seen_at: health.listed_at,
         crashes: ends.max().unwrap_or_default(),
         lacks_source: main().chain(init()).any(|one| {
             let reason = one

@@ -30,6 +30,7 @@ const BUILT_IN: &[(&str, &str, bool, &[&str])] = &[
     ("events.k8s.io/v1", "Event", false, &[]),
     ("coordination.k8s.io/v1", "Lease", false, &[]),
     ("apps/v1", "Deployment", true, &[]),
+    ("apps/v1", "StatefulSet", true, &[]),
     ("apps/v1", "ReplicaSet", true, &[]),
     ("apps/v1", "ControllerRevision", false, &[]),
     ("rbac.authorization.k8s.io/v1", "Role", false, &[]),

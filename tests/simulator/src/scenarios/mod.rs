@@ -8,6 +8,7 @@ mod config;
 mod counters;
 mod locks;
 mod outages;
+mod protection;
 mod queues;
 mod registers;
 mod rollouts;
@@ -18,7 +19,7 @@ use crate::world::World;
 
 type Scenario = (&'static str, fn(&mut World));
 
-pub const ALL: [Scenario; 9] = [
+pub const ALL: [Scenario; 10] = [
     ("rollouts", rollouts::run),
     ("workloads", workloads::run),
     ("locks", locks::run),
@@ -28,10 +29,15 @@ pub const ALL: [Scenario; 9] = [
     ("agreement", agreement::run),
     ("outages", outages::run),
     ("applications", applications::run),
+    ("protection", protection::run),
 ];
 
-/// Returns the scenario of a seed. Rollouts have the most states, and so get the most seeds.
+/// Returns the scenario of a seed. Rollouts have the most states, and so get the most seeds. The
+/// last 50 of each thousand are for protected workloads, whose histories are long.
 pub fn of(seed: u64) -> Scenario {
     const TURNS: [usize; 20] = [0, 1, 2, 0, 3, 0, 4, 5, 8, 6, 7, 1, 2, 0, 3, 0, 1, 5, 0, 2];
+    if seed % 1000 >= 950 {
+        return ALL[9];
+    }
     ALL[TURNS[(seed % 20) as usize]]
 }

@@ -1,0 +1,180 @@
+//! One annotation protects a Deployment.
+//!
+//! The demo's control plane has neither controllers nor a node. So the demo creates the ReplicaSets
+//! and pods, which pass the operator's real webhook, and runs each container's command here.
+
+use std::{collections::BTreeMap, process::Stdio};
+
+use anyhow::{Context, Result, ensure};
+use k8s_openapi::jiff::Timestamp;
+use quorate_crds::names::STAMP;
+use quorate_harness::{Cluster, ports, test_env::condition};
+use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncBufReadExt, BufReader},
+    process::Command,
+    time::Instant,
+};
+
+use crate::{NAMESPACE, api};
+
+const CONFIG: (&str, &str, &str) = ("dcfg", NAMESPACE, "deployment-worker");
+const DEPLOYMENT: (&str, &str, &str) = ("deployment", NAMESPACE, "worker");
+
+fn core(resource: &str) -> String {
+    format!("/api/v1/namespaces/{NAMESPACE}/{resource}")
+}
+
+/// Registers the webhook for pods, as the chart does. Returns the operator's arguments.
+pub fn register(cluster: &Cluster) -> Result<Vec<String>> {
+    let (port, metadata) = (ports::reserve(1)?[0], json!({"name": "webhook"}));
+    let local = json!({"type": "ExternalName", "externalName": "127.0.0.1"});
+    cluster.create(
+        &core("services"),
+        &json!({"metadata": metadata, "spec": local}).to_string(),
+    )?;
+    cluster.create(&core("secrets"), &json!({"metadata": metadata}).to_string())?;
+    let webhook = json!({
+        "name": "pod-protection.quorate.io", "admissionReviewVersions": ["v1"],
+        "sideEffects": "NoneOnDryRun", "failurePolicy": "Ignore",
+        "clientConfig": {"service": {"namespace": NAMESPACE, "name": "webhook", "port": port, "path": "/protect-pod"}},
+        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"], "operations": ["CREATE"]}],
+    });
+    let path = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations";
+    cluster.create(
+        path,
+        &json!({"metadata": metadata, "webhooks": [webhook]}).to_string(),
+    )?;
+    Ok(vec![
+        "--protect-workloads".to_owned(),
+        "--workload-kinds=Deployment".to_owned(),
+        format!("--webhook={NAMESPACE}/webhook"),
+        format!("--webhook-listen=127.0.0.1:{port}"),
+    ])
+}
+
+pub async fn play(cluster: &Cluster) -> Result<()> {
+    println!("\n9. kubectl apply -f docs/examples/protect.yaml: one annotation, and no sidecar");
+    println!("   (the demo plays Kubernetes' controllers and the node)");
+    let client = cluster.client().await?;
+    for object in api::objects("docs/examples/protect.yaml")? {
+        api::apply(&client, &object).await?;
+    }
+    let old = next_version(cluster, "old", &Value::Null).await?;
+    run_pod(cluster, &old, "worker-old-1").await?;
+    let head = ("secret", NAMESPACE, "deployment-worker.quorate");
+    cluster
+        .until(head, "the first content to work", |head| {
+            head["metadata"].to_string().contains("proven")
+        })
+        .await?;
+
+    println!(
+        "\n10. ConfigMap worker: THREADS=four. A bad change is tried by one pod, and taken back"
+    );
+    cluster.merge(
+        &core("configmaps/worker"),
+        &json!({"data": {"THREADS": "four"}}),
+    )?;
+    let new = next_version(cluster, "new", stamp(&old)).await?;
+    let start = Instant::now();
+    ensure!(
+        !run_pod(cluster, &new, "worker-new-1").await?,
+        "the bad change works"
+    );
+    let config = cluster
+        .until(CONFIG, "the rollback", |config| {
+            config["status"]["phase"] == "RolledBack"
+        })
+        .await?;
+    cluster
+        .until(DEPLOYMENT, "the old template", |workload| {
+            stamp(workload) == stamp(&old)
+        })
+        .await?;
+    let message = condition(&config, "Ready")["message"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned();
+    println!(
+        "   {:.1} s: {}",
+        start.elapsed().as_secs_f64(),
+        message.split("; to propose").next().unwrap_or_default()
+    );
+    println!("   The ConfigMap is still wrong, but the next pod starts:");
+    ensure!(
+        run_pod(cluster, &old, "worker-old-2").await?,
+        "the old template has lost its content"
+    );
+    Ok(())
+}
+
+fn stamp(object: &Value) -> &Value {
+    &object["spec"]["template"]["metadata"]["annotations"][STAMP]
+}
+
+fn owner(object: &Value) -> Value {
+    let metadata = &object["metadata"];
+    json!([{"apiVersion": "apps/v1", "kind": object["kind"], "name": metadata["name"], "uid": metadata["uid"], "controller": true}])
+}
+
+/// Waits until the operator has changed the stamp, and creates the template's ReplicaSet.
+async fn next_version(cluster: &Cluster, name: &str, before: &Value) -> Result<Value> {
+    let is_new = |workload: &Value| stamp(workload).is_string() && stamp(workload) != before;
+    let workload = cluster.until(DEPLOYMENT, "a new stamp", is_new).await?;
+    let spec = &workload["spec"];
+    let metadata = json!({"name": format!("worker-{name}"), "labels": {"app": "worker"}, "ownerReferences": owner(&workload)});
+    let set = json!({"metadata": metadata, "spec": {"selector": spec["selector"], "template": spec["template"]}});
+    cluster.create(
+        &format!("/apis/apps/v1/namespaces/{NAMESPACE}/replicasets"),
+        &set.to_string(),
+    )
+}
+
+/// Creates a pod, runs its command with its variables, and reports that as a kubelet does. Returns
+/// whether it has started.
+async fn run_pod(cluster: &Cluster, version: &Value, name: &str) -> Result<bool> {
+    let mut pod = version["spec"]["template"].clone();
+    (pod["metadata"]["name"], pod["metadata"]["ownerReferences"]) = (name.into(), owner(version));
+    let pod = cluster.create(&core("pods"), &pod.to_string())?;
+    let container = &pod["spec"]["containers"][0];
+    let source = container["envFrom"][0]["configMapRef"]["name"]
+        .as_str()
+        .context("no variables")?;
+    let variables: BTreeMap<String, String> =
+        serde_json::from_value(cluster.get("configmap", NAMESPACE, source)["data"].take())?;
+    let command: Vec<String> = serde_json::from_value(container["command"].clone())?;
+    let mut process = Command::new(&command[0]);
+    process
+        .args(&command[1..])
+        .envs(variables)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null());
+    let mut process = process.kill_on_drop(true).spawn()?;
+    let line = BufReader::new(process.stdout.take().context("no output")?)
+        .lines()
+        .next_line()
+        .await?;
+    println!(
+        "   {name} reads ConfigMap {source}: {}",
+        line.as_deref().unwrap_or("it crashes")
+    );
+
+    let (now, is_ready) = (format!("{:.0}", Timestamp::now()), line.is_some());
+    let mut state = json!({"name": "app", "image": container["image"], "imageID": "", "ready": is_ready,
+        "restartCount": 0, "state": {"running": {"startedAt": now}}});
+    if !is_ready {
+        (state["restartCount"], state["state"]) =
+            (1.into(), json!({"waiting": {"reason": "CrashLoopBackOff"}}));
+        let code = process.wait().await?.code();
+        state["lastState"] =
+            json!({"terminated": {"exitCode": code, "startedAt": now, "finishedAt": now}});
+    }
+    let ready = json!({"type": "Ready", "status": if is_ready { "True" } else { "False" }, "lastTransitionTime": now});
+    let status = json!({"phase": "Running", "conditions": [ready], "containerStatuses": [state]});
+    cluster.merge(
+        &core(&format!("pods/{name}/status")),
+        &json!({"status": status}),
+    )?;
+    Ok(is_ready)
+}
