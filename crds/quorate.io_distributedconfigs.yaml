@@ -754,7 +754,7 @@ spec:
                     description: |-
                       How long a revision is observed after it is published to all pods, and its workloads have
                       restarted. A failing gate restores the last good content. The config is ready only after
-                      this time. A duration such as 10m; none by default.
+                      this time. A duration such as 10m; by default none, or 1m with spec.workload.
                     maxLength: 32
                     pattern: ^([0-9]{1,6}[hms]){1,3}$
                     type: string
@@ -1068,8 +1068,6 @@ spec:
                   rule: '!has(self.quorum) || self.strategy == ''Quorum'''
                 - message: steps require strategy Canary
                   rule: '!has(self.steps) || self.strategy == ''Canary'''
-                - message: gates require strategy Canary, or a bakeTime in which they are checked
-                  rule: '!has(self.gates) || self.strategy == ''Canary'' || has(self.bakeTime)'
                 - message: onChange requires strategy Quorum or Canary
                   rule: '!has(self.onChange) || self.strategy != ''Immediate'''
                 - message: 'progressDeadline replaces the deprecated deadline: set only progressDeadline'
@@ -1256,6 +1254,53 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                 type: object
+              workload:
+                description: |-
+                  A workload to protect, in place of layers, files and a selector. The annotation
+                  quorate.io/protect on a workload creates such a config. Requires the chart's value
+                  protection.enabled.
+                properties:
+                  copied:
+                    description: Sources that are copied although they would stay live by default.
+                    items:
+                      maxLength: 263
+                      pattern: ^(configmap|secret)/[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                      type: string
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: set
+                  kind:
+                    description: The workload's kind.
+                    enum:
+                    - Deployment
+                    - StatefulSet
+                    - DaemonSet
+                    - Rollout
+                    type: string
+                  live:
+                    description: |-
+                      Sources that pods use directly, such as configmap/flags or secret/token. Their changes
+                      restart nothing, and are not taken back. Certificates stay live by default.
+                    items:
+                      maxLength: 263
+                      pattern: ^(configmap|secret)/[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                      type: string
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: set
+                  name:
+                    description: The workload's name.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                    type: string
+                required:
+                - kind
+                - name
+                type: object
+                x-kubernetes-validations:
+                - message: only a Deployment, StatefulSet or DaemonSet can be protected
+                  rule: self.kind != 'Rollout'
             type: object
           status:
             default:
@@ -1523,6 +1568,13 @@ spec:
                 maxItems: 100
                 type: array
                 x-kubernetes-list-type: atomic
+              liveSources:
+                additionalProperties:
+                  maxLength: 32768
+                  type: string
+                description: 'With spec.workload: the sources that its pods use directly, each with the reason.'
+                maxProperties: 256
+                type: object
               observedGeneration:
                 description: |-
                   The metadata.generation that this status describes. A failed reconciliation changes only the
@@ -1535,8 +1587,8 @@ spec:
                   type: string
                 description: |-
                   The versions of the sources that this status describes, by kind, namespace and name: the
-                  resourceVersion of a ConfigMap or Secret, the generation of a config, or "" if it is
-                  missing.
+                  resourceVersion of a ConfigMap or Secret, the generation of a config or a protected
+                  workload, or "" if it is missing.
                 maxProperties: 256
                 type: object
               outputs:
@@ -1812,13 +1864,21 @@ spec:
           rule: self.metadata.name.size() <= 63
         - message: a config for pods (spec.selector, spec.access) needs spec.files or spec.filesFrom, or the pods would lose their files
           rule: has(self.spec.files) || has(self.spec.filesFrom) || !has(self.spec.selector) && !has(self.spec.access)
-        - message: a config needs spec.layers or spec.filesFrom
-          rule: has(self.spec.layers) || has(self.spec.filesFrom)
+        - message: a config needs spec.layers, spec.filesFrom or spec.workload
+          rule: has(self.spec.layers) || has(self.spec.filesFrom) || has(self.spec.workload)
+        - message: 'spec.workload takes its sources and pods from the workload: remove layers, files, filesFrom, selector, access, outputs, agreement, compression, sharedWith and restart.workloads'
+          rule: '!has(self.spec.workload) || !(has(self.spec.layers) || has(self.spec.files) || has(self.spec.filesFrom) || has(self.spec.selector) || has(self.spec.access) || has(self.spec.outputs) || has(self.spec.agreement) || has(self.spec.compression) || has(self.spec.sharedWith) || has(self.spec.restart) && has(self.spec.restart.workloads))'
+        - fieldPath: .spec.rollout
+          message: 'the workload''s own strategy replaces its pods, so spec.workload allows no steps, pauses, onChange or Quorum: use bakeTime and gates'
+          rule: '!has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.steps) && !has(self.spec.rollout.onChange) && self.spec.rollout.strategy != ''Quorum'''
+        - fieldPath: .spec.rollout
+          message: gates require strategy Canary, or a bakeTime in which they are checked
+          rule: has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.gates) || self.spec.rollout.strategy == 'Canary' || has(self.spec.rollout.bakeTime)
         - message: 'spec.compression cannot be combined with spec.agreement: clusters exchange at most 1 MiB'
           rule: '!has(self.spec.compression) || !has(self.spec.agreement)'
         - fieldPath: .spec.rollout.strategy
           message: Quorum and Canary need spec.selector, which selects the pods that vote
-          rule: has(self.spec.selector) || !has(self.spec.rollout) || !has(self.spec.rollout.strategy) || self.spec.rollout.strategy == 'Immediate'
+          rule: has(self.spec.selector) || has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.strategy) || self.spec.rollout.strategy == 'Immediate'
     served: true
     storage: true
     subresources:

@@ -1,5 +1,7 @@
 //! From the statuses that kubelet writes to blame. The pod gets the revision at second 1000.
 
+mod starts;
+
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -37,6 +39,10 @@ fn listed(lists: impl IntoIterator<Item = (i64, Value)>) -> Pod {
     let spec = json!({"containers": [{"name": "app", "readinessProbe": {}}], "initContainers": [
         {"name": "quorate-sidecar", "livenessProbe": {"periodSeconds": 99}},
     ]});
+    listed_with(&spec, lists)
+}
+
+fn listed_with(spec: &Value, lists: impl IntoIterator<Item = (i64, Value)>) -> Pod {
     let last = lists
         .into_iter()
         .fold(None, |before: Option<Pod>, (at, status)| {
@@ -107,6 +113,34 @@ fn lost_nodes_and_new_pods_blame_nothing() {
     assert!(!is_blamed(&listed([(1500, pending)])));
     let new = listed([(1010, restarted(1002, 1005, 1))]);
     assert!(!is_blamed(&new) && trial(&new, &[]).judge().obstacle().is_some());
+}
+
+#[test]
+fn a_failing_readiness_gate_counts() {
+    let mut gated = status(true, 20);
+    gated["conditions"][0] = status(false, 1005)["conditions"][0].take();
+    gated["conditions"][0]["reason"] = "ReadinessGatesNotReady".into();
+    let spec = json!({"containers": [{"name": "app"}], "readinessGates": [{"conditionType": "x"}]});
+    let lists = [
+        (990, status(true, 20)),
+        (1006, gated.clone()),
+        (1030, gated),
+    ];
+    assert!(is_blamed(&listed_with(&spec, lists)));
+}
+
+#[test]
+fn only_an_init_container_that_always_restarts_must_keep_running() {
+    for (policy, crashed) in [("Never", false), ("OnFailure", false), ("Always", true)] {
+        let init = json!({"name": "prepare", "restartPolicy": policy});
+        let spec = json!({"containers": [{"name": "app"}], "initContainers": [init]});
+        let mut status = status(true, 1004);
+        status["initContainerStatuses"] = json!([{"name": "prepare", "state": {"terminated": {
+            "startedAt": time(1001), "finishedAt": time(1002), "exitCode": 0,
+        }}}]);
+        let pod = listed_with(&spec, [(1005, status)]);
+        assert_eq!(pod.health.incidents.len(), usize::from(crashed), "{policy}");
+    }
 }
 
 #[test]
