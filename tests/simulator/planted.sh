@@ -7,6 +7,7 @@
 #   planted.sh --check    only checks that those of planted/ still apply
 #
 # A line `Scenario: NAME` in a patch saves time: the seeds of other scenarios count, but do not run.
+# A line `From: SEED` says where the search begins.
 set -euo pipefail
 root=$(realpath "$(dirname "$0")/../..")
 copy=$root/target/planted own=("$root"/tests/simulator/planted/*.patch) missed=0
@@ -43,6 +44,7 @@ search() { # PATCH CONTROL: the program without the bug
   local name variable scenario found seed
   name=$(basename "$1" .patch) && variable=PLANT_${name//-/_}
   mapfile -t scenario < <(sed -n 's/^Scenario: /--scenario=/p' "$1")
+  mapfile -t -O 1 scenario < <(sed -n 's/^From: /--from=/p' "$1")
   found=$(env "${variable^^}=1" "$root/target/soak/planted" --fail-fast --seeds "${SEEDS:-500}" \
     "${scenario[@]}" | sed -n 's/^seed \([0-9]*\) ([a-z]*) violates \([^:]*\):.*/\1 \2/p' || true)
   seed=${found%% *}

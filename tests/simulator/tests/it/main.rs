@@ -61,6 +61,21 @@ fn the_first_seeds_keep_all_promises() {
 }
 
 #[test]
+fn the_first_seeds_of_protected_workloads_keep_all_promises() {
+    let summary = simulate("--from 950 --seeds 8");
+    for happened in [
+        "pods with copies",
+        "pods without copies",
+        "good changes of protected workloads",
+        "changes taken back from protected workloads",
+        "failed releases of protected workloads",
+        "second tries",
+    ] {
+        assert!(summary.contains(happened), "no {happened}: {summary}");
+    }
+}
+
+#[test]
 fn one_seed_has_one_history() {
     let hashes = |arguments: &str| -> Vec<String> {
         let text = simulate(arguments);
