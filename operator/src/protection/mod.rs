@@ -70,16 +70,17 @@ pub async fn observe(operator: &Operator, config: &DistributedConfig) -> Result<
     }
     if !store.protections.get(&key).is_fresh {
         Box::pin(read_workload(operator, config)).await?;
+        // It may be idle from now on, so its pods would never be listed again.
+        store.expire_pods(&key);
     }
     let head = store.head(&key).1;
     let age = interval(store, config, head.as_ref().and_then(|of| of.head()));
-    pods::refresh_pods(
-        client,
-        store,
-        config,
-        age.map_or(Duration::MAX, |age| age / 2),
-    )
-    .await?;
+    let age = match store.protections.get(&key).losses {
+        0 => age.map_or(Duration::MAX, |age| age / 2),
+        // Only copies that pods use are made again.
+        _ => Duration::ZERO,
+    };
+    pods::refresh_pods(client, store, config, age).await?;
     // The first pod of a version fixes its content, which no watch shows.
     let known = store.protections.get(&key).workload;
     let mut origins = store
@@ -124,7 +125,8 @@ async fn read_workload(operator: &Operator, config: &DistributedConfig) -> Resul
         .is_some_and(|workload| workload.state.availability == Availability::Progressing);
     protections.amend(&key, |known| {
         // A copy may have been deleted while no operator ran.
-        known.lacks_copies |= has_pods_in_trouble && before.is_none();
+        let may_lack = has_pods_in_trouble && before.is_none();
+        known.losses = known.losses.saturating_add(may_lack.into());
         known.workload = read.map(Arc::new);
     });
     Ok(())

@@ -249,7 +249,8 @@ impl Restarter<'_> {
         let (client, key) = (&self.operator.client, Key::of(self.config));
         let protections = &self.operator.store.protections;
         let is_blocked = |pod: &PinnedPod| pod.pod.health.start.lacks_source;
-        if !protections.get(&key).lacks_copies && !step.inputs.staying_pinned().any(is_blocked) {
+        let losses = protections.get(&key).losses;
+        if losses == 0 && !step.inputs.staying_pinned().any(is_blocked) {
             return Ok(());
         }
         let origins = || {
@@ -279,7 +280,10 @@ impl Restarter<'_> {
                 }
             }
         }
-        protections.amend(&key, |known| known.lacks_copies = false);
+        // A copy may have been deleted since it was read.
+        protections.amend(&key, |known| {
+            known.losses = known.losses.saturating_sub(losses)
+        });
         Ok(())
     }
 

@@ -135,8 +135,8 @@ pub struct Protection {
     pub workload: Option<Arc<ObservedWorkload>>,
     /// Whether that is as recent as the watch.
     pub is_fresh: bool,
-    /// Whether a copy may be missing.
-    pub lacks_copies: bool,
+    /// How many signs there are that a copy may be missing.
+    pub losses: u32,
     /// The revision of the last stamp, and how many stamps were written for it.
     pub stamps: (i64, u8),
 }
@@ -226,7 +226,7 @@ impl Protections {
         })?;
         let key = key.clone();
         drop(inner);
-        self.amend(&key, |state| state.lacks_copies = true);
+        self.amend(&key, |state| state.losses = state.losses.saturating_add(1));
         Some(key)
     }
 

@@ -27,7 +27,7 @@ use crate::{cluster::client, wait::DEADLINE};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The supported resources: kubectl's name, group, version and kind.
-const RESOURCES: [(&str, &str, &str, &str); 14] = [
+const RESOURCES: [(&str, &str, &str, &str); 16] = [
     ("acceptor", "quorate.io", "v1alpha1", "Acceptor"),
     ("crep", "quorate.io", "v1alpha1", "ConfigReplica"),
     ("cq", "quorate.io", "v1alpha1", "ClusterQuorum"),
@@ -35,6 +35,7 @@ const RESOURCES: [(&str, &str, &str, &str); 14] = [
     ("dctr", "quorate.io", "v1alpha1", "DistributedCounter"),
     ("qi", "quorate.io", "v1alpha1", "QueueItem"),
     ("configmap", "", "v1", "ConfigMap"),
+    ("daemonset", "apps", "v1", "DaemonSet"),
     ("deployment", "apps", "v1", "Deployment"),
     ("event", "", "v1", "Event"),
     ("lease", "coordination.k8s.io", "v1", "Lease"),
@@ -47,6 +48,7 @@ const RESOURCES: [(&str, &str, &str, &str); 14] = [
         "RoleBinding",
     ),
     ("secret", "", "v1", "Secret"),
+    ("statefulset", "apps", "v1", "StatefulSet"),
 ];
 
 /// A client for the objects of one cluster, with the administrator's permissions.
