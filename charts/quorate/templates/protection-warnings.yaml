@@ -1,9 +1,11 @@
+{{- if or .Values.protection.enabled .Values.policies.operator.enabled }}
 {{- $kinds := include "quorate.protection.kinds" . | splitList "," | compact }}
-# Tells whoever applies the annotation quorate.io/protect if it has no effect.
+# Tells whoever applies the annotation quorate.io/protect if it has no effect. `kubectl quorate check`
+# of every release knows by the end of the name that this policy only warns.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
-  name: {{ include "quorate.fullname" . }}-protection-warnings
+  name: {{ include "quorate.fullname" . }}-copy-injection-warnings
   {{- include "quorate.annotations" (list .) }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
@@ -55,10 +57,11 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
-  name: {{ include "quorate.fullname" . }}-protection-warnings
+  name: {{ include "quorate.fullname" . }}-copy-injection-warnings
   {{- include "quorate.annotations" (list .) }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
 spec:
-  policyName: {{ include "quorate.fullname" . }}-protection-warnings
+  policyName: {{ include "quorate.fullname" . }}-copy-injection-warnings
   validationActions: [Warn]
+{{- end }}
