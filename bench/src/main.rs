@@ -82,7 +82,7 @@ async fn main() -> Result<()> {
         ["growth"] => measure(&scale::PARTS).await,
         ["headline"] => Box::pin(headline::run()).await,
         ["idle"] => Box::pin(scale::idle::run(beside())).await,
-        [part @ "pod-start"] => measure(&[part]).await,
+        [part @ ("pod-start" | "protection")] => measure(&[part]).await,
         [part] if PARTS.contains(&part) || scale::PARTS.contains(&part) => measure(&[part]).await,
         // Processes that the parts start.
         ["relay", kubeconfig] => propagation::relay(&client(Path::new(kubeconfig)).await?).await,
@@ -97,7 +97,7 @@ async fn main() -> Result<()> {
         }
         ["watches", ref pods @ ..] => rollout::floor::run(pods).await,
         _ => bail!(
-            "usage: bench [{} | headline | idle | steady | tenant-floor | pod-start | growth | {}]",
+            "usage: bench [{} | headline | idle | steady | tenant-floor | pod-start | protection | growth | {}]",
             PARTS.join(" | "),
             scale::PARTS.join(" | ")
         ),
@@ -154,7 +154,7 @@ async fn measure_part(part: &str) -> Result<Vec<Value>> {
             "crowd" => crowd::measure().await,
             "memory" => memory::measure(&BenchEnv::start(&[]).await?).await,
             "sidecar-memory" => Box::pin(memory::sidecar(&BenchEnv::start(&[]).await?)).await,
-            "pods" | "pod-start" => Box::pin(pods::measure(part)).await,
+            "pods" | "pod-start" | "protection" => Box::pin(pods::measure(part)).await,
             _ if part.starts_with("scale") => Box::pin(scale::measure(part)).await,
             _ => {
                 let arguments = ["--namespace", rollout::NAMESPACE];

@@ -3,6 +3,7 @@
 
 mod memory;
 mod propagation;
+mod protection;
 mod startup;
 
 use anyhow::{Context, Result};
@@ -19,8 +20,8 @@ struct BenchEnv {
     client: Client,
 }
 
-/// Measures `pods`, `pod-start`, or the pods of `headline`. Returns no rows, and prints the reason,
-/// where no node can run.
+/// Measures `pods`, `pod-start`, `protection`, or the pods of `headline`. Returns no rows, and prints
+/// the reason, where no node can run.
 pub async fn measure(part: &str) -> Result<Vec<Value>> {
     if let Err(why) = machine::check() {
         println!("\nskipped: pods: {why}");
@@ -39,6 +40,9 @@ pub async fn measure(part: &str) -> Result<Vec<Value>> {
     };
     if part == "pod-start" {
         return Box::pin(startup::measure(&env, &startup::KINDS, 9)).await;
+    }
+    if part == "protection" {
+        return Box::pin(protection::measure(&env)).await;
     }
     if part == "headline" {
         // The volume mostly waits for kubelet's period.

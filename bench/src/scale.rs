@@ -64,7 +64,7 @@ pub async fn measure(part: &str) -> Result<Vec<Value>> {
 }
 
 /// Returns a row of times in milliseconds.
-fn row(bench: &str, size: usize, name: &str, times: Vec<f64>) -> Value {
+pub fn row(bench: &str, size: usize, name: &str, times: Vec<f64>) -> Value {
     let (n, at) = (times.len(), percentile(times));
     json!({
         "bench": format!("{bench}-{size}"), "name": name, "series": format!("{bench} {name}"), "size": size,
@@ -73,7 +73,7 @@ fn row(bench: &str, size: usize, name: &str, times: Vec<f64>) -> Value {
 }
 
 #[expect(clippy::cast_precision_loss, reason = "there are not that many")]
-const fn float(count: usize) -> f64 {
+pub const fn float(count: usize) -> f64 {
     count as f64
 }
 
@@ -111,7 +111,7 @@ async fn calls(client: &Client, label: &str) -> Result<f64> {
 
 /// Measures what each of `size` sidecars or configs costs the API server in a minute at rest. The
 /// CPU time includes that of an idle API server.
-async fn at_rest(cluster: &Cluster, size: usize, seconds: usize) -> Result<Value> {
+pub async fn at_rest(cluster: &Cluster, size: usize, seconds: usize) -> Result<Value> {
     if seconds == 0 {
         return Ok(Value::Null);
     }

@@ -31,6 +31,7 @@ pub mod options;
 pub mod outputs;
 pub mod protection;
 mod reason;
+pub mod resolvers;
 pub mod revisions;
 pub mod server;
 pub mod status;

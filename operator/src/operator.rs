@@ -3,9 +3,11 @@
 use kube::Client;
 
 use crate::{
+    NamespaceLimit,
     agreement::Agreements,
     clusters::Clusters,
     gates::GateClient,
+    resolvers::Resolvers,
     server::{health::Health, metrics::Metrics},
     store::Store,
 };
@@ -18,6 +20,10 @@ pub struct Operator {
     pub namespaces: Vec<String>,
     /// Configs and their cached state.
     pub store: Store,
+    /// The turns to resolve layers, which may take a thread and tens of megabytes for a second.
+    pub resolutions: NamespaceLimit<1>,
+    /// The worker processes. Without them, layers are resolved in this process, with no limits.
+    pub resolvers: Option<Resolvers>,
     /// The metrics.
     pub metrics: Metrics,
     /// Liveness and readiness.

@@ -14,7 +14,8 @@ use crate::{
     Key,
     controller::leader::Election,
     egress::Allowlist,
-    store::{Collector, DEFAULT_BUDGET_MIB, PoolSize},
+    resolvers::PoolSize,
+    store::{Collector, DEFAULT_BUDGET_MIB},
     webhook,
 };
 

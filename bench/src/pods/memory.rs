@@ -56,7 +56,7 @@ pub async fn measure(env: &BenchEnv) -> Result<Value> {
 }
 
 /// Returns the number in a line `NAME NUMBER …`.
-fn field(text: &str, name: &str) -> Option<f64> {
+pub fn field(text: &str, name: &str) -> Option<f64> {
     text.lines().find_map(|line| {
         line.strip_prefix(name)?
             .split_whitespace()

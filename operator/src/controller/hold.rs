@@ -39,13 +39,13 @@ impl Screening<'_> {
             ObservedHead::Owned(published) => Some(published),
             _ => None,
         };
-        let mut resolved = resolve(store, config, &self.sources, None).await?;
+        let mut resolved = resolve(self.operator, config, &self.sources, None).await?;
         if resolved.as_ref().is_ok_and(|(_, notes)| notes.holds_back) {
             // These files lack those of the ConfigMaps that are held back.
             let kept = Box::pin(self.last_files(snapshot)).await?;
             if let Some(kept) = kept {
                 self.sources.content.published = Some(Arc::new(kept));
-                resolved = resolve(store, config, &self.sources, None).await?;
+                resolved = resolve(self.operator, config, &self.sources, None).await?;
             }
         }
         let (desired, notes) = match resolved {
@@ -132,7 +132,7 @@ impl Screening<'_> {
         let name = change::name(&published.head.hash, &desired.hash);
         if self.may_deny(notes)
             && !change::is_allowed(config, &name)
-            && let Err(problems) = resolve(store, config, &self.sources, Some(old)).await?
+            && let Err(problems) = resolve(self.operator, config, &self.sources, Some(old)).await?
         {
             self.findings.denied = Some(name);
             return Ok(problems.0);

@@ -34,7 +34,7 @@ use quorate_http_server::Server;
 use tokio::{net::TcpListener, task::JoinSet};
 
 use crate::{
-    Key, Operator, access,
+    Key, NamespaceLimit, Operator, access,
     agreement::Agreements,
     clusters::{self, Clusters},
     egress::Allowlist,
@@ -42,8 +42,9 @@ use crate::{
     inventory, lock_reclaim,
     observe::watches,
     protection,
+    resolvers::{PoolSize, Resolvers},
     server::{self, health::Health, metrics::Metrics},
-    store::{Collector, PoolSize, Priority, Resolvers, Store},
+    store::{Collector, Priority, Store},
     webhook::{self, Webhook},
     workloads,
 };
@@ -129,7 +130,6 @@ pub async fn run(
         resolvers,
     } = settings.into();
     let mut store = namespace_budget_mib.map_or_else(Store::default, Store::with_budget);
-    store.resolvers = resolvers.map(Resolvers::new);
     store.collectors = collectors;
     store.protections.is_enabled = protect_workloads;
     let client = bounded(client, MAX_RESPONSE_MIB);
@@ -142,6 +142,8 @@ pub async fn run(
         },
         gates: GateClient::new(allowed_destinations.clone(), reveal_gate_values),
         store,
+        resolutions: NamespaceLimit::default(),
+        resolvers: resolvers.map(Resolvers::new),
         metrics: Metrics::default(),
         health: Health::new(watches::watch_names(&namespaces)),
         namespaces,

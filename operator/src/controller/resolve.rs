@@ -10,9 +10,10 @@ use tokio::task::spawn_blocking;
 
 use super::RunError;
 use crate::{
-    Key,
+    Key, Operator,
     decide::{Desired, inputs_hash},
-    store::{Refusal, Resolvers, SourceSnapshot, Store},
+    resolvers::{Refusal, Resolvers},
+    store::{SourceSnapshot, Store},
 };
 
 /// The most weight that the files of a small config have together.
@@ -25,7 +26,7 @@ pub(super) type Resolved = Result<(Desired, Notes), Problems>;
 
 /// With `published`, also checks the change from these files.
 pub(super) async fn resolve(
-    store: &Store,
+    operator: &Operator,
     config: &Arc<DistributedConfig>,
     sources: &SourceSnapshot,
     published: Option<Bundle>,
@@ -38,9 +39,12 @@ pub(super) async fn resolve(
     if is_small(&config.spec) {
         return Ok(input.resolve_here());
     }
-    let _turn = store.resolutions.take(&Key::of(&**config).namespace).await;
-    match &store.resolvers {
-        Some(pool) => in_worker(store, pool, input).await,
+    let _turn = operator
+        .resolutions
+        .take(&Key::of(&**config).namespace)
+        .await;
+    match &operator.resolvers {
+        Some(pool) => in_worker(&operator.store, pool, input).await,
         None => Ok(spawn_blocking(move || input.resolve_here()).await?),
     }
 }

@@ -23,7 +23,6 @@ mod milestone;
 mod pods;
 pub mod protections;
 mod replicas;
-mod resolvers;
 mod rollout;
 mod selected;
 mod snapshot;
@@ -65,7 +64,6 @@ pub use holds::Verdict;
 pub use pods::{Pod, Reload, ReplicaReport};
 pub use protections::{ObservedWorkload, Protections, TemplateId, TemplateVersion, Wait};
 pub use replicas::ReplicaListing;
-pub use resolvers::{PoolSize, Refusal, Resolvers, Turn};
 pub use rollout::{GateState, StepState};
 pub use selected::{Collector, Member, Members, Size};
 pub use snapshot::{
@@ -85,10 +83,6 @@ const REMEMBERED_EVENTS: usize = 16;
 pub struct Store {
     /// The work queue.
     pub queue: WorkQueue,
-    /// The turns to resolve layers, which may take a thread and tens of megabytes for a second.
-    pub resolutions: NamespaceLimit<1>,
-    /// The worker processes. Without them, layers are resolved in this process, with no limits.
-    pub resolvers: Option<Resolvers>,
     /// Who may select ConfigMaps in other namespaces.
     pub collectors: Vec<Collector>,
     /// The turns to list logs.

@@ -132,6 +132,8 @@ impl Server {
         Arc::new(Operator {
             client: self.client(),
             store: Store::default(),
+            resolutions: quorate_operator::NamespaceLimit::default(),
+            resolvers: None,
             metrics: Metrics::default(),
             health: Health::new(watches::watch_names(&namespaces)),
             namespaces,
