@@ -64,7 +64,7 @@ pub async fn measure(part: &str) -> Result<Vec<Value>> {
 }
 
 /// Returns a row of times in milliseconds.
-pub fn row(bench: &str, size: usize, name: &str, times: Vec<f64>) -> Value {
+fn row(bench: &str, size: usize, name: &str, times: Vec<f64>) -> Value {
     let (n, at) = (times.len(), percentile(times));
     json!({
         "bench": format!("{bench}-{size}"), "name": name, "series": format!("{bench} {name}"), "size": size,

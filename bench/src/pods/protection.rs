@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 
 use super::{BenchEnv, memory::field};
 use crate::{
-    results::rounded,
-    scale::{at_rest, float, row},
+    results::{percentile, rounded},
+    scale::{at_rest, float},
     settings,
 };
 
@@ -42,18 +42,23 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
             until_pods(cluster, name, 0).await?;
         }
     }
-    let mut rows = Vec::from(starts.map(|(name, times)| row("protected-start", 1, name, times)));
+    let mut rows = Vec::from(starts.map(|(name, times)| row("protected-start", name, times)));
     scale(cluster, "protected", 1)?;
     let mut reverts = Vec::new();
     for sample in 0..samples {
         reverts.push(Box::pin(revert(env, sample)).await?);
     }
-    rows.push(row("protected-revert", 1, "quorate", reverts));
+    rows.push(row("protected-revert", "quorate", reverts));
     rows.push(Box::pin(idle(env, settings::number("SIZES", 1_000)?)).await?);
     for row in &rows {
         println!("{row}");
     }
     Ok(rows)
+}
+
+fn row(bench: &str, name: &str, times: Vec<f64>) -> Value {
+    let (n, at) = (times.len(), percentile(times));
+    json!({"bench": bench, "name": name, "unit": "ms", "n": n, "p50": at(50), "max": at(100)})
 }
 
 fn deployment(name: &str, is_protected: bool) -> Value {
