@@ -2,6 +2,7 @@
 //! -> publish -> notify -> report`.
 
 pub mod api;
+pub mod commands;
 pub mod companion;
 mod compat;
 pub mod events;

@@ -6,18 +6,20 @@
 //! text that could carry a secret into a report.
 
 pub(crate) mod client;
+pub(crate) mod install;
 mod process;
-mod server;
+pub(crate) mod server;
 mod view;
 
 use std::{collections::BTreeMap, io, path::PathBuf, time::Duration};
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-pub use server::Arguments;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::UnixStream,
 };
+
+pub use crate::commands::Arguments;
 
 /// The longest request or reply, in bytes.
 const MAX_MESSAGE: u64 = 1 << 17;

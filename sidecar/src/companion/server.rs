@@ -1,17 +1,13 @@
 //! The companion's command line, and its answers to the sidecar.
 
 use std::{
-    env,
     fs::{self, Permissions},
-    net::SocketAddr,
     os::unix::fs::PermissionsExt,
-    path::{Path, PathBuf},
-    process::exit,
+    path::PathBuf,
     time::Duration,
 };
 
 use anyhow::{Context, Result, bail};
-use clap::{Parser, Subcommand};
 use tokio::{
     net::UnixListener,
     signal::unix::{SignalKind, signal},
@@ -19,44 +15,13 @@ use tokio::{
 };
 
 use super::{Reply, Request, process, receive, send, view};
-use crate::{
-    files::volume::{Volume, VolumeOptions},
-    hooks::{
-        self, program,
-        reload_hook::{Action, ReloadHooks},
-    },
-    lock_run::LockRun,
-    probe,
+use crate::hooks::{
+    self, program,
+    reload_hook::{Action, ReloadHooks},
 };
 
 /// The longest time for a request to arrive, and for its commands.
 const MAX_TIME: Duration = Duration::from_secs(45);
-
-/// The tasks of this program beside being the sidecar.
-// What runs in the application's image reads no option from a variable, since those are the
-// application's.
-#[derive(Debug, Parser)]
-#[command(name = "quorate-sidecar")]
-pub enum Arguments {
-    /// Copy this program into a volume, from which another image can run it.
-    InstallCompanion {
-        /// Path of the copy.
-        file: PathBuf,
-        /// The volumes whose copies the companion mounts.
-        #[command(flatten)]
-        volumes: VolumeOptions,
-    },
-    /// Run checks and reload hooks for the sidecar, in the application's image.
-    Companion(Server),
-    /// Run a command while holding a lock of the local API.
-    Lock(LockRun),
-    /// Exit with 0 if the sidecar is ready, and otherwise print what it waits for.
-    Probe {
-        /// The same as the sidecar's option.
-        #[arg(long, env = "QUORATE_LISTEN", default_value = "0.0.0.0:8081")]
-        listen: SocketAddr,
-    },
-}
 
 #[derive(Debug, clap::Args)]
 pub struct Server {
@@ -83,67 +48,8 @@ pub struct Server {
     notify_command: Vec<ReloadHooks>,
 }
 
-impl Arguments {
-    /// Parses the arguments of this process; `None` if it is to be the sidecar.
-    #[must_use]
-    pub fn of_process() -> Option<Self> {
-        Self::has_subcommand(env::args_os().nth(1)?.to_str()?).then(Self::parse)
-    }
-
-    /// Does what the arguments say.
-    ///
-    /// # Errors
-    /// When a file or the socket cannot be created, the lock is lost, or the sidecar is not ready.
-    pub fn run(self) -> Result<()> {
-        let runtime = || {
-            let mut runtime = tokio::runtime::Builder::new_current_thread();
-            runtime.enable_all().build()
-        };
-        match self {
-            Self::InstallCompanion { file, volumes } => {
-                let prepared = volumes.all().iter().try_for_each(Volume::prepare_checks);
-                prepared.context("cannot prepare the companion's copies of the volumes")?;
-                create_placeholders();
-                install(&file)
-                    .with_context(|| format!("cannot copy this program to {}", file.display()))
-            }
-            Self::Companion(server) => runtime()?.block_on(server.run()),
-            Self::Lock(lock) => exit(runtime()?.block_on(lock.run())?),
-            Self::Probe { listen } => match probe::obstacle(listen)? {
-                Some(reason) => {
-                    println!("waiting for config {reason}");
-                    exit(1)
-                }
-                None => Ok(()),
-            },
-        }
-    }
-}
-
-/// Where Kubernetes mounts a pod's token. The companion has a folder of its own there.
-const CREDENTIALS: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-
-/// Creates empty files in place of the credentials, because checkers such as `promtool` reject a
-/// configuration that names a missing file.
-fn create_placeholders() {
-    for name in ["token", "ca.crt", "namespace"] {
-        // It exists after an interrupted attempt, and most checks work without it.
-        let _ = fs::File::create_new(Path::new(CREDENTIALS).join(name))
-            .and_then(|file| file.set_permissions(Permissions::from_mode(0o444)));
-    }
-}
-
-fn install(file: &Path) -> Result<()> {
-    let next = file.with_extension("new");
-    // An interrupted attempt leaves a file that cannot be overwritten.
-    let _ = fs::remove_file(&next);
-    fs::copy(env::current_exe()?, &next)?;
-    fs::set_permissions(&next, Permissions::from_mode(0o555))?;
-    Ok(fs::rename(next, file)?)
-}
-
 impl Server {
-    async fn run(&self) -> Result<()> {
+    pub(crate) async fn run(&self) -> Result<()> {
         // The image chooses the signal that stops its containers: QUIT for nginx, USR1 for HAProxy
         // and WINCH for Apache.
         let kinds = [
