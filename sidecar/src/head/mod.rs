@@ -2,8 +2,11 @@
 //! with it, and knows how old that knowledge is.
 
 pub mod candidate;
+mod error;
 pub mod freshness;
+mod rollout;
 mod schedule;
+mod secrets;
 pub mod strong_reads;
 pub mod target;
 pub mod watcher;

@@ -18,94 +18,40 @@ use futures::{StreamExt, future::OptionFuture};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
-    Api, ResourceExt,
-    api::{GetParams, ListParams, ObjectMeta, WatchEvent, WatchParams},
-    core::Status,
+    ResourceExt,
+    api::{ListParams, ObjectMeta, WatchEvent, WatchParams},
 };
-use parking_lot::Mutex;
-use quorate_client::{Backoff, Cause, WATCH_SILENCE};
+use quorate_client::{Backoff, WATCH_SILENCE};
 use quorate_crds::{ContentRef, ReplicaState, head::Head, names};
 use quorate_telemetry::Category;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, sleep_until, timeout},
+    time::{Instant, sleep, sleep_until},
 };
 
 use crate::{
     ConfigContext, Shared,
-    files::{
-        content::{CheckResult, ContentError, ContentManager},
-        disk::Disk,
-    },
+    files::{content::ContentManager, disk::Disk},
     head::{
-        candidate::{self, CandidateError},
+        error::WatchError,
+        rollout::{Participant, with_reloads},
         schedule::{BACKOFF, Schedule, SessionEnd},
+        secrets::Secrets,
         strong_reads::{Expected, HeadUnknown},
-        target::{Pod, Target, target},
     },
     report::replica_report::ReplicaReport,
 };
 
-/// The time limit of a read, and of the start of a watch.
-const CALL_LIMIT: Duration = Duration::from_secs(10);
 /// The watch loop records its progress at least this often.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// A watch that has not shown a change this long after a read did is replaced.
 const MAX_WATCH_LAG: Duration = Duration::from_secs(10);
 
-/// Why a pod cannot follow the head.
-#[derive(Debug, thiserror::Error)]
-enum WatchError {
-    #[error("reading Secret {name}: {reason}")]
-    Api {
-        name: String,
-        reason: String,
-        category: Category,
-        code: Option<u16>,
-        is_outage: bool,
-    },
-    #[error("the candidate, Secret {name}, is ignored: {reason}")]
-    Candidate {
-        name: String,
-        reason: CandidateError,
-    },
-    #[error("{0}")]
-    Content(#[from] ContentError),
-}
-
-impl WatchError {
-    const fn category(&self) -> Category {
-        match self {
-            Self::Api { category, .. } => *category,
-            Self::Candidate { .. } => Category::Content,
-            Self::Content(ContentError::Unwritten { .. }) => Category::Disk,
-            Self::Content(ContentError::Unchecked { .. }) => Category::CheckFailed,
-        }
-    }
-
-    fn is_outage(&self) -> bool {
-        matches!(self, Self::Api { is_outage, .. } if *is_outage)
-    }
-
-    /// The report about content that cannot be applied or checked for now. It is no vote against
-    /// the content.
-    fn report(&self) -> Option<ReplicaReport> {
-        let Self::Content(error) = self else {
-            return None;
-        };
-        let report = ReplicaReport::new(ReplicaState::Stale, error.content().clone());
-        Some(ReplicaReport {
-            in_rollout: true,
-            ..report.with_message(&self.to_string())
-        })
-    }
-}
-
 /// Watches the head of one config.
 pub struct HeadWatcher<D> {
     shared: Arc<Shared>,
     config: String,
-    secrets: Api<Secret>,
+    secrets: Secrets,
     content: ContentManager<D>,
     reports: watch::Sender<Option<ReplicaReport>>,
     /// The last report, without what the reload hooks add to it.
@@ -124,8 +70,6 @@ pub struct HeadWatcher<D> {
     /// The metadata of the head that needs no more work. While a read shows the same, the files are
     /// not read again.
     settled: Option<ObjectMeta>,
-    /// The time until which an overloaded API server has asked to be left alone.
-    quiet_until: Mutex<Instant>,
     schedule: Schedule,
     backoff: Backoff,
 }
@@ -146,8 +90,9 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             config,
         } = context;
         let seed = shared.seed(&config);
+        let is_pinned = shared.options.pins.contains_key(&config);
         Self {
-            secrets: Api::namespaced(client, &shared.options.namespace),
+            secrets: Secrets::new(client, &shared.options.namespace, is_pinned),
             config,
             content,
             reports,
@@ -159,7 +104,6 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             has_canary: false,
             next_read_at: Duration::ZERO,
             settled: None,
-            quiet_until: Mutex::new(Instant::now()),
             schedule: Schedule::new(&seed),
             backoff: Backoff::new(BACKOFF.0, BACKOFF.1, &seed),
             shared,
@@ -194,7 +138,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             }
             let read_interval = self.shared.health.read_interval(&self.config);
             let delay = self.schedule.delay(end, began.elapsed(), read_interval);
-            self.pause(delay + self.requested_wait()).await;
+            self.pause(delay + self.secrets.requested_wait()).await;
             self.shared.metrics.reconnects.inc();
         }
     }
@@ -218,7 +162,10 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                 if must_apply_again {
                     (self.settled, self.next_read_at) = (None, Duration::ZERO);
                 }
-                let report = self.last_report.clone().map(|last| self.with_reloads(last));
+                let report = self
+                    .last_report
+                    .clone()
+                    .map(|last| with_reloads(&self.content, last));
                 if report != *self.reports.borrow() {
                     self.reports.send_replace(report);
                 }
@@ -285,7 +232,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         if self.settled.is_some() && !self.has_canary {
             let sent = self.shared.health.now();
             let listed = self
-                .call(&name, "list and watch", self.secrets.list_metadata(&params))
+                .call(&name, self.secrets.api.list_metadata(&params))
                 .await?;
             if listed.items.first().map(|head| &head.metadata) == self.settled.as_ref() {
                 self.shared.health.confirm(&self.config, sent);
@@ -298,23 +245,23 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         }
         self.settled = None;
         let sent = self.shared.health.now();
-        let listed = self
-            .call(&name, "list and watch", self.secrets.list(&params))
-            .await?;
+        let listed = self.call(&name, self.secrets.api.list(&params)).await?;
         let version = listed.metadata.resource_version.clone().unwrap_or_default();
         self.next_read_at = self.regular_read();
         match listed.items.first() {
             None => {
                 self.shared.health.confirm(&self.config, sent);
                 self.handle_missing_head();
-                self.expect(Err(HeadUnknown::Missing(self.with_namespace(&name))));
+                self.expect_nothing(HeadUnknown::Missing(self.secrets.with_namespace(&name)));
             }
             Some(secret) => match self.verify(secret) {
                 Some(head) => {
                     self.shared.health.confirm(&self.config, sent);
                     self.handle_head(secret, head).await;
                 }
-                None => self.expect(Err(HeadUnknown::Invalid(self.with_namespace(&name)))),
+                None => {
+                    self.expect_nothing(HeadUnknown::Invalid(self.secrets.with_namespace(&name)));
+                }
             },
         }
         Ok(version)
@@ -332,11 +279,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         let regular_end = Instant::now() + Duration::from_secs((seconds - 1).into());
         let params = WatchParams::default().fields(&selector).timeout(seconds);
         let events = self
-            .call(
-                &name,
-                "list and watch",
-                self.secrets.watch(&params, version),
-            )
+            .call(&name, self.secrets.api.watch(&params, version))
             .await?;
         let mut events = pin!(events);
         let mut last_event = Instant::now();
@@ -406,11 +349,15 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                 // The watch broke, or its version is too old (410): the next session reads again.
                 None => return Ok(Break(SessionEnd::Interrupted)),
                 Some(Ok(WatchEvent::Error(status))) => {
-                    self.obey(&kube::Error::Api(status).into());
+                    self.secrets.obey(&kube::Error::Api(status).into());
                     return Ok(Break(SessionEnd::Interrupted));
                 }
                 Some(Err(error)) => {
-                    self.handle_error(&self.api_error(&name, "list and watch", &error.into()));
+                    self.handle_error(&self.secrets.api_error(
+                        &name,
+                        "list and watch",
+                        &error.into(),
+                    ));
                     return Ok(Break(SessionEnd::Interrupted));
                 }
             }
@@ -469,277 +416,57 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         }
     }
 
-    /// Applies the content that a head determines for this pod, votes if it has to, and reports the
-    /// result.
+    /// Applies the content that a head determines for this pod, and reports the result.
     async fn reconcile(&mut self, own: &ContentRef, head: &Arc<Head>) -> Result<(), WatchError> {
         let rollout = head.rollout_state.rollout.as_ref();
         self.has_canary = rollout.is_some_and(|rollout| rollout.mode.step().is_some());
-        let replica_created_at = *self.replica_created_at.borrow_and_update();
-        let uid = if self.shared.reports() {
-            &self.shared.options.pod_uid
-        } else {
-            ""
-        };
-        let pod = Pod {
-            uid,
-            replica_created_at,
-            active: self.content.active(),
-        };
-        let target = target(own, rollout, pod);
-        let proposal = rollout.map(|rollout| &rollout.proposal);
-        self.content
-            .retain(
-                &[Some(own), proposal]
-                    .into_iter()
-                    .flatten()
-                    .collect::<Vec<_>>(),
-            )
-            .await;
-
-        self.expect(Ok(if let Target::Canary(proposal) = &target {
-            proposal.clone()
-        } else {
-            own.clone()
-        }));
-
         let window = Duration::from_secs(head.report_window.into());
         self.schedule.spread_like_reports(window);
-        let in_rollout = |report| ReplicaReport {
+        let shared = &self.shared;
+        let replica_created_at = *self.replica_created_at.borrow_and_update();
+        let participant = Participant {
+            config: &self.config,
+            uid: if shared.reports() {
+                &shared.options.pod_uid
+            } else {
+                ""
+            },
+            replica_created_at,
+            content: &mut self.content,
+            expected: &mut self.expected,
+            secrets: &self.secrets,
+            strong_reads: &shared.strong_reads,
+            health: &shared.health,
+            lamport: &shared.lamport,
+        };
+        let outcome = participant.follow(own, head).await?;
+        self.report(ReplicaReport {
             in_rollout: rollout.is_some(),
             window,
-            ..report
-        };
-        match target {
-            Target::Head => {
-                let report = self.apply_head(own, head).await?;
-                self.report(in_rollout(report));
-            }
-            Target::Vote(proposal) => {
-                let report = self.apply_head(own, head).await?;
-                match self.vote(&proposal).await {
-                    Ok(vote) => self.report(in_rollout(vote)),
-                    Err(error) => {
-                        // Without a vote yet, the pod reports why, or else the head's state.
-                        self.report(in_rollout(error.report().unwrap_or(report)));
-                        return Err(error);
-                    }
-                }
-            }
-            Target::Canary(proposal) => match self.apply_candidate(&proposal).await {
-                Ok(report) if report.state == ReplicaState::Applied => {
-                    self.report(in_rollout(report));
-                }
-                // The pod has the head's files as long as it cannot have the candidate's.
-                Ok(rejection) => {
-                    self.expect(Ok(own.clone()));
-                    self.apply_head(own, head).await?;
-                    self.report(in_rollout(rejection));
-                }
-                Err(error) => {
-                    let report = self.apply_head(own, head).await?;
-                    self.report(in_rollout(error.report().unwrap_or(report)));
-                    return Err(error);
-                }
-            },
-        }
-        Ok(())
+            ..outcome.report
+        });
+        outcome.obstacle.map_or(Ok(()), Err)
     }
 
-    /// Applies the head's content.
-    async fn apply_head(
-        &mut self,
-        own: &ContentRef,
-        head: &Arc<Head>,
-    ) -> Result<ReplicaReport, WatchError> {
-        Ok(match self.content.apply(own, head, None).await? {
-            CheckResult::Accepted => ReplicaReport::new(ReplicaState::Applied, own.clone()),
-            CheckResult::Rejected(reason) => {
-                let report = self.rejection(own, &reason);
-                let message = report.message.clone().unwrap_or_default();
-                self.shared.health.set_problem(
-                    &self.config,
-                    Some(format!("revision {} is {message}", own.revision)),
-                );
-                report
-            }
-        })
-    }
-
-    /// Votes in a quorum rollout: stages and checks the proposal.
-    async fn vote(&mut self, proposal: &ContentRef) -> Result<ReplicaReport, WatchError> {
-        let known = self.content.check_result(proposal);
-        let result = if let Some(result) = known {
-            result
-        } else {
-            // All pods read it at once. It never changes, and a late vote does no harm. So the API
-            // server's cache will do, unless that has none yet or an earlier one.
-            let candidate = match self.read_candidate(proposal, &GetParams::any()).await {
-                Err(
-                    WatchError::Candidate { .. }
-                    | WatchError::Api {
-                        code: Some(404), ..
-                    },
-                ) => self.read_candidate(proposal, &GetParams::default()).await?,
-                cached => cached?,
-            };
-            self.content
-                .prepare(proposal, &candidate, Some(&proposal.uid))
-                .await?
-        };
-        Ok(self.candidate_report(proposal, result, ReplicaState::Staged))
-    }
-
-    /// Takes part in a canary rollout: applies the proposal.
-    async fn apply_candidate(
-        &mut self,
-        proposal: &ContentRef,
-    ) -> Result<ReplicaReport, WatchError> {
-        let result = match self.content.check_result(proposal) {
-            Some(result @ CheckResult::Rejected(_)) => result,
-            _ if self.content.is_active(proposal) => CheckResult::Accepted,
-            _ => {
-                let candidate = self.read_candidate(proposal, &GetParams::default()).await?;
-                self.content
-                    .apply(proposal, &candidate, Some(&proposal.uid))
-                    .await?
-            }
-        };
-        Ok(self.candidate_report(proposal, result, ReplicaState::Applied))
-    }
-
-    async fn read_candidate(
-        &self,
-        proposal: &ContentRef,
-        params: &GetParams,
-    ) -> Result<Arc<Head>, WatchError> {
-        let name = names::candidate_name(&self.config);
-        let secret = self
-            .call(&name, "get", self.secrets.get_with(&name, params))
-            .await?;
-        let head =
-            candidate::verify(&secret, proposal).map_err(|reason| WatchError::Candidate {
-                name: self.with_namespace(&name),
-                reason,
-            })?;
-        self.shared.lamport.observe(head.lamport);
-        Ok(Arc::new(head))
-    }
-
-    /// Sets the content that the newest head expects this pod to have.
-    fn expect(&mut self, expected: Expected) {
-        self.shared
-            .strong_reads
-            .set_expected(&self.config, expected.clone().ok());
-        self.expected = expected;
+    /// Records why no head says what content this pod should have.
+    fn expect_nothing(&mut self, reason: HeadUnknown) {
+        self.shared.strong_reads.set_expected(&self.config, None);
+        self.expected = Err(reason);
     }
 
     fn report(&mut self, report: ReplicaReport) {
         self.last_report = Some(report.clone());
-        self.reports.send_replace(Some(self.with_reloads(report)));
-    }
-
-    /// Completes a report. Files count as applied only when the application has taken them.
-    fn with_reloads(&self, mut report: ReplicaReport) -> ReplicaReport {
-        (report.running_revision, report.delivery) = self.content.delivery();
-        if let (ReplicaState::Applied, Some(content)) = (report.state, &report.content) {
-            if let Some(reason) = self.content.refusal(content) {
-                let rejection = self.rejection(content, reason);
-                (report.state, report.message) = (rejection.state, rejection.message);
-            } else if report.delivery.reloading.is_some() || !self.content.is_active(content) {
-                report.state = ReplicaState::Staged;
-            }
-        }
-        report
-    }
-
-    /// The report about a candidate: `accepted` if the checks accept it.
-    fn candidate_report(
-        &self,
-        proposal: &ContentRef,
-        result: CheckResult,
-        accepted: ReplicaState,
-    ) -> ReplicaReport {
-        let report = match result {
-            CheckResult::Accepted => ReplicaReport::new(accepted, proposal.clone()),
-            CheckResult::Rejected(reason) => self.rejection(proposal, &reason),
-        };
-        ReplicaReport {
-            is_candidate: true,
-            ..report
-        }
-    }
-
-    fn rejection(&self, content: &ContentRef, reason: &str) -> ReplicaReport {
-        let judge = match self.content.refusal(content) {
-            Some(_) => "a reload hook",
-            None => "the pre-publish check",
-        };
-        ReplicaReport::new(ReplicaState::Rejected, content.clone())
-            .with_message(&format!("rejected by {judge}: {reason}"))
+        self.reports
+            .send_replace(Some(with_reloads(&self.content, report)));
     }
 
     async fn call<T>(
         &self,
         name: &str,
-        verbs: &str,
         request: impl Future<Output = kube::Result<T>>,
     ) -> Result<T, WatchError> {
         self.record_progress();
-        // Strong reads must not end the wait, and are better refused than kept waiting.
-        if !self.requested_wait().is_zero() {
-            let status = Status::failure("the API server is overloaded, and has asked to wait", "");
-            let cause = kube::Error::Api(status.with_code(429).boxed()).into();
-            return Err(self.api_error(name, verbs, &cause));
-        }
-        // `timed` would wait for `Retry-After` itself, but only within the limit.
-        let cause = match timeout(CALL_LIMIT, request).await {
-            Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(error)) => error.into(),
-            Err(_) => Cause::TimeOut(CALL_LIMIT),
-        };
-        self.obey(&cause);
-        Err(self.api_error(name, verbs, &cause))
-    }
-
-    /// Records the wait that an error asks for (`Retry-After`).
-    fn obey(&self, cause: &Cause) {
-        if let Some(wait) = cause.retry_after() {
-            *self.quiet_until.lock() = Instant::now() + wait;
-        }
-    }
-
-    /// The rest of that wait.
-    fn requested_wait(&self) -> Duration {
-        self.quiet_until.lock().duration_since(Instant::now())
-    }
-
-    fn api_error(&self, name: &str, verbs: &str, cause: &Cause) -> WatchError {
-        let reason = match (cause, cause.status()) {
-            (_, Some(status)) if status.code == 403 && self.pin().is_some() => format!(
-                "forbidden: the service account needs {verbs} on it (RBAC): spec.access grants \
-                 the revisions that workloads pin, with the chart's workloads.enabled: {}",
-                status.message
-            ),
-            (_, Some(status)) if status.code == 403 => format!(
-                "forbidden: the service account needs {verbs} on it (RBAC): \
-                 check that a config of this name exists in the pod's namespace, and that its \
-                 spec.access.serviceAccounts names the account: {}",
-                status.message
-            ),
-            (Cause::Kube(_), None) => format!("the API server cannot be reached: {cause}"),
-            _ => cause.to_string(),
-        };
-        WatchError::Api {
-            name: self.with_namespace(name),
-            reason,
-            category: cause.into(),
-            code: cause.status().map(|status| status.code),
-            is_outage: cause.is_outage(),
-        }
-    }
-
-    fn with_namespace(&self, name: &str) -> String {
-        format!("{}/{name}", self.shared.options.namespace)
+        self.secrets.call(name, "list and watch", request).await
     }
 
     /// Logs and reports an error, and schedules the next read.
@@ -756,12 +483,12 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         } else {
             self.backoff.next_delay()
         };
-        self.next_read_at = self.shared.health.now() + self.requested_wait() + delay;
+        self.next_read_at = self.shared.health.now() + self.secrets.requested_wait() + delay;
     }
 
     /// Reports that a quorum read found no head.
     fn handle_missing_head(&mut self) {
-        let name = self.with_namespace(&self.secret_name());
+        let name = self.secrets.with_namespace(&self.secret_name());
         let remedy = match self.pin() {
             Some(_) => {
                 "pin the pod to a revision of the config's history, or remove the pin of its \
@@ -807,7 +534,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             Err(error) => error.to_string(),
         };
         self.shared.metrics.error(Category::Content);
-        let name = self.with_namespace(&self.secret_name());
+        let name = self.secrets.with_namespace(&self.secret_name());
         self.set_problem(&format!(
             "Secret {name} is not a valid head: {reason}; the files stay as they are"
         ));
