@@ -1,7 +1,7 @@
 //! Pre-publish checks and reload hooks. In CEL: `_injection-hooks.tpl`.
 
 use super::{
-    companion, files, platform,
+    annotations, companion, files, platform,
     problems::{matches, problem_if},
     request::{InjectionProblem, PREFIX, Request},
 };
@@ -55,8 +55,8 @@ pub(super) fn problems(request: &Request<'_>) -> Vec<InjectionProblem> {
         ]
         .map(|name| patterns(request, name)),
     );
-    problems.extend(["notify-delay", "notify-interval"].map(|name| duration(request, name)));
-    problems.extend([failure, hook_timeout, check_target, signal, tools].map(|rule| rule(request)));
+    problems.extend(annotations::malformed(request).into_iter().map(Some));
+    problems.extend([check_target, signal, tools].map(|rule| rule(request)));
     problems.into_iter().flatten().collect()
 }
 
@@ -127,31 +127,6 @@ fn patterns(request: &Request<'_>, name: &str) -> Option<InjectionProblem> {
         !patterns.map(str::trim).all(is_valid),
         name,
         "must have configs of quorate.io/config or their files before ->, such as db, web/*.conf",
-    )
-}
-
-fn duration(request: &Request<'_>, name: &str) -> Option<InjectionProblem> {
-    problem_if(
-        !matches(request.annotation(name)?, "^([0-9]{1,4}[hms]){1,3}$"),
-        name,
-        "must be a duration such as 5s or 1m30s",
-    )
-}
-
-fn failure(request: &Request<'_>) -> Option<InjectionProblem> {
-    problem_if(
-        !["reject", "retry"].contains(&request.annotation("notify-failure")?),
-        "notify-failure",
-        "must be reject or retry",
-    )
-}
-
-fn hook_timeout(request: &Request<'_>) -> Option<InjectionProblem> {
-    let timeout = request.annotation("hook-timeout").unwrap_or("10s");
-    problem_if(
-        !matches(timeout, "^([1-9]|[123][0-9]|4[0-5])s$"),
-        "hook-timeout",
-        "must be 1s to 45s",
     )
 }
 

@@ -3,12 +3,15 @@
 //!
 //! [`request`] reads the annotations of a pod, [`problems`] validates them, [`sidecar`] builds the
 //! container and its volumes, and [`parameters`] has the settings of the installation. [`workload`]
-//! finds the pod templates of workloads. The other modules have the rules of one subject each.
+//! finds the pod templates of workloads. `annotations` is the table of all annotations, and the
+//! other modules have the rules of one subject each.
 //!
 //! The admission policy implements the same in CEL, with the same names and messages:
 //! `_injection*.tpl` and `injection-mutation.yaml` in `charts/quorate/templates`. The cases in
-//! `tests/injection` run through both. Change both together, and add a case.
+//! `tests/injection` run through both. Both follow the table. For anything else, change both
+//! together, and add a case.
 
+mod annotations;
 mod companion;
 mod compat;
 pub mod files;

@@ -9,39 +9,10 @@ use quorate_crds::names::pinned_revision;
 use regex::Regex;
 
 use super::{
-    companion, files, hooks, locks,
-    parameters::SETTINGS,
-    platform,
+    annotations, companion, files, hooks, locks, platform,
     request::{InjectionProblem, PREFIX, Request},
     volumes,
 };
-
-/// The annotations without a default. The last three are for other parts of Quorate.
-const OTHERS: [&str; 23] = [
-    "check-container",
-    "check-command",
-    "check-writable",
-    "check-memory",
-    "notify-command",
-    "notify-failure",
-    "config",
-    "containers",
-    "check-credentials",
-    "notify-credentials",
-    "notify-delay",
-    "notify-interval",
-    "tools-volume",
-    "check-http",
-    "check-exec",
-    "notify-http",
-    "notify-signal",
-    "notify-exec",
-    "hook-timeout",
-    "api",
-    "revision",
-    "fencing-token",
-    "watches-files",
-];
 
 /// The start of the annotations that pin a revision.
 const PIN: &str = "revision.";
@@ -77,16 +48,9 @@ fn pins(request: &Request<'_>) -> Vec<InjectionProblem> {
 }
 
 fn unknown(request: &Request<'_>) -> Vec<InjectionProblem> {
-    let is_known = |name: &str| {
-        OTHERS.contains(&name)
-            || SETTINGS.contains(&name)
-            || name.starts_with(files::MOUNT)
-            || name.starts_with(volumes::VOLUME)
-            || name.starts_with(locks::LOCK)
-            || name.starts_with(PIN)
-    };
-    let names = request.annotations.keys().filter(|name| !is_known(name));
+    let names = request.annotations.keys();
     names
+        .filter(|name| !annotations::is_known(name))
         .map(|name| InjectionProblem::of(name, "is not an injection annotation"))
         .collect()
 }

@@ -3,27 +3,13 @@
 use serde_json::{Value, json};
 
 use super::{
-    Parameters, companion,
+    Parameters, annotations, companion,
     files::{self, Container, Mount},
     hooks::CREDENTIALS_PATH,
     locks, platform,
     request::{Request, SIDECAR, list},
     resources, startup, volumes,
 };
-
-/// The annotations that become environment variables unchanged.
-const OPTIONS: [&str; 10] = [
-    "check-exec",
-    "check-http",
-    "notify-exec",
-    "notify-http",
-    "notify-signal",
-    "notify-delay",
-    "notify-interval",
-    "notify-failure",
-    "hook-timeout",
-    "api",
-];
 
 /// The annotations that name a volume with credentials.
 const CREDENTIALS: [&str; 2] = ["check-credentials", "notify-credentials"];
@@ -318,7 +304,7 @@ fn env(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
         .map(|(name, value)| json!({"name": format!("QUORATE_{name}"), "value": value}));
     let options = CREDENTIALS
         .into_iter()
-        .chain(OPTIONS)
+        .chain(annotations::variables())
         .filter_map(|name| Some((name, request.annotation(name)?)));
     let options = options.map(|(name, value)| {
         let value = match name {

@@ -37,16 +37,10 @@
     && pattern.split('/')[0] in variables.configs + ['*', '**'])))
     .map(name, 'quorate.io/' + name + ' must have configs of quorate.io/config or their files before ->, such as db, web/*.conf')
 
-    + ['notify-delay', 'notify-interval'].filter(name, !variables.annotations[?name].orValue('0s').matches('^([0-9]{1,4}[hms]){1,3}$'))
-    .map(name, 'quorate.io/' + name + ' must be a duration such as 5s or 1m30s')
+    +
+    {{- include "quorate.injection.table.malformed" . | nindent 4 }}
 
     + [
-    !(variables.annotations[?'notify-failure'].orValue('reject') in ['reject', 'retry']) ?
-    'quorate.io/notify-failure must be reject or retry' : '',
-
-    !variables.annotations[?'hook-timeout'].orValue('10s').matches('^([1-9]|[123][0-9]|4[0-5])s$') ?
-    'quorate.io/hook-timeout must be 1s to 45s' : '',
-
     variables.annotations[?'check-http'].orValue('').matches('^https?://{{ $thisPod }}')
     && !variables.peers.exists(container, container.name in variables.earlier) ?
     'quorate.io/check-http calls this pod itself, whose containers start only after'

@@ -11,7 +11,7 @@
 # The values of the annotations, or their defaults. OpenShift assigns users and groups by itself.
 - name: settings
   expression: >-
-    ['path', 'order', 'startup', 'port', 'user', 'group', 'group-as', 'memory-request', 'memory-limit', 'cpu-request', 'cpu-limit', 'volume-size']
+    {{ include "quorate.injection.table.settings" . }}
     .transformMapEntry(_, name, {name: variables.annotations[?name].orValue(name in ['user', 'group']
     && has(namespaceObject.metadata.annotations) && 'openshift.io/sa.scc.uid-range' in namespaceObject.metadata.annotations ?
     '' : string(variables.parameters[name]))})
@@ -57,11 +57,8 @@
 # The reasons why the pod cannot get a sidecar.
 - name: problems
   expression: >-
-    variables.annotations.transformList(name, _, !(name in ['config', 'tools-volume', 'check-http', 'check-exec', 'notify-http',
-    'check-credentials', 'notify-credentials', 'notify-delay', 'notify-interval', 'containers',
-    'check-container', 'check-command', 'check-writable', 'check-memory', 'notify-command', 'notify-failure',
-    'notify-signal', 'notify-exec', 'hook-timeout', 'api', 'revision', 'fencing-token', 'watches-files'] || name in variables.settings
-    || name.startsWith('mount.') || name.startsWith('volume.') || name.startsWith('lock.') || name.startsWith('revision.')), name).sort()
+    variables.annotations.transformList(name, _, !(name in {{ include "quorate.injection.table.names" . }}
+    || {{ include "quorate.injection.table.families" . }}.exists(start, name.startsWith(start))), name).sort()
     .map(name, 'quorate.io/' + name + ' is not an injection annotation')
     + variables.annotations.transformList(name, text, name.startsWith('revision.') && !text.matches('^[1-9][0-9]{0,17}$'), name).sort()
     .map(name, 'quorate.io/' + name + ' must be a revision such as 7')

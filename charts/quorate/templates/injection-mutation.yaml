@@ -161,7 +161,7 @@ spec:
         ['LISTEN', string(variables.parameters['listen']) + ':' + variables.settings['port']], ['LOG_FORMAT', string(variables.parameters['log-format'])]]
         + (variables.startsByHook ? [['STARTED_FILE', variables.settings['path'] + '/.started']] : [])
         + variables.credentials.map(name, [name.upperAscii().replace('-', '_'), '/var/run/secrets/quorate.io/' + name])
-        + ['check-exec', 'check-http', 'notify-exec', 'notify-http', 'notify-signal', 'notify-delay', 'notify-interval', 'notify-failure', 'hook-timeout', 'api']
+        + {{ include "quorate.injection.table.passed" . }}
         .filter(name, name in variables.annotations)
         .map(name, [name.upperAscii().replace('-', '_'), name == 'api' ? string(variables.apiAddress) : variables.annotations[name]]))
         .map(pair, Object.spec.initContainers.env{name: 'QUORATE_' + pair[0], value: pair[1]}),

@@ -1,0 +1,24 @@
+{{/* Generated from injection/src/annotations.rs, which says how. Do not edit. */}}
+
+{{- define "quorate.injection.table.names" -}}
+["config","path","containers","order","startup","port","user","group","group-as","memory-request","memory-limit","cpu-request","cpu-limit","volume-size","check-container","check-command","check-writable","check-memory","check-exec","check-http","notify-exec","notify-http","notify-signal","notify-command","notify-delay","notify-interval","notify-failure","check-credentials","notify-credentials","hook-timeout","api","watches-files","tools-volume","revision","fencing-token"]
+{{- end }}
+
+{{- define "quorate.injection.table.families" -}}
+["mount.","volume.","revision.","lock."]
+{{- end }}
+
+{{- define "quorate.injection.table.settings" -}}
+["path","order","startup","port","user","group","group-as","memory-request","memory-limit","cpu-request","cpu-limit","volume-size"]
+{{- end }}
+
+{{- define "quorate.injection.table.passed" -}}
+["check-exec","check-http","notify-exec","notify-http","notify-signal","notify-delay","notify-interval","notify-failure","hook-timeout","api"]
+{{- end }}
+
+{{- define "quorate.injection.table.malformed" -}}
+["notify-delay" in variables.annotations && !variables.annotations["notify-delay"].matches("^([0-9]{1,4}[hms]){1,3}$") ? "quorate.io/notify-delay must be a duration such as 5s or 1m30s" : '',
+"notify-interval" in variables.annotations && !variables.annotations["notify-interval"].matches("^([0-9]{1,4}[hms]){1,3}$") ? "quorate.io/notify-interval must be a duration such as 5s or 1m30s" : '',
+"notify-failure" in variables.annotations && !variables.annotations["notify-failure"].matches("^(reject|retry)$") ? "quorate.io/notify-failure must be reject or retry" : '',
+"hook-timeout" in variables.annotations && !variables.annotations["hook-timeout"].matches("^([1-9]|[123][0-9]|4[0-5])s$") ? "quorate.io/hook-timeout must be 1s to 45s" : '']
+{{- end }}

@@ -1,0 +1,187 @@
+//! The table of all annotations of Quorate that a pod may have. Injection rejects any other.
+//!
+//! The chart's `_injection-annotations.tpl` and the table in docs/config/injection.md are generated
+//! from it. A test fails when they are out of date, and writes them with
+//! `QUORATE_UPDATE=1 cargo test -p quorate-injection`.
+//!
+//! An annotation that is only passed on to the sidecar needs nothing but a [`passed`] row. An older
+//! sidecar ignores a variable that it does not know, so an option that must never be ignored needs
+//! an argument instead.
+
+#[cfg(test)]
+mod generated;
+
+use super::{
+    problems::{matches, problem_if},
+    request::{InjectionProblem, PREFIX, Request},
+};
+
+/// The order of the rows is that of the manual, of the sidecar's variables, and of the messages
+/// about forms.
+#[rustfmt::skip]
+const TABLE: &[Row] = &[
+    read(&["quorate.io/config"], "required without `api`",
+        "The names of the configs, separated by commas"),
+    read(&["quorate.io/path"], "`/etc/quorate`",
+        "The folder that has a folder for each config"),
+    read(&["quorate.io/mount.CONFIG"], "none",
+        "[A directory](#a-directory-of-the-application) for the files of this config"),
+    read(&["quorate.io/volume.CONFIG"], "none",
+        "The ConfigMap or Secret volumes that this config [replaces](volumes.md), separated by \
+         commas"),
+    read(&["quorate.io/containers"], "all",
+        "[The containers](#only-some-containers) that get the files, separated by commas"),
+    read(&["quorate.io/order"], "`first`",
+        "`last` puts the sidecar after the other init containers. Then only containers and native \
+         sidecars get the mount"),
+    read(&["quorate.io/startup"], "[chosen by the chart](#a-faster-start)",
+        "How containers wait for their files: `probe`, or the faster `hook`"),
+    read(&["quorate.io/port"], "`8281`",
+        "The port for probes and metrics. The application must not use it"),
+    read(&["quorate.io/user", "quorate.io/group"], "`65532`",
+        "The sidecar's UID (never 0), and the group of the files unless the pod has an `fsGroup`. \
+         An empty string leaves each [to the platform](#users-and-groups)"),
+    read(&["quorate.io/group-as"], "[usually](#users-and-groups) `fsGroup`",
+        "How containers join that group: `fsGroup` or `supplementalGroups`"),
+    read(&["quorate.io/memory-request", "quorate.io/memory-limit"], "`16Mi`, `64Mi`",
+        "The files count towards the limit. An empty string removes the request or limit"),
+    read(&["quorate.io/cpu-request", "quorate.io/cpu-limit"], "`5m`, none",
+        "These four defaults [follow the pod](#resources)"),
+    read(&["quorate.io/volume-size"], "`32Mi`",
+        "The size limit of all files. Each config has up to three sets of them, or four while \
+         reload hooks are due"),
+    read(&["quorate.io/check-container"], "none",
+        "The container in whose image \
+         [checks, commands and signals](hooks.md#checks-in-the-applications-image) run"),
+    read(&["quorate.io/check-command"], "none",
+        "Commands that must accept new files, one on each line"),
+    read(&["quorate.io/check-writable"], "none",
+        "Directories that these commands write to, separated by commas"),
+    read(&["quorate.io/check-memory"], "`256Mi`",
+        "The memory limit of their container, in `Mi` or `Gi`"),
+    passed(&["quorate.io/check-exec", "quorate.io/check-http"], "none",
+        "Other [pre-publish checks](hooks.md#checks-by-http-or-a-program)"),
+    passed(&["quorate.io/notify-exec", "quorate.io/notify-http", "quorate.io/notify-signal"], "none",
+        "[Reload hooks](hooks.md#reload-hooks)"),
+    read(&["quorate.io/notify-command"], "none",
+        "Reload hooks that run in the image of `check-container`"),
+    passed(&["quorate.io/notify-delay", "quorate.io/notify-interval"], "`0s`",
+        "[When and how often](hooks.md#delay-and-rate-limit) reload hooks run")
+        .form("^([0-9]{1,4}[hms]){1,3}$", "must be a duration such as 5s or 1m30s"),
+    passed(&["quorate.io/notify-failure"], "`reject`",
+        "With `retry`, a [refused reload](hooks.md#refused-reloads) is only repeated")
+        .form("^(reject|retry)$", "must be reject or retry"),
+    read(&["quorate.io/check-credentials", "quorate.io/notify-credentials"], "none",
+        "A volume of the pod with the [credentials](hooks.md#https-and-credentials) of \
+         `check-http` or `notify-http`"),
+    passed(&["quorate.io/hook-timeout"], "`10s`",
+        "The time limit of each check and hook, from `1s` to `45s`")
+        .form("^([1-9]|[123][0-9]|4[0-5])s$", "must be 1s to 45s"),
+    read(&["quorate.io/revision.CONFIG"], "none",
+        "[Pins the pod](workloads.md#pinned-revisions) to this revision of the config"),
+    passed(&["quorate.io/api"], "none",
+        "The address of the [local API](../reference/local-api.md): `unix` for the socket \
+         `.api.sock` in `path`, or a port such as `127.0.0.1:8082`"),
+    read(&["quorate.io/lock.CONTAINER"], "none",
+        "The command of this container runs [under this lock](#locks-without-a-config)"),
+    read(&["quorate.io/watches-files"], "none",
+        "`\"true\"` tells the operator that the application notices new files by itself"),
+    read(&["quorate.io/tools-volume"], "none",
+        "A volume of the pod, mounted at `/tools` in the sidecar, with the programs of \
+         `check-exec` and `notify-exec`"),
+    foreign(&["quorate.io/revision", "quorate.io/fencing-token"]),
+];
+
+/// Annotations that share a line of the manual.
+struct Row {
+    /// A name such as `mount.CONFIG` stands for all that have the same start, up to the dot.
+    names: &'static [&'static str],
+    is_passed: bool,
+    /// The pattern that a value must match, in a syntax that Go and Rust share, and the message.
+    form: Option<(&'static str, &'static str)>,
+    /// The default and the meaning, in Markdown.
+    #[cfg_attr(not(test), expect(dead_code, reason = "only the manual has it"))]
+    manual: Option<(&'static str, &'static str)>,
+}
+
+/// Annotations of other parts of Quorate. They inject nothing, and other pages describe them.
+const fn foreign(names: &'static [&'static str]) -> Row {
+    Row {
+        names,
+        is_passed: false,
+        form: None,
+        manual: None,
+    }
+}
+
+/// Annotations that code of their own reads.
+const fn read(names: &'static [&'static str], default: &'static str, meaning: &'static str) -> Row {
+    Row {
+        manual: Some((default, meaning)),
+        ..foreign(names)
+    }
+}
+
+/// Annotations that become variables of the sidecar: `notify-delay` sets `QUORATE_NOTIFY_DELAY`.
+const fn passed(
+    names: &'static [&'static str],
+    default: &'static str,
+    meaning: &'static str,
+) -> Row {
+    Row {
+        is_passed: true,
+        ..read(names, default, meaning)
+    }
+}
+
+impl Row {
+    const fn form(self, pattern: &'static str, message: &'static str) -> Self {
+        Self {
+            form: Some((pattern, message)),
+            ..self
+        }
+    }
+
+    fn short_names(&self) -> impl Iterator<Item = &'static str> {
+        self.names
+            .iter()
+            .map(|name| name.trim_start_matches(PREFIX))
+    }
+}
+
+/// Returns all names, without their prefix.
+fn names() -> impl Iterator<Item = &'static str> {
+    TABLE.iter().flat_map(Row::short_names)
+}
+
+/// Returns `mount.` for `mount.CONFIG`, and `None` for the name of a single annotation.
+fn family(name: &str) -> Option<&str> {
+    name.get(..=name.find('.')?)
+}
+
+/// Returns the names that have a form, each with its pattern and its message.
+fn forms() -> impl Iterator<Item = (&'static str, (&'static str, &'static str))> {
+    TABLE
+        .iter()
+        .flat_map(|row| row.short_names().filter_map(|name| Some((name, row.form?))))
+}
+
+/// Whether a pod may have this annotation, which is given without its prefix.
+pub fn is_known(name: &str) -> bool {
+    names().any(|known| family(known).map_or(name == known, |start| name.starts_with(start)))
+}
+
+/// Returns the names of the annotations that become variables of the sidecar.
+pub fn variables() -> impl Iterator<Item = &'static str> {
+    let rows = TABLE.iter().filter(|row| row.is_passed);
+    rows.flat_map(Row::short_names)
+}
+
+/// Returns a problem for each annotation whose value lacks the form of its row.
+pub fn malformed(request: &Request<'_>) -> Vec<InjectionProblem> {
+    forms()
+        .filter_map(|(name, (pattern, message))| {
+            problem_if(!matches(request.annotation(name)?, pattern), name, message)
+        })
+        .collect()
+}
