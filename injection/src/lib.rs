@@ -149,6 +149,10 @@ pub fn denied_the_token(pod: &Value, parameters: &Parameters) -> Vec<String> {
 }
 
 #[cfg(test)]
+#[path = "../../tests/it/injection/cases.rs"]
+mod cases;
+
+#[cfg(test)]
 mod tests {
     use std::{fs, path::Path};
 
@@ -162,13 +166,17 @@ mod tests {
         let mut paths: Vec<_> = fs::read_dir(folder)
             .unwrap()
             .map(|entry| entry.unwrap().path())
+            .filter(|path| !path.ends_with("README.md"))
             .collect();
         paths.sort();
         assert!(paths.len() >= 12, "{paths:?}");
+        let plain =
+            yaml::parse(&fs::read_to_string(folder.join("plain.yaml")).unwrap()).0[1].value();
         for path in paths {
             let (documents, errors) = yaml::parse(&fs::read_to_string(&path).unwrap());
             assert_eq!((errors, documents.len()), (vec![], 2), "{}", path.display());
-            let (mut pod, expected) = (documents[0].value(), documents[1].value());
+            let mut pod = documents[0].value();
+            let expected = cases::expected(&pod, &documents[1].value(), &plain);
             let before = pod.clone();
             match inject(&mut pod, &Parameters::default()) {
                 Err(problems) => {

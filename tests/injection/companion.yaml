@@ -42,338 +42,107 @@ spec:
   - {name: data, emptyDir: {}}
   - {name: vault, projected: {sources: [{serviceAccountToken: {path: token, audience: vault}}]}}
 ---
-apiVersion: v1
-kind: Pod
-metadata:
-  annotations:
-    quorate.io/check-command: |
-      nginx -t
-      sh -c 'echo "a -> b"'
-    quorate.io/check-container: web
-    quorate.io/check-writable: /tmp, /var/cache/nginx
-    quorate.io/config: web
-    quorate.io/containers: web
-    quorate.io/mount.web: /etc/nginx/conf.d
-    quorate.io/notify-signal: HUP:nginx
-    quorate.io/startup: hook
-  labels:
-    app: web
-    quorate.io/inject: "true"
-  name: companion
-spec:
-  containers:
-  - env:
-    - name: QUORATE_STARTED
-      valueFrom:
-        fileKeyRef:
-          key: QUORATE_STARTED
-          path: ".started"
-          volumeName: quorate
-    image: busybox
-    name: log
-    volumeMounts:
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-no-token
-      readOnly: true
-  - env:
-    - name: QUORATE_STARTED
-      valueFrom:
-        fileKeyRef:
-          key: QUORATE_STARTED
-          path: ".started"
-          volumeName: quorate
-    - name: A
-      valueFrom:
-        fileKeyRef:
-          key: A
-          path: web/app.env
-          volumeName: quorate
-    - name: B
-      valueFrom:
-        secretKeyRef:
-          key: b
-          name: web
-    envFrom:
-    - configMapRef:
-        name: web
-    image: nginx
-    name: web
-    readinessProbe:
-      tcpSocket:
-        port: 80
-    resources:
-      limits:
-        memory: 4Gi
-    securityContext:
-      readOnlyRootFilesystem: true
-      runAsUser: 0
-    volumeMounts:
-    - mountPath: /etc/quorate
-      name: quorate
-      readOnly: true
-      subPathExpr: "$(QUORATE_STARTED)"
-    - mountPath: /etc/nginx/conf.d
-      name: quorate
-      readOnly: true
-      subPath: web
-    - mountPath: /srv/
-      name: data
-      subPath: site
-    - mountPath: /tmp
-      name: data
-      subPath: tmp
-    - mountPath: /var/run
-      name: data
-      subPath: run
-    - mountPath: /vault
-      name: vault
-    workingDir: /srv
-  initContainers:
-  - args:
-    - install-companion
-    - /.quorate/bin/quorate-sidecar
-    image: quorate/quorate-sidecar:0.1.0
-    imagePullPolicy: IfNotPresent
-    name: quorate-install
-    resources:
-      limits:
-        memory: 256Mi
-      requests:
-        cpu: 5m
-        memory: 16Mi
-    securityContext:
-      allowPrivilegeEscalation: false
-      capabilities:
-        drop:
-        - ALL
-      readOnlyRootFilesystem: true
-      runAsGroup: 65532
-      runAsNonRoot: true
-      runAsUser: 65532
-      seccompProfile:
-        type: RuntimeDefault
-    terminationMessagePolicy: FallbackToLogsOnError
-    volumeMounts:
-    - mountPath: /.quorate/bin
-      name: quorate-check
-      subPath: bin
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-check
-      subPath: empty
-  - args:
-    - "--socket=/.quorate/socket/companion"
-    - "--files=/.quorate/files"
-    - "--view=/etc/quorate"
-    - "--memory=$(QUORATE_MEMORY)"
-    - |
-      --check-command=nginx -t
-      sh -c 'echo "a -> b"'
-    - "--notify-signal=HUP:nginx"
-    command:
-    - /.quorate/bin/quorate-sidecar
-    - companion
-    env:
-    - name: QUORATE_MEMORY
-      valueFrom:
-        resourceFieldRef:
-          divisor: "1"
-          resource: limits.memory
-    - name: B
-      valueFrom:
-        secretKeyRef:
-          key: b
-          name: web
-    envFrom:
-    - configMapRef:
-        name: web
-    image: nginx
-    name: quorate-check
-    resources:
-      limits:
-        memory: 256Mi
-      requests:
-        cpu: 5m
-        memory: 16Mi
-    restartPolicy: Always
-    securityContext:
-      readOnlyRootFilesystem: true
-      runAsUser: 0
-    volumeMounts:
-    - mountPath: /.quorate/files
-      name: quorate
-      readOnly: true
-    - mountPath: /.quorate/bin
-      name: quorate-check
-      readOnly: true
-      subPath: bin
-    - mountPath: /.quorate/socket
-      name: quorate-check
-      subPath: socket
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-check
-      readOnly: true
-      subPath: empty
-    - mountPath: /etc/quorate
-      name: quorate-check
-      subPath: view
-    - mountPath: /etc/nginx/conf.d
-      name: quorate-check
-      subPath: view/web
-    - mountPath: /tmp
-      name: quorate-check
-      subPath: writable-0
-    - mountPath: /var/cache/nginx
-      name: quorate-check
-      subPath: writable-1
-    - mountPath: /srv/
-      name: data
-      readOnly: true
-      subPath: site
-    - mountPath: /var/run
-      name: data
-      subPath: run
-    workingDir: /srv
-  - args:
-    - "--companion=/.quorate/socket/companion"
-    - "--companion-checks"
-    env:
-    - name: POD_NAME
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.name
-    - name: POD_NAMESPACE
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.namespace
-    - name: POD_UID
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.uid
-    - name: NODE_NAME
-      valueFrom:
-        fieldRef:
-          fieldPath: spec.nodeName
-    - name: QUORATE_CONFIG
-      value: web
-    - name: QUORATE_DIRECTORY
-      value: /etc/quorate
-    - name: QUORATE_LISTEN
-      value: "0.0.0.0:8281"
-    - name: QUORATE_LOG_FORMAT
-      value: text
-    - name: QUORATE_STARTED_FILE
-      value: /etc/quorate/.started
-    - name: QUORATE_NOTIFY_SIGNAL
-      value: HUP:nginx
-    image: quorate/quorate-sidecar:0.1.0
-    imagePullPolicy: IfNotPresent
-    lifecycle:
-      postStart:
-        exec:
-          command:
-          - /quorate-sidecar
-          - "--await-start"
-    livenessProbe:
-      failureThreshold: 3
-      httpGet:
-        path: /livez
-        port: quorate
-      periodSeconds: 30
-      timeoutSeconds: 5
-    name: quorate-sidecar
-    ports:
-    - containerPort: 8281
-      name: quorate
-    readinessProbe:
-      failureThreshold: 2
-      httpGet:
-        path: /readyz
-        port: quorate
-      periodSeconds: 5
-      timeoutSeconds: 5
-    resources:
-      limits:
-        memory: 64Mi
-      requests:
-        cpu: 5m
-        memory: 16Mi
-    restartPolicy: Always
-    securityContext:
-      allowPrivilegeEscalation: false
-      capabilities:
-        drop:
-        - ALL
-      readOnlyRootFilesystem: true
-      runAsGroup: 65532
-      runAsNonRoot: true
-      runAsUser: 65532
-      seccompProfile:
-        type: RuntimeDefault
-    terminationMessagePolicy: FallbackToLogsOnError
-    volumeMounts:
-    - mountPath: /etc/quorate
-      name: quorate
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-token
-      readOnly: true
-    - mountPath: /.quorate/socket
-      name: quorate-check
-      readOnly: true
-      subPath: socket
-  - env:
-    - name: QUORATE_STARTED
-      valueFrom:
-        fileKeyRef:
-          key: QUORATE_STARTED
-          path: ".started"
-          volumeName: quorate
-    image: busybox
-    name: prepare
-    volumeMounts:
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-no-token
-      readOnly: true
-  securityContext:
-    fsGroup: 65532
-    runAsUser: 1000
-  shareProcessNamespace: true
-  volumes:
-  - emptyDir:
-      medium: Memory
-      sizeLimit: 32Mi
-    name: quorate
-  - name: quorate-token
-    projected:
-      defaultMode: 420
-      sources:
-      - serviceAccountToken:
-          expirationSeconds: 3607
-          path: token
-      - configMap:
-          items:
-          - key: ca.crt
-            path: ca.crt
-          name: kube-root-ca.crt
-      - downwardAPI:
-          items:
-          - fieldRef:
-              fieldPath: metadata.namespace
-            path: namespace
-          - fieldRef:
-              fieldPath: metadata.annotations
-            path: annotations
-  - emptyDir:
-      medium: Memory
-    name: quorate-check
-  - emptyDir:
-      medium: Memory
-      sizeLimit: 1Mi
+- op: add
+  path: /spec/containers/0/env
+  value:
+  - {name: QUORATE_STARTED, valueFrom: {fileKeyRef: {key: QUORATE_STARTED, path: .started, volumeName: quorate}}}
+- {op: remove, path: /spec/containers/0/volumeMounts/0}
+- op: add
+  path: /spec/containers/0/volumeMounts/-
+  value:
     name: quorate-no-token
-  - emptyDir: {}
-    name: data
-  - name: vault
-    projected:
-      sources:
-      - serviceAccountToken:
-          audience: vault
-          path: token
+    mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+    readOnly: true
+- op: add
+  path: /spec/containers/1/env/0
+  value:
+    name: QUORATE_STARTED
+    valueFrom: {fileKeyRef: {key: QUORATE_STARTED, path: .started, volumeName: quorate}}
+- {op: add, path: /spec/containers/1/volumeMounts/0/subPathExpr, value: "$(QUORATE_STARTED)"}
+- op: add
+  path: /spec/containers/1/volumeMounts/1
+  value: {name: quorate, mountPath: /etc/nginx/conf.d, readOnly: true, subPath: web}
+- op: add
+  path: /spec/initContainers/0
+  value:
+    name: quorate-install
+    args: [install-companion, /.quorate/bin/quorate-sidecar]
+    image: "quorate/quorate-sidecar:0.1.0"
+    imagePullPolicy: IfNotPresent
+    resources: {limits: {memory: "256Mi"}, requests: {cpu: "5m", memory: "16Mi"}}
+    securityContext:
+      allowPrivilegeEscalation: false
+      capabilities: {drop: [ALL]}
+      readOnlyRootFilesystem: true
+      runAsGroup: 65532
+      runAsNonRoot: true
+      runAsUser: 65532
+      seccompProfile: {type: RuntimeDefault}
+    terminationMessagePolicy: FallbackToLogsOnError
+    volumeMounts:
+    - {name: quorate-check, mountPath: /.quorate/bin, subPath: bin}
+    - {name: quorate-check, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, subPath: empty}
+- op: add
+  path: /spec/initContainers/1
+  value:
+    name: quorate-check
+    args:
+    - --socket=/.quorate/socket/companion
+    - --files=/.quorate/files
+    - --view=/etc/quorate
+    - "--memory=$(QUORATE_MEMORY)"
+    - "--check-command=nginx -t\nsh -c 'echo \"a -> b\"'\n"
+    - "--notify-signal=HUP:nginx"
+    command: [/.quorate/bin/quorate-sidecar, companion]
+    env:
+    - {name: QUORATE_MEMORY, valueFrom: {resourceFieldRef: {divisor: "1", resource: limits.memory}}}
+    - {name: B, valueFrom: {secretKeyRef: {name: web, key: b}}}
+    envFrom: [{configMapRef: {name: web}}]
+    image: nginx
+    resources: {limits: {memory: "256Mi"}, requests: {cpu: "5m", memory: "16Mi"}}
+    restartPolicy: Always
+    securityContext: {readOnlyRootFilesystem: true, runAsUser: 0}
+    volumeMounts:
+    - {name: quorate, mountPath: /.quorate/files, readOnly: true}
+    - {name: quorate-check, mountPath: /.quorate/bin, readOnly: true, subPath: bin}
+    - {name: quorate-check, mountPath: /.quorate/socket, subPath: socket}
+    - {name: quorate-check, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true, subPath: empty}
+    - {name: quorate-check, mountPath: /etc/quorate, subPath: view}
+    - {name: quorate-check, mountPath: /etc/nginx/conf.d, subPath: view/web}
+    - {name: quorate-check, mountPath: /tmp, subPath: writable-0}
+    - {name: quorate-check, mountPath: /var/cache/nginx, subPath: writable-1}
+    - {name: data, mountPath: /srv/, readOnly: true, subPath: site}
+    - {name: data, mountPath: /var/run, subPath: run}
+    workingDir: /srv
+- {op: remove, path: /spec/initContainers/2/startupProbe}
+- op: add
+  path: /spec/initContainers/2/args
+  value: [--companion=/.quorate/socket/companion, --companion-checks]
+- op: add
+  path: /spec/initContainers/2/env/-
+  value: {name: QUORATE_STARTED_FILE, value: /etc/quorate/.started}
+- op: add
+  path: /spec/initContainers/2/env/-
+  value: {name: QUORATE_NOTIFY_SIGNAL, value: "HUP:nginx"}
+- op: add
+  path: /spec/initContainers/2/lifecycle
+  value: {postStart: {exec: {command: [/quorate-sidecar, --await-start]}}}
+- op: add
+  path: /spec/initContainers/2/volumeMounts/-
+  value: {name: quorate-check, mountPath: /.quorate/socket, readOnly: true, subPath: socket}
+- op: add
+  path: /spec/initContainers/3/env
+  value:
+  - {name: QUORATE_STARTED, valueFrom: {fileKeyRef: {key: QUORATE_STARTED, path: .started, volumeName: quorate}}}
+- {op: remove, path: /spec/initContainers/3/volumeMounts/0}
+- op: add
+  path: /spec/initContainers/3/volumeMounts/-
+  value:
+    name: quorate-no-token
+    mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+    readOnly: true
+- {op: remove, path: /spec/volumes/2}
+- {op: add, path: /spec/volumes/2, value: {name: quorate-check, emptyDir: {medium: Memory}}}
+- op: add
+  path: /spec/volumes/3
+  value: {name: quorate-no-token, emptyDir: {medium: Memory, sizeLimit: "1Mi"}}

@@ -21,170 +21,27 @@ spec:
   volumes:
   - {name: own, secret: {secretName: own}}
 ---
-apiVersion: v1
-kind: Pod
-metadata:
-  annotations:
-    quorate.io/config: web,db
-    quorate.io/containers: web, migrate
-    quorate.io/mount.db: /etc/db
-    quorate.io/mount.web: /etc/nginx/conf.d
-  labels:
-    app: web
-    quorate.io/inject: "true"
-  name: containers-token
-spec:
-  containers:
-  - image: nginx
-    name: web
-    volumeMounts:
-    - mountPath: /etc/quorate
-      name: quorate
-      readOnly: true
-    - mountPath: /etc/db
-      name: quorate
-      readOnly: true
-      subPath: db
-    - mountPath: /etc/nginx/conf.d
-      name: quorate
-      readOnly: true
-      subPath: web
-  - image: exporter
-    name: exporter
-    volumeMounts:
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: own
-  initContainers:
-  - env:
-    - name: POD_NAME
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.name
-    - name: POD_NAMESPACE
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.namespace
-    - name: POD_UID
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.uid
-    - name: NODE_NAME
-      valueFrom:
-        fieldRef:
-          fieldPath: spec.nodeName
-    - name: QUORATE_CONFIG
-      value: web,db
-    - name: QUORATE_DIRECTORY
-      value: /etc/quorate
-    - name: QUORATE_LISTEN
-      value: "0.0.0.0:8281"
-    - name: QUORATE_LOG_FORMAT
-      value: text
-    image: quorate/quorate-sidecar:0.1.0
-    imagePullPolicy: IfNotPresent
-    livenessProbe:
-      failureThreshold: 3
-      httpGet:
-        path: /livez
-        port: quorate
-      periodSeconds: 30
-      timeoutSeconds: 5
-    name: quorate-sidecar
-    ports:
-    - containerPort: 8281
-      name: quorate
-    readinessProbe:
-      failureThreshold: 2
-      httpGet:
-        path: /readyz
-        port: quorate
-      periodSeconds: 5
-      timeoutSeconds: 5
-    resources:
-      limits:
-        memory: 64Mi
-      requests:
-        cpu: 5m
-        memory: 16Mi
-    restartPolicy: Always
-    securityContext:
-      allowPrivilegeEscalation: false
-      capabilities:
-        drop:
-        - ALL
-      readOnlyRootFilesystem: true
-      runAsGroup: 65532
-      runAsNonRoot: true
-      runAsUser: 65532
-      seccompProfile:
-        type: RuntimeDefault
-    startupProbe:
-      exec:
-        command:
-        - /quorate-sidecar
-        - probe
-      failureThreshold: 600
-      periodSeconds: 1
-      timeoutSeconds: 30
-    terminationMessagePolicy: FallbackToLogsOnError
-    volumeMounts:
-    - mountPath: /etc/quorate
-      name: quorate
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-token
-      readOnly: true
-  - image: agent
-    name: agent
-    restartPolicy: Always
-    volumeMounts:
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-no-token
-      readOnly: true
-  - image: migrate
-    name: migrate
-    volumeMounts:
-    - mountPath: /etc/quorate
-      name: quorate
-      readOnly: true
-    - mountPath: /etc/db
-      name: quorate
-      readOnly: true
-      subPath: db
-    - mountPath: /etc/nginx/conf.d
-      name: quorate
-      readOnly: true
-      subPath: web
-  securityContext:
-    fsGroup: 65532
-  volumes:
-  - emptyDir:
-      medium: Memory
-      sizeLimit: 32Mi
-    name: quorate
-  - name: quorate-token
-    projected:
-      defaultMode: 420
-      sources:
-      - serviceAccountToken:
-          expirationSeconds: 3607
-          path: token
-      - configMap:
-          items:
-          - key: ca.crt
-            path: ca.crt
-          name: kube-root-ca.crt
-      - downwardAPI:
-          items:
-          - fieldRef:
-              fieldPath: metadata.namespace
-            path: namespace
-          - fieldRef:
-              fieldPath: metadata.annotations
-            path: annotations
-  - emptyDir:
-      medium: Memory
-      sizeLimit: 1Mi
+- op: add
+  path: /spec/containers/0/volumeMounts/-
+  value: {name: quorate, mountPath: /etc/db, readOnly: true, subPath: db}
+- op: add
+  path: /spec/containers/0/volumeMounts/-
+  value: {name: quorate, mountPath: /etc/nginx/conf.d, readOnly: true, subPath: web}
+- {op: remove, path: /spec/containers/1/volumeMounts/0}
+- {op: replace, path: /spec/initContainers/0/env/4/value, value: "web,db"}
+- {op: remove, path: /spec/initContainers/1/volumeMounts/0}
+- op: add
+  path: /spec/initContainers/1/volumeMounts/-
+  value:
     name: quorate-no-token
-  - name: own
-    secret:
-      secretName: own
+    mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+    readOnly: true
+- op: add
+  path: /spec/initContainers/2/volumeMounts/-
+  value: {name: quorate, mountPath: /etc/db, readOnly: true, subPath: db}
+- op: add
+  path: /spec/initContainers/2/volumeMounts/-
+  value: {name: quorate, mountPath: /etc/nginx/conf.d, readOnly: true, subPath: web}
+- op: add
+  path: /spec/volumes/2
+  value: {name: quorate-no-token, emptyDir: {medium: Memory, sizeLimit: "1Mi"}}

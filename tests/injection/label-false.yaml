@@ -10,13 +10,4 @@ spec:
   containers:
   - {name: web, image: nginx}
 ---
-apiVersion: v1
-kind: Pod
-metadata:
-  name: label-false
-  labels: {app: web, quorate.io/inject: "false"}
-  annotations:
-    quorate.io/config: WRONG
-spec:
-  containers:
-  - {name: web, image: nginx}
+unchanged

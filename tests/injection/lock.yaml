@@ -17,195 +17,42 @@ spec:
   containers:
   - {name: web, image: shop/web, resources: {limits: {cpu: 1, memory: 1Gi}}}
 ---
-apiVersion: v1
-kind: Pod
-metadata:
-  annotations:
-    quorate.io/api: unix
-    quorate.io/lock.migrate: schema of $(DB)
-  labels:
-    app: web
-    quorate.io/inject: "true"
-  name: lock
-spec:
-  containers:
-  - image: shop/web
-    name: web
-    resources:
-      limits:
-        cpu: 1
-        memory: 1Gi
-    volumeMounts:
-    - mountPath: /etc/quorate
-      name: quorate
-      readOnly: true
-  initContainers:
-  - args:
-    - install-companion
-    - /.quorate/bin/quorate-sidecar
-    image: quorate/quorate-sidecar:0.1.0
-    imagePullPolicy: IfNotPresent
+- op: add
+  path: /spec/initContainers/0
+  value:
     name: quorate-install
-    resources:
-      limits:
-        cpu: 100m
-        memory: 64Mi
-      requests:
-        cpu: 100m
-        memory: 64Mi
-    securityContext:
-      allowPrivilegeEscalation: false
-      capabilities:
-        drop:
-        - ALL
-      readOnlyRootFilesystem: true
-      runAsGroup: 65532
-      runAsNonRoot: true
-      runAsUser: 65532
-      seccompProfile:
-        type: RuntimeDefault
-    terminationMessagePolicy: FallbackToLogsOnError
-    volumeMounts:
-    - mountPath: /.quorate/bin
-      name: quorate-check
-      subPath: bin
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-check
-      subPath: empty
-  - env:
-    - name: POD_NAME
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.name
-    - name: POD_NAMESPACE
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.namespace
-    - name: POD_UID
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.uid
-    - name: NODE_NAME
-      valueFrom:
-        fieldRef:
-          fieldPath: spec.nodeName
-    - name: QUORATE_CONFIG
-      value: ""
-    - name: QUORATE_DIRECTORY
-      value: /etc/quorate
-    - name: QUORATE_LISTEN
-      value: "0.0.0.0:8281"
-    - name: QUORATE_LOG_FORMAT
-      value: text
-    - name: QUORATE_API
-      value: unix:/etc/quorate/.api.sock
-    image: quorate/quorate-sidecar:0.1.0
+    args: [install-companion, /.quorate/bin/quorate-sidecar]
+    image: "quorate/quorate-sidecar:0.1.0"
     imagePullPolicy: IfNotPresent
-    livenessProbe:
-      failureThreshold: 3
-      httpGet:
-        path: /livez
-        port: quorate
-      periodSeconds: 30
-      timeoutSeconds: 5
-    name: quorate-sidecar
-    ports:
-    - containerPort: 8281
-      name: quorate
-    readinessProbe:
-      failureThreshold: 2
-      httpGet:
-        path: /readyz
-        port: quorate
-      periodSeconds: 5
-      timeoutSeconds: 5
-    resources:
-      limits:
-        cpu: 100m
-        memory: 64Mi
-      requests:
-        cpu: 100m
-        memory: 64Mi
-    restartPolicy: Always
+    resources: {limits: {cpu: "100m", memory: "64Mi"}, requests: {cpu: "100m", memory: "64Mi"}}
     securityContext:
       allowPrivilegeEscalation: false
-      capabilities:
-        drop:
-        - ALL
+      capabilities: {drop: [ALL]}
       readOnlyRootFilesystem: true
       runAsGroup: 65532
       runAsNonRoot: true
       runAsUser: 65532
-      seccompProfile:
-        type: RuntimeDefault
-    startupProbe:
-      exec:
-        command:
-        - /quorate-sidecar
-        - probe
-      failureThreshold: 600
-      periodSeconds: 1
-      timeoutSeconds: 30
+      seccompProfile: {type: RuntimeDefault}
     terminationMessagePolicy: FallbackToLogsOnError
     volumeMounts:
-    - mountPath: /etc/quorate
-      name: quorate
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-token
-      readOnly: true
-  - args:
-    - "--all"
-    command:
-    - /.quorate/bin/quorate-sidecar
-    - lock
-    - "--api=unix:/etc/quorate/.api.sock"
-    - "--container=migrate"
-    - "--name=schema of $$(DB)"
-    - "--"
-    - "./manage"
-    - migrate
-    image: shop/web
-    name: migrate
-    resources:
-      limits:
-        cpu: 1
-        memory: 1Gi
-    volumeMounts:
-    - mountPath: /.quorate/bin
-      name: quorate-check
-      readOnly: true
-      subPath: bin
-    - mountPath: /etc/quorate
-      name: quorate
-      readOnly: true
-  securityContext:
-    supplementalGroups:
-    - 65532
-  volumes:
-  - emptyDir:
-      medium: Memory
-      sizeLimit: 32Mi
-    name: quorate
-  - name: quorate-token
-    projected:
-      defaultMode: 420
-      sources:
-      - serviceAccountToken:
-          expirationSeconds: 3607
-          path: token
-      - configMap:
-          items:
-          - key: ca.crt
-            path: ca.crt
-          name: kube-root-ca.crt
-      - downwardAPI:
-          items:
-          - fieldRef:
-              fieldPath: metadata.namespace
-            path: namespace
-          - fieldRef:
-              fieldPath: metadata.annotations
-            path: annotations
-  - emptyDir:
-      medium: Memory
-    name: quorate-check
+    - {name: quorate-check, mountPath: /.quorate/bin, subPath: bin}
+    - {name: quorate-check, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, subPath: empty}
+- {op: replace, path: /spec/initContainers/1/env/4/value, value: ""}
+- op: add
+  path: /spec/initContainers/1/env/-
+  value: {name: QUORATE_API, value: "unix:/etc/quorate/.api.sock"}
+- {op: add, path: /spec/initContainers/1/resources/limits/cpu, value: "100m"}
+- {op: replace, path: /spec/initContainers/1/resources/requests/cpu, value: "100m"}
+- {op: replace, path: /spec/initContainers/1/resources/requests/memory, value: "64Mi"}
+- {op: add, path: /spec/initContainers/2/command/0, value: /.quorate/bin/quorate-sidecar}
+- {op: add, path: /spec/initContainers/2/command/1, value: lock}
+- {op: add, path: /spec/initContainers/2/command/2, value: "--api=unix:/etc/quorate/.api.sock"}
+- {op: add, path: /spec/initContainers/2/command/3, value: --container=migrate}
+- {op: add, path: /spec/initContainers/2/command/4, value: "--name=schema of $$(DB)"}
+- {op: add, path: /spec/initContainers/2/command/5, value: "--"}
+- op: add
+  path: /spec/initContainers/2/volumeMounts/0
+  value: {name: quorate-check, mountPath: /.quorate/bin, readOnly: true, subPath: bin}
+- {op: remove, path: /spec/securityContext/fsGroup}
+- {op: add, path: /spec/securityContext/supplementalGroups, value: [65532]}
+- {op: add, path: /spec/volumes/-, value: {name: quorate-check, emptyDir: {medium: Memory}}}

@@ -26,255 +26,76 @@ spec:
   - {name: data, emptyDir: {}}
   - {name: tls, secret: {secretName: tls}}
 ---
-apiVersion: v1
-kind: Pod
-metadata:
-  annotations:
-    quorate.io/check-command: nginx -t
-    quorate.io/check-container: web
-    quorate.io/config: web,tls
-    quorate.io/containers: web
-    quorate.io/group-as: supplementalGroups
-    quorate.io/mount.tls: /tls
-    quorate.io/mount.web: /conf
-  labels:
-    app: web
-    quorate.io/inject: "true"
-  name: mount-returned
-spec:
-  containers:
-  - image: nginx
-    name: web
-    volumeMounts:
-    - mountPath: /etc/quorate
-      name: quorate
-      readOnly: true
-    - mountPath: /tls
-      name: quorate
-      readOnly: true
-      subPath: tls
-    - mountPath: /conf
-      name: quorate
-      readOnly: true
-      subPath: web
-    - mountPath: /data
-      name: data
-  - image: busybox
-    name: other
-    volumeMounts:
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-no-token
-      readOnly: true
-    - mountPath: /conf
-      name: conf
-  initContainers:
-  - args:
-    - install-companion
-    - /.quorate/bin/quorate-sidecar
-    image: quorate/quorate-sidecar:0.1.0
-    imagePullPolicy: IfNotPresent
+- {op: remove, path: /spec/containers/0/volumeMounts/3}
+- {op: remove, path: /spec/containers/0/volumeMounts/1}
+- op: add
+  path: /spec/containers/0/volumeMounts/1
+  value: {name: quorate, mountPath: /tls, readOnly: true, subPath: tls}
+- op: add
+  path: /spec/containers/0/volumeMounts/2
+  value: {name: quorate, mountPath: /conf, readOnly: true, subPath: web}
+- {op: remove, path: /spec/containers/1/volumeMounts/0}
+- op: add
+  path: /spec/containers/1/volumeMounts/0
+  value:
+    name: quorate-no-token
+    mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+    readOnly: true
+- op: add
+  path: /spec/initContainers/0
+  value:
     name: quorate-install
-    resources:
-      limits:
-        memory: 256Mi
-      requests:
-        cpu: 5m
-        memory: 16Mi
+    args: [install-companion, /.quorate/bin/quorate-sidecar]
+    image: "quorate/quorate-sidecar:0.1.0"
+    imagePullPolicy: IfNotPresent
+    resources: {limits: {memory: "256Mi"}, requests: {cpu: "5m", memory: "16Mi"}}
     securityContext:
       allowPrivilegeEscalation: false
-      capabilities:
-        drop:
-        - ALL
+      capabilities: {drop: [ALL]}
       readOnlyRootFilesystem: true
       runAsGroup: 65532
       runAsNonRoot: true
       runAsUser: 65532
-      seccompProfile:
-        type: RuntimeDefault
+      seccompProfile: {type: RuntimeDefault}
     terminationMessagePolicy: FallbackToLogsOnError
     volumeMounts:
-    - mountPath: /.quorate/bin
-      name: quorate-check
-      subPath: bin
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-check
-      subPath: empty
-  - args:
-    - "--socket=/.quorate/socket/companion"
-    - "--files=/.quorate/files"
-    - "--view=/etc/quorate"
+    - {name: quorate-check, mountPath: /.quorate/bin, subPath: bin}
+    - {name: quorate-check, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, subPath: empty}
+- op: add
+  path: /spec/initContainers/1
+  value:
+    name: quorate-check
+    args:
+    - --socket=/.quorate/socket/companion
+    - --files=/.quorate/files
+    - --view=/etc/quorate
     - "--memory=$(QUORATE_MEMORY)"
     - "--check-command=nginx -t"
-    command:
-    - /.quorate/bin/quorate-sidecar
-    - companion
+    command: [/.quorate/bin/quorate-sidecar, companion]
     env:
-    - name: QUORATE_MEMORY
-      valueFrom:
-        resourceFieldRef:
-          divisor: "1"
-          resource: limits.memory
+    - {name: QUORATE_MEMORY, valueFrom: {resourceFieldRef: {divisor: "1", resource: limits.memory}}}
     image: nginx
-    name: quorate-check
-    resources:
-      limits:
-        memory: 256Mi
-      requests:
-        cpu: 5m
-        memory: 16Mi
+    resources: {limits: {memory: "256Mi"}, requests: {cpu: "5m", memory: "16Mi"}}
     restartPolicy: Always
     volumeMounts:
-    - mountPath: /.quorate/files
-      name: quorate
-      readOnly: true
-    - mountPath: /.quorate/bin
-      name: quorate-check
-      readOnly: true
-      subPath: bin
-    - mountPath: /.quorate/socket
-      name: quorate-check
-      subPath: socket
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-check
-      readOnly: true
-      subPath: empty
-    - mountPath: /etc/quorate
-      name: quorate-check
-      subPath: view
-    - mountPath: /tls
-      name: quorate-check
-      subPath: view/tls
-    - mountPath: /conf
-      name: quorate-check
-      subPath: view/web
-    - mountPath: /data
-      name: data
-      readOnly: true
-  - args:
-    - "--companion=/.quorate/socket/companion"
-    - "--companion-checks"
-    env:
-    - name: POD_NAME
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.name
-    - name: POD_NAMESPACE
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.namespace
-    - name: POD_UID
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.uid
-    - name: NODE_NAME
-      valueFrom:
-        fieldRef:
-          fieldPath: spec.nodeName
-    - name: QUORATE_CONFIG
-      value: web,tls
-    - name: QUORATE_DIRECTORY
-      value: /etc/quorate
-    - name: QUORATE_LISTEN
-      value: "0.0.0.0:8281"
-    - name: QUORATE_LOG_FORMAT
-      value: text
-    image: quorate/quorate-sidecar:0.1.0
-    imagePullPolicy: IfNotPresent
-    livenessProbe:
-      failureThreshold: 3
-      httpGet:
-        path: /livez
-        port: quorate
-      periodSeconds: 30
-      timeoutSeconds: 5
-    name: quorate-sidecar
-    ports:
-    - containerPort: 8281
-      name: quorate
-    readinessProbe:
-      failureThreshold: 2
-      httpGet:
-        path: /readyz
-        port: quorate
-      periodSeconds: 5
-      timeoutSeconds: 5
-    resources:
-      limits:
-        memory: 64Mi
-      requests:
-        cpu: 5m
-        memory: 16Mi
-    restartPolicy: Always
-    securityContext:
-      allowPrivilegeEscalation: false
-      capabilities:
-        drop:
-        - ALL
-      readOnlyRootFilesystem: true
-      runAsGroup: 65532
-      runAsNonRoot: true
-      runAsUser: 65532
-      seccompProfile:
-        type: RuntimeDefault
-    startupProbe:
-      exec:
-        command:
-        - /quorate-sidecar
-        - probe
-      failureThreshold: 600
-      periodSeconds: 1
-      timeoutSeconds: 30
-    terminationMessagePolicy: FallbackToLogsOnError
-    volumeMounts:
-    - mountPath: /etc/quorate
-      name: quorate
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-token
-      readOnly: true
-    - mountPath: /.quorate/socket
-      name: quorate-check
-      readOnly: true
-      subPath: socket
-  securityContext:
-    supplementalGroups:
-    - 65532
-  volumes:
-  - emptyDir:
-      medium: Memory
-      sizeLimit: 32Mi
-    name: quorate
-  - name: quorate-token
-    projected:
-      defaultMode: 420
-      sources:
-      - serviceAccountToken:
-          expirationSeconds: 3607
-          path: token
-      - configMap:
-          items:
-          - key: ca.crt
-            path: ca.crt
-          name: kube-root-ca.crt
-      - downwardAPI:
-          items:
-          - fieldRef:
-              fieldPath: metadata.namespace
-            path: namespace
-          - fieldRef:
-              fieldPath: metadata.annotations
-            path: annotations
-  - emptyDir:
-      medium: Memory
-    name: quorate-check
-  - emptyDir:
-      medium: Memory
-      sizeLimit: 1Mi
-    name: quorate-no-token
-  - configMap:
-      name: web
-    name: conf
-  - emptyDir: {}
-    name: data
-  - name: tls
-    secret:
-      secretName: tls
+    - {name: quorate, mountPath: /.quorate/files, readOnly: true}
+    - {name: quorate-check, mountPath: /.quorate/bin, readOnly: true, subPath: bin}
+    - {name: quorate-check, mountPath: /.quorate/socket, subPath: socket}
+    - {name: quorate-check, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true, subPath: empty}
+    - {name: quorate-check, mountPath: /etc/quorate, subPath: view}
+    - {name: quorate-check, mountPath: /tls, subPath: view/tls}
+    - {name: quorate-check, mountPath: /conf, subPath: view/web}
+    - {name: data, mountPath: /data, readOnly: true}
+- op: add
+  path: /spec/initContainers/2/args
+  value: [--companion=/.quorate/socket/companion, --companion-checks]
+- {op: replace, path: /spec/initContainers/2/env/4/value, value: "web,tls"}
+- op: add
+  path: /spec/initContainers/2/volumeMounts/-
+  value: {name: quorate-check, mountPath: /.quorate/socket, readOnly: true, subPath: socket}
+- {op: remove, path: /spec/securityContext/fsGroup}
+- {op: add, path: /spec/securityContext/supplementalGroups, value: [65532]}
+- {op: add, path: /spec/volumes/2, value: {name: quorate-check, emptyDir: {medium: Memory}}}
+- op: add
+  path: /spec/volumes/3
+  value: {name: quorate-no-token, emptyDir: {medium: Memory, sizeLimit: "1Mi"}}

@@ -14,220 +14,56 @@ spec:
   containers:
   - {name: web, image: nginx, resources: {requests: {cpu: 100m, memory: 100Mi}}}
 ---
-apiVersion: v1
-kind: Pod
-metadata:
-  annotations:
-    quorate.io/check-command: nginx -t
-    quorate.io/check-container: web
-    quorate.io/config: web
-    quorate.io/cpu-limit: 50m
-  labels:
-    app: web
-    quorate.io/inject: "true"
-  name: pod-resources-limits
-spec:
-  containers:
-  - image: nginx
-    name: web
-    resources:
-      requests:
-        cpu: 100m
-        memory: 100Mi
-    volumeMounts:
-    - mountPath: /etc/quorate
-      name: quorate
-      readOnly: true
-  initContainers:
-  - args:
-    - install-companion
-    - /.quorate/bin/quorate-sidecar
-    image: quorate/quorate-sidecar:0.1.0
-    imagePullPolicy: IfNotPresent
+- op: add
+  path: /spec/initContainers/0
+  value:
     name: quorate-install
-    resources:
-      limits:
-        cpu: 50m
-      requests:
-        cpu: "0"
+    args: [install-companion, /.quorate/bin/quorate-sidecar]
+    image: "quorate/quorate-sidecar:0.1.0"
+    imagePullPolicy: IfNotPresent
+    resources: {limits: {cpu: "50m"}, requests: {cpu: "0"}}
     securityContext:
       allowPrivilegeEscalation: false
-      capabilities:
-        drop:
-        - ALL
+      capabilities: {drop: [ALL]}
       readOnlyRootFilesystem: true
       runAsGroup: 65532
       runAsNonRoot: true
       runAsUser: 65532
-      seccompProfile:
-        type: RuntimeDefault
+      seccompProfile: {type: RuntimeDefault}
     terminationMessagePolicy: FallbackToLogsOnError
     volumeMounts:
-    - mountPath: /.quorate/bin
-      name: quorate-check
-      subPath: bin
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-check
-      subPath: empty
-  - args:
-    - "--socket=/.quorate/socket/companion"
-    - "--files=/.quorate/files"
-    - "--view=/etc/quorate"
+    - {name: quorate-check, mountPath: /.quorate/bin, subPath: bin}
+    - {name: quorate-check, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, subPath: empty}
+- op: add
+  path: /spec/initContainers/1
+  value:
+    name: quorate-check
+    args:
+    - --socket=/.quorate/socket/companion
+    - --files=/.quorate/files
+    - --view=/etc/quorate
     - "--memory=$(QUORATE_MEMORY)"
     - "--check-command=nginx -t"
-    command:
-    - /.quorate/bin/quorate-sidecar
-    - companion
+    command: [/.quorate/bin/quorate-sidecar, companion]
     env:
-    - name: QUORATE_MEMORY
-      valueFrom:
-        resourceFieldRef:
-          divisor: "1"
-          resource: limits.memory
+    - {name: QUORATE_MEMORY, valueFrom: {resourceFieldRef: {divisor: "1", resource: limits.memory}}}
     image: nginx
-    name: quorate-check
-    resources:
-      limits:
-        cpu: 50m
-      requests:
-        cpu: "0"
+    resources: {limits: {cpu: "50m"}, requests: {cpu: "0"}}
     restartPolicy: Always
     volumeMounts:
-    - mountPath: /.quorate/files
-      name: quorate
-      readOnly: true
-    - mountPath: /.quorate/bin
-      name: quorate-check
-      readOnly: true
-      subPath: bin
-    - mountPath: /.quorate/socket
-      name: quorate-check
-      subPath: socket
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-check
-      readOnly: true
-      subPath: empty
-    - mountPath: /etc/quorate
-      name: quorate-check
-      subPath: view
-  - args:
-    - "--companion=/.quorate/socket/companion"
-    - "--companion-checks"
-    env:
-    - name: POD_NAME
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.name
-    - name: POD_NAMESPACE
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.namespace
-    - name: POD_UID
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.uid
-    - name: NODE_NAME
-      valueFrom:
-        fieldRef:
-          fieldPath: spec.nodeName
-    - name: QUORATE_CONFIG
-      value: web
-    - name: QUORATE_DIRECTORY
-      value: /etc/quorate
-    - name: QUORATE_LISTEN
-      value: "0.0.0.0:8281"
-    - name: QUORATE_LOG_FORMAT
-      value: text
-    image: quorate/quorate-sidecar:0.1.0
-    imagePullPolicy: IfNotPresent
-    livenessProbe:
-      failureThreshold: 3
-      httpGet:
-        path: /livez
-        port: quorate
-      periodSeconds: 30
-      timeoutSeconds: 5
-    name: quorate-sidecar
-    ports:
-    - containerPort: 8281
-      name: quorate
-    readinessProbe:
-      failureThreshold: 2
-      httpGet:
-        path: /readyz
-        port: quorate
-      periodSeconds: 5
-      timeoutSeconds: 5
-    resources:
-      limits:
-        cpu: 50m
-      requests:
-        cpu: "0"
-    restartPolicy: Always
-    securityContext:
-      allowPrivilegeEscalation: false
-      capabilities:
-        drop:
-        - ALL
-      readOnlyRootFilesystem: true
-      runAsGroup: 65532
-      runAsNonRoot: true
-      runAsUser: 65532
-      seccompProfile:
-        type: RuntimeDefault
-    startupProbe:
-      exec:
-        command:
-        - /quorate-sidecar
-        - probe
-      failureThreshold: 600
-      periodSeconds: 1
-      timeoutSeconds: 30
-    terminationMessagePolicy: FallbackToLogsOnError
-    volumeMounts:
-    - mountPath: /etc/quorate
-      name: quorate
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-token
-      readOnly: true
-    - mountPath: /.quorate/socket
-      name: quorate-check
-      readOnly: true
-      subPath: socket
-  resources:
-    limits:
-      cpu: 100m
-      memory: 100Mi
-    requests:
-      cpu: 100m
-      memory: 100Mi
-  securityContext:
-    fsGroup: 65532
-  volumes:
-  - emptyDir:
-      medium: Memory
-      sizeLimit: 32Mi
-    name: quorate
-  - name: quorate-token
-    projected:
-      defaultMode: 420
-      sources:
-      - serviceAccountToken:
-          expirationSeconds: 3607
-          path: token
-      - configMap:
-          items:
-          - key: ca.crt
-            path: ca.crt
-          name: kube-root-ca.crt
-      - downwardAPI:
-          items:
-          - fieldRef:
-              fieldPath: metadata.namespace
-            path: namespace
-          - fieldRef:
-              fieldPath: metadata.annotations
-            path: annotations
-  - emptyDir:
-      medium: Memory
-    name: quorate-check
+    - {name: quorate, mountPath: /.quorate/files, readOnly: true}
+    - {name: quorate-check, mountPath: /.quorate/bin, readOnly: true, subPath: bin}
+    - {name: quorate-check, mountPath: /.quorate/socket, subPath: socket}
+    - {name: quorate-check, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true, subPath: empty}
+    - {name: quorate-check, mountPath: /etc/quorate, subPath: view}
+- op: add
+  path: /spec/initContainers/2/args
+  value: [--companion=/.quorate/socket/companion, --companion-checks]
+- {op: remove, path: /spec/initContainers/2/resources/limits/memory}
+- {op: add, path: /spec/initContainers/2/resources/limits/cpu, value: "50m"}
+- {op: remove, path: /spec/initContainers/2/resources/requests/memory}
+- {op: replace, path: /spec/initContainers/2/resources/requests/cpu, value: "0"}
+- op: add
+  path: /spec/initContainers/2/volumeMounts/-
+  value: {name: quorate-check, mountPath: /.quorate/socket, readOnly: true, subPath: socket}
+- {op: add, path: /spec/volumes/-, value: {name: quorate-check, emptyDir: {medium: Memory}}}

@@ -15,139 +15,21 @@ spec:
   - {name: setup, image: busybox}
   automountServiceAccountToken: false
 ---
-apiVersion: v1
-kind: Pod
-metadata:
-  annotations:
-    quorate.io/config: web
-    quorate.io/containers: web
-    quorate.io/startup: hook
-  labels:
-    app: web
-    quorate.io/inject: "true"
-  name: startup-hook
-spec:
-  automountServiceAccountToken: false
-  containers:
-  - image: nginx
-    name: web
-    env:
-    - name: QUORATE_STARTED
-      valueFrom:
-        fileKeyRef: {volumeName: quorate, path: .started, key: QUORATE_STARTED}
-    - {name: A, value: b}
-    volumeMounts:
-    - mountPath: /etc/quorate
-      name: quorate
-      readOnly: true
-      subPathExpr: $(QUORATE_STARTED)
-  initContainers:
-  - env:
-    - name: POD_NAME
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.name
-    - name: POD_NAMESPACE
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.namespace
-    - name: POD_UID
-      valueFrom:
-        fieldRef:
-          fieldPath: metadata.uid
-    - name: NODE_NAME
-      valueFrom:
-        fieldRef:
-          fieldPath: spec.nodeName
-    - name: QUORATE_CONFIG
-      value: web
-    - name: QUORATE_DIRECTORY
-      value: /etc/quorate
-    - name: QUORATE_LISTEN
-      value: 0.0.0.0:8281
-    - name: QUORATE_LOG_FORMAT
-      value: text
-    - name: QUORATE_STARTED_FILE
-      value: /etc/quorate/.started
-    image: quorate/quorate-sidecar:0.1.0
-    imagePullPolicy: IfNotPresent
-    livenessProbe:
-      failureThreshold: 3
-      httpGet:
-        path: /livez
-        port: quorate
-      periodSeconds: 30
-      timeoutSeconds: 5
-    name: quorate-sidecar
-    ports:
-    - containerPort: 8281
-      name: quorate
-    readinessProbe:
-      failureThreshold: 2
-      httpGet:
-        path: /readyz
-        port: quorate
-      periodSeconds: 5
-      timeoutSeconds: 5
-    resources:
-      limits:
-        memory: 64Mi
-      requests:
-        cpu: 5m
-        memory: 16Mi
-    restartPolicy: Always
-    securityContext:
-      allowPrivilegeEscalation: false
-      capabilities:
-        drop:
-        - ALL
-      readOnlyRootFilesystem: true
-      runAsGroup: 65532
-      runAsNonRoot: true
-      runAsUser: 65532
-      seccompProfile:
-        type: RuntimeDefault
-    lifecycle:
-      postStart:
-        exec:
-          command: [/quorate-sidecar, --await-start]
-    terminationMessagePolicy: FallbackToLogsOnError
-    volumeMounts:
-    - mountPath: /etc/quorate
-      name: quorate
-    - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
-      name: quorate-token
-      readOnly: true
-  - image: busybox
-    name: setup
-    env:
-    - name: QUORATE_STARTED
-      valueFrom:
-        fileKeyRef: {volumeName: quorate, path: .started, key: QUORATE_STARTED}
-  securityContext:
-    fsGroup: 65532
-  volumes:
-  - emptyDir:
-      medium: Memory
-      sizeLimit: 32Mi
-    name: quorate
-  - name: quorate-token
-    projected:
-      defaultMode: 420
-      sources:
-      - serviceAccountToken:
-          expirationSeconds: 3607
-          path: token
-      - configMap:
-          items:
-          - key: ca.crt
-            path: ca.crt
-          name: kube-root-ca.crt
-      - downwardAPI:
-          items:
-          - fieldRef:
-              fieldPath: metadata.namespace
-            path: namespace
-          - fieldRef:
-              fieldPath: metadata.annotations
-            path: annotations
+- op: add
+  path: /spec/containers/0/env/0
+  value:
+    name: QUORATE_STARTED
+    valueFrom: {fileKeyRef: {volumeName: quorate, path: .started, key: QUORATE_STARTED}}
+- {op: add, path: /spec/containers/0/volumeMounts/0/subPathExpr, value: "$(QUORATE_STARTED)"}
+- {op: remove, path: /spec/initContainers/0/startupProbe}
+- op: add
+  path: /spec/initContainers/0/env/-
+  value: {name: QUORATE_STARTED_FILE, value: /etc/quorate/.started}
+- op: add
+  path: /spec/initContainers/0/lifecycle
+  value: {postStart: {exec: {command: [/quorate-sidecar, --await-start]}}}
+- {op: remove, path: /spec/initContainers/1/volumeMounts}
+- op: add
+  path: /spec/initContainers/1/env
+  value:
+  - {name: QUORATE_STARTED, valueFrom: {fileKeyRef: {volumeName: quorate, path: .started, key: QUORATE_STARTED}}}

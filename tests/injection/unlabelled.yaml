@@ -10,13 +10,4 @@ spec:
   containers:
   - {name: web, image: nginx}
 ---
-apiVersion: v1
-kind: Pod
-metadata:
-  name: unlabelled
-  labels: {app: web}
-  annotations:
-    quorate.io/config: web
-spec:
-  containers:
-  - {name: web, image: nginx}
+unchanged

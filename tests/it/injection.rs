@@ -1,13 +1,18 @@
 //! The chart's injection policy and the kubectl plugin must produce the same pod, or reject it with
 //! the same messages, for every case in `injection/`.
 
+mod cases;
 mod namespaces;
 mod platforms;
 mod startup;
 mod warnings;
 mod webhook;
 
-use std::{fs, path::PathBuf, process::Command};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use quorate_harness::{
     Cluster,
@@ -177,20 +182,26 @@ fn has_sidecar(pod: &Value) -> bool {
 /// Returns the cases: name, pod and expected result.
 fn table() -> Vec<(String, String, Value)> {
     let folder = root().join("tests/injection");
-    let mut paths: Vec<PathBuf> = fs::read_dir(folder)
+    let mut paths: Vec<PathBuf> = fs::read_dir(&folder)
         .unwrap()
         .map(|entry| entry.unwrap().path())
+        .filter(|path| !path.ends_with("README.md"))
         .collect();
     paths.sort();
-    let row = |path: PathBuf| {
-        let text = fs::read_to_string(&path).unwrap();
-        let (pod, expected) = text.split_once("\n---\n").unwrap();
-        let name = path.file_stem().unwrap().to_string_lossy().into_owned();
+    let read = |path: &Path| {
+        let text = fs::read_to_string(path).unwrap();
+        let (pod, written) = text.split_once("\n---\n").unwrap();
         (
-            name,
             format!("{pod}\n"),
-            serde_yaml::from_str(expected).unwrap(),
+            serde_yaml::from_str::<Value>(written).unwrap(),
         )
+    };
+    let (_, plain) = read(&folder.join("plain.yaml"));
+    let row = |path: PathBuf| {
+        let (pod, written) = read(&path);
+        let expected = cases::expected(&serde_yaml::from_str(&pod).unwrap(), &written, &plain);
+        let name = path.file_stem().unwrap().to_string_lossy().into_owned();
+        (name, pod, expected)
     };
     paths.into_iter().map(row).collect()
 }
