@@ -90,6 +90,7 @@ const TABLE: &[Row] = &[
         "A volume of the pod, mounted at `/tools` in the sidecar, with the programs of \
          `check-exec` and `notify-exec`"),
     foreign(&["quorate.io/revision", "quorate.io/fencing-token"]),
+    foreign(&["quorate.io/protect", "quorate.io/stamp", "quorate.io/copies"]),
 ];
 
 /// Annotations that share a line of the manual.
