@@ -18,9 +18,16 @@ DOC = $(if $(TEST),:,$(CARGO) test $(1) --doc --no-fail-fast >$(DOC_OUTPUT) 2>&1
 DOC_RESULTS = $(if $(TEST),,--text "doc tests=$(DOC_OUTPUT)")
 # Lets the Go programs spend memory in place of CPU time.
 GO_TUNING := GOGC=300
+# The test programs that run longest. They start first, so that none remains alone at the end.
+LONGEST := --long 'quorate-tests pods' --long 'quorate-tests it' --long 'quorate-simulator it' \
+  --long 'quorate-cli it' --long 'quorate-faults it' --long 'quorate-coordination it'
 # With TEST=NAME, only tests whose names contain it.
-RUN = $(GO_TUNING) $(SUITE) --jobs $(JOBS) $(THREADS) --report target/suite/report.json \
+RUN = $(GO_TUNING) $(SUITE) --jobs $(JOBS) $(THREADS) $(LONGEST) --report target/suite/report.json \
   --skipped target/skipped $(if $(TEST),--filter $(TEST))
+# Tests of the plugin that need an API server are in modules named cluster, and those that need
+# programs of other languages in modules named readers. The simulator's seeds would take longer than
+# all the rest.
+PURE := --skip cluster:: --skip readers:: --skip the_first_seeds
 # Cargo prints progress and errors, and writes the list of built test programs to a file.
 NOTED := --message-format=json-render-diagnostics >$(MESSAGES)
 KUBE := tests/cluster/build.sh control-plane >/dev/null
@@ -39,10 +46,10 @@ FOR_FEW := for script in tests/{interop/{readers,openapi,watchers},dashboard}/bu
 TOGETHER := hack/together.sh
 # These packages have no tests, and what they run is built for them separately.
 UNTESTED := --exclude quorate-demo --exclude quorate-bench
-# The measured programs are those of a release, which the images of pods need too. In one build with
-# the program that measures, they would get its features for tests.
-BUILD_MEASURED := $(CARGO) build --release --workspace --bin bench && \
-  echo "Building the programs of a release" >&2 && \
+# The measured programs are those of a release, which the images of pods need too. The program that
+# measures adds no feature to their libraries, so these are compiled once: hack/package.sh checks it.
+BUILD_MEASURED := $(CARGO) build --release --bin bench \
+  -p quorate-operator -p quorate-sidecar -p quorate-cli -p quorate-bench && \
   PROFILE=release release/static.sh quorate-operator quorate-sidecar kubectl-quorate >/dev/null
 # With PERF=1, a profile says what the processors did during the samples.
 BENCH := ulimit -Sn hard; BESIDE=$(BESIDE) $(if $(PERF),bench/profiler.py) target/release/bench
@@ -82,13 +89,20 @@ test: build-test ## runs all tests; TEST=NAME selects those whose names contain 
 	@$(call DOC,--workspace)
 	@$(RUN) $(DOC_RESULTS) $(MESSAGES)
 
-# Tests of the plugin that need an API server are in modules named cluster, and those that need
-# programs of other languages in modules named readers. The simulator's 500 seeds would take longer
-# than all the rest.
 test-pure: restored ## runs the quick tests that need no API server
 	@$(CARGO) build --workspace $(UNTESTED) --exclude quorate-tests --bins --tests $(NOTED)
 	@$(call DOC,--workspace --exclude quorate-tests)
-	@$(RUN) --skip cluster:: --skip readers:: --skip the_first_seeds $(DOC_RESULTS) $(MESSAGES)
+	@$(RUN) $(PURE) $(DOC_RESULTS) $(MESSAGES)
+
+# Demo and bench have no tests. They are selected so that all libraries have the features of the
+# other builds. With the test runner, there is always a test to run.
+.PHONY: check
+check: restored lint check-docs ## checks formatting, linters and docs, and runs the quick tests of the crates that differ from BASE=main
+	@tests/simulator/planted.sh --check
+	@$(CARGO) build --quiet --workspace $(UNTESTED) --bin suite
+	@changed=$$(hack/changed.py $(or $(BASE),main)) && \
+	  $(CARGO) build $$changed -p quorate-demo -p quorate-bench -p quorate-suite --tests $(NOTED)
+	@$(RUN) $(PURE) $(MESSAGES)
 
 test-cluster: build-test ## runs the tests on real control planes
 	@$(RUN) --package quorate-tests --package quorate-cli --package quorate-faults \
@@ -145,7 +159,7 @@ scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs, w
 	@$(BENCH) $(if $(PART),scale-$(PART),growth)
 
 bench-resolve: ## measures resolving 10, 1,000 and 100,000 keys, and what a worker process adds
-	$(CARGO) bench -p quorate-resolve -p quorate-resolver
+	$(CARGO) bench -p quorate-resolve -p quorate-resolver -p quorate-bench --bench resolve --bench worker
 
 soak: $(if $(PART),soak-$(PART),build-test) ## runs property tests and tests with faults a hundred times as long; QUORATE_SEED= repeats a run; PART=tenant runs a hostile tenant beside a good one instead, for QUORATE_SOAK=600 seconds
 	@$(if $(PART),:,hack/soak.sh)
@@ -217,9 +231,12 @@ lint: lint-scripts ## checks formatting, the width of texts, clippy, and the oth
 	hack/docs.py width
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 
-docs: ## checks links, and builds the documentation of the crates in target/doc without warnings
+.PHONY: check-docs
+check-docs:
 	hack/docs.py links
 	bench/figures.py check
+
+docs: check-docs ## checks links, and builds the documentation of the crates in target/doc without warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --keep-going
 
 book: ## builds the documentation as a book in target/book

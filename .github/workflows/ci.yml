@@ -24,22 +24,6 @@ jobs:
     # Formatting, clippy, licences, then `make test`: pure, API server, chart, real pods (the node
     # needs root).
     - run: sudo --preserve-env=PATH,HOME .ci/run
-  chart:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-    - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
-      with: {persist-credentials: false}
-    - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
-      with: {go-version: "1.26", cache-dependency-path: tests/cluster/go.sum}
-    - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
-      with:
-        path: |
-          ~/.cargo/registry
-          ~/.cache/quorate
-        key: "chart-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'tests/cluster/go.sum') }}"
-    # Lint, every value toggle on a real API server, install, upgrade, uninstall.
-    - run: make chart-check
   plugin:
     strategy:
       matrix: {runner: [macos-15, windows-2025]}

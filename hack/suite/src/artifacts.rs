@@ -1,7 +1,6 @@
 //! The test executables that cargo has built.
 
 use std::{
-    collections::HashMap,
     io::BufRead,
     path::{Path, PathBuf},
 };
@@ -77,11 +76,11 @@ fn package_name(id: &str) -> Option<String> {
     Some(name.to_owned())
 }
 
-/// Sorts executables so that no long run remains alone at the end. Runs of unknown length come
-/// first.
-pub fn longest_first(binaries: &mut [TestBinary], seconds: &HashMap<String, f64>) {
-    let length = |binary: &TestBinary| seconds.get(&binary.label).copied().unwrap_or(f64::MAX);
-    binaries.sort_by(|one, other| length(other).total_cmp(&length(one)));
+/// Moves the executables with these labels to the front, so that no long run remains alone at the
+/// end.
+pub fn longest_first(binaries: &mut [TestBinary], long: &[String]) {
+    let place = |binary: &TestBinary| long.iter().position(|label| *label == binary.label);
+    binaries.sort_by_key(|binary| place(binary).unwrap_or(usize::MAX));
 }
 
 #[cfg(test)]
@@ -128,19 +127,16 @@ not a message
     }
 
     #[test]
-    fn unknown_and_long_runs_come_first() {
-        let mut found = binaries(MESSAGES).unwrap();
-        let seconds = |of: &[(&str, f64)]| {
-            of.iter()
-                .map(|(label, seconds)| ((*label).to_owned(), *seconds))
-                .collect()
+    fn long_runs_come_first_in_the_given_order() {
+        let first = |long: &[&str]| {
+            let mut found = binaries(MESSAGES).unwrap();
+            let long: Vec<_> = long.iter().map(ToString::to_string).collect();
+            longest_first(&mut found, &long);
+            found.remove(0).label
         };
-        longest_first(
-            &mut found,
-            &seconds(&[("quorate-tests it", 1.0), ("toy lib", 2.0)]),
-        );
-        assert_eq!(found[0].label, "toy lib");
-        longest_first(&mut found, &seconds(&[("toy lib", 2.0)]));
-        assert_eq!(found[0].label, "quorate-tests it");
+        assert_eq!(first(&[]), "quorate-tests it");
+        assert_eq!(first(&["absent", "toy lib"]), "toy lib");
+        assert_eq!(first(&["toy lib", "quorate-tests it"]), "toy lib");
+        assert_eq!(first(&["quorate-tests it", "toy lib"]), "quorate-tests it");
     }
 }

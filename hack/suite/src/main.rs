@@ -55,13 +55,7 @@ fn perform(options: &Options) -> Result<bool, String> {
     }
     let mut binaries = artifacts::test_binaries(input(options.input.as_deref())?)?;
     binaries.retain(|binary| options.selects(&binary.package));
-    if let Some(earlier) = options
-        .report
-        .as_deref()
-        .and_then(|path| read_json(path).ok())
-    {
-        artifacts::longest_first(&mut binaries, &report::seconds_by_binary(&earlier));
-    }
+    artifacts::longest_first(&mut binaries, &options.long);
     if options.list {
         for binary in &binaries {
             print(&format!("{}\n", binary.executable.display()));

@@ -17,7 +17,8 @@ MESSAGES is a file with the JSON lines of `cargo build --tests --message-format=
   --exclude PACKAGE        all but the tests of this package; may be repeated
   --filter NAME            only tests whose name contains NAME; may be repeated
   --skip NAME              all but tests whose name contains NAME; may be repeated
-  --report FILE            writes the results as JSON; an earlier FILE determines the order
+  --long LABEL             starts this executable before the others; may be repeated
+  --report FILE            writes the results as JSON
   --skipped FILE           file to which tests add `NAME: REASON` when they cannot run here
   --text LABEL=FILE        adds results from the text output of `cargo test --doc`
   --list                   prints the executables instead of running them
@@ -43,6 +44,8 @@ pub struct Options {
     pub filters: Vec<String>,
     /// No test whose name contains one of these.
     pub skips: Vec<String>,
+    /// The labels of the executables that run longest, the longest first.
+    pub long: Vec<String>,
     /// The file for the results.
     pub report: Option<PathBuf>,
     /// The file in which tests record that they cannot run on this machine.
@@ -78,6 +81,7 @@ impl Options {
                 "--exclude" => options.excluded.push(value()?),
                 "--filter" => options.filters.push(value()?),
                 "--skip" => options.skips.push(value()?),
+                "--long" => options.long.push(value()?),
                 "--report" => options.report = Some(value()?.into()),
                 "--skipped" => options.skipped = Some(value()?.into()),
                 "--text" => options.texts.push(labelled(&value()?)?),

@@ -1,6 +1,6 @@
 //! The tables at the end, and the report as JSON.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
@@ -146,14 +146,6 @@ impl Report {
     }
 }
 
-/// Returns the duration of each executable in an earlier report.
-pub fn seconds_by_binary(report: &Value) -> HashMap<String, f64> {
-    let binaries = report["binaries"].as_array().into_iter().flatten();
-    binaries
-        .filter_map(|it| Some((it["label"].as_str()?.to_owned(), it["seconds"].as_f64()?)))
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -226,6 +218,8 @@ mod tests {
     fn the_report_can_be_read_again() {
         let json = report().to_json();
         assert_eq!(json["failed"], 1);
-        assert_eq!(seconds_by_binary(&json).get("two it"), Some(&4.0));
+        let binaries = json["binaries"].as_array().unwrap();
+        let two = binaries.iter().find(|one| one["label"] == "two it");
+        assert_eq!(two.unwrap()["seconds"], 4.0);
     }
 }
