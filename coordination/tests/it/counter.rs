@@ -21,7 +21,7 @@ use quorate_testing::counter::{
 };
 use tokio::time::{Instant, sleep};
 
-use crate::support::cases;
+use crate::support::{boxed::boxed, cases};
 
 type Sim = SimRegister<CounterState>;
 /// Long enough to settle every operation despite faults.
@@ -49,7 +49,7 @@ fn session(name: &str) -> Session {
 }
 
 fn handle<R: Register<State = CounterState>>(register: R, name: &str) -> Counter {
-    Counter::new(register, session(name), LIMIT)
+    Counter::new(boxed(register), session(name), LIMIT)
 }
 
 fn value(register: &Sim) -> i64 {
@@ -238,7 +238,11 @@ async fn a_dropped_handle_removes_its_writer() {
 #[tokio::test(start_paused = true)]
 async fn errors_tell_whether_a_change_may_have_landed() {
     let register = free();
-    let counter = Counter::new(register.clone(), session("a"), Duration::from_secs(2));
+    let counter = Counter::new(
+        boxed(register.clone()),
+        session("a"),
+        Duration::from_secs(2),
+    );
     counter.add(1).await.unwrap();
     register.lose_reads([true; 10_000]);
     let error = counter.get().await.unwrap_err();

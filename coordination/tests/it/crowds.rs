@@ -14,6 +14,7 @@ use tokio::{
 };
 
 use crate::support::{
+    boxed::boxed,
     busy::{BusyServer, Connection},
     lease::TTL,
 };
@@ -75,7 +76,7 @@ impl Throughput {
 async fn cycles(clients: usize, mode: Mode) -> Throughput {
     let server = BusyServer::new(LockState::default());
     let client = |session: Session| {
-        let connection = Connection(Arc::clone(&server), session.id.clone());
+        let connection = boxed(Connection(Arc::clone(&server), session.id.clone()));
         let lock = Lock::new(connection, session, "n/l", TTL).unwrap();
         move || {
             let lock = lock.clone();
@@ -112,7 +113,11 @@ async fn a_semaphore_does_not_collapse_in_a_crowd() {
 async fn a_counter_does_not_collapse_in_a_crowd() {
     let server = BusyServer::new(CounterState::new(DistributedCounterSpec::default()));
     let client = |session| {
-        let counter = Counter::new(Connection(Arc::clone(&server), String::new()), session, TTL);
+        let counter = Counter::new(
+            boxed(Connection(Arc::clone(&server), String::new())),
+            session,
+            TTL,
+        );
         move || {
             let counter = counter.clone();
             async move { counter.add(1).await.is_ok() }
@@ -130,7 +135,7 @@ async fn a_crowd_of_skipped_writers_returns_at_once() {
         // One writer goes on, and skips the others.
         let pauses = session.identity != "c0";
         let counter = Counter::new(
-            Connection(Arc::clone(&server), String::new()),
+            boxed(Connection(Arc::clone(&server), String::new())),
             session,
             TTL * 4,
         );
@@ -157,7 +162,7 @@ async fn busy_writers_let_a_burst_of_newcomers_in() {
         let name = format!("c0-{number}");
         let random = Arc::new(Random::from_seed(&name));
         let session = Session::with(&name, Arc::new(Virtual::default()), random);
-        let connection = Connection(Arc::clone(&server), String::new());
+        let connection = boxed(Connection(Arc::clone(&server), String::new()));
         let counter = Counter::new(connection, session, TTL * 4);
         let served = Arc::clone(&served);
         writers.spawn(async move {
@@ -178,7 +183,7 @@ async fn a_skipped_writer_soon_has_a_turn_again() {
     let handle = |name: &str| {
         let random = Arc::new(Random::from_seed(name));
         let session = Session::with(name, Arc::new(Virtual::default()), random);
-        let connection = Connection(Arc::clone(&server), String::new());
+        let connection = boxed(Connection(Arc::clone(&server), String::new()));
         Counter::new(connection, session, TTL * 4)
     };
     let (pausing, mut writers) = (handle("pausing"), JoinSet::new());
@@ -206,7 +211,7 @@ async fn brief_holders_do_not_wait_for_long_ones() {
     let client = |session: Session| {
         let is_brief = ["c0", "c1"].contains(&session.identity.as_str());
         let work = Duration::from_secs(if is_brief { 0 } else { 3 });
-        let connection = Connection(Arc::clone(&server), session.id.clone());
+        let connection = boxed(Connection(Arc::clone(&server), session.id.clone()));
         let lock = Lock::new(connection, session, "n/l", TTL).unwrap();
         move || {
             let lock = lock.clone();
@@ -230,7 +235,7 @@ async fn plain_retries_collapse_in_a_crowd() {
         move || {
             let (session, connection) = (
                 session.clone(),
-                Connection(Arc::clone(&server), String::new()),
+                boxed(Connection(Arc::clone(&server), String::new())),
             );
             async move {
                 let driver = session.driver(TTL);

@@ -17,16 +17,18 @@ use quorate_coordination::{
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use crate::support::boxed::{Boxed, boxed};
+
 type Register = SimRegister<LockState>;
 const TTL: Duration = Duration::from_secs(15);
 
-fn participant(register: &Register, name: &str) -> Lock<Register> {
+fn participant(register: &Register, name: &str) -> Lock<Boxed<LockState>> {
     let session = Session::with(
         name,
         Arc::new(Virtual::default()),
         Arc::new(Random::from_seed(name)),
     );
-    Lock::new(register.clone(), session, "n/l", TTL).unwrap()
+    Lock::new(boxed(register.clone()), session, "n/l", TTL).unwrap()
 }
 
 #[tokio::test(start_paused = true)]
@@ -164,7 +166,7 @@ async fn a_waiter_adopts_the_stamps_of_its_grant() {
         let random = Arc::new(Random::from_seed(name));
         Session::with(name, Arc::new(Virtual::default()), random)
     });
-    let lock = |of: &Session| Lock::new(register.clone(), of.clone(), "n/l", TTL).unwrap();
+    let lock = |of: &Session| Lock::new(boxed(register.clone()), of.clone(), "n/l", TTL).unwrap();
     let (holder, waiter) = (lock(&first), lock(&second));
     let held = holder.acquire(Mode::Exclusive, None).await.unwrap();
     let (_granted, ()) = tokio::join!(
@@ -391,7 +393,7 @@ async fn invalid_requests_are_rejected_with_a_reason() {
             Arc::new(Virtual::default()),
             Arc::new(Random::from_seed("a")),
         );
-        let error = Lock::new(register.clone(), session, "n/l", ttl)
+        let error = Lock::new(boxed(register.clone()), session, "n/l", ttl)
             .err()
             .unwrap();
         assert!(error.to_string().contains("from 1 s to 1 h"), "{error}");
@@ -460,7 +462,7 @@ async fn a_claim_that_lands_after_a_stall_is_withdrawn() {
         has_begun: AtomicBool::new(false),
     };
     let lock = Lock::new(
-        stalled,
+        boxed(stalled),
         Session::with(
             "a",
             Arc::new(Virtual::default()),
@@ -510,7 +512,8 @@ async fn a_quiet_lock_is_handed_over_at_once() {
         let [holder, waiter] = ["a", "b"].map(|name| {
             let random = Arc::new(Random::from_seed(name));
             let session = Session::with(name, Arc::new(Virtual::default()), random);
-            Lock::new(ShortWatches(register.clone()), session, "n/l", LONGEST_TTL).unwrap()
+            let register = boxed(ShortWatches(register.clone()));
+            Lock::new(register, session, "n/l", LONGEST_TTL).unwrap()
         });
         let held = holder.acquire(Mode::Exclusive, None).await.unwrap();
         let waiting = tokio::spawn(async move { waiter.acquire(Mode::Exclusive, None).await });

@@ -12,6 +12,7 @@ use quorate_testing::lock::{
 use tokio::time::{sleep, timeout};
 
 use crate::support::{
+    boxed::boxed,
     cases, paused,
     simulation::{FaultProfile, Link, Simulation, Skewed},
 };
@@ -97,7 +98,7 @@ async fn client(simulation: Arc<Simulation>, plan: Plan, number: usize) {
             Arc::clone(&random),
         );
         let link = Link::new(&simulation, &format!("{} {who}", plan.seed));
-        let lock = Lock::new(link.clone(), session, "n/l", TTL).unwrap();
+        let lock = Lock::new(boxed(link.clone()), session, "n/l", TTL).unwrap();
         let lock = lock.with_mailboxes(link.clone());
         let script = Script {
             who,

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use futures::future::join_all;
 use proptest::prelude::*;
 use quorate_coordination::{
-    Held, Lock, LockError, LockState, Mode, Random, Session, SimRegister, Virtual,
+    Held, Lock, LockError, LockState, Mode, Random, Session, Virtual,
     lock::{LONGEST_MIN_HOLD, MinHold, Ticket, observer_ttl},
 };
 use quorate_testing::lock::{
@@ -16,6 +16,7 @@ use quorate_testing::lock::{
 use tokio::time::{Instant, sleep};
 
 use crate::support::{
+    boxed::{Boxed, boxed},
     cases,
     lease::{SimLease, TTL},
     paused,
@@ -24,7 +25,7 @@ use crate::support::{
 
 const PERIOD: Duration = Duration::from_secs(60);
 
-type TestLock = Lock<SimRegister<LockState>>;
+type TestLock = Lock<Boxed<LockState>>;
 
 /// Starts processes whose wall clocks agree.
 struct Pods {
@@ -44,7 +45,7 @@ impl Pods {
 
     fn start(&self, pod: &str) -> TestLock {
         let session = Session::with(pod, Arc::new(self.clock), Arc::clone(&self.random));
-        Lock::new(self.lease.register.clone(), session, "n/l", TTL).unwrap()
+        Lock::new(boxed(self.lease.register.clone()), session, "n/l", TTL).unwrap()
     }
 
     async fn is_free(&self) -> bool {
@@ -56,7 +57,7 @@ impl Pods {
     }
 }
 
-async fn run_once(lock: &TestLock, time: Duration) -> Held<SimRegister<LockState>> {
+async fn run_once(lock: &TestLock, time: Duration) -> Held<Boxed<LockState>> {
     let acquired = lock.acquire_with_min_hold(MinHold::new(time).unwrap(), Some(Duration::ZERO));
     acquired.await.unwrap()
 }
@@ -192,7 +193,8 @@ fn play(seed: u64, min_hold: Duration) -> (Arc<Simulation>, usize) {
             let random = Arc::new(Random::from_seed(&format!("{seed} {who}")));
             let start = || {
                 let session = Session::with(who, Arc::new(clock), Arc::clone(&random));
-                Lock::new(Link::new(&simulation, &random.id()), session, "n/l", TTL).unwrap()
+                let link = boxed(Link::new(&simulation, &random.id()));
+                Lock::new(link, session, "n/l", TTL).unwrap()
             };
             let script = Script {
                 who: who.to_owned(),

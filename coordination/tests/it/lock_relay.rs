@@ -9,9 +9,12 @@ use quorate_coordination::{
 };
 use tokio::time::{Instant, sleep};
 
-use crate::support::lease::{Client, Connection, SimLease, TTL};
+use crate::support::{
+    boxed::Boxed,
+    lease::{Client, SimLease, TTL},
+};
 
-type Crowd = Vec<(Client, Held<Connection>)>;
+type Crowd = Vec<(Client, Held<Boxed<LockState>>)>;
 
 async fn crowd(lease: &SimLease, count: usize, mode: Mode) -> Crowd {
     let mut crowd = Vec::new();
@@ -44,7 +47,7 @@ async fn keep(lease: &SimLease, crowd: &Crowd) -> (u64, usize) {
     (writes, lease.conflicts.load(Relaxed) - before.1)
 }
 
-fn take_relay(lease: &SimLease, crowd: &mut Crowd) -> (Client, Held<Connection>) {
+fn take_relay(lease: &SimLease, crowd: &mut Crowd) -> (Client, Held<Boxed<LockState>>) {
     let relay = lease.state().relay.unwrap();
     let index = crowd.iter().position(|(_, held)| held.claim() == relay);
     crowd.remove(index.unwrap())

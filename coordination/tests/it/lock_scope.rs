@@ -9,7 +9,10 @@ use std::{
 use quorate_coordination::{Clock, Lock, LockError, Mode, Random, Session};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::support::lease::{SimLease, TTL};
+use crate::support::{
+    boxed::boxed,
+    lease::{SimLease, TTL},
+};
 
 #[tokio::test(start_paused = true)]
 async fn a_scope_holds_the_lock_until_its_work_ends() {
@@ -75,7 +78,7 @@ impl Clock for Sleepy {
 async fn a_scope_takes_no_step_after_a_long_sleep() {
     let clock = Arc::new(Sleepy::default());
     let session = Session::with("a", clock.clone(), Arc::new(Random::from_seed("a")));
-    let lock = Lock::new(SimLease::new().register, session, "n/l", TTL).unwrap();
+    let lock = Lock::new(boxed(SimLease::new().register), session, "n/l", TTL).unwrap();
     let mut continued = false;
     let work = async {
         tokio::spawn(async move { *clock.0.lock().unwrap() = TTL });

@@ -19,7 +19,7 @@ use futures::future::join_all;
 use proptest::prelude::*;
 use quorate_coordination::{
     Fault, Payload, Queue, QueueError, Random, Session, Virtual,
-    queue::{Item, MessageFilter, QueueState, SimStore, Store, Written, item::StaleReason},
+    queue::{Item, MessageFilter, QueueState, SimStore, Written, item::StaleReason},
 };
 use quorate_crds::{DistributedQueueSpec, MAX_QUEUE_PAYLOAD, QueueItemState, Span};
 use quorate_testing::queue::{
@@ -28,6 +28,7 @@ use quorate_testing::queue::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
+use self::broken::{Broken, intact};
 use crate::support::cases;
 
 /// Long enough to settle every operation despite faults.
@@ -58,8 +59,8 @@ fn session(name: &str, rate: f64) -> Session {
     )
 }
 
-fn handle<S: Store>(store: S, name: &str) -> Queue<S> {
-    Queue::new(store, "q", session(name, 1.0), LIMIT).unwrap()
+fn handle(store: SimStore, name: &str) -> Queue<Broken> {
+    Queue::new(intact(store), "q", session(name, 1.0), LIMIT).unwrap()
 }
 
 fn item(store: &SimStore, name: &str) -> Item {
@@ -468,7 +469,7 @@ async fn faults_cause_no_duplicate_sends_or_deliveries() {
 #[tokio::test(start_paused = true)]
 async fn errors_tell_whether_a_change_may_have_landed() {
     let store = store();
-    let queue = Queue::new(store.clone(), "q", session("a", 1.0), seconds(2)).unwrap();
+    let queue = Queue::new(intact(store.clone()), "q", session("a", 1.0), seconds(2)).unwrap();
     queue.send("x", None).await.unwrap();
     let got = queue.receive(None, NOW).await.unwrap().unwrap();
     store.lose_reads([true; 10_000]);
@@ -478,7 +479,7 @@ async fn errors_tell_whether_a_change_may_have_landed() {
         error.is_unknown() && error.to_string().contains("may have been done"),
         "{error}"
     );
-    let fresh = Queue::new(store.clone(), "q", session("b", 1.0), seconds(2)).unwrap();
+    let fresh = Queue::new(intact(store.clone()), "q", session("b", 1.0), seconds(2)).unwrap();
     let error = fresh.receive(None, NOW).await.unwrap_err();
     assert!(!error.is_unknown() && !error.is_final(), "{error}");
     assert!(fresh.length().await.is_err());
@@ -559,7 +560,7 @@ async fn a_recreated_queue_starts_empty() {
 async fn invalid_parameters_are_rejected_with_advice() {
     let queue = handle(store(), "a");
     let name = |name: &str| {
-        Queue::new(store(), name, session("a", 1.0), LIMIT)
+        Queue::new(intact(store()), name, session("a", 1.0), LIMIT)
             .err()
             .unwrap()
             .to_string()
@@ -807,7 +808,8 @@ async fn play(plan: &Plan) -> (Arc<History>, Vec<ItemChange>) {
     };
     let producers = join_all((0..plan.producers).map(|number| {
         let name = format!("p{number}");
-        let queue = handle(broken::Broken(far(&name), plan.broken), &name);
+        let store = Broken(far(&name), plan.broken);
+        let queue = Queue::new(store, "q", session(&name, 1.0), LIMIT).unwrap();
         let (notes, producing) = (&notes, &producing);
         async move {
             produce(&queue, &name, (plan.items, Duration::ZERO), notes).await;
@@ -823,7 +825,7 @@ async fn play(plan: &Plan) -> (Arc<History>, Vec<ItemChange>) {
         let place = number as f64 / (plan.consumers.max(2) - 1) as f64;
         let rate = 1.0 + plan.drift * (2.0 * place - 1.0);
         let queue = Queue::new(
-            broken::Broken(far(&name), plan.broken),
+            Broken(far(&name), plan.broken),
             "q",
             session(&name, rate),
             LIMIT,

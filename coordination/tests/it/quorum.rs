@@ -16,7 +16,10 @@ use quorate_coordination::{
 use quorate_crds::DistributedCounterSpec;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::support::clusters::{Cluster, Link};
+use crate::support::{
+    boxed::{Boxed, boxed},
+    clusters::{Cluster, Link},
+};
 
 /// The time limit of a call to a member.
 pub const CALL: Duration = Duration::from_millis(500);
@@ -45,26 +48,31 @@ fn quorum<S: Value>(
     clusters: &[Cluster<AcceptorState<S>>],
     initial: S,
     session: &Session,
-) -> QuorumRegister<S, Link<AcceptorState<S>>> {
+) -> Boxed<S, Ballot> {
     quorum_of(clusters, initial, session, |link| link)
 }
 
 /// Returns a client whose acceptors may have a defect.
-pub fn quorum_of<S: Value, R: Register<State = AcceptorState<S>>>(
+pub fn quorum_of<S: Value, R: Register<State = AcceptorState<S>, Version = u64>>(
     clusters: &[Cluster<AcceptorState<S>>],
     initial: S,
     session: &Session,
     acceptor: impl Fn(Link<AcceptorState<S>>) -> R,
-) -> QuorumRegister<S, R> {
+) -> Boxed<S, Ballot> {
     let member = |(number, cluster): (usize, &Cluster<_>)| {
         let link = Link {
             cluster: cluster.clone(),
             cut: Arc::default(),
         };
-        Member::new(&format!("cluster-{number}"), acceptor(link), CALL)
+        Member::new(&format!("cluster-{number}"), boxed(acceptor(link)), CALL)
     };
     let members = clusters.iter().enumerate().map(member).collect();
-    QuorumRegister::new(members, initial, "a register", session.clone())
+    boxed(QuorumRegister::new(
+        members,
+        initial,
+        "a register",
+        session.clone(),
+    ))
 }
 
 pub fn free() -> CounterState {
@@ -232,13 +240,13 @@ async fn an_election_survives_the_loss_of_a_minority() {
                 cluster: cluster.clone(),
                 cut: Arc::clone(&cut),
             };
-            Member::new(&format!("cluster-{number}"), link, CALL)
+            Member::new(&format!("cluster-{number}"), boxed(link), CALL)
         };
         let members = clusters.iter().enumerate().map(member).collect();
         let register =
             QuorumRegister::new(members, LockState::default(), "a register", session.clone());
         (
-            Election::on(Lock::new(register, session, "n/l", ttl).unwrap()),
+            Election::on(Lock::new(boxed(register), session, "n/l", ttl).unwrap()),
             cut,
         )
     };

@@ -21,7 +21,7 @@ use crate::{
 const PATIENCE: Duration = Duration::from_secs(3600);
 
 /// Reads and changes a counter, while a minority at a time is down and calls meet faults.
-async fn counted<R: Register<State = AcceptorState<CounterState>>>(
+async fn counted<R: Register<State = AcceptorState<CounterState>, Version = u64>>(
     members: usize,
     seed: u64,
     acceptor: impl Fn(Link<AcceptorState<CounterState>>) -> R,
@@ -106,7 +106,7 @@ proptest! {
 /// Runs proposers that each append unique items to a list, and record every version they see.
 /// Checks that each version extends the one before, and that no call returns an older version than
 /// one that had returned before it began.
-async fn appended<R: Register<State = AcceptorState<Vec<u32>>>>(
+async fn appended<R: Register<State = AcceptorState<Vec<u32>>, Version = u64>>(
     members: usize,
     seed: u64,
     acceptor: impl Fn(Link<AcceptorState<Vec<u32>>>) -> R,
@@ -284,7 +284,7 @@ impl Register for Unconditional {
 }
 
 /// Returns whether one of many histories shows a violation.
-fn is_detected<R: Register<State = AcceptorState<Vec<u32>>>>(
+fn is_detected<R: Register<State = AcceptorState<Vec<u32>>, Version = u64>>(
     acceptor: impl Fn(Link<AcceptorState<Vec<u32>>>) -> R + Copy,
 ) -> bool {
     (0..300).any(|seed| paused().block_on(appended(3, seed, acceptor)).is_err())

@@ -21,6 +21,7 @@ use quorate_testing::counter::history::{History, Violation, random_operation};
 use tokio::time::sleep;
 
 use crate::support::{
+    boxed::boxed,
     cases,
     clusters::{Cluster, Link},
     paused,
@@ -97,7 +98,7 @@ impl Simulation {
     }
 
     fn counter(&self, who: &str) -> Counter {
-        Counter::new(self.open(who), session(who), PATIENCE)
+        Counter::new(boxed(self.open(who)), session(who), PATIENCE)
     }
 }
 

@@ -14,14 +14,17 @@ use futures::{
     stream::{self, BoxStream},
 };
 use quorate_coordination::{
-    Lock, LockState, Mode, QuorumRegister, Register, RegisterError, SimRegister, Versioned,
+    Lock, LockState, Mode, QuorumRegister, Register, RegisterError, Versioned,
     quorum::{AcceptorState, Ballot, Member, Value},
 };
 use tokio::time::{sleep, timeout};
 
 use crate::{
     quorum::{CALL, clusters, session},
-    support::clusters::Cluster,
+    support::{
+        boxed::{Boxed, boxed},
+        clusters::Cluster,
+    },
 };
 
 type Events<R> =
@@ -61,7 +64,7 @@ impl<R: Register> Register for Probe<R> {
     }
 }
 
-type Quorum<S> = QuorumRegister<S, Probe<SimRegister<AcceptorState<S>>>>;
+type Quorum<S> = QuorumRegister<S, Boxed<AcceptorState<S>>>;
 
 /// Returns a client that counts its reads of members. Their watches end after so many `events`.
 fn client<S: Value + Default>(
@@ -76,7 +79,7 @@ fn client<S: Value + Default>(
             reads: Arc::clone(reads),
             watch: Box::new(move |register, from| register.watch(from).take(events).boxed()),
         };
-        Member::new("a member", probe, CALL)
+        Member::new("a member", boxed(probe), CALL)
     };
     let members = clusters.iter().map(member).collect();
     QuorumRegister::new(members, S::default(), "a register", session(name))
@@ -135,7 +138,13 @@ async fn reads_per_hand_over(every_event_is_a_hint: bool) -> usize {
             watch: Box::new(watch),
         };
         // With this TTL, no routine read or renewal is counted.
-        Lock::new(register, session(name), "n/l", Duration::from_secs(3600)).unwrap()
+        Lock::new(
+            boxed(register),
+            session(name),
+            "n/l",
+            Duration::from_secs(3600),
+        )
+        .unwrap()
     };
     let held = lock("first").acquire(Mode::Exclusive, None).await.unwrap();
     let mut waiters = Vec::new();

@@ -18,7 +18,7 @@ use quorate_crds::MAX_BUCKET_KEYS;
 use tokio::time::{Instant, sleep};
 
 use super::{LIMIT, Sim, fault, free, handle, session, value};
-use crate::support::{cases, paused};
+use crate::support::{boxed::boxed, cases, paused};
 
 /// The buckets and the clock of an API server.
 #[derive(Clone, Default)]
@@ -160,7 +160,7 @@ async fn a_fast_clock_does_not_expire_keys_of_others() {
     );
     // Negative control: by the writers' own clocks, the repetition counts.
     assert_eq!(
-        repeated(&|register, session| Counter::new(register.clone(), session, LIMIT)).await,
+        repeated(&|register, session| Counter::new(boxed(register.clone()), session, LIMIT)).await,
         3
     );
 }

@@ -24,6 +24,12 @@ pub enum Fault {
 #[derive(Clone)]
 pub struct Broken(pub SimStore, pub Fault);
 
+/// Returns a store without a defect. It has the type of the others, so that the queue is compiled
+/// once.
+pub const fn intact(store: SimStore) -> Broken {
+    Broken(store, Fault::None)
+}
+
 pub struct BrokenItem {
     item: SimItem,
     fault: Fault,

@@ -10,12 +10,12 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{LIMIT, handle, queue_state, seconds};
+use super::{Broken, LIMIT, handle, queue_state, seconds};
 
 /// Consumers at work, each with a handle of its own.
 struct Crowd {
     store: SimStore,
-    producer: Queue<SimStore>,
+    producer: Queue<Broken>,
     /// A permit for each acknowledgement.
     done: Arc<Semaphore>,
     tasks: Vec<JoinHandle<()>>,

@@ -10,7 +10,7 @@ use quorate_coordination::{
 use quorate_crds::{DistributedQueueSpec, QueueBackoff, Span};
 use tokio::time::{Instant, sleep};
 
-use super::{LIMIT, NOW, handle, queue_state, seconds, session, store};
+use super::{LIMIT, NOW, handle, intact, queue_state, seconds, session, store};
 
 fn delay(length: u64) -> Delay {
     seconds(length).try_into().unwrap()
@@ -64,7 +64,7 @@ async fn a_delay_ends_in_time_whenever_a_consumer_starts() {
             let producer = handle(store.clone(), "a");
             producer.send_after("x", None, delay(3600)).await.unwrap();
             sleep(Duration::from_millis(start)).await;
-            let consumer = Queue::new(store, "q", session("b", rate), LIMIT).unwrap();
+            let consumer = Queue::new(intact(store), "q", session("b", rate), LIMIT).unwrap();
             let wait = if start > 3_600_000 {
                 NOW
             } else {
@@ -157,7 +157,7 @@ async fn a_consumer_that_missed_a_release_keeps_its_delay() {
 #[tokio::test(start_paused = true)]
 async fn without_the_stores_time_nothing_is_sent() {
     let store = store();
-    let queue = Queue::new(store.clone(), "q", session("a", 1.0), seconds(2)).unwrap();
+    let queue = Queue::new(intact(store.clone()), "q", session("a", 1.0), seconds(2)).unwrap();
     store.lose_reads([true; 1000]);
     let error = queue.send_after("x", None, delay(1)).await.unwrap_err();
     assert!(!error.is_unknown() && !error.is_final(), "{error}");

@@ -24,6 +24,8 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
+use super::boxed::{Boxed, boxed};
+
 pub const TTL: Duration = Duration::from_secs(15);
 /// The longest delay of a request or a reply.
 const LATENCY: Duration = Duration::from_millis(4);
@@ -42,14 +44,14 @@ pub struct SimLease {
 
 /// A client of the lock.
 pub struct Client {
-    pub lock: Lock<Connection>,
+    pub lock: Lock<Boxed<LockState>>,
     id: String,
     online: watch::Sender<bool>,
 }
 
 /// A client's connection to the Lease.
 #[derive(Clone)]
-pub struct Connection {
+struct Connection {
     lease: SimLease,
     client: String,
     online: watch::Sender<bool>,
@@ -84,7 +86,7 @@ impl SimLease {
         };
         Client {
             id: session.id.clone(),
-            lock: Lock::new(connection.clone(), session, "n/l", TTL)
+            lock: Lock::new(boxed(connection.clone()), session, "n/l", TTL)
                 .unwrap()
                 .with_mailboxes(connection),
             online,
@@ -122,7 +124,7 @@ impl SimLease {
     }
 
     /// Lets a client wait for the lock, and returns once it is in the queue.
-    pub async fn enqueue(&self, client: &Client, mode: Mode) -> JoinHandle<Held<Connection>> {
+    pub async fn enqueue(&self, client: &Client, mode: Mode) -> JoinHandle<Held<Boxed<LockState>>> {
         let waiting = client.spawn(mode);
         let is_own = |claim: &Claim| client.id.starts_with(claim.client.as_str());
         self.until(|state| state.waiters.iter().any(is_own)).await;
@@ -146,12 +148,12 @@ impl SimLease {
 }
 
 impl Client {
-    pub fn spawn(&self, mode: Mode) -> JoinHandle<Held<Connection>> {
+    pub fn spawn(&self, mode: Mode) -> JoinHandle<Held<Boxed<LockState>>> {
         let lock = self.lock.clone();
         tokio::spawn(async move { lock.acquire(mode, Some(TTL * 20)).await.unwrap() })
     }
 
-    pub async fn hold(&self, mode: Mode) -> Held<Connection> {
+    pub async fn hold(&self, mode: Mode) -> Held<Boxed<LockState>> {
         self.spawn(mode).await.unwrap()
     }
 

@@ -1,5 +1,6 @@
 //! Shared code of the tests.
 
+pub mod boxed;
 pub mod busy;
 pub mod clusters;
 pub mod lease;
