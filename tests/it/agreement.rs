@@ -9,12 +9,15 @@ use kube::{Api, ResourceExt, api::ListParams};
 use quorate_coordination::quorum::Chosen;
 use quorate_crds::{Agreed, AgreedEntry, names};
 use quorate_harness::{
+    installation::Turn,
     members::{self, Member, NAMES, cluster_quorum, flattened, secret},
     programs,
+    shared::Shared,
     test_env::condition,
     wait::wait_for,
 };
 use serde_json::{Value, json};
+use tokio::sync::Mutex;
 
 const VALUE: &str = "do-not-print-this";
 
@@ -73,7 +76,11 @@ impl MemberExt for Member {
         let has_revision = |config: &Value| config["status"]["agreement"]["revision"] == revision;
         let what = format!("the status to show revision {revision}");
         self.cluster
-            .until(("dcfg", "default", "web"), &what, has_revision)
+            .until(
+                ("dcfg", self.cluster.namespace(), "web"),
+                &what,
+                has_revision,
+            )
             .await
             .unwrap()
     }
@@ -100,13 +107,28 @@ impl MemberExt for Member {
     }
 }
 
-/// Starts three connected members.
-async fn start_members() -> Vec<Member> {
-    let members = try_join_all(NAMES.map(Member::with_the_charts_rights))
-        .await
-        .unwrap();
+/// Waits for this test's turn with three members, in a namespace of its own.
+async fn turn() -> Turn<Vec<Member>> {
+    static SHARED: Shared<Mutex<Vec<Member>>> = Shared::new();
+    let start = NAMES.map(Member::with_the_charts_rights);
+    let shared = SHARED.get(|| async { Mutex::new(try_join_all(start).await.unwrap()) });
+    let mut members = Turn::with_logs(shared.await, |all| {
+        for member in all {
+            member.cluster.print_logs();
+        }
+    })
+    .await;
+    for member in &mut *members {
+        member.begin_turn().await.unwrap();
+    }
+    members
+}
+
+/// As [`turn`], and connects the members.
+async fn connected_members() -> Turn<Vec<Member>> {
+    let members = turn().await;
     members::connect(&members).unwrap();
-    for member in &members {
+    for member in &*members {
         member.apply(&secret("secret", "password", VALUE)).unwrap();
     }
     members
@@ -132,15 +154,15 @@ async fn reason(member: &Member, set: &str, type_: &str, reason: &str) -> String
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clusters_apply_agreed_revisions_in_one_order() {
-    let mut members = start_members().await;
+    let mut members = connected_members().await;
     // Members with different layers: each proposes its own once, so they do not overrule each other
     // forever.
-    for (name, member) in NAMES.iter().zip(&members) {
+    for (name, member) in NAMES.iter().zip(&*members) {
         member.configure(&format!("{name}-1"));
         member.until_file_has(&format!("{name}-1")).await;
     }
     until_all_have(&members, "asia-1").await;
-    for member in &members {
+    for member in &*members {
         let config = member.agreed(3).await;
         assert_eq!(config["status"]["agreement"]["origin"], "asia");
         let ready = condition(&config, "Ready");
@@ -195,7 +217,7 @@ async fn clusters_apply_agreed_revisions_in_one_order() {
     until_all_have(&members, &format!("{}-3", origins[5])).await;
 
     // Objects that the clusters exchange openly contain no secret value.
-    for member in &members {
+    for member in &*members {
         let shown = member
             .cluster
             .kubectl(&["get", "acceptors,dcfg,cq,events", "-o", "json"])
@@ -205,7 +227,7 @@ async fn clusters_apply_agreed_revisions_in_one_order() {
 
     // The config and its content are deleted everywhere and created again. The decision survives,
     // and members restore its content.
-    for member in &members {
+    for member in &*members {
         member.cluster.kubectl(&["delete", "dcfg", "web"]).unwrap();
         // There is no garbage collector in these clusters.
         let recovery = [
@@ -280,7 +302,7 @@ async fn clusters_apply_agreed_revisions_in_one_order() {
     };
     pin(json!({"revision": 1}));
     let is_pinned = |head: &Value| head["metadata"]["annotations"][names::RESTORED] == "1";
-    let head = ("secret", "default", "web.quorate");
+    let head = ("secret", eu.cluster.namespace(), "web.quorate");
     eu.cluster
         .until(head, "the pin to apply", is_pinned)
         .await
@@ -314,8 +336,8 @@ fn plugin(member: &Member, arguments: &[&str]) -> Result<String, String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_member_is_replaced_while_configs_change() {
-    let mut members = start_members().await;
-    for member in &members {
+    let mut members = connected_members().await;
+    for member in &*members {
         member.configure("1");
     }
     until_all_have(&members, "1").await;
@@ -387,8 +409,8 @@ async fn a_lost_member_is_replaced_while_configs_change() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_of_members_spares_other_cluster_quorums() {
-    let members = try_join_all(["eu", "us"].map(Member::start)).await.unwrap();
-    members::connect(&members).unwrap();
+    let members = turn().await;
+    members::connect(&members[..2]).unwrap();
     let eu = &members[0];
     eu.apply(&cluster_quorum(
         "home",
@@ -424,8 +446,8 @@ async fn a_change_of_members_spares_other_cluster_quorums() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_counter_does_not_create_its_register() {
-    let eu = Member::start("eu").await.unwrap();
-    members::set_members(&eu, &["eu"]).unwrap();
+    let eu = &turn().await[0];
+    members::set_members(eu, &["eu"]).unwrap();
     let create = |annotations: Value, initial: i64| {
         eu.cluster.kubectl(&["delete", "dctr", "--all"]).unwrap();
         eu.apply(&json!({
@@ -435,7 +457,7 @@ async fn a_restored_counter_does_not_create_its_register() {
         }))
         .unwrap();
     };
-    let add = || plugin(&eu, &["counter", "add", "orders"]);
+    let add = || plugin(eu, &["counter", "add", "orders"]);
     create(json!({}), 0);
     assert_eq!(add().unwrap(), "1");
     create(json!({names::RECORDED_UID: "of-the-backup"}), 0);
@@ -455,8 +477,8 @@ async fn a_restored_counter_does_not_create_its_register() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn counters_and_locks_survive_the_loss_of_a_cluster() {
-    let mut members = start_members().await;
-    for member in &members {
+    let mut members = connected_members().await;
+    for member in &*members {
         member
             .apply(&json!({
                 "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedCounter", "metadata": {"name": "orders"},
@@ -487,7 +509,7 @@ async fn counters_and_locks_survive_the_loss_of_a_cluster() {
         "{error}"
     );
     // A counter that was lost everywhere is not treated as a new one.
-    for member in &members {
+    for member in &*members {
         member
             .cluster
             .kubectl(&["delete", "acceptor", "counter.orders"])
@@ -570,7 +592,7 @@ fn acceptor(name: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_cluster_quorums_are_reported_and_not_used() {
-    let member = Member::with_the_charts_rights("eu").await.unwrap();
+    let member = &turn().await[0];
     let admin = flattened(&member.cluster, &member.cluster.kubeconfig(0)).unwrap();
     let other =
         |name: &str, secret: &str| json!({"name": name, "kubeconfigSecretRef": {"name": secret}});
@@ -581,7 +603,7 @@ async fn invalid_cluster_quorums_are_reported_and_not_used() {
     member
         .apply(&cluster_quorum("twins", &json!([own, other("us", "twin")])))
         .unwrap();
-    let message = reason(&member, "twins", "Stalled", "SameCluster").await;
+    let message = reason(member, "twins", "Stalled", "SameCluster").await;
     assert!(
         message.contains("members eu and us are the same cluster"),
         "{message}"
@@ -619,7 +641,7 @@ async fn invalid_cluster_quorums_are_reported_and_not_used() {
     member
         .apply(&cluster_quorum("wrong", &json!(members)))
         .unwrap();
-    let message = reason(&member, "wrong", "Degraded", "MembersNotReady").await;
+    let message = reason(member, "wrong", "Degraded", "MembersNotReady").await;
     for why in [
         "exec: ",
         "refers to a program that provides credentials (exec)",
@@ -653,7 +675,7 @@ async fn invalid_cluster_quorums_are_reported_and_not_used() {
     }
     let members = json!([other("eu", "unverified"), other("us", "plain")]);
     member.apply(&cluster_quorum("open", &members)).unwrap();
-    let message = reason(&member, "open", "Degraded", "MembersNotReady").await;
+    let message = reason(member, "open", "Degraded", "MembersNotReady").await;
     for why in ["sets insecure-skip-tls-verify", "has a server without TLS"] {
         assert!(message.contains(why), "{why:?} is not in {message}");
     }
@@ -678,7 +700,7 @@ async fn invalid_cluster_quorums_are_reported_and_not_used() {
         assert!(error.contains(why), "{error}");
     }
 
-    check_rights_of_a_developer(&member).await;
+    check_rights_of_a_developer(member).await;
 
     // Configs whose ClusterQuorum is missing or unusable.
     let config = |name: &str, set: &str| {
@@ -688,15 +710,11 @@ async fn invalid_cluster_quorums_are_reported_and_not_used() {
         })
     };
     for (name, set, why) in [
-        (
-            "lonely",
-            "nothing",
-            "ClusterQuorum default/nothing does not exist",
-        ),
+        ("lonely", "nothing", "does not exist"),
         (
             "doubled",
             "twins",
-            "ClusterQuorum default/twins cannot be used: members eu and us are the same cluster",
+            "cannot be used: members eu and us are the same cluster",
         ),
     ] {
         member.apply(&config(name, set)).unwrap();
@@ -712,7 +730,8 @@ async fn invalid_cluster_quorums_are_reported_and_not_used() {
             .as_str()
             .unwrap()
             .to_owned();
-        assert!(message.contains(why), "{message}");
+        let why = format!("ClusterQuorum {}/{set} {why}", member.cluster.namespace());
+        assert!(message.contains(&why), "{message}");
     }
     let secrets: Api<Secret> = Api::default_namespaced(member.cluster.client().await.unwrap());
     assert!(

@@ -25,8 +25,8 @@ use quorate_coordination::{
 use quorate_crds::{
     AcceptedValue, Acceptor, AcceptorBallot, AcceptorSpec, AcceptorUid, DistributedCounterSpec,
 };
-use quorate_harness::{Cluster, cluster::Options, shared, wait::wait_for};
-use tokio::sync::{Semaphore, watch};
+use quorate_harness::{Cluster, installation::Turn, shared::Shared, wait::wait_for};
+use tokio::sync::{Mutex, Semaphore, watch};
 
 /// The time limit of a call to one member. Killed members refuse connections at once.
 const CALL: Duration = Duration::from_secs(10);
@@ -35,14 +35,21 @@ const TTL: Duration = Duration::from_secs(15);
 const NAMES: [&str; 3] = ["eu", "us", "asia"];
 const SET: &str = "world";
 
-async fn clusters() -> Vec<Cluster> {
-    try_join_all(NAMES.map(|_| async {
-        let cluster = Cluster::with(Options::default()).await?;
+/// Waits for this test's turn with three clusters, in a namespace of its own.
+async fn clusters() -> Turn<Vec<Cluster>> {
+    static SHARED: Shared<Mutex<Vec<Cluster>>> = Shared::new();
+    let start = NAMES.map(|_| async {
+        let cluster = Cluster::start().await?;
         cluster.install_crds().await?;
         Ok::<_, anyhow::Error>(cluster)
-    }))
-    .await
-    .unwrap()
+    });
+    let shared = SHARED.get(|| async { Mutex::new(try_join_all(start).await.unwrap()) });
+    let mut clusters =
+        Turn::with_logs(shared.await, |all| all.iter().for_each(Cluster::print_logs)).await;
+    for cluster in &mut *clusters {
+        cluster.begin_turn().await.unwrap();
+    }
+    clusters
 }
 
 async fn clients(clusters: &[Cluster]) -> Vec<(String, Client)> {
@@ -62,10 +69,10 @@ async fn register(
     quorum(clients, &session).open(name, initial).await
 }
 
-const fn quorum<'a>(clients: &'a [(String, Client)], session: &'a Session) -> QuorumClient<'a> {
+fn quorum<'a>(clients: &'a [(String, Client)], session: &'a Session) -> QuorumClient<'a> {
     QuorumClient {
         clusters: clients,
-        namespace: "default",
+        namespace: clients[0].1.default_namespace(),
         cluster_quorum: SET,
         session,
         limit: CALL,
@@ -103,7 +110,7 @@ fn accepted(round: i64, proposer: &str, value: &str) -> AcceptedValue {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_api_server_enforces_acceptor_promises() {
-    let cluster = shared::cluster().await;
+    let cluster = &clusters().await[0];
     let api: Api<Acceptor> = Api::default_namespaced(cluster.client().await.unwrap());
     let params = PostParams::default();
     let mut object = Acceptor::new("a", AcceptorSpec::default());
@@ -257,7 +264,7 @@ async fn the_api_server_enforces_acceptor_promises() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_cluster_with_two_names_is_rejected() {
-    let cluster = shared::cluster().await;
+    let cluster = &clusters().await[0];
     let client = cluster.client().await.unwrap();
     let twins = [("eu".to_owned(), client.clone()), ("us".to_owned(), client)];
     let message = register(&twins, "orders").await.err().unwrap().to_string();
@@ -483,6 +490,7 @@ fn looking_back(
 ) -> Vec<(String, Client)> {
     let slow = |client: &Client| {
         let (client, looks, go) = (client.clone(), Arc::clone(looks), go.clone());
+        let namespace = client.default_namespace().to_owned();
         let looked = Arc::new(AtomicBool::new(false));
         let service = tower::service_fn(move |request: Request<Body>| {
             let is_look = request.method() == Method::GET
@@ -498,7 +506,7 @@ fn looking_back(
                 Ok::<_, kube::Error>(answer)
             }
         });
-        Client::new(service, "default")
+        Client::new(service, namespace)
     };
     clients
         .iter()
@@ -625,7 +633,7 @@ async fn a_redlock_needs_two_of_three_members() {
     let ttl = LIMIT / 2;
     let lock = |who: &str| {
         let namespaces = clients.iter().map(|(cluster, client)| {
-            let namespace = KubeNamespace::new(client.clone(), "default");
+            let namespace = KubeNamespace::default_of(client.clone());
             (cluster.clone(), namespace)
         });
         let session = Session::new(who).unwrap();

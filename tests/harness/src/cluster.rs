@@ -21,7 +21,7 @@ use kube::{
     runtime::wait::{await_condition, conditions},
 };
 use rustix::process::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::{
@@ -93,6 +93,8 @@ pub struct Cluster {
     latencies: Vec<Lag>,
     /// The number of test environments created so far.
     test_envs: AtomicUsize,
+    /// The default namespace of the administrator's first kubeconfig.
+    namespace: String,
 }
 
 /// The components that connect to the API server: file name, user and group.
@@ -173,6 +175,7 @@ impl Cluster {
             objects: Objects::default(),
             latencies: Vec::new(),
             test_envs: AtomicUsize::new(0),
+            namespace: "default".to_owned(),
         };
         cluster.start_etcd(&options)?;
         for index in 0..options.api_servers {
@@ -206,6 +209,31 @@ impl Cluster {
     /// can predict the namespaces of its cluster.
     pub(crate) fn next_test_env(&self) -> usize {
         self.test_envs.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Returns the default namespace of [`Cluster::client`] and [`Cluster::kubectl`].
+    #[must_use]
+    pub fn namespace(&self) -> &str {
+        &self.namespace
+    }
+
+    /// Prepares the cluster for the next of several tests that take turns: restarts the first API
+    /// server if it was killed, and makes a new namespace the default one.
+    ///
+    /// # Errors
+    /// When the API server does not become ready, or rejects the namespace.
+    pub async fn begin_turn(&mut self) -> Result<()> {
+        if self.api_servers[0].ended().is_some() {
+            self.restart_api_server(0).await?;
+        }
+        let namespace = format!("test-{}", self.next_test_env());
+        let object = json!({"metadata": {"name": namespace}});
+        self.create("/api/v1/namespaces", &object.to_string())?;
+        let [old, new] = [&self.namespace, &namespace].map(|name| format!("namespace: {name}}}"));
+        let text = fs::read_to_string(self.kubeconfig(0))?;
+        fs::write(self.kubeconfig(0), text.replace(&old, &new))?;
+        self.namespace = namespace;
+        Ok(())
     }
 
     /// Returns the path of the administrator's kubeconfig for an API server.

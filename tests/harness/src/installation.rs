@@ -21,34 +21,45 @@ use crate::{
 /// The release's namespace.
 pub const SYSTEM: &str = "quorate-system";
 
-/// A test's turn with a cluster that several tests share.
-pub struct Turn(OwnedMutexGuard<Cluster>);
+/// A test's turn with a cluster, or with several, that tests share.
+pub struct Turn<T = Cluster> {
+    shared: OwnedMutexGuard<T>,
+    print_logs: fn(&T),
+}
 
 impl Turn {
     /// Waits until no other test uses the cluster.
     pub async fn with(cluster: Arc<Mutex<Cluster>>) -> Self {
-        Self(cluster.lock_owned().await)
+        Self::with_logs(cluster, Cluster::print_logs).await
     }
 }
 
-impl Deref for Turn {
-    type Target = Cluster;
-
-    fn deref(&self) -> &Cluster {
-        &self.0
+impl<T> Turn<T> {
+    /// Waits until no other test uses the value. Calls `print_logs` if the test fails.
+    pub async fn with_logs(shared: Arc<Mutex<T>>, print_logs: fn(&T)) -> Self {
+        let shared = shared.lock_owned().await;
+        Self { shared, print_logs }
     }
 }
 
-impl DerefMut for Turn {
-    fn deref_mut(&mut self) -> &mut Cluster {
-        &mut self.0
+impl<T> Deref for Turn<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.shared
     }
 }
 
-impl Drop for Turn {
+impl<T> DerefMut for Turn<T> {
+    fn deref_mut(&mut self) -> &mut T {
+        &mut self.shared
+    }
+}
+
+impl<T> Drop for Turn<T> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            self.print_logs();
+            (self.print_logs)(&self.shared);
         }
     }
 }

@@ -43,7 +43,8 @@ impl Member {
     }
 
     /// Starts a member with the chart's policies. Its operator has the permissions of the chart,
-    /// and the other members have those that docs/coordination/multi-cluster.md describes.
+    /// and after [`Member::begin_turn`], the other members have those that
+    /// docs/coordination/multi-cluster.md describes.
     ///
     /// # Errors
     /// When a component does not start.
@@ -64,14 +65,7 @@ impl Member {
             &[],
         )?;
         cluster.kubectl(&["create", "serviceaccount", "members"])?;
-        for (namespace, role) in [
-            ("default", "quorate-members"),
-            ("kube-system", "quorate-cluster-identity"),
-        ] {
-            let args = ["create", "rolebinding", "members", "--clusterrole", role];
-            let more = ["--serviceaccount=default:members", "--namespace", namespace];
-            cluster.kubectl(&[&args[..], &more].concat())?;
-        }
+        allow_others(&cluster, "kube-system", "quorate-cluster-identity")?;
         let operator = cluster.kubeconfig_of("quorate-system:quorate-operator")?;
         let others = cluster.kubeconfig_of("default:members")?;
         Self::with(name, cluster, &operator, &others).await
@@ -95,6 +89,15 @@ impl Member {
         })
     }
 
+    /// Prepares a member with the chart's rights for the next test, in a new namespace.
+    ///
+    /// # Errors
+    /// As for [`Cluster::begin_turn`].
+    pub async fn begin_turn(&mut self) -> Result<()> {
+        self.cluster.begin_turn().await?;
+        allow_others(&self.cluster, self.cluster.namespace(), "quorate-members")
+    }
+
     /// Runs `kubectl apply`.
     ///
     /// # Errors
@@ -102,16 +105,25 @@ impl Member {
     pub fn apply(&self, object: &Value) -> Result<()> {
         let file = self.cluster.folder().join("object.json");
         fs::write(&file, object.to_string())?;
+        // Parsing the schemas for a patch would double its CPU time.
+        let file = file.display().to_string();
         self.cluster
-            .kubectl(&["apply", "-f", &file.display().to_string()])
+            .kubectl(&["apply", "--openapi-patch=false", "-f", &file])
             .map(drop)
     }
 
-    /// Returns an object of namespace default, or null if it does not exist.
+    /// Returns an object of the default namespace, or null if it does not exist.
     #[must_use]
     pub fn get(&self, kind: &str, name: &str) -> Value {
-        self.cluster.get(kind, "default", name)
+        self.cluster.get(kind, self.cluster.namespace(), name)
     }
+}
+
+/// Binds a ClusterRole to the service account of the other members.
+fn allow_others(cluster: &Cluster, namespace: &str, role: &str) -> Result<()> {
+    let args = ["create", "rolebinding", "members", "--clusterrole", role];
+    let more = ["--serviceaccount=default:members", "--namespace", namespace];
+    cluster.kubectl(&[&args[..], &more].concat()).map(drop)
 }
 
 /// Creates the ClusterQuorum in all members.
