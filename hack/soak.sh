@@ -37,7 +37,8 @@ soak PROPTEST_CASES=6000 quorate-coordination quorum_histories:: quorum_reconfig
 soak PROPTEST_CASES=3000 quorate-coordination counter::
 soak EXAMPLES=1000 quorate-tests local_api::document::schemathesis
 soak QUORATE_SOAK=600 quorate-tests \
-  coordination_lock:: coordination_election:: coordination_queue:: etcd_members:: quorum_chaos::
+  coordination_lock:: coordination_election:: coordination_counter:: coordination_queue:: \
+  etcd_members:: quorum_chaos:: crashes::
 soak QUORATE_BACKLOG=1000 quorate-tests local_api::backlog::
 soak QUORATE_LATENCY_MS=30 quorate-tests coordination_ local_api:: plugin_coordination::
 soak UPGRADE_FROM=oldest quorate-tests helm_upgrade::

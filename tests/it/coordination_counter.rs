@@ -881,7 +881,7 @@ async fn ten_processes_count_exactly_despite_all_faults() {
     };
     let (random, soak, stall) = (
         quorate_harness::seed::random("coordination_counter"),
-        Soak::start(40),
+        Soak::start(),
         Duration::from_secs(3),
     );
     let mut kills = PROCESSES;
@@ -905,7 +905,7 @@ async fn ten_processes_count_exactly_despite_all_faults() {
         })
         .await
         .unwrap();
-        if !soak.goes_on(increments_of(&clients).len() > 50) {
+        if !soak.goes_on(round + 1 >= Fault::KINDS && increments_of(&clients).len() > 50) {
             break;
         }
     }

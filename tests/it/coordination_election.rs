@@ -242,12 +242,13 @@ async fn quorate_and_client_go_never_lead_simultaneously() {
     }
     let (random, soak) = (
         quorate_harness::seed::random("coordination_election"),
-        Soak::start(60),
+        Soak::start(),
     );
     let mut round = 0;
     // Leadership must have passed in both directions, which is up to chance.
     let is_enough = |all: &[Leadership]| all.len() > 5 && passed(all).0 > 0 && passed(all).1 > 0;
-    while soak.goes_on(is_enough(&leaderships(&race.reports()))) {
+    // Each of the three faults strikes twice, since there are two kinds of candidates.
+    while soak.goes_on(round >= 6 && is_enough(&leaderships(&race.reports()))) {
         sleep(TTL / 2 + random.up_to(TTL)).await;
         let Some(leader) = race.leader() else {
             continue;

@@ -67,9 +67,9 @@ async fn a_lock_stays_exclusive_despite_all_faults() {
     let library = faketime().unwrap();
     let mut clients = start_clients(&cluster, library.as_deref());
     let random = quorate_harness::seed::random("coordination_lock");
-    let soak = Soak::start(60);
+    let soak = Soak::start();
     let mut round = 0_usize;
-    while soak.goes_on(is_enough(&events(&clients))) {
+    while soak.goes_on(round >= Fault::KINDS && is_enough(&events(&clients))) {
         sleep(TTL / 2 + random.up_to(TTL)).await;
         // Prefers the holder.
         let target = holder(&clients).unwrap_or(round % CLIENTS);

@@ -890,10 +890,10 @@ async fn processes_lose_no_message_despite_all_faults() {
     };
     let (random, soak) = (
         quorate_harness::seed::random("coordination_queue"),
-        Soak::start(45),
+        Soak::start(),
     );
     let mut round = 0_usize;
-    while soak.goes_on(is_enough(&clients)) {
+    while soak.goes_on(round >= Fault::KINDS && is_enough(&clients)) {
         tokio::time::sleep(VISIBILITY / 4 + random.up_to(VISIBILITY)).await;
         // Alternates between producers and consumers.
         let fault = Fault {

@@ -1,6 +1,6 @@
-//! The operator crashes right before and right after each write of a series of rollouts, and
-//! another one takes over. Every run must end in the same state, with the same log and each event
-//! once.
+//! The operator crashes right after each write of a series of rollouts, and another one takes over.
+//! Every run must end in the same state, with the same log and each event once. `make soak` also
+//! crashes it right before each write, when it has stored the same as after the write before.
 
 use std::{collections::BTreeMap, fmt::Debug, fs, path::PathBuf, sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ use quorate_crds::{ConfigReplica, DistributedConfig, names};
 use quorate_harness::{
     Cluster,
     crash::{self, CrashPoint, Plan, Write},
-    files, shared,
+    files, shared, soak,
     test_env::TestEnv,
     wait::DEADLINE,
 };
@@ -402,12 +402,11 @@ async fn crash_at_every_write(strategy: &str) {
     );
     assert_eq!(expected.files, ["x: two\n", "x: two\n"]);
     let writes = plan.writes();
-    let crash_points = writes.iter().flat_map(|write| {
-        [
-            CrashPoint::Before(write.clone()),
-            CrashPoint::After(write.clone()),
-        ]
-    });
+    let mut crash_points: Vec<_> = writes.iter().cloned().map(CrashPoint::After).collect();
+    if soak::seconds().is_some() {
+        crash_points.extend(writes.iter().cloned().map(CrashPoint::Before));
+    }
+    let planned = crash_points.len();
     let run = &run;
     let mut runs = stream::iter(crash_points)
         .map(|crash_point| async move { (crash_point.clone(), run(crash_point).await) })
@@ -420,9 +419,8 @@ async fn crash_at_every_write(strategy: &str) {
         }
     }
     println!(
-        "{strategy}: {} of {} crash points were never reached: {missed:?}",
-        missed.len(),
-        2 * writes.len()
+        "{strategy}: {} of {planned} crash points were never reached: {missed:?}",
+        missed.len()
     );
     // The number of status writes varies, so later ones do not occur in every run. All other writes
     // do.

@@ -334,7 +334,7 @@ async fn etcd_failures_lose_no_acknowledged_write() {
         count(&client, &counted, &acknowledged, &ends),
         configure(&client, &ends),
     );
-    let (soak, random) = (Soak::start(45), quorate_harness::seed::random("raft"));
+    let (soak, random) = (Soak::start(), quorate_harness::seed::random("raft"));
     let mut pauses: BTreeMap<&str, Duration> = BTreeMap::new();
     for round in 0.. {
         sleep(random.up_to(TTL / 2)).await;
@@ -344,7 +344,8 @@ async fn etcd_failures_lose_no_acknowledged_write() {
         *pause = (*pause).max(acknowledged.longest_pause(began, Instant::now()));
         let granted = clients.output_lines();
         let granted = granted.iter().filter(|line| line.contains("Granted"));
-        if !soak.goes_on(acknowledged.count() > 100 && granted.count() > 10) {
+        let has_all_faults = pauses.len() == 3;
+        if !soak.goes_on(has_all_faults && acknowledged.count() > 100 && granted.count() > 10) {
             break;
         }
     }

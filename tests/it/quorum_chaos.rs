@@ -249,10 +249,7 @@ async fn any_three_of_five_clusters_stay_consistent() {
             }
         }));
     }
-    let (random, soak) = (
-        quorate_harness::seed::random("quorum_chaos"),
-        Soak::start(45),
-    );
+    let (random, soak) = (quorate_harness::seed::random("quorum_chaos"), Soak::start());
     for number in 0..LOCK_CLIENTS {
         let (kubeconfigs, events, ends) =
             (kubeconfigs.clone(), Arc::clone(&events), Arc::clone(&ends));

@@ -41,6 +41,11 @@ pub struct Fault<'a> {
     pub random: &'a Random,
 }
 
+impl Fault<'_> {
+    /// The number of rounds in which each kind of fault strikes once.
+    pub const KINDS: usize = 4;
+}
+
 /// Running clients. They end when this is dropped.
 pub struct ClientProcesses {
     processes: Vec<Process>,
@@ -114,7 +119,7 @@ impl ClientProcesses {
             ttl,
             random,
         } = *fault;
-        match round % 4 {
+        match round % Fault::KINDS {
             0 => self.replace(client),
             1 => {
                 let Some(stopped) = self.processes.get(client) else {

@@ -5,25 +5,29 @@ use std::time::{Duration, Instant};
 /// How much longer a busy machine may take until enough has happened.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// The time of a test with random faults.
+/// Returns `QUORATE_SOAK`, the seconds that `make soak` gives to each test with faults.
+#[must_use]
+pub fn seconds() -> Option<u64> {
+    std::env::var("QUORATE_SOAK").ok()?.parse().ok()
+}
+
+/// The time of a test with random faults. It ends as soon as enough has happened for its checks,
+/// but not before [`seconds`].
 pub struct Soak {
     until: Instant,
 }
 
 impl Soak {
-    /// Starts the time: this many seconds, or `QUORATE_SOAK`.
+    /// Starts the time.
     #[must_use]
-    pub fn start(seconds: u64) -> Self {
-        let soak = std::env::var("QUORATE_SOAK")
-            .ok()
-            .and_then(|seconds| seconds.parse().ok());
+    pub fn start() -> Self {
         Self {
-            until: Instant::now() + Duration::from_secs(soak.unwrap_or(seconds)),
+            until: Instant::now() + Duration::from_secs(seconds().unwrap_or(0)),
         }
     }
 
-    /// Returns whether the test goes on. `is_enough` says whether enough has happened for its
-    /// checks, which takes longer than the usual time on a busy machine.
+    /// Returns whether the test goes on. `is_enough` says whether each kind of fault has struck,
+    /// and enough has happened for the checks.
     #[must_use]
     pub fn goes_on(&self, is_enough: bool) -> bool {
         Instant::now()
