@@ -39,7 +39,9 @@ async fn fixture() -> OwnedMutexGuard<Fixture> {
 async fn install() -> Fixture {
     let cluster = Cluster::start_with_controllers().await.unwrap();
     let (chart, port) = (chart().display().to_string(), ports::reserve(1).unwrap()[0]);
-    let values = format!("--set=protection.enabled=true,injection.webhook.port={port}");
+    let values = format!(
+        "--set=protection.enabled=true,volumeRefresh.enabled=true,injection.webhook.port={port}"
+    );
     let helm = Helm::new(Some(&cluster.kubeconfig(0))).unwrap();
     helm.run(&[
         "install",

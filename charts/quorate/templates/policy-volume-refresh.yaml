@@ -19,6 +19,11 @@ spec:
   matchConditions:
   - name: by-the-operator
     expression: request.userInfo.username == '{{ include "quorate.operatorUser" . }}'
+  {{- if include "quorate.restarts" . }}
+  # The policy `protection` restricts that.
+  - name: is-no-deletion
+    expression: request.operation != 'DELETE'
+  {{- end }}
   variables:
   - name: newAnnotations
     expression: 'object == null ? {} : object.metadata.?annotations.orValue({})'

@@ -168,6 +168,8 @@ impl Subject<'_> {
             self.configs().create(&PostParams::default(), &config).await
         };
         match call(|| format!("create DistributedConfig {key}"), created).await {
+            // The workload is about to go with its namespace.
+            Err(error) if error.to_string().contains("is being terminated") => Ok(()),
             Err(error) if error.code() != Some(409) => Err(error),
             _ => Ok(()),
         }

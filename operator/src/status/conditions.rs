@@ -191,7 +191,7 @@ fn rolled_back(entry: &RolledBack, current_state: &str) -> ConditionSet {
         revision, reason, ..
     } = entry;
     let remedy = format!(
-        "to propose its content again, change the layers or set the annotation {}={revision}",
+        "to propose its content again, change the sources or set the annotation {}={revision}",
         names::RETRY
     );
     stalled(

@@ -189,6 +189,10 @@ pub fn restart_events(
         |restart: &&RestartStatus| config.status.iter().all(|s| !s.restarts.contains(restart));
     let event = |restart: &RestartStatus| {
         let (type_, reason, text) = match restart.state {
+            // That may be the first start of a new workload.
+            RestartState::Restarting if config.spec.workload.is_some() => {
+                ("Normal", "Restarting", "starts pods with it")
+            }
             RestartState::Restarting => ("Normal", "Restarting", "restarts"),
             RestartState::Restarted => ("Normal", "Restarted", "is available"),
             RestartState::Held => (

@@ -368,7 +368,12 @@ impl Store {
     #[must_use]
     pub fn changed_by(&self, key: &Key) -> Option<String> {
         let inner = self.lock();
-        let of_config = |key: &Key| SourceChange::of(&**inner.config(key)?, "DistributedConfig");
+        let of_config = |key: &Key| {
+            let written = inner
+                .config(key)
+                .filter(|of| !super::protections::is_generated(of));
+            SourceChange::of(&**written?, "DistributedConfig")
+        };
         let of_source = |source: &SourceRef| match source.kind {
             SourceKind::DistributedConfig => of_config(&key_of(source)),
             _ => inner.contents.get(source)?.known.as_ref()?.changed.clone(),
