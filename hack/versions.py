@@ -47,7 +47,7 @@ def cell(results, names):
     outcomes = []
     for name in names:
         outcomes += [passed for test, passed in results.items() if test.startswith(name)] or [False]
-    return f"{len(outcomes)} passed" if all(outcomes) else f"{outcomes.count(False)} FAILED"
+    return "passed" if all(outcomes) else f"{outcomes.count(False)} FAILED"
 
 
 def main(messages, *versions):
