@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     Key, Operator, access, agreement, apply,
-    decide::{ApplyOutcome, BlockReason, NoOpReason, RestoreReason, rollout_of},
+    decide::{ApplyOutcome, BlockReason, NoOpReason, RestoreReason, restart::named, rollout_of},
     observe::{ReadError, pods},
     status,
     store::{AccessStatus, ObservedCandidate, STATUS_INTERVAL, has_same_spec, shows_failure},
@@ -114,7 +114,7 @@ async fn take_steps(
     attempt.step("applying spec.access");
     let next_access_check;
     (*access, next_access_check) = access::reconcile(operator, config).await;
-    let run = result?;
+    let mut run = result?;
     if run.is_deferred {
         if operator.refresh_volumes {
             operator.store.expire_pods(&key);
@@ -123,6 +123,11 @@ async fn take_steps(
     }
     attempt.step("writing outputs and restarting workloads");
     let next_delivery = deliver(operator, config, &run).await;
+    if config.spec.workload.is_none() && !operator.store.delivery(config).restarts.is_empty() {
+        let templates = operator.store.templates(&key, named(&config.spec));
+        let limits = status::restart_limits(config, templates);
+        run.findings.warnings.extend(limits);
+    }
     attempt.step("counting pods, and writing events and status");
     let next = finish(operator, config, &run, access.as_ref()).await?;
     let next = next

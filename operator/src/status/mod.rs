@@ -10,6 +10,7 @@ mod gates;
 mod health;
 mod pods;
 mod protection;
+mod restart_limits;
 mod unstarted;
 mod withheld;
 
@@ -42,6 +43,7 @@ pub use events::{
 pub use findings::Findings;
 pub use health::with_health;
 pub use protection::{on_workload, refusal_event, with_restart, workload_event};
+pub use restart_limits::restart_limits;
 pub use unstarted::with_start_command;
 pub use withheld::withheld;
 

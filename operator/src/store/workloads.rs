@@ -6,7 +6,7 @@ use std::{
 };
 
 use jiff::Timestamp;
-use quorate_crds::{RestartStatus, WorkloadKind, WorkloadRef};
+use quorate_crds::{OutputKind, RestartStatus, WorkloadKind, WorkloadRef};
 
 use super::{Inner, Priority, Store};
 use crate::Key;
@@ -83,6 +83,10 @@ pub struct Template {
     pub partition: i64,
     /// What a workload says about its protection.
     pub marks: Marks,
+    /// The objects that a workload's containers take variables from.
+    pub variables: Vec<(OutputKind, String)>,
+    /// The name of a checksum annotation in a workload's template.
+    pub checksum: Option<String>,
 }
 
 /// What a workload says about its protection.
@@ -144,7 +148,9 @@ impl Template {
     }
 
     fn weight(&self) -> usize {
-        768 + self.selector.len() + self.configs().map(|name| 64 + name.len()).sum::<usize>()
+        let variables = self.variables.iter().map(|(_, name)| name);
+        let names = self.configs().chain(variables).chain(&self.checksum);
+        768 + self.selector.len() + names.map(|name| 64 + name.len()).sum::<usize>()
     }
 }
 

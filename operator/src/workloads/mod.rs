@@ -6,6 +6,7 @@ pub mod pins;
 pub mod restart;
 pub mod stuck;
 pub(crate) mod template;
+mod variables;
 
 use std::time::Duration;
 

@@ -10,6 +10,7 @@ use kube::core::Selector;
 use quorate_crds::{WorkloadKind, names};
 use serde::Deserialize;
 
+use super::variables;
 use crate::store::{Availability, Marks, Template, TemplateKind};
 
 #[derive(Default, Deserialize)]
@@ -57,6 +58,7 @@ struct Spec {
 #[serde(default)]
 struct PodTemplate {
     metadata: Metadata,
+    spec: variables::PodSpec,
 }
 
 #[derive(Default, Deserialize)]
@@ -139,6 +141,11 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
     template.is_scaled_to_zero = desired_pods(&object) == 0;
     template.partition = spec.update_strategy.rolling_update.partition;
     template.marks = marks(&object, &pods.metadata);
+    template.variables = pods.spec.sources();
+    let mut keys = pods.metadata.annotations.keys();
+    template.checksum = keys
+        .find(|key| key.to_ascii_lowercase().contains("checksum"))
+        .map(|key| format!("{key:.100}"));
     Some(template)
 }
 
