@@ -75,6 +75,12 @@ pub(super) fn interval(
         store,
         last_incident.max(snapshot.head()?.decided_at.as_second()),
     );
+    // The pods that are created with a config may come after its first list. If they may not read
+    // it, no report tells of them.
+    let is_new = snapshot.head()?.previous_hash.is_none() && age < AFTER_NEWS.1;
+    if pods == 0 && is_new && config.spec.selector.is_some() {
+        return Some(Duration::from_secs(AFTER_NEWS.1));
+    }
     let seconds = (age / 2).clamp(AFTER_NEWS.0, AFTER_NEWS.1);
     (pods > 0 && age < WINDOW + AFTER_NEWS.1).then(|| Duration::from_secs(seconds) + for_pods(pods))
 }

@@ -176,6 +176,7 @@ async fn finish(
         run.progress.as_ref(),
         run.problems.as_ref(),
     );
+    conditions = status::with_waiting_pods(conditions, &store.pods_without_files(&key));
     if let Some(head) = run
         .snapshot
         .head()

@@ -2,6 +2,7 @@
 
 pub(super) mod readers;
 mod start;
+pub(super) mod waiting;
 
 use k8s_openapi::{
     api::core::v1::{ContainerState, ContainerStateTerminated, PodCondition},
@@ -98,6 +99,7 @@ impl PodStatus {
 #[serde(default, rename_all = "camelCase")]
 struct ContainerStatus {
     name: String,
+    ready: bool,
     restart_count: i32,
     state: ContainerState,
     last_state: ContainerState,

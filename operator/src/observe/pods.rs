@@ -309,6 +309,10 @@ async fn list_pods(
             {
                 pod.health.origin = Some(Box::new(pinned::origin(&object, &pin)));
             }
+            if let Some(status) = object.status.as_ref().filter(|_| !pod.terminating) {
+                let parts = (&object.metadata, &object.spec, status);
+                pod.health.lacks_files = health::waiting::read(config, parts, pod.health.listed_at);
+            }
             living.push(pod);
             volume_pods.extend(object.spec.mount(&head).then(|| VolumePod::of(&object)));
         }

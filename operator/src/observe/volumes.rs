@@ -10,6 +10,7 @@ use super::health::Container;
 pub struct PodSpec {
     /// The node of the pod.
     pub node_name: Option<String>,
+    pub(super) service_account_name: Option<String>,
     pub(super) restart_policy: Option<String>,
     #[serde(default)]
     pub(super) containers: Vec<Container>,

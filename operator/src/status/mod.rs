@@ -44,7 +44,7 @@ pub use findings::Findings;
 pub use health::with_health;
 pub use protection::{on_workload, refusal_event, with_restart, workload_event};
 pub use restart_limits::restart_limits;
-pub use unstarted::with_start_command;
+pub use unstarted::{with_start_command, with_waiting_pods};
 pub use withheld::withheld;
 
 /// The limit for a condition's message, in bytes.

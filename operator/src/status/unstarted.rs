@@ -1,9 +1,10 @@
-//! Names the way out for a config that has come from Git without its history.
+//! Names the way out for pods that cannot start: their config has come from Git without its
+//! history, or they may not read it.
 
 use quorate_crds::DistributedConfig;
 
-use super::ConditionSet;
-use crate::{Key, Reason, store::HeadSnapshot};
+use super::{ConditionSet, conditions::stalled};
+use crate::{Key, Reason, decide::rollout::inputs::name_list, store::HeadSnapshot};
 
 /// Adds the command that starts the pods, if a pin or a suspension leaves them without files.
 #[must_use]
@@ -24,4 +25,18 @@ pub fn with_start_command(
         );
     }
     conditions
+}
+
+/// Takes `Ready` from a config while these pods, each with its remedy, cannot read it.
+#[must_use]
+pub fn with_waiting_pods(conditions: ConditionSet, pods: &[(String, String)]) -> ConditionSet {
+    let Some((first, remedy)) = pods.first().filter(|_| conditions.ready == Some(true)) else {
+        return conditions;
+    };
+    let names = name_list(pods.iter().map(|(name, _)| name.as_str()));
+    let message = format!(
+        "{}, but pods cannot read it and do not start: {names}; for {first}, {remedy}",
+        conditions.message
+    );
+    stalled(Reason::PodsUnready, message)
 }

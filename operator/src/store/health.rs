@@ -48,6 +48,8 @@ pub struct PodHealth {
     pub readers: Option<Box<Readers>>,
     /// Those of them that started on older content. Only the inputs of a reconcile have them.
     pub outdated: Vec<String>,
+    /// What to do, if the sidecar has waited too long for its first files.
+    pub lacks_files: Option<Box<str>>,
     /// How the application has started.
     pub start: Start,
     /// Where a pod comes from whose content was fixed when it was created.

@@ -287,6 +287,21 @@ impl Store {
         pods.any(|pod| pod.health.origin.is_some())
     }
 
+    /// The pods of that list that wait for their first files and do not report: their names, and
+    /// what to do.
+    #[must_use]
+    pub fn pods_without_files(&self, key: &Key) -> Vec<(String, String)> {
+        let inner = self.lock();
+        let Some(entry) = inner.entries.get(key) else {
+            return Vec::new();
+        };
+        let waiting = entry.pods.pods.iter().filter_map(|pod| {
+            let remedy = pod.health.lacks_files.as_deref()?;
+            (!entry.replicas.contains_key(&pod.uid)).then(|| (pod.name.clone(), remedy.to_owned()))
+        });
+        waiting.collect()
+    }
+
     /// The age of that list; `None` if there is none, or a pod that is not on it has reported
     /// since.
     #[must_use]

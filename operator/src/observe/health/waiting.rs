@@ -1,0 +1,48 @@
+//! Finds a pod whose sidecar has not got its first files. Pure.
+
+use kube::{ResourceExt, api::ObjectMeta};
+use quorate_crds::{DistributedConfig, names};
+
+use super::{PodSpec, PodStatus};
+
+/// The name of the injected sidecar.
+const SIDECAR: &str = "quorate-sidecar";
+
+/// How long a sidecar may take for its first files, in seconds.
+const PATIENCE: i64 = 20;
+
+/// Says why a pod that names this config cannot start, as far as the pod shows it. The caller must
+/// prefer the pod's own report.
+pub(in crate::observe) fn read(
+    config: &DistributedConfig,
+    (metadata, spec, status): (&ObjectMeta, &PodSpec, &PodStatus),
+    now: i64,
+) -> Option<Box<str>> {
+    let mut containers = status.init_container_statuses.iter();
+    let sidecar = containers.find(|one| one.name == SIDECAR && !one.ready)?;
+    // A failing startup probe restarts the sidecar.
+    let since = sidecar.starts().min()?;
+    let (name, annotations) = (config.name_any(), metadata.annotations.as_ref()?);
+    let mut configs = annotations.get(names::LABEL_CONFIG)?.split(',');
+    if status.phase.as_deref() != Some("Pending")
+        || now - since < PATIENCE
+        || configs.all(|one| one.trim() != name)
+    {
+        return None;
+    }
+    let account = spec.service_account_name.as_deref().unwrap_or("default");
+    let mut named = config
+        .spec
+        .access
+        .iter()
+        .flat_map(|of| &of.service_accounts);
+    let cause = if named.all(|one| one != account) {
+        format!("add its service account {account} to spec.access.serviceAccounts")
+    } else if annotations.contains_key(&names::pin(&name)) {
+        // Its silence is no sign, and it may wait for another config.
+        return None;
+    } else {
+        format!("see the log of its container {SIDECAR}")
+    };
+    Some(cause.into())
+}

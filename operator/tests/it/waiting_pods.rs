@@ -1,0 +1,70 @@
+//! Pods that cannot read their config, and so cannot report that.
+
+use jiff::Timestamp;
+use quorate_crds::names;
+use serde_json::{Value, json};
+
+use crate::support::shop::{PODS, Shop, pass};
+
+const GREEN: &str = "True Published";
+const NO_ACCESS: &str = "False PodsUnready: revision 1 is published, but pods cannot read it and \
+    do not start: a; for a, add its service account shop to spec.access.serviceAccounts";
+
+/// Pod `a`, whose sidecar has waited for this many seconds.
+fn waiting(seconds: i64) -> Value {
+    let since = Timestamp::from_second(Timestamp::now().as_second() - seconds).unwrap();
+    let sidecar = json!({"name": "quorate-sidecar", "ready": false, "state": {"running": {"startedAt": since}}});
+    json!({
+        "apiVersion": "v1", "kind": "Pod", "spec": {"serviceAccountName": "shop"},
+        "metadata": {"name": "a", "uid": "a", "namespace": "shop", "labels": {"app": "web"},
+            "annotations": {"quorate.io/config": "db, web"}},
+        "status": {"phase": "Pending", "initContainerStatuses": [sidecar]},
+    })
+}
+
+fn with(pointer: &str, value: Value) -> Value {
+    let mut pod = waiting(60);
+    *pod.pointer_mut(pointer).unwrap() = value;
+    pod
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_that_cannot_read_takes_ready_away() {
+    let annotations = "/metadata/annotations";
+    let pinned = json!({"quorate.io/config": "web", names::pin("web"): "1"});
+    let other = json!({"quorate.io/config": "db"});
+    let has_files = with("/status/initContainerStatuses/0/ready", json!(true));
+    for (case, pod, account, expected) in [
+        ("no access", waiting(60), None, NO_ACCESS),
+        ("another account", waiting(60), Some("db"), NO_ACCESS),
+        ("another cause", waiting(60), Some("shop"), "see the log"),
+        ("pinned", with(annotations, pinned.clone()), None, NO_ACCESS),
+        ("may read", with(annotations, pinned), Some("shop"), GREEN),
+        ("just started", waiting(0), None, GREEN),
+        ("a Role of its own", has_files, None, GREEN),
+        ("another config", with(annotations, other), None, GREEN),
+    ] {
+        let shop = Shop::new();
+        shop.api.put(PODS, pod);
+        shop.change("web", |spec| {
+            spec["access"] = json!(account.map(|name| json!({"serviceAccounts": [name]})));
+        })
+        .await;
+        let _operator = shop.operator().await;
+        let ready = shop.condition("web", "Ready");
+        assert!(ready.contains(expected), "{case}: {ready}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_after_its_config_shows_until_it_reports() {
+    let shop = Shop::new();
+    shop.api.remove(&format!("{PODS}/a"));
+    let _operator = shop.operator().await;
+    shop.shows("Ready", GREEN);
+    shop.api.put(PODS, waiting(60));
+    pass(35).await;
+    shop.shows("Ready", NO_ACCESS);
+    shop.report("a", 1, "Applied").await;
+    shop.shows("Ready", GREEN);
+}
