@@ -11,7 +11,33 @@ pub struct Key {
     pub name: String,
 }
 
+/// The end of the key under which the reports of pinned pods are held: the head's suffix, and a
+/// character that no config's name has.
+const OF_PINNED: &str = ".quorate/pinned";
+
 impl Key {
+    /// The key of a report with this `spec.config` and these `spec.features`. That of a pinned pod
+    /// names the head, and stays apart from those of the pods that follow a config.
+    pub(crate) fn of_report(namespace: String, mut name: String, features: &[String]) -> Self {
+        if features.iter().any(|feature| feature == "pinned") {
+            name += "/pinned";
+        }
+        Self { namespace, name }
+    }
+
+    /// The key of the reports of this config's pinned pods.
+    pub(crate) fn of_pinned(mut self) -> Self {
+        self.name += OF_PINNED;
+        self
+    }
+
+    /// The reverse of [`Self::of_pinned`].
+    pub(crate) fn pinned_config(&self) -> Option<Self> {
+        let name = self.name.strip_suffix(OF_PINNED)?.to_owned();
+        let namespace = self.namespace.clone();
+        Some(Self { namespace, name })
+    }
+
     /// The key of a namespaced object.
     pub fn of(object: &impl ResourceExt) -> Self {
         object.meta().into()

@@ -38,7 +38,7 @@ use files::{
     content::ContentManager,
     disk::{Disk, RealDisk},
 };
-use head::{strong_reads::StrongReads, watcher::HeadWatcher};
+use head::{preview::Preview, strong_reads::StrongReads, watcher::HeadWatcher};
 use hooks::notify::{LimitedHook, Notifier};
 use options::{NotifyFailure, Options};
 use report::reporter::Reporter;
@@ -87,6 +87,15 @@ impl Shared {
             strong_reads,
             check: None,
         }
+    }
+
+    /// Whether the pod has a pre-publish check.
+    const fn has_check(&self) -> bool {
+        let options = &self.options;
+        self.check.is_some()
+            || options.companion_checks
+            || options.check_exec.is_some()
+            || options.check_http.is_some()
     }
 
     /// The indexes of the reload hooks that can refuse files.
@@ -244,15 +253,26 @@ pub fn start<D: Disk + Send + Sync + 'static>(
     let notifier = Notifier {
         shared: Arc::clone(shared),
         config: config.clone(),
-        writer,
-        active,
+        writer: Arc::clone(&writer),
+        active: active.clone(),
     };
     tasks.spawn(notifier.run());
     let (report_sender, reports) = watch::channel(None);
     let (created_at_sender, created_at) = watch::channel(None);
-    // A pinned pod takes no part in rollouts.
     if shared.reports() && !shared.options.pins.contains_key(config) {
         tasks.spawn(Reporter::new(context.clone(), reports, created_at_sender).run());
+    } else if shared.reports() && shared.has_check() {
+        // A pinned pod takes no part in rollouts, and only says what its check finds.
+        let (sender, verdicts) = watch::channel(None);
+        tasks.spawn(Reporter::run_pinned(context.clone(), verdicts));
+        let preview = Preview {
+            context: context.clone(),
+            writer,
+            active,
+            own: reports,
+            verdicts: sender,
+        };
+        tasks.spawn(preview.run());
     }
     tasks.spawn(HeadWatcher::new(context, content, report_sender, created_at).run());
 }

@@ -30,6 +30,10 @@ spec:
     expression: variables.tokenClaims[?'authentication.kubernetes.io/pod-name'].orValue([])
   - name: callerPodUIDs
     expression: variables.tokenClaims[?'authentication.kubernetes.io/pod-uid'].orValue([])
+  # The report of a pinned pod names the published Secret in place of the config.
+  - name: head
+    expression: >-
+      'pinned' in object.spec.?features.orValue([]) ? object.spec.config : object.spec.config + '.quorate'
   - name: caller
     expression: >-
       variables.callerPodNames.size() > 0 ? 'pod ' + variables.callerPodNames[0] : request.userInfo.username + ' (no token of a pod)'
@@ -63,10 +67,11 @@ spec:
     reason: Invalid
   # The right to write ConfigReplicas covers all configs of the namespace.
   - expression: >-
-      authorizer.group('').resource('secrets').namespace(request.namespace).name(object.spec.config + '.quorate').check('watch').allowed()
+      variables.head.endsWith('.quorate') &&
+      authorizer.group('').resource('secrets').namespace(request.namespace).name(variables.head).check('watch').allowed()
     message: a pod may only report on a config that it may read
     messageExpression: >-
-      variables.caller + ' may not watch Secret ' + object.spec.config + '.quorate, so it may not report on that config: ' +
+      variables.caller + ' may not watch Secret ' + variables.head + ', so it may not report on that config: ' +
       'add its service account to spec.access'
     reason: Forbidden
 ---

@@ -7,6 +7,7 @@
 
 mod archive;
 mod bake;
+pub mod checks;
 pub mod health;
 mod inputs_hash;
 mod next_head;
@@ -497,6 +498,7 @@ fn roll_back(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
             let deadline = rollout_of(spec).progress_deadline();
             format!("{workload} was not available within {deadline} of its restart's last progress")
         }
+        RestartOutcome::Rejected(reason) => reason.clone(),
         _ => failure(context, head)?,
     };
     Some(reject(context, head, reason))

@@ -35,6 +35,8 @@ pub enum RestartOutcome {
     Succeeded,
     /// A workload was not available in time.
     Failed(WorkloadRef),
+    /// The checks of pinned pods reject the revision, for this reason.
+    Rejected(String),
 }
 
 impl RestartOutcome {

@@ -30,12 +30,17 @@ pub(super) fn is_due(
                 && report.created_at.as_second() >= rolled_back.at.as_second() - MAX_CLOCK_SKEW
         })
     };
-    // Other configs promise that only a person or other content ends a rollback.
-    !spec.files_from.is_empty()
-        && rollout.strategy == Strategy::Quorum
+    let has_new_voters = rollout.strategy == Strategy::Quorum
         && rolled_back.revision.saturating_sub(published) < MAX_CANDIDATES
         && rolled_back.reason.contains(VOTED_DOWN)
-        && inputs.seconds_since(rolled_back.at) < rollout.progress_deadline().seconds()
         && !inputs.pods.is_empty()
-        && inputs.pods.iter().all(is_successor)
+        && inputs.pods.iter().all(is_successor);
+    // The successors of pinned pods start on the old content, which may not suit them.
+    let since_rollback = rolled_back.at.as_second()..=inputs.now.as_second() + MAX_CLOCK_SKEW;
+    let has_new_template =
+        (inputs.template_changed_at).is_some_and(|at| since_rollback.contains(&at.as_second()));
+    // Other configs promise that only a person or other content ends a rollback.
+    !spec.files_from.is_empty()
+        && inputs.seconds_since(rolled_back.at) < rollout.progress_deadline().seconds()
+        && (has_new_voters || has_new_template)
 }

@@ -87,6 +87,7 @@ fn inputs() -> RolloutInputs {
         is_held: false,
         restarts: RestartOutcome::NoWorkloads,
         last_restart_age: None,
+        template_changed_at: None,
         notified_revisions: BTreeMap::new(),
         eligible_voters: BTreeSet::new(),
         gates: BTreeMap::new(),

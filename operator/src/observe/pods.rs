@@ -26,14 +26,15 @@ use crate::{
     Key,
     api::{ApiError, call},
     decide::{
+        checks::BEFORE_RESTART,
         health::History,
         restart::{self, RestartOutcome},
         rollout::{self, RolloutInputs},
         rollout_of,
     },
     store::{
-        Assessment, HeadSnapshot, ObservedCandidate, ObservedHead, Pod, StepState, Store,
-        VolumePod, health::Lifetime,
+        Assessment, Checks, Delivery, HeadSnapshot, ObservedCandidate, ObservedHead, Pod,
+        StepState, Store, VolumePod, health::Lifetime,
     },
 };
 
@@ -86,7 +87,11 @@ pub fn rollout_inputs(
     let step_state = current_step(store, config, snapshot)
         .or_else(|| store.step_state(&key))
         .unwrap_or_default();
-    let mut restarts = store.delivery(config).restarts;
+    let Delivery {
+        mut restarts,
+        checks,
+        ..
+    } = store.delivery(config);
     let is_held = restarts
         .iter()
         .zip(snapshot.head())
@@ -115,12 +120,12 @@ pub fn rollout_inputs(
         pinned,
         is_held: is_held && workload.is_some(),
         workload,
-        restarts: snapshot
-            .head()
-            .filter(|_| config.spec.workload.is_none())
-            .map(|head| RestartOutcome::of(&store.restarts_with_pods(config), &head.hash))
-            .unwrap_or_default(),
-        last_restart_age: restart::last_age(&restarts, &config.spec, store.clock.now()),
+        last_restart_age: match checks {
+            Checks::Awaited(_) => Some(0),
+            _ => restart::last_age(&restarts, &config.spec, store.clock.now()),
+        },
+        restarts: restart_outcome(store, config, snapshot, checks),
+        template_changed_at: template_changed_at(store, config, snapshot),
         eligible_voters,
         gates: step_state.gates,
         baking_since: step_state.baking_since,
@@ -144,6 +149,32 @@ pub fn rollout_inputs(
         published_is_assessed,
         ..inputs
     }
+}
+
+fn restart_outcome(
+    store: &Store,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+    checks: Checks,
+) -> RestartOutcome {
+    let head = snapshot.head().filter(|_| config.spec.workload.is_none());
+    match (head, checks) {
+        (None, _) => RestartOutcome::NoWorkloads,
+        (Some(head), Checks::Rejected(revision, reason)) if revision == head.revision => {
+            RestartOutcome::Rejected(reason)
+        }
+        (Some(head), _) => RestartOutcome::of(&store.restarts_with_pods(config), &head.hash),
+    }
+}
+
+fn template_changed_at(
+    store: &Store,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+) -> Option<Timestamp> {
+    let rolled_back = snapshot.head()?.rollout_state.rolled_back.as_ref();
+    let rolled_back = rolled_back.filter(|entry| entry.reason.contains(BEFORE_RESTART))?;
+    store.template_changed_at(config, rolled_back.revision)
 }
 
 /// Whether the published revision is good to roll back to.
@@ -320,6 +351,26 @@ async fn list_pods(
     call(|| format!("list the pods of {key}"), listed).await?;
     store.pods_listed(&key, began, (living, volume_pods));
     Ok(())
+}
+
+/// Lists the living pods of a workload by quorum, each with the revision that it pins of a config.
+///
+/// # Errors
+/// Those of the API server.
+pub async fn of_workload(
+    client: &Client,
+    config: &Key,
+    selector: &str,
+) -> Result<Vec<(Pod, Option<i64>)>, ApiError> {
+    let (pods, pin) = (api(client, &config.namespace), names::pin(&config.name));
+    let (params, mut living) = (ListParams::default().labels(selector), Vec::new());
+    let listed = quorate_client::list(&pods, &params, |raw| {
+        let object = parse(&raw);
+        let pod = living_pod(&object, &[], Timestamp::now());
+        living.extend(pod.map(|pod| (pod, pinned::origin(&object, &pin).pin)));
+    });
+    call(|| format!("list the pods that {config} restarts"), listed).await?;
+    Ok(living)
 }
 
 /// The pod, unless it has ended. A Job's pod that has succeeded stays, since it may have run a

@@ -315,12 +315,12 @@ fn subject(raw: &Raw<ConfigReplica>) -> Option<(Key, String)> {
         config: String,
         #[serde(rename = "podUID", alias = "podUid")]
         pod_uid: String,
+        #[serde(default)]
+        features: Vec<String>,
     }
     let Object { spec } = serde_json::from_str(raw.json()).ok()?;
-    let key = Key {
-        namespace: raw.identity().namespace.clone()?,
-        name: spec.config,
-    };
+    let namespace = raw.identity().namespace.clone()?;
+    let key = Key::of_report(namespace, spec.config, &spec.features);
     Some((key, spec.pod_uid))
 }
 
@@ -328,10 +328,8 @@ fn subject(raw: &Raw<ConfigReplica>) -> Option<(Key, String)> {
 #[must_use]
 pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
     let spec = object.spec.clone();
-    let key = Key {
-        namespace: object.namespace().unwrap_or_default(),
-        name: spec.config,
-    };
+    let namespace = object.namespace().unwrap_or_default();
+    let key = Key::of_report(namespace, spec.config, &spec.features);
     let replica = ReplicaReport {
         pod_uid: spec.pod_uid,
         pod: spec.pod,

@@ -101,6 +101,8 @@ impl DeliveryInputs {
         }
         let pending = if self.delivery.may_restart {
             "waits for the settle time"
+        } else if self.delivery.checks.patience().is_some() {
+            "waits for the checks of running pods"
         } else {
             "waits for the log, spec.access or an output, or the config is paused or rejected"
         };

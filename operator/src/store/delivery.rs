@@ -31,6 +31,31 @@ pub struct Delivery {
     pub may_restart: bool,
     /// The hash of the content that they are for.
     pub hash: String,
+    /// What the checks of pinned pods say about that content.
+    pub checks: Checks,
+}
+
+/// What the pre-publish checks of pinned pods say about the published revision.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Checks {
+    /// They hold no restart back.
+    #[default]
+    Passed,
+    /// Restarts wait for them, at most this long.
+    Awaited(Duration),
+    /// They reject this revision, for this reason.
+    Rejected(i64, String),
+}
+
+impl Checks {
+    /// How much longer restarts wait for them.
+    #[must_use]
+    pub const fn patience(&self) -> Option<Duration> {
+        match self {
+            Self::Awaited(left) => Some(*left),
+            Self::Passed | Self::Rejected(..) => None,
+        }
+    }
 }
 
 /// A pass over the outputs of a config.
@@ -155,6 +180,23 @@ impl Store {
                 .any(|of| of.is_scaled_to_zero && of.uid == restart.uid)
         });
         restarts
+    }
+
+    /// When somebody last gave a restarted workload a new template that pins a revision before this
+    /// one.
+    #[must_use]
+    pub fn template_changed_at(
+        &self,
+        config: &DistributedConfig,
+        revision: i64,
+    ) -> Option<Timestamp> {
+        let (restarts, key) = (self.delivery(config).restarts, Key::of(config));
+        let inner = self.lock();
+        let versions = inner.templates_in(&key.namespace).filter(|version| {
+            version.pin(&key.name).is_some_and(|pin| pin < revision)
+                && (restarts.iter()).any(|restart| version.owner.as_ref() == Some(&restart.uid))
+        });
+        versions.filter_map(|version| version.created_at).max()
     }
 
     /// The configs that wait to restart a workload, and their annotations for its template.

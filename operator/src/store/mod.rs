@@ -59,7 +59,7 @@ pub use access::{AccessStatus, AccessWatch, CachedAccess, Drift};
 pub use assessments::Assessments;
 pub(crate) use budget::is_same_spec;
 pub use budget::{DEFAULT_BUDGET_MIB, Withheld, WithheldReason};
-pub use delivery::{Delivery, OUTPUT_INTERVAL, OutputPass, SteadyClock};
+pub use delivery::{Checks, Delivery, OUTPUT_INTERVAL, OutputPass, SteadyClock};
 pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
 pub use holds::Verdict;
 pub use pods::{Pod, Reload, ReplicaReport};

@@ -13,6 +13,9 @@ use crate::Key;
 /// The delay of a run that pod reports trigger, so that one run covers the reports of many pods.
 const REPORT_BATCH_DELAY: Duration = Duration::from_millis(20);
 
+/// The same for the verdicts of pinned pods, which may cause a list of pods.
+const VERDICT_BATCH_DELAY: Duration = Duration::from_millis(500);
+
 /// The least delay for each pod that reports, since a run goes through all of them.
 const REPORT_DELAY_PER_POD: Duration = Duration::from_micros(40);
 
@@ -153,6 +156,10 @@ impl Store {
                 key.clone(),
                 REPORT_BATCH_DELAY.max(REPORT_DELAY_PER_POD * pods),
             );
+        } else if let Some(config) = key.pinned_config() {
+            if inner.config(&config).is_some() {
+                self.queue.add_after(config, VERDICT_BATCH_DELAY);
+            }
         }
     }
 

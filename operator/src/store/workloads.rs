@@ -79,6 +79,8 @@ pub struct Template {
     /// Its pods with the current template, plus those of them that are surely available; `None`
     /// while its status is about an earlier template.
     pub progress: Option<i64>,
+    /// Whether all pods of a workload have its current template.
+    pub is_uniform: bool,
     /// The lowest ordinal of a StatefulSet's pods that gets a new template.
     pub partition: i64,
     /// What a workload says about its protection.

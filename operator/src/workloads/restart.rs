@@ -16,8 +16,12 @@ use super::{api, record, template::parse};
 use crate::{
     Key, Operator,
     api::{ApiError, call, found},
-    decide::restart::{RestartInputs, RestartOutcome, named},
-    store::{HeadSnapshot, STATUS_INTERVAL, Template, TemplateKind, WorkloadsUnknown},
+    decide::{
+        checks::Verdicts,
+        restart::{RestartInputs, RestartOutcome, named},
+    },
+    observe::pods,
+    store::{Checks, HeadSnapshot, STATUS_INTERVAL, Template, TemplateKind, WorkloadsUnknown},
 };
 
 /// The delay after a failed call.
@@ -115,7 +119,9 @@ impl Restarter<'_> {
         let outcome = RestartOutcome::of(&restarts, &head.hash);
         let has_failed = matches!(outcome, RestartOutcome::Failed(_));
         let is_rollback = head.restored.is_some() && config.spec.pin.is_none();
+        let checks = Box::pin(self.checks(&inputs, &restarts)).await?;
         let is_halted = self.is_rejected
+            || checks != Checks::Passed
             // A rollback must reach all workloads, even if one stays broken.
             || has_failed && !is_rollback
             || restarts.iter().any(|r| r.outputs_only && r.state == RestartState::Failed)
@@ -138,6 +144,7 @@ impl Restarter<'_> {
         store.amend_delivery(config, |known| {
             (known.restarts, known.may_restart) = (restarts.clone(), may_restart);
             known.hash.clone_from(&head.hash);
+            known.checks.clone_from(&checks);
         });
         for restart in restarts.iter().filter(|r| !before.restarts.contains(r)) {
             match restart.state {
@@ -146,7 +153,9 @@ impl Restarter<'_> {
                 _ => {}
             }
         }
-        if has_failed && outcome != RestartOutcome::of(&before.restarts, &head.hash) {
+        if has_failed && outcome != RestartOutcome::of(&before.restarts, &head.hash)
+            || matches!(checks, Checks::Rejected(..)) && checks != before.checks
+        {
             return Ok(Some(Duration::ZERO));
         }
         // The next run grants the revision that has become due.
@@ -155,7 +164,8 @@ impl Restarter<'_> {
         }
         let next = inputs.next(&restarts);
         if !may_restart || next.is_empty() {
-            return Ok(restarts.iter().filter_map(|r| inputs.time_left(r)).min());
+            let left = restarts.iter().filter_map(|r| inputs.time_left(r));
+            return Ok(left.chain(checks.patience()).min());
         }
         for restart in next {
             if let Some(template) = inputs.template(&restart.workload) {
@@ -164,6 +174,51 @@ impl Restarter<'_> {
             }
         }
         Ok(Some(STATUS_INTERVAL))
+    }
+
+    /// What the checks of pinned pods say about all restarts, so that no workload begins with
+    /// content that the next one rejects.
+    async fn checks(
+        &self,
+        inputs: &RestartInputs<'_>,
+        restarts: &[RestartStatus],
+    ) -> Result<Checks, ApiError> {
+        let (operator, key) = (self.operator, Key::of(self.config));
+        let control = RolloutControl::from_annotations(self.config.annotations());
+        let mut all = Checks::Passed;
+        if control.force_promote == Some(inputs.head.revision) {
+            return Ok(all);
+        }
+        let reports = &operator.store.replicas(&key.clone().of_pinned());
+        let verdicts = Verdicts { inputs, reports };
+        for restart in restarts.iter().filter(|restart| verdicts.concern(restart)) {
+            let Some(template) = inputs.template(&restart.workload) else {
+                continue;
+            };
+            // A running pod has checked these files beside the old ones of its other configs.
+            let due = operator.store.due_restarts(&key.namespace, template);
+            if restart.state == RestartState::Pending && due.keys().any(|name| *name != key.name) {
+                continue;
+            }
+            let pods = pods::of_workload(&operator.client, &key, &template.selector).await?;
+            match verdicts.judge(restart, &pods) {
+                Checks::Passed => {}
+                Checks::Awaited(left) => {
+                    all = Checks::Awaited(all.patience().map_or(left, |other| other.min(left)));
+                }
+                rejected @ Checks::Rejected(..) => {
+                    // A lagging watch may hide that the workload has a new template.
+                    self.send(&restart.workload, None).await?;
+                    let read = self.inputs();
+                    if read.as_ref().and_then(|of| of.template(&restart.workload)) == Some(template)
+                    {
+                        return Ok(rejected);
+                    }
+                    all = Checks::Awaited(STATUS_INTERVAL);
+                }
+            }
+        }
+        Ok(all)
     }
 
     /// Whether the accounts of `spec.access`, if any, may read the log entry of a revision.

@@ -139,6 +139,8 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
         .map(|selector| selector.to_string())
         .unwrap_or_default();
     template.is_scaled_to_zero = desired_pods(&object) == 0;
+    template.is_uniform =
+        is_observed(&object) && object.status.updated_replicas >= object.status.replicas;
     template.partition = spec.update_strategy.rolling_update.partition;
     template.marks = marks(&object, &pods.metadata);
     template.variables = pods.spec.sources();

@@ -577,6 +577,7 @@ impl Simulation {
                 Some(at) if at > self.now => RestartOutcome::Unfinished,
                 Some(_) => RestartOutcome::Succeeded,
             },
+            template_changed_at: None,
             last_restart_age: self.restarted_at.map(|at| {
                 let age = self.now.duration_since(at).as_secs();
                 age.try_into().unwrap_or_default()

@@ -1,5 +1,6 @@
 //! Restarts and pinned revisions, with whole operators in virtual time.
 
+mod checks;
 mod limits;
 mod outdated;
 mod remaps;

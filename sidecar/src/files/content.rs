@@ -127,6 +127,12 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         }
     }
 
+    /// Only checks content, beside this set that another manager keeps active.
+    pub(crate) fn beside(mut self, active: FileSet) -> Self {
+        self.active = Some(active);
+        self
+    }
+
     /// Takes over what is on disk. A complete set counts as active at once.
     pub async fn recover(&mut self) {
         let writer = Arc::clone(&self.writer);

@@ -4,6 +4,7 @@
 pub mod candidate;
 mod error;
 pub mod freshness;
+pub(crate) mod preview;
 mod rollout;
 mod schedule;
 mod secrets;

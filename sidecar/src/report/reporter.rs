@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, MicroTime};
 use kube::{Api, ResourceExt, api::PostParams};
 use quorate_client::{Backoff, Jitter, timed};
-use quorate_crds::{ConfigReplica, ConfigReplicaSpec, ReplicaState};
+use quorate_crds::{ConfigReplica, ConfigReplicaSpec, ReplicaState, names};
 use quorate_telemetry::Category;
 use tokio::{
     sync::watch,
@@ -43,6 +43,9 @@ const QUICK_RELOAD: Duration = Duration::from_secs(1);
 /// caused by another writer.
 const MAX_ATTEMPTS: usize = 3;
 
+/// The item of `spec.features` that marks the report of a pinned pod.
+const PINNED: &str = "pinned";
+
 /// What is known of the stored `ConfigReplica`.
 enum StoredReplica {
     Unknown,
@@ -68,6 +71,8 @@ enum ReportError {
 pub struct Reporter {
     shared: Arc<Shared>,
     config: String,
+    /// What the `ConfigReplica` has as its config: the head's name if the pod is pinned.
+    subject: String,
     name: String,
     replicas: Api<ConfigReplica>,
     reports: watch::Receiver<Option<ReplicaReport>>,
@@ -103,6 +108,7 @@ impl Reporter {
         Self {
             name: ConfigReplica::name_for(&config, &options.pod_uid),
             replicas: Api::namespaced(client, &options.namespace),
+            subject: config.clone(),
             config,
             reports,
             created_at,
@@ -114,6 +120,22 @@ impl Reporter {
             due_at: None,
             shared,
         }
+    }
+
+    /// Writes the verdicts of a pinned pod, from the first one on. They name the head in place of
+    /// the config, because an operator takes a pod that reports on a config for one that follows it.
+    pub(crate) async fn run_pinned(
+        context: ConfigContext,
+        mut verdicts: watch::Receiver<Option<ReplicaReport>>,
+    ) {
+        if verdicts.wait_for(Option::is_some).await.is_err() {
+            return;
+        }
+        let subject = names::head_name(&context.config);
+        let mut reporter = Self::new(context, verdicts, watch::Sender::default());
+        reporter.name = ConfigReplica::name_for(&subject, &reporter.shared.options.pod_uid);
+        reporter.subject = subject;
+        reporter.run().await;
     }
 
     /// Runs until the sender of reports is dropped.
@@ -281,7 +303,7 @@ impl Reporter {
     async fn write(&mut self, report: &ReplicaReport) -> Result<bool, ReportError> {
         let options = &self.shared.options;
         let pod = PodIdentity {
-            config: &self.config,
+            config: &self.subject,
             name: &options.pod_name,
             uid: &options.pod_uid,
             node: &options.node_name,
@@ -296,6 +318,9 @@ impl Reporter {
             _ => self.shared.lamport.tick(),
         };
         let mut spec = report.to_spec(pod, stamp, since);
+        if self.subject != self.config {
+            spec.features.push(PINNED.into());
+        }
         let files = |spec: &ConfigReplicaSpec| spec.reloading_revision.or(spec.running_revision);
         if let StoredReplica::Present(old) = &self.stored
             && spec.applied_at.is_none()

@@ -30,6 +30,12 @@ async fn a_pod_takes_no_name_and_vetoes_no_other_config() {
             post(&report)
         };
         post(&replica("web", "voter", &uid)).unwrap();
+        let pinned = |head: &str| {
+            let mut report = replica(head, "voter", &uid);
+            report["spec"]["features"] = json!(["pinned"]);
+            post(&report)
+        };
+        pinned("web.quorate").unwrap();
         let victim = replica("web", "victim", "4711");
         [
             (
@@ -46,6 +52,12 @@ async fn a_pod_takes_no_name_and_vetoes_no_other_config() {
                 with("finalizers", json!(["example.com/stay"])),
             ),
             ("may not watch", post(&replica("db", "voter", &uid))),
+            ("may not watch", pinned("db.quorate")),
+            ("may not watch", pinned("web")),
+            (
+                "may not watch",
+                post(&replica("web.quorate", "voter", &uid)),
+            ),
         ]
     };
     for (expected, attempt) in attempts(&env.namespace) {

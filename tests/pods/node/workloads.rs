@@ -196,3 +196,37 @@ async fn outputs_restart_and_a_bad_start_rolls_back() {
     started_with(&app, &cluster, "other", "hello").await;
     app.close(&cluster);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pinned_pod_checks_a_change_before_its_end() {
+    let Some(cluster) = cluster().await else {
+        return;
+    };
+    let app = TestApp::new(&cluster);
+    let (config, deployment) = EXAMPLE.split_once("---\n").unwrap();
+    let annotations = "config: web, quorate.io/revision.web: '1', quorate.io/check-container: app, \
+        quorate.io/check-command: grep -v bad /etc/quorate/web/app.yaml";
+    let deployment = deployment
+        .replace("busybox:1.37", BUSYBOX)
+        .replace("\nspec:\n", "\nspec:\n  strategy: {type: Recreate}\n")
+        .replace("config: web", annotations);
+    app.apply(&cluster, config);
+    app.status(&cluster, "the output", |status| {
+        status["outputs"][0]["revision"] == 1
+    })
+    .await;
+    app.apply(&cluster, &deployment);
+    started_with(&app, &cluster, "hello", "hello").await;
+    let before = app.pods(&cluster).unwrap().remove(0);
+
+    app.apply(&cluster, &config.replace("hello", "bad"));
+    app.status(&cluster, "the rollback", |status| {
+        status["rolledBack"] == 2 && status["restarts"][0]["state"] == "Unchanged"
+    })
+    .await;
+    assert_eq!(app.pods(&cluster).unwrap()[0].uid, before.uid);
+
+    app.apply(&cluster, &config.replace("hello", "two"));
+    started_with(&app, &cluster, "two", "two").await;
+    app.close(&cluster);
+}

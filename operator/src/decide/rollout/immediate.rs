@@ -88,7 +88,7 @@ pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     }
     if matches!(
         inputs.restarts,
-        RestartOutcome::Unfinished | RestartOutcome::Failed(_)
+        RestartOutcome::Unfinished | RestartOutcome::Failed(_) | RestartOutcome::Rejected(_)
     ) {
         return false;
     }

@@ -65,6 +65,9 @@ pub struct RolloutInputs {
     pub restarts: RestartOutcome,
     /// The seconds since a workload has last been restarting, or about to.
     pub last_restart_age: Option<u64>,
+    /// When a restarted workload last got a new template, if its pods had rejected the content that
+    /// was rolled back.
+    pub template_changed_at: Option<Timestamp>,
     /// The pods that were ready when the candidate was created, as [`encode_voters`] writes them.
     pub eligible_voters: BTreeSet<String>,
     /// The gate results of the current bake time, or else of the last one.

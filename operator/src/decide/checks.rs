@@ -1,0 +1,122 @@
+//! Decides what the pre-publish checks of pinned pods mean for a restart.
+//!
+//! Guarantees that a restart waits at most [`PATIENCE`] beyond its settle time, and that no pod's
+//! check decides for pods of another template. Assumes that an upgrade changes its workloads within
+//! the settle time of its content: `second_vote` covers a later change.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use quorate_crds::{ReplicaState, RestartState, RestartStatus};
+
+use super::{
+    restart::{RestartInputs, settle_time},
+    rollout::inputs::rejection_reasons,
+    rollout_of,
+};
+use crate::store::{Checks, Pod, ReplicaReport};
+
+/// How long a restart waits for checks. It covers three attempts of a check that hangs, with the
+/// default time limit.
+const PATIENCE: Duration = Duration::from_secs(45);
+
+/// The words by which the stored reason of a rollback shows that running pods rejected it.
+pub const BEFORE_RESTART: &str = "rejected it before their restart";
+
+/// The reports of a config's pinned pods, and its restarts.
+pub struct Verdicts<'a> {
+    /// The restarts' inputs.
+    pub inputs: &'a RestartInputs<'a>,
+    /// The reports, by pod uid.
+    pub reports: &'a BTreeMap<String, ReplicaReport>,
+}
+
+impl Verdicts<'_> {
+    /// Whether the reports may stop or delay a restart, so that its pods are needed.
+    #[must_use]
+    pub fn concern(&self, restart: &RestartStatus) -> bool {
+        let RestartInputs { head, spec, .. } = self.inputs;
+        // Nothing holds back a rollback or a pin.
+        if head.restored.is_some() || spec.pin.is_some() {
+            return false;
+        }
+        let any = |holds: fn(&Self, &ReplicaReport) -> bool| {
+            self.reports.values().any(|report| holds(self, report))
+        };
+        match restart.state {
+            RestartState::Restarting => {
+                restart.hash == head.hash && !restart.outputs_only && any(Self::rejects)
+            }
+            RestartState::Pending => {
+                let is_uniform =
+                    (self.inputs.template(&restart.workload)).is_some_and(|of| of.is_uniform);
+                restart.hash != head.hash
+                    && is_uniform
+                    && self.inputs.time_left(restart).is_none()
+                    && (any(Self::rejects)
+                        || self.patience(restart).is_some() && any(Self::is_open))
+            }
+            _ => false,
+        }
+    }
+
+    /// Judges a restart that they [concern](Self::concern), by the pods of its workload and their
+    /// pins.
+    #[must_use]
+    pub fn judge(&self, restart: &RestartStatus, pods: &[(Pod, Option<i64>)]) -> Checks {
+        let (head, workload) = (self.inputs.head, &restart.workload);
+        let judges = pods.iter().filter_map(|(pod, pin)| {
+            // Once the restart has begun, only its new pods count.
+            let has_pin = *pin == restart.pinned && !pod.terminating;
+            Some((pod, self.reports.get(&pod.uid).filter(|_| has_pin)?))
+        });
+        let judges: Vec<_> = judges.collect();
+        let reports = judges.iter().map(|(_, report)| *report);
+        let rejections: Vec<_> = reports.filter(|report| self.rejects(report)).collect();
+        let (total, rejected) = (judges.len(), rejections.len());
+        let reasons = rejection_reasons(rejections.into_iter());
+        let allowed = rollout_of(self.inputs.spec).max_rejected().at_most(total);
+        let is_awaited = |(pod, report): &(&Pod, &ReplicaReport)| pod.ready && self.is_open(report);
+        let reason = match restart.state {
+            // One such pod keeps its workload from becoming available.
+            RestartState::Restarting if rejected > 0 => {
+                format!("new pods of {workload} do not start with it: {reasons}")
+            }
+            RestartState::Pending if rejected > allowed => format!(
+                "{rejected} of {total} pods of {workload} {BEFORE_RESTART} (allowed: {allowed}): {reasons}"
+            ),
+            RestartState::Pending if judges.iter().any(is_awaited) => {
+                return self
+                    .patience(restart)
+                    .map_or(Checks::Passed, Checks::Awaited);
+            }
+            _ => return Checks::Passed,
+        };
+        Checks::Rejected(head.revision, reason)
+    }
+
+    /// A retry has the same content, so an earlier rejection of that does not count.
+    fn rejects(&self, report: &ReplicaReport) -> bool {
+        let head = self.inputs.head;
+        report.state == ReplicaState::Rejected
+            && report.revision == Some(head.revision)
+            && report.hash.as_ref() == Some(&head.hash)
+    }
+
+    /// Whether a pod has yet to answer.
+    fn is_open(&self, report: &ReplicaReport) -> bool {
+        let accepts = matches!(report.state, ReplicaState::Staged | ReplicaState::Applied)
+            && report.hash.as_ref() == Some(&self.inputs.head.hash);
+        !accepts && !self.rejects(report)
+    }
+
+    /// How much longer a pending restart may wait.
+    fn patience(&self, restart: &RestartStatus) -> Option<Duration> {
+        let passed = self
+            .inputs
+            .now
+            .duration_since(restart.since.0)
+            .unsigned_abs();
+        let limit = Duration::from(settle_time(self.inputs.spec)) + PATIENCE;
+        limit.checked_sub(passed).filter(|left| !left.is_zero())
+    }
+}
