@@ -1,10 +1,10 @@
-//! Pods that cannot read their config, and so cannot report that.
+//! Pods that wait for their first files.
 
 use jiff::Timestamp;
 use quorate_crds::names;
 use serde_json::{Value, json};
 
-use crate::support::shop::{PODS, Shop, pass};
+use crate::support::shop::{PODS, REPLICAS, Shop, pass};
 
 const GREEN: &str = "True Published";
 const NO_ACCESS: &str = "False PodsUnready: revision 1 is published, but pods cannot read it and \
@@ -67,4 +67,24 @@ async fn a_pod_after_its_config_shows_until_it_reports() {
     shop.shows("Ready", NO_ACCESS);
     shop.report("a", 1, "Applied").await;
     shop.shows("Ready", GREEN);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_vote_of_a_pod_without_files_counts() {
+    for (state, published) in [("Staged", "r2 x: 2"), ("Stale", "r1 x: 1")] {
+        let shop = Shop::new();
+        shop.api.put(PODS, waiting(0));
+        shop.change("web", |spec| {
+            spec["rollout"] = json!({"strategy": "Quorum"});
+        })
+        .await;
+        let _operator = shop.operator().await;
+        shop.set(2).await;
+        shop.put_report("a", 1, state);
+        shop.api.edit(&format!("{REPLICAS}/web.a"), |report| {
+            report["spec"]["runningRevision"] = Value::Null;
+        });
+        pass(6).await;
+        assert_eq!(shop.published(), published);
+    }
 }

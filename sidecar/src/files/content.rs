@@ -184,6 +184,17 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         self.active.as_ref().is_some_and(|set| set.holds(content))
     }
 
+    /// Whether the pod has no files, and cannot start on this content, which was staged last,
+    /// because a volume needs a file that it lacks.
+    pub(crate) fn waits_for_file(&self, content: &ContentRef) -> bool {
+        let lacks = |set: &FileSet| set.holds(content) && self.writer.lack(set).is_some();
+        self.active.is_none()
+            && self
+                .staged
+                .as_ref()
+                .is_some_and(|staged| lacks(&staged.set))
+    }
+
     /// Sets the head's `spec.freshness`, and saves it for the next start.
     pub async fn set_freshness(&mut self, freshness: &Freshness) {
         if self.freshness == *freshness {

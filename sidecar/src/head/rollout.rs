@@ -92,7 +92,15 @@ impl<D: Disk + Send + Sync + 'static> Participant<'_, D> {
         Ok(match target {
             Target::Head => Outcome::done(self.apply_head(own, head).await?),
             Target::Vote(proposal) => {
-                let of_head = self.apply_head(own, head).await?;
+                let of_head = match self.apply_head(own, head).await {
+                    // The candidate may bring the file, and no other pod may be left to vote.
+                    Err(error) if self.content.waits_for_file(own) => {
+                        self.health
+                            .set_problem(self.config, Some(error.to_string()));
+                        error.report().ok_or(error)?
+                    }
+                    applied => applied?,
+                };
                 match self.vote(&proposal).await {
                     Ok(vote) => Outcome::done(vote),
                     Err(error) => Outcome::hindered(error, of_head),

@@ -8,11 +8,14 @@ use std::{
 
 use clap::Parser;
 use jiff::Timestamp;
-use quorate_crds::head::{Bundle, BundleFile, Head};
+use quorate_crds::{
+    RolloutMode,
+    head::{Bundle, BundleFile, Head},
+};
 use quorate_sidecar::options::Options;
 use tokio::process::Command;
 
-use crate::support::test_env::{Pod, Server};
+use crate::support::test_env::{Pod, Server, with_rollout};
 
 fn head(revision: i64, files: &[(&str, &str)]) -> Head {
     let mut bundle = Bundle::default();
@@ -117,6 +120,31 @@ async fn a_revision_needs_the_files_that_are_mounted() {
         publish(&pod, &head(3, &[("a", "3")]), "Rejected").await;
         assert_eq!(listing(&home.path().join("v/files")), "b 644 2");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_that_waits_for_a_file_votes_for_it() {
+    let home = tempfile::tempdir().unwrap();
+    let pod = pod(
+        home.path(),
+        &["--volume=v:web:420", "--volume-item=v:b:420:b"],
+    );
+    let published = head(1, &[("a", "1")]);
+    publish(&pod, &published, "Stale").await;
+    let (other, needed) = (head(2, &[("a", "2")]), head(3, &[("b", "3")]));
+    for (candidate, vote) in [(&other, "Stale 2"), (&needed, "Staged 3")] {
+        let proposal = pod.server.propose(candidate);
+        let asking = with_rollout(published.clone(), &proposal, RolloutMode::Vote);
+        pod.server.publish(&asking);
+        pod.wait_for_report(vote).await;
+        let writes = pod.server.writes();
+        pod.settle().await;
+        assert_eq!((pod.report().as_str(), pod.server.writes()), (vote, writes));
+        let reasons = pod.shared.health.unready().concat();
+        assert!(reasons.contains("volume v needs the file b"), "{reasons}");
+    }
+    publish(&pod, &needed, "Applied").await;
+    assert_eq!(listing(&home.path().join("v/files")), "b 644 3");
 }
 
 #[tokio::test(start_paused = true)]
