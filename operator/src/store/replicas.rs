@@ -156,10 +156,8 @@ impl Store {
                 key.clone(),
                 REPORT_BATCH_DELAY.max(REPORT_DELAY_PER_POD * pods),
             );
-        } else if let Some(config) = key.pinned_config() {
-            if inner.config(&config).is_some() {
-                self.queue.add_after(config, VERDICT_BATCH_DELAY);
-            }
+        } else if let Some(config) = key.pinned_config().filter(|of| inner.config(of).is_some()) {
+            self.queue.add_after(config, VERDICT_BATCH_DELAY);
         }
     }
 

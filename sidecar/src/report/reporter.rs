@@ -123,7 +123,8 @@ impl Reporter {
     }
 
     /// Writes the verdicts of a pinned pod, from the first one on. They name the head in place of
-    /// the config, because an operator takes a pod that reports on a config for one that follows it.
+    /// the config, because an operator takes a pod that reports on a config for one that follows
+    /// it.
     pub(crate) async fn run_pinned(
         context: ConfigContext,
         mut verdicts: watch::Receiver<Option<ReplicaReport>>,
