@@ -13,6 +13,9 @@ use crate::Key;
 /// The delay of a run that pod reports trigger, so that one run covers the reports of many pods.
 const REPORT_BATCH_DELAY: Duration = Duration::from_millis(20);
 
+/// The same for the verdicts of pinned pods, which may cause a list of pods.
+const VERDICT_BATCH_DELAY: Duration = Duration::from_millis(500);
+
 /// The least delay for each pod that reports, since a run goes through all of them.
 const REPORT_DELAY_PER_POD: Duration = Duration::from_micros(40);
 
@@ -153,6 +156,8 @@ impl Store {
                 key.clone(),
                 REPORT_BATCH_DELAY.max(REPORT_DELAY_PER_POD * pods),
             );
+        } else if let Some(config) = key.pinned_config().filter(|of| inner.config(of).is_some()) {
+            self.queue.add_after(config, VERDICT_BATCH_DELAY);
         }
     }
 
@@ -285,6 +290,21 @@ impl Store {
             .into_iter()
             .flat_map(|entry| &entry.pods.pods);
         pods.any(|pod| pod.health.origin.is_some())
+    }
+
+    /// The pods of that list that wait for their first files and do not report: their names, and
+    /// what to do.
+    #[must_use]
+    pub fn pods_without_files(&self, key: &Key) -> Vec<(String, String)> {
+        let inner = self.lock();
+        let Some(entry) = inner.entries.get(key) else {
+            return Vec::new();
+        };
+        let waiting = entry.pods.pods.iter().filter_map(|pod| {
+            let remedy = pod.health.lacks_files.as_deref()?;
+            (!entry.replicas.contains_key(&pod.uid)).then(|| (pod.name.clone(), remedy.to_owned()))
+        });
+        waiting.collect()
     }
 
     /// The age of that list; `None` if there is none, or a pod that is not on it has reported

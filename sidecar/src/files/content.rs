@@ -127,6 +127,12 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         }
     }
 
+    /// Only checks content, beside this set that another manager keeps active.
+    pub(crate) fn beside(mut self, active: FileSet) -> Self {
+        self.active = Some(active);
+        self
+    }
+
     /// Takes over what is on disk. A complete set counts as active at once.
     pub async fn recover(&mut self) {
         let writer = Arc::clone(&self.writer);
@@ -176,6 +182,17 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
     #[must_use]
     pub fn is_active(&self, content: &ContentRef) -> bool {
         self.active.as_ref().is_some_and(|set| set.holds(content))
+    }
+
+    /// Whether the pod has no files, and cannot start on this content, which was staged last,
+    /// because a volume needs a file that it lacks.
+    pub(crate) fn waits_for_file(&self, content: &ContentRef) -> bool {
+        let lacks = |set: &FileSet| set.holds(content) && self.writer.lack(set).is_some();
+        self.active.is_none()
+            && self
+                .staged
+                .as_ref()
+                .is_some_and(|staged| lacks(&staged.set))
     }
 
     /// Sets the head's `spec.freshness`, and saves it for the next start.
