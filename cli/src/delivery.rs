@@ -1,4 +1,6 @@
-//! Shows the outputs, restarts and pins of a config.
+//! Shows the outputs, restarts, pins and live sources of a config.
+
+use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use quorate_crds::{DistributedConfig, OutputStatus, PinStatus, RestartStatus};
@@ -15,6 +17,8 @@ pub struct DeliveryView {
     restarts: Vec<RestartStatus>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pins: Vec<PinStatus>,
+    #[serde(rename = "liveSources", skip_serializing_if = "BTreeMap::is_empty")]
+    live_sources: BTreeMap<String, String>,
 }
 
 impl DeliveryView {
@@ -26,6 +30,7 @@ impl DeliveryView {
             outputs: status.outputs,
             restarts: status.restarts,
             pins: status.pins,
+            live_sources: status.live_sources,
         }
     }
 
@@ -56,9 +61,11 @@ impl DeliveryView {
                 number(pin.pods),
             ]
         });
+        let live = self.live_sources.clone().into_iter().map(Into::into);
         section(style, ["OUTPUT", "REVISION", "MESSAGE"], outputs)
             + &section(style, ["WORKLOAD", "REVISION", "STATE", "SINCE"], restarts)
             + &section(style, ["TEMPLATE", "REVISION", "PODS"], pins)
+            + &section(style, ["LIVE SOURCE", "REASON"], live)
     }
 }
 

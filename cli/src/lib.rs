@@ -27,6 +27,7 @@ pub mod patch;
 pub mod pause;
 pub mod pointer;
 pub mod printer;
+mod protection;
 pub mod resolver;
 pub mod revision_store;
 pub mod sources;
@@ -100,6 +101,7 @@ async fn dispatch(options: &Options, printer: Printer) -> Result {
 /// # Errors
 /// Returns the message to print and the exit code.
 pub async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) -> Result {
+    let options = Box::pin(protection::lookup::resolve(cluster, options)).await?;
     let of_config = |name| ConfigTarget {
         cluster,
         printer,
@@ -116,6 +118,7 @@ pub async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) 
         },
         Command::Rollback(options) => rollback::rollback(of_config(&options.name), options).await,
         Command::Undo(options) => rollback::undo(of_config(&options.name), options).await,
+        Command::Protect(options) => commands::protect::run(cluster, printer, options).await,
         Command::Import(options) => import::run(cluster, printer, options).await,
         Command::Adopt(options) => adopt::run(cluster, printer, options).await,
         Command::Dashboard(args) => commands::dashboard::run(cluster, &options.target, args).await,

@@ -1,7 +1,7 @@
 //! Whether the status of a config describes its sources as they are.
 //!
-//! A change of a ConfigMap or Secret leaves the config's generation as it is, so a status from
-//! before that change looks current.
+//! A change of a ConfigMap, a Secret or a protected workload leaves the config's generation as it
+//! is, so a status from before that change looks current.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +13,7 @@ use crate::{
     cluster::{Cluster, call},
     exit::Result,
     printer::note,
+    protection,
 };
 
 /// The reasons of `Ready` for which the operator reads no sources.
@@ -77,6 +78,7 @@ async fn version(cluster: &Cluster, source: &str) -> Result<Option<String>> {
         "ConfigMap" => ApiResource::erase::<ConfigMap>(&()),
         "Secret" => ApiResource::erase::<Secret>(&()),
         "DistributedConfig" => ApiResource::erase::<DistributedConfig>(&()),
+        "Deployment" | "StatefulSet" | "DaemonSet" => protection::resource(kind),
         _ => return Ok(None),
     };
     let api: Api<DynamicObject> =
@@ -90,8 +92,8 @@ async fn version(cluster: &Cluster, source: &str) -> Result<Option<String>> {
         Err(error) => return Err(error.into()),
     };
     let version = match kind {
-        "DistributedConfig" => metadata.generation.map(|number| number.to_string()),
-        _ => metadata.resource_version,
+        "ConfigMap" | "Secret" => metadata.resource_version,
+        _ => metadata.generation.map(|number| number.to_string()),
     };
     Ok(Some(version.unwrap_or_default()))
 }

@@ -11,6 +11,7 @@ use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, Layer, head::Head, names};
 use quorate_resolve::{
     Bundle, Merged, Provenance, SourceKind, SourceRef, Sources, Tree, files_from, merge,
+    workload::copies,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -112,8 +113,32 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &options::Explain
 pub(super) async fn fetch(cluster: &Cluster, name: &str, prefix: &str) -> Result<Explanation> {
     let config = cluster.config(name).await?;
     let head = head(cluster, &config).await;
+    if config.spec.workload.is_some() {
+        return Ok(of_workload(&config, head?.as_ref(), prefix));
+    }
     let sources = sources::fetch_all(cluster, &config).await;
     explain(&config, head, sources, prefix)
+}
+
+/// The files of a protected workload are keys of its sources, and there are no values.
+fn of_workload(config: &DistributedConfig, head: Option<&Head>, prefix: &str) -> Explanation {
+    let namespace = config.namespace().unwrap_or_default();
+    let mut files = BTreeMap::new();
+    for (source, keys) in head.iter().flat_map(|head| copies(&head.bundle)) {
+        let origin = source.within(&namespace).to_string();
+        let paths = keys.0.keys().map(|key| format!("{source}/{key}"));
+        let asked = paths.filter(|path| pointer::is_within(&format!("/{path}"), prefix));
+        files.extend(asked.map(|path| (path, origin.clone())));
+    }
+    Explanation {
+        namespace,
+        name: config.name_any(),
+        revision: head.map(|head| head.revision),
+        layers: Vec::new(),
+        keys: Vec::new(),
+        files,
+        note: Some("a protected workload has no layers: its sources are copied whole".into()),
+    }
 }
 
 async fn head(cluster: &Cluster, config: &DistributedConfig) -> Result<Option<Head>> {

@@ -19,6 +19,7 @@ use crate::{
     },
     options,
     printer::{Printer, note},
+    protection,
     resolver::resolve_change,
 };
 
@@ -235,6 +236,10 @@ impl Linter<'_> {
                 violations.push(violation);
             }
         }
+        if let Some(text) = not_offline(object, &config.spec) {
+            self.notes.push(text);
+            return findings;
+        }
         let absent = required(&config, &self.sources);
         if self.allow_missing && !absent.is_empty() {
             let names: BTreeSet<String> = absent.iter().map(ToString::to_string).collect();
@@ -281,6 +286,15 @@ impl Linter<'_> {
         }
         findings
     }
+}
+
+/// Says how to see the content of a protected workload, which depends on objects in the cluster.
+pub(super) fn not_offline(object: &Object, spec: &DistributedConfigSpec) -> Option<String> {
+    let workload = protection::argument(&spec.workload.as_ref()?.reference());
+    Some(printable(&format!(
+        "{}: its content comes from the sources of {workload}, and is not resolved offline: `kubectl quorate protect {workload}` lists them, and `diff -f` previews a change",
+        object.reference
+    )))
 }
 
 /// The first problem of each output. Without the files, only their paths are checked.

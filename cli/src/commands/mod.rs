@@ -15,6 +15,7 @@ pub mod inject;
 pub mod lint;
 pub mod lock;
 pub mod preview;
+pub mod protect;
 pub mod queue;
 pub mod recovery;
 pub mod render;

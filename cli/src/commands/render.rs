@@ -77,7 +77,15 @@ pub fn run(printer: Printer, namespace: &str, options: &options::RenderArgs) -> 
         Exit::Failed
     };
     let configs = resolve_configs(&texts, namespace, &report.problems);
-    if configs.is_empty() {
+    let manifests = Manifests::of(&texts, namespace);
+    let protected: Vec<String> = manifests
+        .configs()
+        .filter_map(|object| lint::not_offline(object, &object.config().ok()?.spec))
+        .collect();
+    for text in &protected {
+        note(text);
+    }
+    if configs.is_empty() && protected.is_empty() {
         return match exit {
             Exit::Ok => Err(CliError::not_found("the files have no DistributedConfig")),
             exit => Ok(exit),
@@ -117,7 +125,8 @@ fn resolve_configs(
         if !problems.iter().all(is_other) {
             return None;
         }
-        let bundle = resolve(&object.config().ok()?, &sources).ok()?;
+        let config = object.config().ok().filter(|it| it.spec.workload.is_none());
+        let bundle = resolve(&config?, &sources).ok()?;
         Some(ResolvedConfig {
             namespace: object.reference.namespace.clone(),
             name: object.reference.name.clone(),

@@ -37,8 +37,9 @@ pub(super) fn pin_intent(seen: &DistributedConfig, to: Option<i64>) -> Result<In
         plan: Box::new(move |config| plan(config, revision)),
         effect: Box::new(move |config| {
             format!(
-                "pinned to revision {revision}; `kubectl quorate unpin {}` publishes the content of the layers again",
-                config.name_any()
+                "pinned to revision {revision}; `kubectl quorate unpin {}` publishes the content of the {} again",
+                config.name_any(),
+                inputs(config.spec.workload.is_some())
             )
         }),
     })
@@ -78,9 +79,10 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
 /// # Errors
 /// Fails when the config does not exist, or cannot be changed.
 pub async fn unpin(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
-    let (_, mut change) = unpin_intent().apply(target.cluster, target.name).await?;
+    let (config, mut change) = unpin_intent().apply(target.cluster, target.name).await?;
     if !change.changed {
-        change.effect = "not pinned: the content of the layers is published".into();
+        let inputs = inputs(config.spec.workload.is_some());
+        change.effect = format!("not pinned: the content of the {inputs} is published");
     }
     report(target, change, Goal::Finished, follow).await
 }
@@ -94,10 +96,16 @@ pub(super) fn unpin_intent() -> Intent {
                 None => PatchPlan::NoOp,
             })
         }),
-        effect: Box::new(|_| {
-            "no longer pinned: the content of the layers is published again".into()
+        effect: Box::new(|config| {
+            let inputs = inputs(config.spec.workload.is_some());
+            format!("no longer pinned: the content of the {inputs} is published again")
         }),
     }
+}
+
+/// What a config takes its content from.
+pub(super) const fn inputs(has_workload: bool) -> &'static str {
+    if has_workload { "sources" } else { "layers" }
 }
 
 /// The revision to roll back to.

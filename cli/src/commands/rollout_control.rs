@@ -275,8 +275,12 @@ pub(super) fn pause_intent() -> Intent {
 /// Plans the annotation for a pause.
 fn plan_pause(config: &DistributedConfig) -> Result<PatchPlan> {
     if !pause::can_pause(config) {
+        let reason = match config.spec.workload {
+            Some(_) => "its workload's own strategy replaces the pods",
+            None => "with strategy Immediate all pods read a change at once",
+        };
         return Err(CliError::new(format!(
-            "{} cannot be paused: with strategy Immediate all pods read a change at once; set spec.suspend: true to keep \
+            "{} cannot be paused: {reason}; set spec.suspend: true to keep \
              changes from being published",
             describe_config(config)
         )));

@@ -4,12 +4,13 @@ use jiff::Timestamp;
 use kube::{ResourceExt, api::ListParams};
 use quorate_crds::{
     CandidateStatus, ConfigReplica, DistributedConfig, GateStatus, Phase, PodCounts, ReplicaState,
-    RolledBack, names,
+    RolledBack, WorkloadRef, names,
 };
 use serde::Serialize;
 
 use crate::{
     cluster::{Cluster, list_readable},
+    commands::rollback::inputs,
     delivery::DeliveryView,
     exit::{Exit, Result},
     format::{Cell, Fields, Style, Tone, age, count, printable, short_hash, table},
@@ -35,6 +36,9 @@ pub struct StatusView {
     pub namespace: String,
     /// Name of the config.
     pub name: String,
+    /// The workload that the config protects.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workload: Option<WorkloadRef>,
     /// The overall state.
     pub outcome: ConfigOutcome,
     /// Whether the operator has observed the current spec.
@@ -90,6 +94,11 @@ impl StatusView {
         Self {
             namespace: config.namespace().unwrap_or_default(),
             name: config.name_any(),
+            workload: config
+                .spec
+                .workload
+                .as_ref()
+                .map(quorate_crds::ProtectedWorkload::reference),
             outcome: ConfigOutcome::with_applications(config),
             observed: config.status.is_some()
                 && status.reported_generation() >= config.metadata.generation,
@@ -177,7 +186,7 @@ pub struct StatusDetail {
     pub rolled_back: Option<RolledBack>,
     /// The reports of the pods, rejections first.
     pub replicas: Vec<PodStatus>,
-    /// Outputs, restarts and pins.
+    /// Outputs, restarts, pins and live sources.
     #[serde(flatten)]
     pub delivery: DeliveryView,
 }
@@ -461,6 +470,9 @@ pub fn summary(style: Style, status: &StatusView, now: Timestamp) -> String {
             printable(&status.name)
         ),
     );
+    if let Some(workload) = &status.workload {
+        fields.add("Workload", printable(&workload.to_string()));
+    }
     let phase = style.paint(status.tone(), &printable(status.phase()));
     fields.add(
         "Phase",
@@ -482,9 +494,10 @@ pub fn summary(style: Style, status: &StatusView, now: Timestamp) -> String {
         fields.add("Revision", format!("{revision}{hash}"));
     }
     if let Some(pin) = status.pinned {
+        let inputs = inputs(status.workload.is_some());
         fields.add(
             "Pinned",
-            format!("to revision {pin}; `unpin` publishes the content of the layers again"),
+            format!("to revision {pin}; `unpin` publishes the content of the {inputs} again"),
         );
     }
     if status.suspended {

@@ -15,7 +15,7 @@ use crate::{
     cluster::Cluster,
     commands::status::{StatusView, describe_rollout, describe_votes, summary},
     exit::{CliError, Exit, Result},
-    format::{Style, printable},
+    format::{Style, count, printable},
     listing::is_rejection,
     observed::Awaited,
     options::TimeoutArgs,
@@ -228,10 +228,41 @@ async fn until_reached(
             }
             if exit == Exit::Failed {
                 print_reason(cluster, name, &config).await;
+            } else if let Some(warning) =
+                without_readers(&config).filter(|_| goal == Goal::Delivered)
+            {
+                note(&format!("warning: {warning}"));
             }
             return Ok(exit);
         }
     }
+}
+
+/// Says so if no pod shows that it reads a config which is meant for pods. That is no failure,
+/// because a config is published before its first pods adopt it.
+fn without_readers(config: &DistributedConfig) -> Option<String> {
+    let (spec, status) = (&config.spec, config.status.as_ref()?);
+    if spec.workload.is_some() || !spec.outputs.is_empty() || !status.pins.is_empty() {
+        return None;
+    }
+    let mut accounts = spec.access.iter().flat_map(|of| &of.service_accounts);
+    let nobody = match &status.pods {
+        None if accounts.next().is_some() => "no pod has reported that it reads this config".into(),
+        Some(pods)
+            if pods.desired > 0
+                && spec.selector.is_some()
+                && pods.applied + pods.rejected + pods.delivered + pods.pinned == 0 =>
+        {
+            format!(
+                "spec.selector selects {}, but none has reported that it reads this revision",
+                count(usize::try_from(pods.desired).ok()?, "pod", "pods")
+            )
+        }
+        _ => return None,
+    };
+    Some(format!(
+        "{nobody}. If pods should, check that they have the annotation quorate.io/config and a sidecar: a chart may have ignored podLabels and podAnnotations"
+    ))
 }
 
 /// Prints why the rollout failed to standard error, as the last line of a script's log.
@@ -451,6 +482,35 @@ mod tests {
             });
             assert_eq!(Goal::Delivered.reached(&config), expected, "{reasons:?}");
             assert_eq!(Goal::Finished.reached(&config), Some(Exit::Ok));
+        }
+    }
+
+    #[test]
+    fn a_config_that_no_pod_reads_gets_a_warning() {
+        let selector = "selector: {}";
+        let output = "selector: {}, outputs: [{kind: Secret, name: a}]";
+        for (spec, pods, is_expected) in [
+            (selector, Some("desired: 2, applied: 0"), true),
+            (selector, Some("desired: 2, applied: 1"), false),
+            (
+                selector,
+                Some("desired: 2, applied: 0, delivered: 1"),
+                false,
+            ),
+            (selector, Some("desired: 2, applied: 0, pinned: 1"), false),
+            (selector, Some("desired: 0, applied: 0"), false),
+            (output, Some("desired: 2, applied: 0"), false),
+            ("access: {serviceAccounts: [web]}", None, true),
+            ("", None, false),
+        ] {
+            let mut config = config();
+            config.spec = serde_yaml::from_str(&format!("{{{spec}}}")).unwrap();
+            config.status.as_mut().unwrap().pods = pods.map(|pods| {
+                let counts = format!("{{{pods}, rejected: 0, stale: 0, summary: ''}}");
+                serde_yaml::from_str(&counts).unwrap()
+            });
+            let warning = without_readers(&config);
+            assert_eq!(warning.is_some(), is_expected, "{spec} {pods:?}");
         }
     }
 

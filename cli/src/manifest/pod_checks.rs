@@ -4,7 +4,7 @@
 //! that the files lack.
 
 use kube::core::{Selector, SelectorExt};
-use quorate_crds::{DistributedConfig, names::RESTART_ON};
+use quorate_crds::{DistributedConfig, ProtectedWorkload, WorkloadRef, names::RESTART_ON};
 use quorate_injection::{
     InjectionProblem, LABEL, Parameters, Request, files, inject,
     parameters::SETTINGS,
@@ -17,6 +17,7 @@ use serde_json::Value;
 use super::{
     objects::{Finding, Foreign, Manifests, Object},
     pods::{CONFIGS, Template, account, names, volume_annotation, volume_source},
+    rollout_checks,
 };
 use crate::format::some_of;
 
@@ -59,6 +60,16 @@ pub fn check(manifests: &Manifests, allow_missing: bool) -> PodFindings {
             let warnings = pair.into_iter().flat_map(|pair| checker.mismatches(&pair));
             found.warnings.extend(warnings);
         }
+    }
+    for Config { object, decoded } in &checker.configs {
+        let beside = templates.iter();
+        let beside: Vec<_> = beside
+            .filter(|it| it.owner.is_beside(&object.node))
+            .collect();
+        let warnings = decoded
+            .iter()
+            .flat_map(|config| rollout_checks::of(object, config, &beside));
+        found.warnings.extend(warnings);
     }
     if !allow_missing && !templates.is_empty() {
         let configs = checker.configs.iter();
@@ -169,11 +180,21 @@ impl Checker<'_> {
     fn unknown_workloads(&self, config: &Config<'_>) -> Vec<Finding> {
         let restart = config.decoded.iter().flat_map(|of| &of.spec.restart);
         let (object, mut found) = (config.object, Vec::new());
-        for (index, workload) in restart.flat_map(|of| &of.workloads).enumerate() {
+        let is_missing = |workload: &WorkloadRef| {
             let kind = format!("{:?}", workload.kind);
             let mut others = self.manifests.others.iter();
-            if !others.any(|other| other.is(&kind, &workload.name) && other.is_beside(&object.node))
-            {
+            !others.any(|other| other.is(&kind, &workload.name) && other.is_beside(&object.node))
+        };
+        let protected = config.decoded.iter().flat_map(|of| &of.spec.workload);
+        for workload in protected
+            .map(ProtectedWorkload::reference)
+            .filter(is_missing)
+        {
+            let reason = format!("spec.workload: the files have no {workload}");
+            found.push(object.finding(object.node.walk(&["spec", "workload"]).0, reason));
+        }
+        for (index, workload) in restart.flat_map(|of| &of.workloads).enumerate() {
+            if is_missing(workload) {
                 let path = ["spec", "restart", "workloads", &index.to_string()];
                 let reason =
                     format!("spec.restart.workloads[{index}]: the files have no {workload}");

@@ -7,8 +7,9 @@ use clap::{
     builder::{PossibleValue, TypedValueParser},
 };
 use jiff::SignedDuration;
+use quorate_crds::WorkloadKind;
 
-use super::{Command, CounterCommand, LockCommand, QueueCommand};
+use super::{Command, CounterCommand, LockCommand, QueueCommand, workload_ref};
 use crate::jsonpath::Template;
 
 /// The cluster, the user and the namespace, selected as for kubectl.
@@ -73,12 +74,16 @@ fn duration(text: &str) -> Result<Duration, &'static str> {
         .ok_or("expected seconds, or a duration such as 500ms or 1m30s")
 }
 
-/// Parses NAME, or RESOURCE/NAME as `-o name` prints it.
+/// Parses NAME, or RESOURCE/NAME as `-o name` prints it. A workload stays as it is written, until
+/// [`crate::protection::lookup`] has found its config.
 pub(super) fn config_name(text: &str) -> Result<String, &'static str> {
     let (resource, name) = text.rsplit_once('/').unwrap_or(("dcfg", text));
     match resource.to_lowercase().trim_end_matches(".quorate.io") {
         "dcfg" | "distributedconfig" | "distributedconfigs" => Ok(name.to_owned()),
-        _ => Err("expected NAME or distributedconfig/NAME"),
+        _ if workload_ref(text).is_ok() => Ok(text.to_owned()),
+        _ => Err(
+            "expected NAME or distributedconfig/NAME, or deployment/NAME, statefulset/NAME or daemonset/NAME",
+        ),
     }
 }
 
@@ -193,6 +198,11 @@ impl Command {
             Self::Lock(_) => Some("lease.coordination.k8s.io"),
             Self::Counter(_) => Some("distributedcounter.quorate.io"),
             Self::Adopt(options) => Some(options.workload.kind.resource),
+            Self::Protect(options) => Some(match options.workload.kind {
+                WorkloadKind::StatefulSet => "statefulset.apps",
+                WorkloadKind::DaemonSet => "daemonset.apps",
+                _ => "deployment.apps",
+            }),
             Self::Status(_) | Self::Watch(_) | Self::History(_) | Self::Render(_) => Some(CONFIGS),
             _ if self.writes_a_config() => Some(CONFIGS),
             _ => None,
@@ -208,11 +218,33 @@ impl Command {
                 QueueCommand::Peek(_) | QueueCommand::Dead(_) | QueueCommand::Length(_),
             ) => false,
             Self::Adopt(_)
+            | Self::Protect(_)
             | Self::Lock(LockCommand::Release(_) | LockCommand::Prune(_))
             | Self::Recovery(_)
             | Self::Counter(_)
             | Self::Queue(_) => true,
             _ => self.writes_a_config(),
+        }
+    }
+
+    /// The argument that names the command's config.
+    pub(crate) const fn config_mut(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Status(options) => options.name.as_mut(),
+            Self::Diff(options) => options.name.as_mut(),
+            Self::Watch(options) => Some(&mut options.name),
+            Self::Explain(options) => Some(&mut options.name),
+            Self::Rollback(options) => Some(&mut options.name),
+            Self::Undo(options) => Some(&mut options.name),
+            Self::Promote(options) => Some(&mut options.name),
+            Self::History(options) | Self::Allow(options) | Self::Pause(options) => {
+                Some(&mut options.name)
+            }
+            Self::Unpin(options)
+            | Self::Abort(options)
+            | Self::Retry(options)
+            | Self::Resume(options) => Some(&mut options.name),
+            _ => None,
         }
     }
 

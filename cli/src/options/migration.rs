@@ -1,10 +1,31 @@
-//! The options of `import` and `adopt`.
+//! The options of `protect`, `import` and `adopt`.
 
 use std::{fmt, str::FromStr};
 
 use clap::Args;
 use quorate_coordination::lock::object_name;
+use quorate_crds::WorkloadRef;
 use quorate_resolve::{SourceKind, SourceRef};
+
+/// Arguments of protect.
+#[derive(Args, Clone, Debug)]
+pub struct ProtectArgs {
+    /// deployment/NAME, statefulset/NAME or daemonset/NAME.
+    #[arg(value_parser = workload_ref)]
+    pub workload: WorkloadRef,
+
+    /// Set the annotation, which replaces the pods once.
+    #[arg(long)]
+    pub apply: bool,
+}
+
+/// Parses KIND/NAME of a workload that can be protected.
+pub(crate) fn workload_ref(text: &str) -> Result<WorkloadRef, &'static str> {
+    let usage = "expected deployment/NAME, statefulset/NAME or daemonset/NAME";
+    let Workload { kind, name } = text.parse().map_err(|_| usage)?;
+    let kind = kind.name.parse().map_err(|_| usage)?;
+    Ok(WorkloadRef { kind, name })
+}
 
 /// Arguments of import.
 #[derive(Args, Clone, Debug)]

@@ -22,7 +22,8 @@ pub use coordination::{
     LockListArgs, LockPruneArgs, LockReleaseArgs, LockRunArgs, Permits,
 };
 pub use global::{DryRun, ListArgs, Output, Target};
-pub use migration::{AdoptArgs, ImportArgs, Source, Workload, WorkloadKind};
+pub(crate) use migration::workload_ref;
+pub use migration::{AdoptArgs, ImportArgs, ProtectArgs, Source, Workload, WorkloadKind};
 pub use queue::{
     DeadLetterArgs, QueueArgs, QueueCommand, QueueExtendArgs, QueuePeekArgs, QueuePurgeArgs,
     QueueReceiveArgs, QueueReleaseArgs, QueueSendArgs, ReceiptArgs,
@@ -105,6 +106,8 @@ pub enum Command {
     Pause(ConfigArgs),
     /// Resume the rollouts of a config, or continue a Canary after its pause step.
     Resume(ConfigFollowArgs),
+    /// Show what quorate.io/protect would cover in a workload; --apply sets that annotation.
+    Protect(ProtectArgs),
     /// Print a config that publishes the keys of a ConfigMap or Secret, or create it.
     Import(ImportArgs),
     /// Switch a workload from a mounted ConfigMap or Secret to a config; a preview without --apply.
@@ -197,7 +200,7 @@ pub fn usage_exit(arguments: impl IntoIterator<Item = OsString>) -> Exit {
 /// Arguments of commands that take only a config.
 #[derive(Args, Clone, Debug)]
 pub struct ConfigArgs {
-    /// Name of the config.
+    /// Name of the config, or a protected workload such as deployment/web.
     #[arg(value_parser = global::config_name)]
     pub name: String,
 }
@@ -205,7 +208,8 @@ pub struct ConfigArgs {
 /// Arguments of status.
 #[derive(Args, Clone, Debug)]
 pub struct StatusArgs {
-    /// Name of a config to show in detail; by default all configs of the namespace are listed.
+    /// Name of a config to show in detail, or a protected workload such as deployment/web. By
+    /// default all configs of the namespace are listed.
     #[arg(conflicts_with_all = ["all_namespaces", "selector"], value_parser = global::config_name)]
     pub name: Option<String>,
 
@@ -243,7 +247,7 @@ pub struct TimeoutArgs {
 /// Arguments of watch.
 #[derive(Args, Clone, Debug)]
 pub struct WatchArgs {
-    /// Name of the config.
+    /// Name of the config, or a protected workload such as deployment/web.
     #[arg(value_parser = global::config_name)]
     pub name: String,
 
@@ -255,7 +259,7 @@ pub struct WatchArgs {
 /// Arguments of explain.
 #[derive(Args, Clone, Debug)]
 pub struct ExplainArgs {
-    /// Name of the config.
+    /// Name of the config, or a protected workload such as deployment/web.
     #[arg(value_parser = global::config_name)]
     pub name: String,
 
@@ -266,7 +270,8 @@ pub struct ExplainArgs {
 /// Arguments of diff.
 #[derive(Args, Clone, Debug)]
 pub struct DiffArgs {
-    /// Name of the config. With -f, by default every config that the manifests affect.
+    /// Name of the config, or a protected workload such as deployment/web. With -f, by default
+    /// every config that the manifests affect.
     #[arg(value_parser = global::config_name, required_unless_present = "filename")]
     pub name: Option<String>,
 
@@ -321,7 +326,7 @@ impl std::str::FromStr for Side {
 /// Arguments of commands that change a config and can follow the rollout.
 #[derive(Args, Clone, Debug)]
 pub struct ConfigFollowArgs {
-    /// Name of the config.
+    /// Name of the config, or a protected workload such as deployment/web.
     #[arg(value_parser = global::config_name)]
     pub name: String,
 
@@ -346,7 +351,7 @@ pub struct FollowArgs {
 /// Arguments of rollback.
 #[derive(Args, Clone, Debug)]
 pub struct RollbackArgs {
-    /// Name of the config.
+    /// Name of the config, or a protected workload such as deployment/web.
     #[arg(value_parser = global::config_name)]
     pub name: String,
 
@@ -363,7 +368,7 @@ pub struct RollbackArgs {
 /// Arguments of undo.
 #[derive(Args, Clone, Debug)]
 pub struct UndoArgs {
-    /// Name of the config.
+    /// Name of the config, or a protected workload such as deployment/web.
     #[arg(value_parser = global::config_name)]
     pub name: String,
 
@@ -379,7 +384,7 @@ pub struct UndoArgs {
 /// Arguments of promote.
 #[derive(Args, Clone, Debug)]
 pub struct PromoteArgs {
-    /// Name of the config.
+    /// Name of the config, or a protected workload such as deployment/web.
     #[arg(value_parser = global::config_name)]
     pub name: String,
 

@@ -1,5 +1,7 @@
 //! Runs the plugin on a real API server, with objects as the operator would store them.
 
+mod protect;
+
 use std::{
     fs,
     path::{Path, PathBuf},

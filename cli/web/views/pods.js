@@ -21,9 +21,11 @@ const STATES = {
   orphaned: "Orphaned",
   outdated: "Outdated",
   silent: "No report",
+  unprotected: "Without copies",
   canary: "Canary",
   staged: "Staged",
   pinned: "Pinned",
+  protected: "With copies",
   applied: "Applied",
 };
 const PLACES = { node: "Node", zone: "Zone", owner: "ReplicaSet" };

@@ -61,6 +61,7 @@ export function Rollout({ status, rollout, pods, history }) {
     ${table("Gates", GATES, gates)}
     ${table("Outputs", OUTPUTS, status.outputs)}
     ${table("Restarts", RESTARTS, status.restarts)}
+    ${table("Live sources", LIVE_SOURCES, Object.entries(status.liveSources ?? {}))}
     ${table("Conditions", CONDITIONS, status.conditions)}
   `;
 }
@@ -78,7 +79,7 @@ function Attention(status) {
         `
       : sentence(ready === "True" && unmet ? unmet.join("; ") : message);
   const holds = [
-    pinned && `Pinned to revision ${pinned}: changes of the layers are not published.`,
+    pinned && `Pinned to revision ${pinned}: changes of the sources are not published.`,
     suspended && "Suspended by `spec.suspend`: changes are not published.",
     paused && "Rollouts are paused until somebody resumes them.",
   ];
@@ -232,6 +233,11 @@ const RESTARTS = {
   Revision: (restart) => restart.pinned,
   State: (restart) => restart.state,
   Message: message,
+};
+
+const LIVE_SOURCES = {
+  Source: ([source]) => source,
+  Reason: ([, reason]) => message({ message: reason }),
 };
 
 const CONDITIONS = {

@@ -187,7 +187,7 @@ async fn references_follow_a_prefix_or_lint_warns() {
         &app.replace("labels: {app: web}", metadata),
     );
     let spec = "{filesFrom: [{configMapRef: {name: web}}], access: {serviceAccounts: [default]},
-        restart: {workloads: [{kind: Deployment, name: web}]}}";
+        selector: {matchLabels: {app: web}}, restart: {workloads: [{kind: Deployment, name: web}]}}";
     let config = "apiVersion: quorate.io/v1alpha1\nkind: DistributedConfig\nmetadata: {name: web}";
     write(&env, "config.yaml", &format!("{config}\nspec: {spec}"));
     let lint = |more: &str| {

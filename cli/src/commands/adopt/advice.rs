@@ -8,9 +8,12 @@ use quorate_crds::{
 use quorate_injection::Parameters;
 use serde_json::Value;
 
-use crate::{manifest::pods::names, options::Workload};
-
-const HOOKS: [&str; 4] = ["http", "signal", "command", "exec"];
+use crate::{
+    format::printable,
+    manifest::pods::names,
+    options::Workload,
+    protection::advice::{gaps, reloads},
+};
 
 /// Whether the workload's pods are replaced after a change of the config.
 fn is_restarted(config: &DistributedConfig, workload: &Workload, object: &DynamicObject) -> bool {
@@ -23,7 +26,8 @@ fn is_restarted(config: &DistributedConfig, workload: &Workload, object: &Dynami
         || names(&restart_on).any(|config| config == name)
 }
 
-/// The warnings of injection, except those that ask for restarts which the workload has.
+/// The warnings of injection, except those that ask for restarts which the workload has, and what
+/// only `quorate.io/protect` can guard.
 pub fn warnings(
     config: &DistributedConfig,
     workload: &Workload,
@@ -31,13 +35,16 @@ pub fn warnings(
 ) -> Vec<String> {
     let template = object.data.pointer(workload.kind.template);
     let mut template = template.cloned().unwrap_or_default();
-    if is_restarted(config, workload, object) {
+    let is_restarted = is_restarted(config, workload, object);
+    if is_restarted {
         // Injection sees no config, and knows of restarts only by the pin that they leave.
         let pin = format!("{PIN_PREFIX}{}", config.name_any());
         template["metadata"]["annotations"][pin] = "1".into();
     }
     let all = quorate_injection::warnings(&template, &Parameters::default());
-    all.iter().map(ToString::to_string).collect()
+    let gaps = gaps(config, &serde_json::json!(object), is_restarted);
+    let reasons = gaps.into_iter().map(|gap| printable(&gap.reason));
+    all.iter().map(ToString::to_string).chain(reasons).collect()
 }
 
 /// Asks how the application learns of new files, unless the workload or the config says so.
@@ -48,17 +55,12 @@ pub fn on_reloads(
 ) -> Option<String> {
     let (name, kind) = (config.name_any(), workload.kind.name);
     let template = object.data.pointer(workload.kind.template)?;
-    if is_restarted(config, workload, object) {
-        return None;
-    }
-    let annotations = &template["metadata"]["annotations"];
-    let has_hook = |hook: &&str| annotations[format!("quorate.io/notify-{hook}")].is_string();
-    if HOOKS.iter().any(has_hook) || annotations["quorate.io/watches-files"] == "true" {
+    if is_restarted(config, workload, object) || reloads(template) {
         return None;
     }
     Some(format!(
         "how does the application learn of new files? A checksum annotation is not enough, because new pods start with the published revision.\n\
-         - If it reads them only at its start, add restart: {{workloads: [{{kind: {kind}, name: {}}}]}} to the spec of {name}, and set workloads.enabled in Quorate's chart.\n\
+         - If it reads them only at its start, leave out adopt, and give the workload quorate.io/protect: see `kubectl quorate protect {workload}`. Or add a selector and restart: {{workloads: [{{kind: {kind}, name: {}}}]}} to the spec of {name}, and set workloads.enabled in Quorate's chart.\n\
          - If it reloads on a signal or a request, give its pods quorate.io/notify-signal or quorate.io/notify-http.\n\
          - If it watches them, give its pods quorate.io/watches-files: \"true\".",
         workload.name

@@ -6,6 +6,7 @@ use quorate_injection::request::{PREFIX, list};
 use quorate_resolve::to_yaml;
 use serde_json::{Value, json};
 
+use super::release::{KEYS, Places};
 use crate::format::printable;
 
 /// A tool that writes an object again from a source of its own.
@@ -54,7 +55,7 @@ impl Manager {
     }
 
     /// The pod metadata of an adopted template, as YAML with comments. Pins are the operator's.
-    pub fn metadata(&self, template: &Value, namespace: &str) -> String {
+    pub fn metadata(&self, template: &Value, namespace: &str, places: &Places) -> String {
         let [labels, annotations] = ["labels", "annotations"].map(|field| {
             let all = template["metadata"][field]
                 .as_object()
@@ -70,11 +71,21 @@ impl Manager {
             let yaml = to_yaml(&metadata.into());
             return format!("# Add this to the pod template in the source of {name}.\n{yaml}");
         }
-        format!(
-            "# Add this to the chart's values in {name}. The chart may nest these keys.\n\
-             # If it has no podLabels: kubectl label namespace {namespace} quorate.io/injection=enabled\n{}",
-            to_yaml(&json!({"podLabels": labels, "podAnnotations": annotations}).into())
-        )
+        let mut values = Value::Null;
+        for ((key, place), value) in KEYS.iter().zip(places).zip([labels, annotations]) {
+            let path = place.clone().unwrap_or_else(|| vec![(*key).to_owned()]);
+            *path.iter().fold(&mut values, |at, name| &mut at[name]) = value;
+        }
+        let doubts = if places.iter().all(Option::is_some) {
+            String::new()
+        } else {
+            format!(
+                " The chart may nest these keys.\n\
+                 # If it has no podLabels: kubectl label namespace {namespace} quorate.io/injection=enabled"
+            )
+        };
+        let yaml = to_yaml(&values.into());
+        format!("# Add this to the chart's values in {name}.{doubts}\n{yaml}")
     }
 
     /// The volumes that differ between two templates, as YAML with a comment.
@@ -127,7 +138,10 @@ mod tests {
             "annotations": {"checksum": "1", "quorate.io/config": "web", "quorate.io/revision.web": "7"},
         }});
         let printed = |metadata| -> Value {
-            serde_yaml::from_str(&manager(metadata).unwrap().metadata(&template, "shop")).unwrap()
+            let text = manager(metadata)
+                .unwrap()
+                .metadata(&template, "shop", &Places::default());
+            serde_yaml::from_str(&text).unwrap()
         };
         let (labels, annotations) = (
             json!({"quorate.io/inject": "true"}),

@@ -3,6 +3,7 @@
 mod account;
 mod advice;
 mod manager;
+mod release;
 mod source;
 mod template;
 
@@ -51,7 +52,7 @@ struct Plan {
 /// lose its token or other pods could read secret files.
 pub async fn run(cluster: &Cluster, printer: Printer, options: &AdoptArgs) -> Result {
     let (plan, what) = (plan(cluster, options).await?, &options.workload);
-    let for_source = for_source(&plan, options, &cluster.namespace);
+    let for_source = for_source(cluster, &plan, options).await;
     if !options.apply && !printer.dry_run {
         let yaml = |template: &Value| to_yaml(&template.clone().into());
         let (before, after) = (yaml(&plan.before), yaml(&plan.after));
@@ -198,7 +199,7 @@ fn lost_tokens(before: &Value, after: &Value) -> Option<String> {
 }
 
 /// What belongs in the source of a managed workload.
-fn for_source(plan: &Plan, options: &AdoptArgs, namespace: &str) -> Option<String> {
+async fn for_source(cluster: &Cluster, plan: &Plan, options: &AdoptArgs) -> Option<String> {
     let manager = plan.manager.as_ref()?;
     if options.plain {
         return Some(manager.volumes(&plan.before, &plan.after));
@@ -210,7 +211,8 @@ fn for_source(plan: &Plan, options: &AdoptArgs, namespace: &str) -> Option<Strin
             accounts.join(", ")
         )
     });
-    Some(access.unwrap_or_default() + &manager.metadata(&plan.after, namespace))
+    let places = release::places(cluster, &plan.workload).await;
+    Some(access.unwrap_or_default() + &manager.metadata(&plan.after, &cluster.namespace, &places))
 }
 
 async fn apply(cluster: &Cluster, plan: &Plan, options: &AdoptArgs) -> Result<DynamicObject> {

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use k8s_openapi::{api::core::v1::Node, apimachinery::pkg::apis::meta::v1::Time};
+use k8s_openapi::{
+    api::core::v1::Node,
+    apimachinery::pkg::apis::meta::v1::{LabelSelector, Time},
+};
 use kube::{
     Api, ResourceExt,
     api::ListParams,
@@ -10,7 +13,7 @@ use kube::{
 };
 use quorate_crds::{
     ConfigReplicaSpec, DistributedConfig, DistributedConfigStatus, Gate, RestartState, Span,
-    ZONE_LABEL, names,
+    WorkloadRef, ZONE_LABEL, names,
 };
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -25,6 +28,7 @@ use crate::{
     cluster::Cluster,
     commands::{history, status::StatusDetail},
     exit::Result,
+    protection,
     revision_store::{HeadAnnotations, head_annotations},
 };
 
@@ -39,6 +43,8 @@ pub struct ConfigPage {
     pods: Mirror<PodRow>,
     /// The selector of `pods`.
     selector: Option<Selector>,
+    /// The protected workload, with its selector, which never changes.
+    workload: Option<(WorkloadRef, LabelSelector)>,
     /// The zone of each node. It is optional, since few users may list nodes.
     zones: Mirror<(String, String)>,
     watches_nodes: bool,
@@ -58,6 +64,7 @@ impl ConfigPage {
             reports: Mirror::watch(cluster.replicas(), labelled, |report| Some(Ok(report.spec))),
             pods: Mirror::empty(),
             selector: None,
+            workload: None,
             zones: Mirror::empty(),
             watches_nodes: false,
             rights: Rights::default(),
@@ -69,8 +76,25 @@ impl ConfigPage {
         }
     }
 
-    fn watch_pods(&mut self, config: &DistributedConfig) {
-        let selector = Selector::try_from(config.spec.selector.clone().unwrap_or_default()).ok();
+    async fn selector_of(&mut self, config: &DistributedConfig) -> Result<LabelSelector> {
+        let Some(protected) = &config.spec.workload else {
+            return Ok(config.spec.selector.clone().unwrap_or_default());
+        };
+        let workload = protected.reference();
+        if let Some((_, selector)) = self.workload.as_ref().filter(|(of, _)| *of == workload) {
+            return Ok(selector.clone());
+        }
+        let mut object = protection::read(&self.cluster, &workload).await?;
+        let selector = serde_json::from_value(object["spec"]["selector"].take());
+        Ok(self
+            .workload
+            .insert((workload, selector.unwrap_or_default()))
+            .1
+            .clone())
+    }
+
+    fn watch_pods(&mut self, selector: Option<LabelSelector>) {
+        let selector = selector.and_then(|selector| Selector::try_from(selector).ok());
         if selector != self.selector {
             self.pods = selector.as_ref().map_or_else(Mirror::empty, |selector| {
                 let api = Api::namespaced(self.cluster.client.clone(), &self.cluster.namespace);
@@ -129,7 +153,8 @@ impl Page for ConfigPage {
                 .is_settled()
                 .then(|| json!({"problems": self.config.problems()}));
         };
-        self.watch_pods(&config);
+        let selector = Box::pin(self.selector_of(&config)).await;
+        self.watch_pods(selector.clone().ok());
         if !(self.reports.is_settled() && self.pods.is_settled()) {
             return None;
         }
@@ -140,7 +165,8 @@ impl Page for ConfigPage {
             self.pods.problems(),
         ]
         .concat();
-        problems.extend(read.err().map(|error| error.message));
+        let errors = selector.err().into_iter().chain(read.err());
+        problems.extend(errors.map(|error| error.message));
         let detail = StatusDetail::of(&config, &self.head, &[]);
         let mut status = json!(detail);
         status["phase"] = detail.status.phase().into();
@@ -161,7 +187,10 @@ impl Page for ConfigPage {
 /// Returns the rules of the rollout, with times in seconds.
 fn rollout(config: &DistributedConfig) -> Value {
     let rules = config.spec.rollout.clone().unwrap_or_default();
-    let rules = rules.with_defaults();
+    let rules = match config.spec.workload {
+        Some(_) => rules.for_workload(),
+        None => rules.with_defaults().into_owned(),
+    };
     let status = config.status.as_ref();
     let voters = status.and_then(|status| status.candidate.as_ref()?.total.try_into().ok());
     let quorum = rules.quorum.unwrap_or_default();

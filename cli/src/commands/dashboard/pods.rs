@@ -20,9 +20,13 @@ enum PodState {
     /// Has no report that this version can read.
     #[default]
     Silent,
+    /// Belongs to a protected workload, but uses its sources directly.
+    Unprotected,
     Canary,
     Staged,
     Pinned,
+    /// Uses copies of its sources.
+    Protected,
     Applied,
 }
 
@@ -42,6 +46,8 @@ pub struct PodRow {
     since: Option<Timestamp>,
     #[serde(skip)]
     has_ended: bool,
+    #[serde(skip)]
+    has_copies: bool,
 }
 
 impl PodRow {
@@ -66,6 +72,7 @@ impl PodRow {
             owner: owner.map(|owner| owner.name.clone()),
             running: pinned,
             has_ended: matches!(phase, Some("Succeeded" | "Failed")),
+            has_copies: pod.annotations().contains_key(names::COPIES),
             ..Self::default()
         }
     }
@@ -102,9 +109,16 @@ pub fn rows<'a>(
         }
     });
     let mut rows: Vec<_> = reported.collect();
-    let reads = |pod: &&PodRow| config.spec.selector.is_some() || pod.state == PodState::Pinned;
+    let reads = |pod: &&PodRow| config.spec.selects_pods() || pod.state == PodState::Pinned;
     rows.extend(silent.into_values().filter(reads).cloned());
     rows.retain(|row| !row.has_ended);
+    for row in rows.iter_mut().filter(|_| config.spec.workload.is_some()) {
+        row.state = if row.has_copies {
+            PodState::Protected
+        } else {
+            PodState::Unprotected
+        };
+    }
     for row in rows.iter_mut().filter(|row| row.lacks_zone()) {
         row.zone = row.node.as_ref().and_then(|node| zones.get(node)).cloned();
     }
@@ -135,6 +149,25 @@ mod tests {
 
     use super::*;
     use crate::testing::{candidate, config, replica};
+
+    #[test]
+    fn pods_of_a_protected_workload_need_no_report() {
+        let mut config = config();
+        config.spec.workload =
+            serde_json::from_value(json!({"kind": "Deployment", "name": "web"})).unwrap();
+        let pods =
+            [("protected", names::COPIES), ("unprotected", names::STAMP)].map(|(name, key)| {
+                let pod =
+                    json!({"metadata": {"name": name, "uid": name, "annotations": {key: "1"}}});
+                PodRow::of(&serde_json::from_value(pod).unwrap(), "web")
+            });
+        let rows = rows(&config, pods.iter(), [].iter(), &BTreeMap::new());
+        assert_eq!(rows.len(), 2);
+        assert!(
+            rows.iter().all(|row| json!(row.state) == row.name),
+            "{rows:?}"
+        );
+    }
 
     #[test]
     fn pods_that_need_attention_come_first() {

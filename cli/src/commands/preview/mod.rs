@@ -4,6 +4,7 @@
 //! resolves every config that depends on one of them.
 
 mod pods;
+mod workload;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -89,10 +90,14 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &DiffArgs) -> Res
     for (reference, config) in &sources.configs {
         let Some(config) = config else { continue };
         let inputs = references(config, &sources);
+        let live = live.get(reference).map(AsRef::as_ref);
+        let workload = workload::in_manifests(config, &manifests, &cluster.namespace);
         let is_affected = inputs
             .iter()
             .chain([reference])
             .any(|input| manifests.find(input).is_some())
+            || workload.is_some()
+            || live.is_some_and(|live| workload::has_source(live, &manifests))
             || sources::selects_any(cluster, config, &sources).await?;
         if is_affected
             && options
@@ -104,8 +109,17 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &DiffArgs) -> Res
                 namespace: reference.namespace.clone(),
                 ..cluster.clone()
             };
-            let live = live.get(reference).map(AsRef::as_ref);
-            configs.push(preview(&cluster, &as_applied(config, live), live, &sources).await?);
+            let config = as_applied(config, live);
+            configs.push(match &config.spec.workload {
+                None => preview(&cluster, &config, live, &sources).await?,
+                Some(protected) => {
+                    match workload::expand(&cluster, (&config, protected), workload, &sources).await
+                    {
+                        Ok((config, sources)) => preview(&cluster, &config, live, &sources).await?,
+                        Err(error) => Preview::of(&config).refused(error)?,
+                    }
+                }
+            });
         }
     }
     if configs.is_empty() {
@@ -196,22 +210,11 @@ async fn preview(
     live: Option<&DistributedConfig>,
     sources: &Sources,
 ) -> Result<Preview> {
-    let mut preview = Preview {
-        namespace: cluster.namespace.clone(),
-        name: config.name_any(),
-        effect: Effect::Invalid,
-        message: String::new(),
-        files: Vec::new(),
-        stages: Vec::new(),
-        restarts: Vec::new(),
-    };
+    let mut preview = Preview::of(config);
     let content = content(cluster, config, sources).await;
     let bundle = match content.and_then(|bundle| check_outputs(config, bundle)) {
-        Err(CliError {
-            exit: Exit::Failed | Exit::NotFound,
-            message,
-        }) => return Ok(Preview { message, ..preview }),
-        bundle => bundle?,
+        Err(error) => return preview.refused(error),
+        Ok(bundle) => bundle,
     };
     let head = revision_store::read(
         cluster,
@@ -252,6 +255,10 @@ async fn preview(
             return Ok(preview);
         }
     };
+    if let Some(protected) = &config.spec.workload {
+        preview.restarts = vec![protected.reference().to_string()];
+        return Ok(preview);
+    }
     preview.restarts = restarts(config, live);
     match pods::list(cluster, config).await {
         Ok(pods) => preview.stages = pods::stages(&rollout.unwrap_or_default(), &pods),
@@ -357,6 +364,13 @@ fn effect(config: &DistributedConfig, head: Option<&Head>, hash: &str) -> (Effec
             Effect::Held,
             "this content was rolled back, and waits for `retry`".into(),
         ),
+        Some(head) if spec.workload.is_some() => (
+            Effect::RolledOut,
+            format!(
+                "would replace revision {} by the workload's own strategy",
+                head.revision
+            ),
+        ),
         Some(head) => {
             let strategy = spec
                 .rollout
@@ -375,6 +389,29 @@ fn effect(config: &DistributedConfig, head: Option<&Head>, hash: &str) -> (Effec
 }
 
 impl Preview {
+    fn of(config: &DistributedConfig) -> Self {
+        Self {
+            namespace: config.namespace().unwrap_or_default(),
+            name: config.name_any(),
+            effect: Effect::Invalid,
+            message: String::new(),
+            files: Vec::new(),
+            stages: Vec::new(),
+            restarts: Vec::new(),
+        }
+    }
+
+    /// Takes a fault of the config as its message, and passes other errors on.
+    fn refused(self, error: CliError) -> Result<Self> {
+        match error.exit {
+            Exit::Failed | Exit::NotFound => Ok(Self {
+                message: error.message,
+                ..self
+            }),
+            _ => Err(error),
+        }
+    }
+
     fn text(&self, style: Style) -> String {
         let tone = if self.effect == Effect::Invalid {
             Tone::Bad

@@ -103,8 +103,10 @@ fn names_that_a_prefix_leaves_behind_are_found() {
         "quorate.io/config names the config web",
         "the volume names the config web",
     ];
-    finds(&renamed, "", &expected);
-    assert_eq!(lines(&renamed, "", true), [""; 0]);
+    let unjudged = "only spec.selector lets";
+    finds(&renamed, "", &[&[unjudged], &expected[..]].concat());
+    let allowed = lines(&renamed, "", true);
+    assert!(allowed.len() == 1 && allowed[0].contains(unjudged));
 }
 
 #[test]
@@ -143,6 +145,7 @@ fn an_annotation_needs_one_of_the_two_labels() {
 fn the_account_needs_access_or_a_role() {
     let missing = "add other to its spec.access.serviceAccounts";
     finds(&[OTHER_ACCOUNT], "", &[missing]);
+    finds(&[("  access:", "  #access:")], "", &["add web to"]);
     finds(&[("serviceAccountName: web", "")], "", &["add default to"]);
     let role = |resource: &str| {
         format!(
@@ -209,4 +212,96 @@ fn a_sub_path_needs_restarts() {
     finds(&[no_restart, no_restart_on], "", &[]);
     let all = [sub_path, no_restart, no_restart_on];
     finds(&all, "", &["\"/a.conf\" has a subPath"]);
+}
+
+const NO_RESTART: (&str, &str) = ("  restart:", "  #restart:");
+const NO_RESTART_ON: (&str, &str) = ("quorate.io/restart-on: web", "");
+
+#[test]
+fn restarts_need_a_selector() {
+    let no_selector = ("  selector:", "  #selector:");
+    let unjudged = ["warning: DistributedConfig shop/web: restarted pods do not report"];
+    finds(&[no_selector, NO_RESTART], "", &unjudged);
+    finds(&[no_selector, NO_RESTART_ON], "", &unjudged);
+    finds(&[no_selector, NO_RESTART, NO_RESTART_ON], "", &[]);
+}
+
+#[test]
+fn own_steps_need_the_gate_for_health() {
+    for (fields, expected) in [
+        ("", &[][..]),
+        (
+            ", steps: [{pods: 1}]",
+            &["warning: DistributedConfig shop/web: a Canary with its own"],
+        ),
+        (
+            ", steps: [{pods: 1}], gates: [{name: a, podsReady: {}}]",
+            &[],
+        ),
+    ] {
+        let rollout = format!("  rollout: {{strategy: Canary{fields}}}\n  restart:");
+        finds(&[("  restart:", &rollout)], "", expected);
+    }
+}
+
+#[test]
+fn a_checksum_is_a_case_for_protection() {
+    let checksum = ("config: web", "config: web\n        checksum/config: abc");
+    let twice = "f:25:9: warning: Deployment front: the annotation checksum/config replaces the pods for a change, and web restarts them again: for one rollout with the new content, annotate the workload with quorate.io/protect";
+    finds(&[checksum, NO_VOLUME], "", &[twice]);
+    let plain = [checksum, NO_RESTART, NO_RESTART_ON];
+    finds(&plain, "", &["they may start before web has published it"]);
+    for harmless in [
+        NO_VOLUME,
+        (
+            VOLUME,
+            "quorate.io/volume.web: conf\n        quorate.io/watches-files: \"true\"",
+        ),
+    ] {
+        finds(&[&plain[..], &[harmless]].concat(), "", &[]);
+    }
+}
+
+#[test]
+fn variables_of_an_output_need_protection() {
+    let output = (
+        "  restart:",
+        "  outputs: [{kind: ConfigMap, name: env, files: [{path: a.conf}]}]\n  restart:",
+    );
+    let all = (
+        "name: app,",
+        "name: app, envFrom: [{configMapRef: {name: env}}],",
+    );
+    let one = (
+        "name: app,",
+        "name: app, env: [{name: A, valueFrom: {configMapKeyRef: {name: env, key: a}}}],",
+    );
+    let expected =
+        ["warning: Deployment front: variables come from configmap/env, an output of web"];
+    finds(&[output, all], "", &expected);
+    finds(&[output, one], "", &expected);
+    let secret = (
+        "name: app,",
+        "name: app, envFrom: [{secretRef: {name: env}}],",
+    );
+    finds(&[output, secret], "", &[]);
+    let protected = ("quorate.io/restart-on: web", "quorate.io/protect: \"true\"");
+    finds(&[output, all, protected], "", &[]);
+}
+
+#[test]
+fn a_config_may_name_a_workload_of_the_files() {
+    let config = |name: &str| {
+        format!(
+            "---\n{{apiVersion: quorate.io/v1alpha1, kind: DistributedConfig, metadata: {{name: own}}, spec: {{
+              workload: {{kind: Deployment, name: {name}}}, restart: {{settleTime: 1s}},
+              validation: {{files: [{{path: configmap/site/a.json, schema: {{type: object}}}}]}}}}}}"
+        )
+    };
+    finds(&[], &config("front"), &[]);
+    finds(
+        &[],
+        &config("back"),
+        &["spec.workload: the files have no Deployment back"],
+    );
 }

@@ -1,0 +1,79 @@
+//! The content that manifests would give to the config of a protected workload.
+
+use kube::ResourceExt;
+use quorate_crds::{DistributedConfig, ProtectedWorkload};
+use quorate_resolve::{Sources, workload::with_files};
+use serde_json::Value;
+
+use crate::{
+    cluster::Cluster,
+    exit::{CliError, Result},
+    manifest::objects::Manifests,
+    protection::{self, Inventory, Stored},
+};
+
+/// Returns the config's workload, if the manifests have it. `namespace` is their default.
+pub fn in_manifests(
+    config: &DistributedConfig,
+    manifests: &Manifests,
+    namespace: &str,
+) -> Option<Value> {
+    let workload = config.spec.workload.as_ref()?;
+    let found = manifests.others.iter().rfind(|other| {
+        let own = Some(other.text(&["metadata", "namespace"])).filter(|own| !own.is_empty());
+        other.is(&format!("{:?}", workload.kind), &workload.name)
+            && config.namespace().as_deref() == own.or(Some(namespace))
+    });
+    found.map(|found| found.node.value())
+}
+
+/// Whether the manifests have a source that the operator has seen the config's workload use.
+pub fn has_source(live: &DistributedConfig, manifests: &Manifests) -> bool {
+    let status = live.spec.workload.as_ref().and(live.status.as_ref());
+    status.is_some_and(|status| {
+        let mut sources = manifests.objects.iter();
+        sources.any(|it| {
+            status
+                .observed_sources
+                .contains_key(&it.reference.to_string())
+        })
+    })
+}
+
+/// Reads the sources of a workload, where `given` does not replace them. Returns them with a config
+/// that resolves to their content.
+pub async fn expand(
+    cluster: &Cluster,
+    (config, protected): (&DistributedConfig, &ProtectedWorkload),
+    workload: Option<Value>,
+    given: &Sources,
+) -> Result<(DistributedConfig, Sources)> {
+    let workload = match workload {
+        Some(workload) => workload,
+        None => protection::read(cluster, &protected.reference()).await?,
+    };
+    let mut inventory = Inventory::read(cluster, &workload["spec"]["template"]).await?;
+    let mut sources = Sources::default();
+    for source in inventory.uses.keys() {
+        let reference = source.within(&cluster.namespace);
+        if let Some(Some(keys)) = given.keys.get(&reference) {
+            let old = inventory.stored.get(source);
+            let stored = Stored {
+                keys: keys.clone(),
+                has_controller: old.is_some_and(|old| old.has_controller),
+            };
+            inventory.stored.insert(source.clone(), stored);
+        } else if let Some(error) = inventory.forbidden.get(source)
+            && !protected.live.contains(&source.to_string())
+        {
+            return Err(CliError::new(error.to_string()));
+        }
+        let keys = inventory.stored.get(source).map(|it| it.keys.clone());
+        sources.keys.insert(reference, keys);
+    }
+    let content = inventory.content(protected);
+    match content.problems.first() {
+        Some(problem) => Err(CliError::failed(problem.to_string())),
+        None => Ok((with_files(config, &content.bundle), sources)),
+    }
+}

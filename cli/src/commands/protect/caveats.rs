@@ -1,0 +1,286 @@
+//! What protection cannot judge in a workload, and what it costs there. Pure.
+
+use quorate_crds::{WorkloadKind, names::STAMP};
+use quorate_injection::request::list;
+use quorate_resolve::workload::{Content, copies, references};
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::protection::controller;
+
+/// A warning, with a reason for scripts.
+#[derive(Debug, Serialize)]
+pub struct Caveat {
+    reason: &'static str,
+    pub message: String,
+}
+
+fn caveat(reason: &'static str, message: impl Into<String>) -> Caveat {
+    Caveat {
+        reason,
+        message: message.into(),
+    }
+}
+
+/// Returns the warnings for a workload as the API server stores it, with its defaults.
+pub fn of(kind: WorkloadKind, workload: &Value, content: &Content) -> Vec<Caveat> {
+    let template = &workload["spec"]["template"];
+    let missing = content.problems.iter();
+    let missing = missing.map(|problem| caveat("SourceMissing", problem.to_string()));
+    let others = [
+        readiness(template),
+        waits_for_a_person(workload),
+        first_batch(kind, workload),
+        reloader(workload),
+        owner(workload),
+        copied_sources(template, content),
+        template["metadata"]["annotations"][STAMP]
+            .is_null()
+            .then(|| {
+                caveat(
+                    "ReplacesPods",
+                    "turning protection on replaces the pods once",
+                )
+            }),
+    ];
+    missing.chain(others.into_iter().flatten()).collect()
+}
+
+fn readiness(template: &Value) -> Option<Caveat> {
+    let spec = &template["spec"];
+    let mut containers = list(&spec["containers"]).iter();
+    let has_probe = containers.any(|container| container["readinessProbe"].is_object());
+    (!has_probe).then(|| {
+        caveat(
+            "NoReadinessProbe",
+            "no container has a readiness probe, so a pod that runs but does not work counts as healthy: add a probe, or a gate in a config with spec.workload",
+        )
+    })
+}
+
+/// The update strategy, which only a Deployment calls `strategy`.
+fn strategy(workload: &Value) -> &Value {
+    let spec = &workload["spec"];
+    spec.get("strategy").unwrap_or(&spec["updateStrategy"])
+}
+
+fn waits_for_a_person(workload: &Value) -> Option<Caveat> {
+    let strategy = strategy(workload);
+    let (reason, message) = if workload["spec"]["paused"] == true {
+        (
+            "Paused",
+            "the workload is paused, so a change reaches no pod, and is not judged, until `kubectl rollout resume`",
+        )
+    } else if strategy["type"] == "OnDelete" {
+        (
+            "OnDelete",
+            "with the strategy OnDelete, a change reaches a pod, and is judged, only when you delete that pod",
+        )
+    } else if strategy["rollingUpdate"]["partition"].as_i64() > Some(0) {
+        (
+            "Partition",
+            "the pods below the partition keep their old content until you lower it",
+        )
+    } else {
+        return None;
+    };
+    Some(caveat(reason, message))
+}
+
+/// Says why the first new pods are no canary beside pods that go on serving.
+fn first_batch(kind: WorkloadKind, workload: &Value) -> Option<Caveat> {
+    let strategy = strategy(workload);
+    let pods = match kind {
+        WorkloadKind::DaemonSet => &workload["status"]["desiredNumberScheduled"],
+        _ => &workload["spec"]["replicas"],
+    };
+    let pods = pods.as_u64().unwrap_or_default();
+    let outage =
+        "so each change costs an outage, which a bad change prolongs until it is taken back";
+    Some(if pods == 0 {
+        caveat("NoPods", "the workload has no pod that could try a change")
+    } else if strategy["type"] == "OnDelete" {
+        return None;
+    } else if strategy["type"] == "Recreate" {
+        let message = format!("the strategy Recreate ends all pods first, {outage}");
+        caveat("Outage", message)
+    } else if ended_first(kind, &strategy["rollingUpdate"], pods) >= pods {
+        let all = if pods == 1 {
+            "the only pod"
+        } else {
+            "all pods"
+        };
+        let message = format!("the rolling update ends {all} first, {outage}");
+        caveat("Outage", message)
+    } else if kind == WorkloadKind::Deployment {
+        let seconds = workload["spec"]["minReadySeconds"].as_u64().unwrap_or(0);
+        let message = format!(
+            "{}, so the first new pods get {seconds} s as a canary, and not the bake time: apply the manifest without that field, or with a higher value",
+            owner_of_min_ready(workload)?
+        );
+        caveat("NoCanaryWait", message)
+    } else {
+        let message = format!(
+            "a {kind:?} does not wait at its first new pod, so a late failure may reach all pods before it is taken back"
+        );
+        caveat("NoCanaryWait", message)
+    })
+}
+
+/// How many pods a rolling update ends before a new one is ready. Each controller rounds
+/// percentages in its own way.
+fn ended_first(kind: WorkloadKind, update: &Value, pods: u64) -> u64 {
+    let number = |field: &str, rounds_up: bool| {
+        let percent = update[field].as_str().and_then(|it| it.strip_suffix('%'));
+        let scaled = percent.and_then(|it| it.parse::<u64>().ok()?.checked_mul(pods));
+        let share = scaled.map(|it| {
+            if rounds_up {
+                it.div_ceil(100)
+            } else {
+                it / 100
+            }
+        });
+        share.or(update[field].as_u64()).unwrap_or_default()
+    };
+    let unavailable = number("maxUnavailable", kind == WorkloadKind::DaemonSet);
+    unavailable.max((number("maxSurge", true) == 0).into())
+}
+
+/// Says who keeps the operator from setting `minReadySeconds`. Charts write a literal 0, which only
+/// the records of appliers show.
+fn owner_of_min_ready(workload: &Value) -> Option<String> {
+    let metadata = &workload["metadata"];
+    let owners = |field: &'static str| {
+        let entries = list(&metadata["managedFields"]).iter();
+        let owners = entries.filter(move |entry| entry["fieldsV1"]["f:spec"][field].is_object());
+        owners.filter_map(|entry| entry["manager"].as_str())
+    };
+    let applied =
+        metadata["annotations"]["kubectl.kubernetes.io/last-applied-configuration"].as_str();
+    if let Some(manager) = owners("f:minReadySeconds").find(|it| !it.starts_with("quorate-")) {
+        Some(format!("{manager} owns minReadySeconds"))
+    } else if applied.is_some_and(|text| text.contains("\"minReadySeconds\"")) {
+        Some("the applied manifest sets minReadySeconds".into())
+    } else {
+        let is_unknown = owners("f:selector").next().is_none();
+        is_unknown.then(|| "managedFields does not show who owns minReadySeconds".into())
+    }
+}
+
+fn reloader(workload: &Value) -> Option<Caveat> {
+    let annotations = [workload, &workload["spec"]["template"]]
+        .into_iter()
+        .filter_map(|object| object["metadata"]["annotations"].as_object());
+    let (key, _) = annotations.flatten().find(|(key, value)| {
+        let name = key.split_once("reloader.stakater.com/");
+        name.is_some_and(|(_, name)| ["auto", "search", "reload"].contains(&name))
+            && *value != "false"
+    })?;
+    let message = format!("Reloader restarts the workload too: remove the annotation {key}");
+    Some(caveat("Reloader", message))
+}
+
+fn owner(workload: &Value) -> Option<Caveat> {
+    let owner = controller(workload)?;
+    let [kind, name] = ["kind", "name"].map(|field| owner[field].as_str().unwrap_or_default());
+    let message = format!(
+        "the {kind} {name} owns the workload, and protection ends if it removes the annotations of Quorate"
+    );
+    Some(caveat("Owned", message))
+}
+
+fn copied_sources(template: &Value, content: &Content) -> Option<Caveat> {
+    let (all, copied) = (references(template), copies(&content.bundle));
+    if all.is_empty() {
+        return Some(caveat(
+            "NoSources",
+            "the pods name no ConfigMap or Secret, and what they read through the API server is not covered",
+        ));
+    }
+    let updated = all.iter().find(|reference| {
+        let usage = &reference.usage;
+        !usage.is_read_once && !usage.is_replaced && copied.contains_key(&reference.source)
+    })?;
+    let message = format!(
+        "the files of copied sources such as {} no longer change in running pods, so an application that reloads them gets restarts instead: spec.workload.live exempts a source",
+        updated.source
+    );
+    Some(caveat("NoReloads", message))
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_crds::WorkloadKind::{DaemonSet, Deployment, StatefulSet};
+    use serde_json::json;
+
+    use super::*;
+
+    /// The reasons for a protected workload with a probe and variables, which has these fields too.
+    fn reasons(kind: WorkloadKind, fields: &str) -> String {
+        let mut workload: Value = serde_yaml::from_str(&format!("{{{fields}}}")).unwrap();
+        let container = json!({"readinessProbe": {}, "envFrom": [{"secretRef": {"name": "db"}}]});
+        workload["spec"]["template"] = json!({
+            "metadata": {"annotations": {STAMP: "1"}}, "spec": {"containers": [container, {}]},
+        });
+        if workload["metadata"]["managedFields"].is_null() {
+            let fields = json!({"f:spec": {"f:selector": {}}});
+            workload["metadata"]["managedFields"] =
+                json!([{"manager": "helm", "fieldsV1": fields}]);
+        }
+        let all = of(kind, &workload, &Content::default());
+        all.iter().map(|it| it.reason).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn strategies_that_end_all_pods_cost_an_outage() {
+        #[rustfmt::skip]
+        let cases = [
+            (Deployment, 1, "rollingUpdate: {maxSurge: 25%, maxUnavailable: 25%}", ""),
+            (Deployment, 1, "rollingUpdate: {maxSurge: 0, maxUnavailable: 25%}", "Outage"),
+            (Deployment, 1, "rollingUpdate: {maxSurge: 1, maxUnavailable: 1}", "Outage"),
+            (Deployment, 2, "rollingUpdate: {maxSurge: 0, maxUnavailable: 1}", ""),
+            (Deployment, 3, "rollingUpdate: {maxSurge: 1, maxUnavailable: 100%}", "Outage"),
+            (Deployment, 3, "type: Recreate", "Outage"),
+            (Deployment, 0, "type: Recreate", "NoPods"),
+            (StatefulSet, 1, "rollingUpdate: {partition: 0}", "Outage"),
+            (StatefulSet, 2, "rollingUpdate: {partition: 1}", "Partition NoCanaryWait"),
+            (StatefulSet, 1, "type: OnDelete", "OnDelete"),
+            (DaemonSet, 1, "rollingUpdate: {maxSurge: 0, maxUnavailable: 1}", "Outage"),
+            (DaemonSet, 1, "rollingUpdate: {maxSurge: 1, maxUnavailable: 0}", "NoCanaryWait"),
+        ];
+        for (kind, pods, strategy, expected) in cases {
+            let fields = match kind {
+                Deployment => format!("spec: {{replicas: {pods}, strategy: {{{strategy}}}}}"),
+                StatefulSet => {
+                    format!("spec: {{replicas: {pods}, updateStrategy: {{{strategy}}}}}")
+                }
+                _ => format!(
+                    "spec: {{updateStrategy: {{{strategy}}}}}, status: {{desiredNumberScheduled: {pods}}}"
+                ),
+            };
+            assert_eq!(reasons(kind, &fields), expected, "{kind:?} {fields}");
+        }
+    }
+
+    #[test]
+    fn other_writers_of_the_workload_are_named() {
+        let field = "fieldsV1: {'f:spec': {'f:minReadySeconds': {}, 'f:selector': {}}}";
+        #[rustfmt::skip]
+        let cases = [
+            (format!("managedFields: [{{manager: helm, {field}}}]"), "NoCanaryWait"),
+            (format!("managedFields: [{{manager: quorate-protection, {field}}}, {{manager: helm}}]"), ""),
+            ("managedFields: []".into(), "NoCanaryWait"),
+            (r#"annotations: {kubectl.kubernetes.io/last-applied-configuration: '"minReadySeconds"'}"#.into(), "NoCanaryWait"),
+            ("annotations: {secret.reloader.stakater.com/reload: db}".into(), "Reloader"),
+            ("annotations: {reloader.stakater.com/auto: 'false'}".into(), ""),
+            ("ownerReferences: [{controller: true}]".into(), "Owned"),
+            ("ownerReferences: [{}]".into(), ""),
+        ];
+        for (metadata, expected) in cases {
+            let fields = format!("metadata: {{{metadata}}}, spec: {{replicas: 3}}");
+            assert_eq!(reasons(Deployment, &fields), expected, "{metadata}");
+        }
+        let paused = "spec: {replicas: 3, paused: true}";
+        assert_eq!(reasons(Deployment, paused), "Paused");
+    }
+}

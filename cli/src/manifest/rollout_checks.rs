@@ -1,0 +1,51 @@
+//! Warns of rollouts and restarts in which a bad change would go unnoticed, or do needless harm.
+
+use kube::ResourceExt;
+use quorate_crds::{DistributedConfig, Strategy, names::RESTART_ON};
+
+use super::{
+    objects::{Finding, Foreign, Object},
+    pods::{Template, names},
+};
+use crate::protection::advice;
+
+/// Returns the warnings of a config, and of the pod templates of its namespace.
+#[must_use]
+pub fn of(object: &Object, config: &DistributedConfig, beside: &[&Template<'_>]) -> Vec<Finding> {
+    let (spec, mut found) = (&config.spec, Vec::new());
+    let mut warn = |field: &[&str], reason: &str| {
+        found.push(object.finding(object.node.walk(field).0, reason.to_owned()));
+    };
+    let has_restarts = spec.restart.is_some() || beside.iter().any(|it| restarts(config, it.owner));
+    if has_restarts && !spec.selects_pods() {
+        warn(
+            &["spec", "restart"],
+            "restarted pods do not report, so only spec.selector lets their crashes take a change back: add one",
+        );
+    }
+    if spec.rollout.as_ref().is_some_and(|rollout| {
+        rollout.strategy == Strategy::Canary
+            && !rollout.steps.is_empty()
+            && rollout.health_gate().is_none()
+    }) {
+        warn(
+            &["spec", "rollout", "steps"],
+            "a Canary with its own steps goes on when its pods crash or lose their readiness: add the gate {name: ready, podsReady: {}}",
+        );
+    }
+    for template in beside {
+        let is_restarted = restarts(config, template.owner);
+        for gap in advice::gaps(config, &template.owner.node.value(), is_restarted) {
+            let field: Vec<&str> = gap.field.iter().map(String::as_str).collect();
+            found.push(template.finding(&field, gap.reason));
+        }
+    }
+    found
+}
+
+fn restarts(config: &DistributedConfig, workload: &Foreign) -> bool {
+    let mut named = config.spec.restart.iter().flat_map(|of| &of.workloads);
+    let restart_on = workload.text(&["metadata", "annotations", RESTART_ON]);
+    named.any(|of| workload.is(&format!("{:?}", of.kind), &of.name))
+        || names(&restart_on.into()).any(|name| name == config.name_any())
+}

@@ -1,0 +1,134 @@
+//! Finds the config that an argument such as `deployment/web` stands for.
+
+use std::time::Duration;
+
+use futures::StreamExt;
+use kube::{ResourceExt, api::ListParams, runtime::watcher::Event};
+use quorate_crds::{DistributedConfig, WorkloadRef};
+
+use super::{Support, argument, describe, is_requested, read};
+use crate::{
+    cluster::{Cluster, list_views},
+    exit::{CliError, Result},
+    options::{Command, Options, workload_ref},
+    printer::note,
+};
+
+/// How long `watch` waits for the operator to create the config of an annotated workload.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Returns the options with the name of a config in place of a workload.
+pub async fn resolve(cluster: &Cluster, options: &Options) -> Result<Options> {
+    let patience = match &options.command {
+        Command::Watch(watch) => {
+            let timeout = watch.limit.timeout.map(Duration::from);
+            Some(timeout.unwrap_or(PATIENCE).min(PATIENCE))
+        }
+        _ => None,
+    };
+    let mut options = options.clone();
+    if let Some(name) = options.command.config_mut()
+        && let Ok(workload) = workload_ref(name)
+    {
+        *name = require(cluster, &workload, patience).await?.name_any();
+    }
+    Ok(options)
+}
+
+/// Returns the config that protects a workload.
+pub async fn find(cluster: &Cluster, workload: &WorkloadRef) -> Result<Option<DistributedConfig>> {
+    let view = |config| Some(config).filter(|config| protects(config, workload));
+    let listed = list_views(&cluster.configs(), &ListParams::default(), view).await?;
+    Ok(choose(listed.readable, workload))
+}
+
+fn protects(config: &DistributedConfig, workload: &WorkloadRef) -> bool {
+    let named = config.spec.workload.as_ref();
+    config.metadata.deletion_timestamp.is_none()
+        && named.is_some_and(|named| named.reference() == *workload)
+}
+
+/// The oldest config that a user has written goes before the one that the workload owns.
+fn choose(configs: Vec<DistributedConfig>, workload: &WorkloadRef) -> Option<DistributedConfig> {
+    let kind = format!("{:?}", workload.kind);
+    configs.into_iter().min_by_key(|config| {
+        let mut owners = config.owner_references().iter();
+        let is_created = owners.any(|owner| owner.kind == kind && owner.name == workload.name);
+        (is_created, config.creation_timestamp(), config.name_any())
+    })
+}
+
+async fn require(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+    patience: Option<Duration>,
+) -> Result<DistributedConfig> {
+    if let Some(config) = find(cluster, workload).await? {
+        return Ok(config);
+    }
+    let (what, argument) = (describe(cluster, workload), argument(workload));
+    if !is_requested(cluster, &read(cluster, workload).await?).await? {
+        return Err(CliError::not_found(format!(
+            "{what} is not protected: `kubectl quorate protect {argument}` shows what that would do, and --apply does it"
+        )));
+    }
+    let support = Support::read(cluster).await?;
+    if let Some(patience) = patience.filter(|_| support != Support::Disabled) {
+        note(&format!(
+            "waiting for the operator to create the config of {what}"
+        ));
+        // The list below decides, however the wait ends.
+        let _ = tokio::time::timeout(patience, appearance(cluster, workload)).await;
+        if let Some(config) = find(cluster, workload).await? {
+            return Ok(config);
+        }
+    }
+    let advice = match support {
+        Support::Enabled => {
+            &format!("try again, or see the events of `kubectl describe {argument}`")
+        }
+        _ => support.text(),
+    };
+    Err(CliError::not_found(format!(
+        "{what} asks for protection, but has no config yet; {advice}"
+    )))
+}
+
+/// Ends when a config protects the workload.
+async fn appearance(cluster: &Cluster, workload: &WorkloadRef) {
+    let (all, delay) = (ListParams::default(), Duration::from_secs(5));
+    let mut events = quorate_client::watch(cluster.configs(), all, delay);
+    while let Some(event) = events.next().await {
+        if let Ok(Event::Apply(raw) | Event::InitApply(raw)) = event
+            && raw.parse().is_ok_and(|config| protects(&config, workload))
+        {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn the_oldest_own_config_goes_first() {
+        let config = |name: &str, day: u8, owner: &str| -> DistributedConfig {
+            let owner = json!({"apiVersion": "v1", "kind": owner, "name": "web", "uid": "u"});
+            let created = format!("2026-01-0{day}T00:00:00Z");
+            let metadata =
+                json!({"name": name, "creationTimestamp": created, "ownerReferences": [owner]});
+            from_value(json!({"metadata": metadata, "spec": {}})).unwrap()
+        };
+        let all = [
+            config("deployment-web", 1, "Deployment"),
+            config("a", 3, "Application"),
+            config("b", 2, "Application"),
+        ];
+        let workload = workload_ref("deploy/web").unwrap();
+        let chosen = [1, 2, 3].map(|n| choose(all[..n].to_vec(), &workload).unwrap().name_any());
+        assert_eq!(chosen, ["deployment-web", "a", "b"]);
+    }
+}

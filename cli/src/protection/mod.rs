@@ -1,0 +1,256 @@
+//! Protected workloads: their objects, their sources, and whether the operator serves them.
+
+pub mod advice;
+pub mod lookup;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret};
+use kube::{
+    Api, ResourceExt,
+    api::{ApiResource, DynamicObject, GroupVersionKind},
+};
+use quorate_client::ApiError;
+use quorate_crds::{ProtectedWorkload, WorkloadRef, names::PROTECT};
+use quorate_resolve::{
+    Keys,
+    workload::{Content, Found, MAX_SOURCES, Source, Use},
+};
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::{
+    cluster::{Cluster, call},
+    exit::{CliError, Result},
+    installation::{Operator, operators},
+};
+
+/// Returns a workload as commands take it: `deployment/web`.
+pub fn argument(workload: &WorkloadRef) -> String {
+    format!("{:?}/{}", workload.kind, workload.name).to_lowercase()
+}
+
+/// Returns a workload as messages name it: `Deployment shop/web`.
+pub fn describe(cluster: &Cluster, workload: &WorkloadRef) -> String {
+    let WorkloadRef { kind, name } = workload;
+    format!("{kind:?} {}/{name}", cluster.namespace)
+}
+
+/// The resource of a kind of the group `apps`.
+pub fn resource(kind: &str) -> ApiResource {
+    ApiResource::from_gvk(&GroupVersionKind::gvk("apps", "v1", kind))
+}
+
+/// The workloads of the namespace that have this one's kind.
+pub fn api(cluster: &Cluster, workload: &WorkloadRef) -> Api<DynamicObject> {
+    let resource = resource(&format!("{:?}", workload.kind));
+    Api::namespaced_with(cluster.client.clone(), &cluster.namespace, &resource)
+}
+
+/// Reads a workload.
+pub async fn read(cluster: &Cluster, workload: &WorkloadRef) -> Result<Value> {
+    let (what, api) = (describe(cluster, workload), api(cluster, workload));
+    let object = call(&format!("get {what}"), api.get_opt(&workload.name)).await?;
+    let object = object.ok_or_else(|| CliError::not_found(format!("{what} does not exist")))?;
+    Ok(serde_json::json!(object))
+}
+
+/// What the annotation of a workload, or else that of its pod template, says.
+pub fn annotated(workload: &Value) -> Option<bool> {
+    let of = |object: &Value| {
+        object["metadata"]["annotations"][PROTECT]
+            .as_str()?
+            .parse()
+            .ok()
+    };
+    of(workload).or_else(|| of(&workload["spec"]["template"]))
+}
+
+/// Returns the reference to the controller that owns a workload.
+pub fn controller(workload: &Value) -> Option<&Value> {
+    let owners = workload["metadata"]["ownerReferences"].as_array()?;
+    owners.iter().find(|owner| owner["controller"] == true)
+}
+
+/// Whether an annotation or the namespace's label asks for the protection of a workload. A
+/// namespace that the user may not read counts as having no label.
+pub async fn is_requested(cluster: &Cluster, workload: &Value) -> Result<bool> {
+    if let Some(is_requested) = annotated(workload) {
+        return Ok(is_requested);
+    }
+    let (api, name) = (
+        Api::<Namespace>::all(cluster.client.clone()),
+        &cluster.namespace,
+    );
+    match call(&format!("get Namespace {name}"), api.get_metadata(name)).await {
+        Err(error) if error.code() == Some(403) => Ok(false),
+        namespace => {
+            let is_labelled = namespace?
+                .labels()
+                .get(PROTECT)
+                .is_some_and(|it| it == "true");
+            Ok(is_labelled && controller(workload).is_none())
+        }
+    }
+}
+
+/// Whether an operator protects the workloads of a namespace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Support {
+    Enabled,
+    /// An operator serves the namespace, but without `--protect-workloads`.
+    Disabled,
+    /// It has the flag, but no available pod.
+    Unavailable,
+    /// The chart has installed no operator for the namespace.
+    Missing,
+    /// The user may not list Deployments.
+    Unknown,
+}
+
+impl Support {
+    /// Asks the cluster.
+    pub async fn read(cluster: &Cluster) -> Result<Self> {
+        match operators(cluster).await {
+            Err(error) if error.code() == Some(403) => Ok(Self::Unknown),
+            all => Ok(Self::of(&all?, &cluster.namespace)),
+        }
+    }
+
+    fn of(operators: &[Operator], namespace: &str) -> Self {
+        let serves = |operator: &&Operator| {
+            let arguments = operator.arguments.iter();
+            let served = arguments.filter_map(|it| it.strip_prefix("--namespace="));
+            let served: Vec<&str> = served.collect();
+            served.is_empty() || served.contains(&namespace)
+        };
+        let Some(operator) = operators.iter().find(serves) else {
+            return Self::Missing;
+        };
+        let mut arguments = operator.arguments.iter();
+        if !arguments.any(|it| it == "--protect-workloads") {
+            Self::Disabled
+        } else if operator.available == 0 {
+            Self::Unavailable
+        } else {
+            Self::Enabled
+        }
+    }
+
+    /// The state, and what to do about it.
+    pub const fn text(self) -> &'static str {
+        match self {
+            Self::Enabled => "the operator protects workloads",
+            Self::Disabled => {
+                "the operator runs without --protect-workloads: set the chart's value protection.enabled"
+            }
+            Self::Unavailable => "the operator has no available pod: run `kubectl quorate check`",
+            Self::Missing => {
+                "no operator was found for this namespace: install the chart with protection.enabled"
+            }
+            Self::Unknown => {
+                "you may not list the operator's Deployment: ask whether its chart has protection.enabled"
+            }
+        }
+    }
+}
+
+/// A source that exists.
+pub struct Stored {
+    pub keys: Arc<Keys>,
+    pub has_controller: bool,
+}
+
+/// The sources of a pod template, read with the user's permissions.
+#[derive(Default)]
+pub struct Inventory {
+    pub uses: BTreeMap<Source, Use>,
+    pub stored: BTreeMap<Source, Stored>,
+    /// The sources that the user may not read.
+    pub forbidden: BTreeMap<Source, ApiError>,
+}
+
+impl Inventory {
+    /// Reads the sources of a pod template.
+    pub async fn read(cluster: &Cluster, template: &Value) -> Result<Self> {
+        let mut all = Self {
+            uses: quorate_resolve::workload::uses(template),
+            ..Self::default()
+        };
+        for source in all.uses.keys().take(MAX_SOURCES) {
+            match read_source(cluster, source).await {
+                Err(error) if error.code() == Some(403) => {
+                    all.forbidden.insert(source.clone(), error);
+                }
+                stored => all.stored.extend(stored?.map(|it| (source.clone(), it))),
+            }
+        }
+        Ok(all)
+    }
+
+    /// Sorts the sources as the operator does. A forbidden one is not reported as missing.
+    pub fn content(&self, workload: &ProtectedWorkload) -> Content {
+        let mut uses = self.uses.clone();
+        for (source, usage) in &mut uses {
+            usage.is_required &= !self.forbidden.contains_key(source);
+        }
+        Content::of(workload, &uses, |source| {
+            self.stored.get(source).map(|stored| Found {
+                keys: &stored.keys,
+                has_controller: stored.has_controller,
+            })
+        })
+    }
+}
+
+async fn read_source(
+    cluster: &Cluster,
+    source: &Source,
+) -> std::result::Result<Option<Stored>, ApiError> {
+    fn stored<K: ResourceExt>(object: &K) -> Stored
+    where
+        Keys: for<'a> From<&'a K>,
+    {
+        let mut owners = object.owner_references().iter();
+        Stored {
+            keys: Arc::new(Keys::from(object)),
+            has_controller: owners.any(|owner| owner.controller == Some(true)),
+        }
+    }
+    let what = format!("get {}", source.within(&cluster.namespace));
+    Ok(if source.is_secret {
+        let secret = call(&what, cluster.secrets().get_opt(&source.name)).await?;
+        secret.as_ref().map(stored::<Secret>)
+    } else {
+        let maps = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+        let map = call(&what, maps.get_opt(&source.name)).await?;
+        map.as_ref().map(stored::<ConfigMap>)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_operator_of_the_namespace_needs_the_flag() {
+        let support = |arguments: &str, available| {
+            let operator = Operator {
+                namespace: "quorate-system".into(),
+                name: "quorate-operator".into(),
+                version: String::new(),
+                image: String::new(),
+                service_account: String::new(),
+                available,
+                arguments: arguments.split(' ').map(Into::into).collect(),
+            };
+            Support::of(&[operator], "shop")
+        };
+        assert_eq!(support("--protect-workloads", 1), Support::Enabled);
+        assert_eq!(support("--protect-workloads", 0), Support::Unavailable);
+        assert_eq!(support("--namespace=shop", 1), Support::Disabled);
+        let elsewhere = "--namespace=eu --protect-workloads";
+        assert_eq!(support(elsewhere, 1), Support::Missing);
+    }
+}
