@@ -2,6 +2,7 @@
 //! turns and mostly wait, so other end-to-end tests can run at the same time.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
+mod drills;
 mod node;
 mod readme;
 mod watchers;

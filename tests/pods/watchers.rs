@@ -2,7 +2,6 @@
 //! sidecar on a real node. The injected hooks reach the application. All tests share one cluster.
 
 mod applications;
-mod drills;
 
 use std::{
     fs,
@@ -34,7 +33,7 @@ const AT_ONCE: RangeInclusive<usize> = 7..=12;
 
 /// Returns the cluster with the watchers' images, or none where a node or the images are not
 /// available.
-async fn cluster() -> Option<Turn> {
+pub async fn cluster() -> Option<Turn> {
     static SHARED: Shared<Mutex<Cluster>> = Shared::new();
     if !node::available() {
         return None;
@@ -84,10 +83,15 @@ async fn with_images(files: PathBuf) -> Cluster {
             .unwrap();
         fs::remove_file(archive.path).unwrap();
     }
+    // Two releases of the drills' application, which shares the Python of watchdog.
+    let node = cluster.node.as_ref().unwrap();
+    for release in ["localhost/gunicorn:1", "localhost/gunicorn:2"] {
+        node.tag(&image_of("watchdog"), release).unwrap();
+    }
     cluster
 }
 
-fn image_of(name: &str) -> String {
+pub fn image_of(name: &str) -> String {
     format!("localhost/{name}:1")
 }
 

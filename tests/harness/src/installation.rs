@@ -84,19 +84,43 @@ pub async fn on(options: Options) -> Result<Cluster> {
     let probe = pod(
         &json!({"name": "probe", "labels": labels, "annotations": {"quorate.io/config": "web"}}),
     );
+    until_admission_adds(&cluster, &probe, "quorate-sidecar").await?;
+    until_it_protects(&cluster).await?;
+    Ok(cluster)
+}
+
+/// Waits until the operator's webhook stamps workloads. It fails open, so nothing else shows that
+/// the API server does not call it yet.
+///
+/// # Errors
+/// When a new workload gets no stamp in time.
+pub async fn until_it_protects(cluster: &Cluster) -> Result<()> {
+    let labels = json!({"app": "probe"});
+    let probe = json!({
+        "apiVersion": "apps/v1", "kind": "Deployment",
+        "metadata": {"name": "probe", "annotations": {"quorate.io/protect": "true"}},
+        "spec": {
+            "selector": {"matchLabels": labels},
+            "template": {"metadata": {"labels": labels}, "spec": pod(&Value::Null)["spec"]},
+        },
+    });
+    until_admission_adds(cluster, &probe, "quorate.io/stamp").await
+}
+
+/// Creates an object in dry runs, until the result contains a text.
+async fn until_admission_adds(cluster: &Cluster, probe: &Value, text: &str) -> Result<()> {
     let file = cluster.folder().join("probe.json").display().to_string();
     fs::write(&file, probe.to_string())?;
-    wait_for("the injection to be in force", || async {
+    wait_for(&format!("admission to add {text}"), || async {
         let made = cluster.kubectl(&["create", "--dry-run=server", "-o", "yaml", "-f", &file]);
         let made = made.map_err(|error| error.to_string())?;
-        if made.contains("quorate-sidecar") {
+        if made.contains(text) {
             Ok(())
         } else {
             Err(made)
         }
     })
-    .await?;
-    Ok(cluster)
+    .await
 }
 
 /// Runs Helm on the release. The effects of network policies are not tested, because this node does
@@ -112,7 +136,7 @@ pub fn helm(cluster: &Cluster, args: &[&str]) -> Result<()> {
         "--namespace",
         SYSTEM,
         "--set",
-        "volumeRefresh.enabled=true,outputs.enabled=true,workloads.enabled=true",
+        "volumeRefresh.enabled=true,outputs.enabled=true,workloads.enabled=true,protection.enabled=true",
     ];
     let all = [&args[..1], &release, &args[1..]].concat();
     Helm::new(Some(&cluster.kubeconfig(0)))?.run(&all).map(drop)

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Builds the files of the watchers' images once, in target/watchers: viper with Go, watchdog from
-# PyPI with Debian's Python, nginx and the other servers of the recipes from Debian. Prints the
+# PyPI with Debian's Python, nginx and the other servers of the drills from Debian. Prints the
 # folder, or the reason why this machine cannot build them.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -39,24 +39,30 @@ rm -rf "$out"/{.built,viper,watchdog,nginx,servers,debs}
 (cd viper && ../../../../hack/go.sh viper "half a minute" build -trimpath -buildvcs=false -ldflags="-s -w" \
   -o "$out/viper/viper" .)
 
-debian "$out/watchdog" python3
+debian "$out/watchdog" python3 gunicorn
 if ! python3 -m pip --version >/dev/null 2>&1; then
   echo "Installing for the images of watchers: python3-pip" >&2
   apt install python3-pip
 fi
 PIP_ROOT_USER_ACTION=ignore python3 -m pip install --quiet --no-compile --no-deps --only-binary :all: --require-hashes \
   --target "$out/watchdog/app" --requirement watchdog/requirements.txt >&2
-cp watchdog/main.py "$out/watchdog/app"
+cp watchdog/main.py gunicorn/shop.py "$out/watchdog/app"
+# Without bytecode, each start of gunicorn would compile its modules. An image has no times of files.
+chroot "$out/watchdog" /usr/bin/python3 -B -c '
+import py_compile, sys, gunicorn.app.wsgiapp, gunicorn.glogging, gunicorn.workers.sync
+for module in list(sys.modules.values()):
+    if (getattr(module, "__file__", None) or "").endswith(".py"):
+        py_compile.compile(module.__file__, invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH)'
 
 debian "$out/nginx" nginx
 
 # One image stands in for those of all recipes, with their users and paths. It has only the programs
 # and their libraries, because packing an image takes the tests long.
 all=$out/debs/all
-debian "$all" haproxy nginx pgbouncer prometheus busybox-static
+debian "$all" haproxy nginx pgbouncer prometheus redis-server busybox-static
 mkdir -p "$out"/servers/{bin,etc/nginx,run,var/{lib,log,cache}/nginx}
 install -d -m 1777 "$out"/servers/{tmp,prometheus}
-for program in sbin/{haproxy,nginx,pgbouncer} bin/{prometheus,promtool}; do
+for program in sbin/{haproxy,nginx,pgbouncer} bin/{prometheus,promtool,redis-server,redis-cli}; do
   cp "$all/usr/$program" "$out/servers/bin"
   for library in $(chroot "$all" /bin/busybox env LD_TRACE_LOADED_OBJECTS=1 "/usr/$program" | grep -o '/[^ ]*'); do
     chroot "$all" /bin/busybox cat "$library" | install -D /dev/stdin "$out/servers$library"

@@ -5,13 +5,14 @@ mod observer;
 mod site;
 mod ways;
 
-use std::{collections::BTreeMap, env, sync::Mutex, thread};
+use std::{collections::BTreeMap, sync::Mutex, thread};
 
 use anyhow::{Result, ensure};
 use quorate_harness::Cluster;
 use serde::Deserialize;
 
 use self::{site::Site, ways::Way};
+use super::Choice;
 
 /// How many applications run at once.
 const AT_ONCE: usize = 4;
@@ -143,19 +144,29 @@ fn run_all(cluster: &Cluster, all: Vec<(Way, Vec<&Drill>)>, is_quick: bool) -> V
     failures.into_inner().unwrap()
 }
 
+fn all() -> Vec<Drill> {
+    serde_yaml::from_str(include_str!("recipes/drills.yaml")).unwrap()
+}
+
+/// Each drill with each way that delivers it. Only bad changes are made without Quorate.
+fn rows(drills: &[Drill]) -> impl Iterator<Item = (Way, &Drill)> {
+    let ways = [Way::Quorate, Way::ConfigMap, Way::Reloader];
+    let rows = drills
+        .iter()
+        .flat_map(move |drill| ways.map(|way| (way, drill)));
+    rows.filter(|(way, drill)| *way == Way::Quorate || drill.stopped_by.is_some())
+}
+
+pub fn titles() -> Vec<String> {
+    rows(&all()).map(|(way, drill)| drill.title(way)).collect()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn recipes_stop_bad_changes_and_pass_good_ones() {
-    let drills: Vec<Drill> = serde_yaml::from_str(include_str!("drills/drills.yaml")).unwrap();
-    let (chosen, mut all) = (env::var("DRILLS").ok(), Vec::new());
-    if let Some(texts) = &chosen {
-        for drill in &drills {
-            for way in [Way::Quorate, Way::ConfigMap, Way::Reloader] {
-                let is_chosen = texts.split(',').any(|text| drill.title(way).contains(text));
-                if is_chosen && (way == Way::Quorate || drill.stopped_by.is_some()) {
-                    all.push((way, vec![drill]));
-                }
-            }
-        }
+    let (drills, choice, mut all) = (all(), Choice::of_user(), Vec::new());
+    if let Some(choice) = &choice {
+        let chosen = rows(&drills).filter(|(way, drill)| choice.has(&drill.title(*way)));
+        all.extend(chosen.map(|(way, drill)| (way, vec![drill])));
     } else {
         for recipe in ["nginx", "prometheus", "haproxy", "pgbouncer"] {
             let quick = drills
@@ -164,11 +175,13 @@ async fn recipes_stop_bad_changes_and_pass_good_ones() {
             all.push((Way::Quorate, quick.collect()));
         }
     }
-    assert!(!all.is_empty(), "DRILLS selects nothing");
-    let Some(cluster) = super::cluster().await else {
+    if all.is_empty() {
+        return;
+    }
+    let Some(cluster) = crate::watchers::cluster().await else {
         return;
     };
-    let failures = run_all(&cluster, all, chosen.is_none());
+    let failures = run_all(&cluster, all, choice.is_none());
     drop(cluster);
     assert_eq!(failures, [""; 0]);
 }

@@ -1,4 +1,4 @@
-# Changes to the manifests of docs/recipes. `Drill` in ../drills.rs explains the fields.
+# Changes to the manifests of docs/recipes. `Drill` in ../recipes.rs explains the fields.
 
 - name: syntax error
   recipe: nginx

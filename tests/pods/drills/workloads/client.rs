@@ -1,0 +1,62 @@
+//! A steady client, which measures an outage.
+
+use std::{net::SocketAddr, time::Duration};
+
+use serde_json::Value;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    sync::{oneshot, watch},
+    task::JoinSet,
+    time::{interval, timeout},
+};
+
+use super::view::{View, is_ready};
+
+/// The time between two requests, which each failed one adds to the outage.
+const PERIOD: Duration = Duration::from_millis(100);
+const TIME_LIMIT: Duration = Duration::from_secs(5);
+const REDIS_PORT: u16 = 6379;
+/// The client knows both passwords, as during a rotation.
+const REDIS_REQUEST: &str =
+    "AUTH made-up-one\r\nAUTH made-up-two\r\nCONFIG GET requirepass maxmemory-policy\r\nQUIT\r\n";
+
+/// Sends requests to the ready pods in turn, as a Service would, until `end` is closed. No request
+/// waits for another. Returns the outage.
+pub async fn outage(view: watch::Receiver<View>, mut end: oneshot::Receiver<()>) -> Duration {
+    let (mut ticks, mut requests) = (interval(PERIOD), JoinSet::new());
+    loop {
+        tokio::select! {
+            _ = ticks.tick() => {}
+            _ = &mut end => break,
+        }
+        let ready: Vec<_> = view.borrow().pods().filter_map(address).collect();
+        let next = ready.get(requests.len() % ready.len().max(1)).copied();
+        requests.spawn(async move { ask(next?).await });
+    }
+    let answers = requests.join_all().await;
+    let failed = answers.iter().filter(|answer| answer.is_none());
+    failed.map(|_| PERIOD).sum()
+}
+
+/// The address of a pod, if it is ready.
+pub fn address(pod: &Value) -> Option<SocketAddr> {
+    let port = pod["spec"]["containers"][0]["ports"][0]["containerPort"].as_u64()?;
+    let host = pod["status"]["podIP"].as_str()?.parse().ok()?;
+    is_ready(pod).then_some(SocketAddr::new(host, port.try_into().ok()?))
+}
+
+/// Returns the answer of an application, if it is a success.
+pub async fn ask(address: SocketAddr) -> Option<String> {
+    let (request, success) = match address.port() {
+        REDIS_PORT => (REDIS_REQUEST, "maxmemory-policy"),
+        _ => ("GET / HTTP/1.0\r\n\r\n", " 200 OK\r\n"),
+    };
+    let exchange = async {
+        let (mut stream, mut answer) = (TcpStream::connect(address).await.ok()?, String::new());
+        stream.write_all(request.as_bytes()).await.ok()?;
+        stream.read_to_string(&mut answer).await.ok()?;
+        answer.contains(success).then_some(answer)
+    };
+    timeout(TIME_LIMIT, exchange).await.ok()?
+}

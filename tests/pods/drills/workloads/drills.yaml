@@ -1,0 +1,117 @@
+# Changes to the manifests of this folder. `Drill` in ../workloads.rs explains the fields.
+
+- name: good change
+  application: gunicorn
+  steps:
+  - &good {change: {"GREETING: one": "GREETING: two"}, ends: Published, serves: greeting two}
+- name: no start
+  application: gunicorn
+  steps:
+  - &no-start {change: {'POOL: "5"': "POOL: five"}, ends: RolledBack, serves: greeting one}
+- name: late crash
+  application: gunicorn
+  steps:
+  - change: {'LIFETIME: "0"': 'LIFETIME: "20"', "GREETING: one": "GREETING: two"}
+    ends: RolledBack
+    serves: greeting one
+- name: 500s, with a gate
+  application: gunicorn
+  config: {rollout: {gates: [{name: site, http: {port: 8080, path: /}, interval: 1s}]}}
+  quick: true
+  steps:
+  - {change: {EUR: EURO}, ends: RolledBack, because: gate site, serves: greeting one}
+- name: no start while old pods are deleted
+  application: gunicorn
+  quick: true
+  steps:
+  - change: {'POOL: "5"': "POOL: five"}
+    during: kubectl delete pods $OLD_PODS --wait=false
+    ends: RolledBack
+    serves: greeting one
+- name: bad image and content, then undo
+  application: gunicorn
+  quick: true
+  # One `kubectl apply` writes two objects, and a busy machine may stand still between them.
+  quickConfig: &patient {rollout: {bakeTime: 5s}, restart: {settleTime: 15s}}
+  steps:
+  - {change: {'POOL: "5"': "POOL: five", "gunicorn:1": "gunicorn:2"}, ends: PodsFailing, rollouts: 1}
+  - {run: kubectl rollout undo deployment/web, ends: Held, serves: greeting one}
+- name: good change with a checksum
+  application: gunicorn
+  quick: true
+  quickConfig: *patient
+  steps:
+  - change: {"GREETING: one": "GREETING: two", "config: first": "config: second"}
+    ends: Published
+    serves: greeting two
+    rollouts: 1
+- name: no start with a checksum
+  application: gunicorn
+  steps:
+  - change: {'POOL: "5"': "POOL: five", "config: first": "config: second"}
+    ends: RolledBack
+    serves: greeting one
+- name: ten replicas, no start, then a good change
+  application: gunicorn
+  before: {"replicas: 3": "replicas: 10"}
+  steps:
+  - *no-start
+  - change: {"POOL: five": 'POOL: "6"', "GREETING: one": "GREETING: two"}
+    ends: Published
+    serves: greeting two
+- name: good change, then undo
+  application: gunicorn
+  quick: true
+  quickConfig: {rollout: {bakeTime: 5s}, restart: {settleTime: 1s}}
+  steps:
+  - *good
+  - {run: kubectl rollout undo deployment/web, ends: Held, serves: greeting one}
+- name: leaving, then a good change
+  application: gunicorn
+  quick: true
+  steps:
+  - {change: {'{quorate.io/protect: "true"}': "{}"}, ends: Left, serves: greeting one}
+  - change: {"GREETING: one": "GREETING: two", "config: first": "config: second"}
+    ends: Unprotected
+    serves: greeting two
+- name: pods are deleted while the operator is stopped
+  application: gunicorn
+  plainNames: true
+  quick: true
+  quickConfig: {rollout: {bakeTime: 1s}, restart: {settleTime: 1s}}
+  steps:
+  - withoutOperator: true
+    change: {"GREETING: one": "GREETING: two"}
+    run: kubectl delete pods $OLD_PODS --wait=false
+    ends: Unprotected
+    serves: greeting two
+  - {ends: Published, serves: greeting two}
+
+- name: Recreate, good change
+  application: gunicorn
+  before: &recreate {"replicas: 3": "replicas: 1", RollingUpdate: Recreate}
+  steps: [*good]
+- name: Recreate, no start
+  application: gunicorn
+  before: *recreate
+  steps: [*no-start]
+
+- name: rotated password
+  application: redis
+  steps:
+  - {change: {made-up-one: made-up-two}, ends: Published, serves: made-up-two}
+- name: no start
+  application: redis
+  quick: true
+  steps:
+  - {change: {allkeys-lru: all-keys}, ends: RolledBack, serves: allkeys-lru}
+
+- name: good change
+  application: nginx
+  steps:
+  - {change: {greeting one: greeting two}, ends: Published, serves: greeting two}
+- name: never ready
+  application: nginx
+  quick: true
+  steps:
+  - {change: {listen 8080: listen 8081}, ends: RolledBack, serves: greeting one}
