@@ -5,6 +5,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 import tempfile
 import time
 import urllib.request
@@ -26,6 +27,12 @@ def until(what: str, probe: Callable[[], Json]) -> Json:
             raise TimeoutError(f"waited in vain for {what}")
         time.sleep(0.1)
     return found
+
+
+def expect(what: str, found: Json, expected: Json) -> None:
+    """Ends the run unless the two are equal."""
+    if found != expected:
+        sys.exit(f"{what}: expected {expected!r}, but found {found!r}")
 
 
 def http(url: str, body: Json = None, headers: dict[str, str] | None = None) -> str:
@@ -86,15 +93,15 @@ class Programs(ExitStack[None]):
             f"http://{until(f'{name} to listen', lambda: re.search(pattern, log.read_text()))[1]}"
         )
 
-    def start_operator(self) -> None:
+    def start_operator(self, *options: str) -> None:
         """Starts the operator."""
-        self.start("operator", "quorate-operator", "--listen=127.0.0.1:0")
+        self.start("operator", "quorate-operator", "--listen=127.0.0.1:0", *options)
 
-    def start_sidecar(self, pod: str) -> None:
+    def start_sidecar(self, pod: str, configs: str = "web,aborted") -> None:
         """Starts the sidecar of a pod."""
         (self.folder / pod).mkdir()
         options = {
-            "config": "web,aborted",
+            "config": configs,
             "namespace": NAMESPACE,
             "directory": self.folder / pod,
             "pod-name": pod,

@@ -7,10 +7,14 @@ compat.py MESSAGES NAME     records this checkout as a release
 import json
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
+import client_go
+import client_python
 import facts
+import names
 import outputs
 import rust
 import rustdoc
@@ -24,6 +28,7 @@ RELEASES = HERE / "releases"
 OLDEST = "178283b"
 PROGRAMS = ("kubectl-quorate", "quorate-operator", "quorate-sidecar")
 CRATES = ("quorate_client", "quorate_coordination", "quorate_crds")
+CONTROL_PLANES = 3
 
 
 def lines(file: Path) -> list[str]:
@@ -39,7 +44,8 @@ def help_of(program: str, words: list[str], build: Path = BUILD) -> str:
 
 def offered(messages: Path) -> Facts:
     """Returns the facts that need no cluster."""
-    found = sources.of_checkout(ROOT)
+    found = sources.of_checkout(ROOT) | names.of_checkout(ROOT)
+    found |= client_python.of_folder(ROOT / "sdk/python") | client_go.of_folder(ROOT / "sdk/go")
     for program in PROGRAMS:
         found |= outputs.of_help(f"command {program}", partial(help_of, program), [])
     for crate in CRATES:
@@ -66,13 +72,17 @@ def recorded(release: str) -> Facts:
 
 def check(messages: Path) -> list[str]:
     """Returns the problems with all releases."""
-    releases, now = lines(RELEASES / "order.txt"), offered(messages)
+    releases = lines(RELEASES / "order.txt")
+    # A replay mostly waits.
+    with ThreadPoolExecutor(CONTROL_PLANES) as pool:
+        replays = {release: pool.submit(replayed, release) for release in reversed(releases)}
+        now = offered(messages)
     harmless, latest = set(lines(HERE / "harmless.txt")), recorded(releases[-1])
     problems = [f"harmless.txt excuses no loss: {one}" for one in harmless if ": now " not in one]
     for release in releases:
         old, gaps = recorded(release), set(lines(RELEASES / release / "gaps.txt"))
         corrected = facts.outputs_among(lines(RELEASES / release / "corrected.txt"))
-        found = facts.breaks(old, now | replayed(release)) - harmless - corrected
+        found = facts.breaks(old, now | replays[release].result()) - harmless - corrected
         verdict = facts.verdict(found, gaps, inherited=facts.breaks(old, latest))
         problems += [f"{release}: {problem}" for problem in verdict]
         print(f"{release}: {len(old)} subjects, {len(gaps)} known gaps, {len(verdict)} problems")

@@ -7,18 +7,21 @@ from contextlib import suppress
 from pathlib import Path
 
 import facts
+import record_features
 from cluster import NAMESPACE, Programs, get, kubectl, until
 from facts import Json
+from gate import Application
 
 # More than a counter keeps in its own object, so that some move to buckets.
 KEYS = 20
+BUILT_IN = ("configmaps", "deployments", "leases", "pods", "rolebindings", "roles", "secrets")
 
 
 def stored() -> dict[str, Json]:
     """Returns the namespace's objects by their keys in etcd."""
     custom = [crd["metadata"]["name"] for crd in get("crd")["items"]]
     found = {}
-    for item in get(",".join(["configmaps", "leases", "pods", "secrets", *custom]))["items"]:
+    for item in get(",".join([*BUILT_IN, *custom]))["items"]:
         group = "quorate.io/" * item["apiVersion"].startswith("quorate.io/")
         resource = f"{group}{item['kind'].lower()}s"
         found[f"/registry/{resource}/{NAMESPACE}/{item['metadata']['name']}"] = item
@@ -88,15 +91,20 @@ def hold_a_lock(programs: Programs) -> None:
     until("two waiters", lambda: len(programs.plugin("lock show nightly")["waiters"]) == 2)
 
 
-def start(programs: Programs, objects: Path) -> None:
+def create_pod(name: str, app: str) -> None:
+    """Creates a pod that is ready."""
+    ready = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}
+    kubectl("run", name, "--image=none", f"--labels=app={app}")
+    kubectl("patch", "pod", name, "--subresource=status", "--patch", json.dumps(ready))
+
+
+def start(programs: Programs, objects: Path, *operator_options: str) -> None:
     """Creates a user's objects, and starts the operator and two pods."""
     kubectl("create", "--filename", objects)
     kubectl("create", "serviceaccount", "default")
-    ready = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}
-    programs.start_operator()
+    programs.start_operator(*operator_options)
     for pod in "ab":
-        kubectl("run", pod, "--image=none", "--labels=app=web")
-        kubectl("patch", "pod", pod, "--subresource=status", "--patch", json.dumps(ready))
+        create_pod(pod, "web")
         programs.start_sidecar(pod)
     kubectl("wait", "dcfg", "--all", "--for=condition=Ready", "--timeout=2m")
 
@@ -105,9 +113,15 @@ def main(build: Path, crds: Path, file: Path) -> None:
     """Records the objects."""
     install(crds)
     with Programs(build) as programs:
-        start(programs, Path(__file__).with_name("objects.yaml"))
+        application = Application(programs)
+        start(programs, Path(__file__).with_name("objects.yaml"), *application.operator_options())
+        create_pod("c", "features")
+        application.attach()
         abort(programs)
         roll_out(programs)
+        kubectl("create", "--filename", record_features.OBJECTS)
+        record_features.roll_out(programs)
+        record_features.delay(programs)
         coordinate(programs)
     facts.write(file, stored())
 

@@ -8,9 +8,11 @@ import sys
 from pathlib import Path
 
 import outputs
+import replay_features
 import schemas
-from cluster import NAMESPACE, Programs, etcd_put, get, http, kubectl, until
+from cluster import NAMESPACE, Programs, etcd_put, expect, get, http, kubectl, until
 from facts import Facts, Json, breaks
+from gate import Application
 from record import KEYS, install, stored
 
 # These commands only read, so they must show the values that the release showed.
@@ -35,12 +37,6 @@ READS = (
 )
 # Of these, only the keys are compared.
 OTHERS = ("lint -f objects.yaml", "diff -f objects.yaml", "version --client", "counter get orders")
-
-
-def expect(what: str, found: Json, expected: Json) -> None:
-    """Ends the run unless the two are equal."""
-    if found != expected:
-        sys.exit(f"{what}: expected {expected!r}, but found {found!r}")
 
 
 def load(objects: dict[str, Json], crds: Path) -> None:
@@ -129,12 +125,18 @@ class Replay:
 
 def main(build: Path, crds: Path, file: Path) -> None:
     """Replays, and prints the facts."""
-    load(json.loads(file.read_text()), crds)
+    objects = json.loads(file.read_text())
+    if has_features := replay_features.are_among(objects):
+        replay_features.postpone(objects)
+    load(objects, crds)
     with Programs(build) as programs:
         replay = Replay(programs)
-        for line in READS + OTHERS:
-            replay.plugin(line, exact=line in READS)
-        programs.start_operator()
+        reads = READS + (replay_features.READS if has_features else ())
+        for line in reads + OTHERS:
+            replay.plugin(line, exact=line in reads)
+        if application := Application(programs) if has_features else None:
+            application.attach()
+        programs.start_operator(*(application.operator_options() if application else []))
         for pod in "ab":
             programs.start_sidecar(pod)
         replay.finish_the_rollout()
@@ -142,6 +144,8 @@ def main(build: Path, crds: Path, file: Path) -> None:
         replay.receive()
         replay.pass_the_lock_on()
         replay.scrape("a", "revision", "age_seconds", "stale")
+        if application:
+            replay_features.proceed(programs, application)
         print(json.dumps(replay.facts | schemas.of_openapi(programs.api("openapi.json"))))
 
 

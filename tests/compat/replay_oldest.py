@@ -7,9 +7,9 @@ import sys
 from pathlib import Path
 
 import schemas
-from cluster import Programs, get, kubectl, until
+from cluster import Programs, expect, get, kubectl, until
 from facts import Json
-from replay import Replay, expect, load
+from replay import Replay, load
 
 OBJECTS = Path(__file__).parent / "releases/178283b/objects.yaml"
 # These commands only read, so they must show the values that the release showed.

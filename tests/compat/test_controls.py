@@ -5,6 +5,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
+import client_go
+import client_python
+import names
 import outputs
 import rust
 import rustdoc
@@ -59,6 +62,96 @@ class Controls(unittest.TestCase):
                     self.assertIn(finding, found)
                 else:
                     self.assertEqual(found, "")
+
+    def check_copy(self, describe, folder, name, *cases):
+        """Plants the cases in one file of a copy of this checkout's folder."""
+        copy = self.folder / folder
+        shutil.copytree(ROOT / folder, copy, dirs_exist_ok=True)
+
+        def with_text(text):
+            (copy / name).write_text(text)
+            return describe(copy)
+
+        self.check(with_text, (copy / name).read_text(), *cases)
+        shutil.rmtree(copy)
+
+    def test_conditions(self):
+        for folder, name, *case in [
+            ("operator/src", "reason.rs", '"Pinned"', '"Held"', "Config reason Pinned: is gone"),
+            ("operator/src", "reason.rs", '"Pinned",', '"Pinned", Self::New => "New",', None),
+            # ClusterQuorums have this reason too.
+            ("operator/src", "reason.rs", '"QuorumLost"', '"Lost"', "Config reason QuorumLost"),
+            ("operator/src", "clusters/health.rs", '"AllReady"', '"Ok"', "reason AllReady: is"),
+            ("operator/src", "clusters/health.rs", '"Degraded"', '"Bad"', "condition Degraded"),
+            ("operator/src", "status/mod.rs", '"Stalled"', '"Stuck"', "condition Stalled: is"),
+            ("operator/src", "status/health.rs", '"PodsHealthy"', '"Ok"', "PodsHealthy: is gone"),
+            ("resolve/src", "problem.rs", '"TooLarge"', '"TooBig"', "reason TooLarge: is gone"),
+        ]:
+            self.check_copy(lambda _: names.conditions(self.folder), folder, name, case)
+
+    def test_the_variables_that_programs_get(self):
+        for folder, name, *case in [
+            ("sidecar/src", "hooks/program.rs", "QUORATE_CONFIG", "X", "hook QUORATE_CONFIG: is"),
+            ("sidecar/src", "hooks/program.rs", '("QUORATE_STAGED"', '("X"', "STAGED: is gone"),
+            ("sidecar/src", "hooks/program.rs", ".stdin(", '.env("QUORATE_X", 1).stdin(', None),
+            ("sidecar/src", "lock_run/mod.rs", "QUORATE_TOKEN", "X", "sidecar lock run QUORATE_T"),
+            ("cli/src", "commands/lock/run.rs", "QUORATE_SLOTS", "X", "cli lock run QUORATE_SLOTS"),
+        ]:
+            self.check_copy(lambda _: names.variables(self.folder), folder, name, case)
+
+    def test_roles(self):
+        another = "-locks\n---\napiVersion: v1\nkind: ClusterRole\nmetadata:\n  name: more\n"
+        self.check_copy(
+            names.roles,
+            "charts/quorate",
+            "templates/users-coordination.yaml",
+            ("-locks\n", "-leases\n", "role ClusterRole quorate-locks: is gone"),
+            ("kind: ClusterRole", "kind: Role", "role ClusterRole quorate-queues: is gone"),
+            ("-locks\n", another, None),
+        )
+
+    def test_the_python_client(self):
+        def check(name, *cases):
+            self.check_copy(client_python.of_folder, "sdk/python", f"quorate/{name}.py", *cases)
+
+        check("__init__", ('    "Busy",\n', "", "python quorate Busy: is gone"))
+        check("_errors", ("Lost(Error)", "Lost(Exception)", "Lost: lost base Error"))
+        check("_grant", ("self.token =", "self.fence =", "Message token: is gone"))
+        check("_lock", ("DEFAULT_TTL = ", "DEFAULT_TTL = 1 + ", "lock ttl: default is now"))
+        check("aio", ("def watch(", "def follow(", "quorate.aio Client watch: is gone"))
+        check(
+            "_counter",
+            ("def get(", "def read(", "Counter get: is gone"),
+            ("def get(", "async def get(", "Counter get: async is now true"),
+            ("by: int = 1", "step: int = 1", "add by: is gone"),
+            ("by: int = 1", "by: int", "add: now needs by"),
+            ("by: int = 1, *", "*, by: int = 1", "add by: lost position"),
+            ("key: str | None", "key: str", 'add key: lost "None"'),
+            ("-> bool", "-> int", "compare_and_set: result is now"),
+            ("by: int = 1, *", "by: int | str = 1, *, wait: float = 0", None),
+            ("stop: Event | None = None", "stop: Event", None),
+        )
+
+    def test_the_go_client(self):
+        def check(name, *cases):
+            self.check_copy(client_go.of_folder, "sdk/go", name, *cases)
+
+        check("go.mod", ("sdk/go", "sdk/go/v2", "go: module is now"))
+        check("errors.go", ("ErrBusy", "ErrHeld", "go ErrBusy: is gone"))
+        check(
+            "counter.go",
+            (") Get(", ") Read(", "go Counter Get: is gone"),
+            ("by int64", "by int", "go Counter Add: func is now"),
+            ("(c Counter) Get", "(c *Counter) Get", "go Counter Get: now needs a pointer"),
+            ("expected, value int64", "old int64,\n\tnext int64,\n", None),
+        )
+        check(
+            "lock.go",
+            ("Token uint64", "Token int64", "go Lock Token: type is now"),
+            ("lock Lock) error", "lock Lock)", "go Work: type is now"),
+            ("*claim", "*options", None),
+            ("Token uint64", "Token, Epoch uint64", None),
+        )
 
     def test_schemas(self):
         self.check(
