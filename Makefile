@@ -109,7 +109,8 @@ test-cluster: build-test ## runs the tests on real control planes
 	  --package quorate-sim-api-server $(MESSAGES)
 
 test-node: build-test ## runs the tests with real pods on a real node; as root, and installs containerd and other packages by apt-get
-	@$(RUN) --package quorate-tests --filter node:: --filter readme:: --filter watchers:: $(MESSAGES)
+	@$(RUN) --package quorate-tests --filter node:: --filter readme:: --filter watchers:: \
+	  --filter drills:: $(MESSAGES)
 
 .PHONY: drills
 drills: build-test ## makes bad and good changes to real applications, and prints what each costs; as root; DRILLS=TEXT selects the rows that contain it

@@ -20,8 +20,8 @@ struct BenchEnv {
     client: Client,
 }
 
-/// Measures `pods`, `pod-start`, `protection`, or the pods of `headline`. Returns no rows, and prints
-/// the reason, where no node can run.
+/// Measures `pods`, `pod-start`, `protection`, or the pods of `headline`. Returns no rows, and
+/// prints the reason, where no node can run.
 pub async fn measure(part: &str) -> Result<Vec<Value>> {
     if let Err(why) = machine::check() {
         println!("\nskipped: pods: {why}");
