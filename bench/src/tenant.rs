@@ -73,7 +73,7 @@ pub async fn run() -> Result<()> {
     ];
     // Tasks of their own, so that they do not delay the clock of the measurement.
     let mut floods = tokio::spawn(abuse::flood_ports(ports));
-    let writes = tokio::spawn(async move { tenant.write_during(&Soak::start(SECONDS)).await });
+    let writes = tokio::spawn(async move { tenant.write_during(&Soak::of(SECONDS)).await });
     let disturbed = tokio::select! {
         measured = neighbour.measure(|samples| samples == 0 || !writes.is_finished()) => measured?,
         failed = &mut floods => match failed?? {},
@@ -114,7 +114,7 @@ pub async fn run_without_quorate() -> Result<()> {
         calm.push(neighbour.floor().await?);
     }
     let tenant = abuse::Tenant::new(client(&abuse::kubeconfig(&cluster)?).await?);
-    let writes = tokio::spawn(async move { tenant.write_during(&Soak::start(SECONDS)).await });
+    let writes = tokio::spawn(async move { tenant.write_during(&Soak::of(SECONDS)).await });
     while abused.is_empty() || !writes.is_finished() {
         abused.push(neighbour.floor().await?);
     }

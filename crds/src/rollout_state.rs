@@ -295,6 +295,16 @@ mod tests {
             }),
             superseded: Some(1),
             highest: 2,
+            proven: vec![Proof {
+                hash: "g".into(),
+                code: "c".into(),
+                start: StartUp::default(),
+                at: Timestamp::UNIX_EPOCH,
+            }],
+            second_try: Some(SecondTry {
+                hash: "g".into(),
+                stage: SecondTryStage::Blamed,
+            }),
         };
         let text = serde_json::to_string(&state).unwrap();
         assert_eq!(

@@ -112,7 +112,7 @@ async fn turn() -> Turn<Vec<Member>> {
     static SHARED: Shared<Mutex<Vec<Member>>> = Shared::new();
     let start = NAMES.map(Member::with_the_charts_rights);
     let shared = SHARED.get(|| async { Mutex::new(try_join_all(start).await.unwrap()) });
-    let mut members = Turn::with_logs(shared.await, |all| {
+    let mut members = Turn::with_logs(Box::pin(shared).await, |all| {
         for member in all {
             member.cluster.print_logs();
         }

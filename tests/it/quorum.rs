@@ -44,8 +44,10 @@ async fn clusters() -> Turn<Vec<Cluster>> {
         Ok::<_, anyhow::Error>(cluster)
     });
     let shared = SHARED.get(|| async { Mutex::new(try_join_all(start).await.unwrap()) });
-    let mut clusters =
-        Turn::with_logs(shared.await, |all| all.iter().for_each(Cluster::print_logs)).await;
+    let mut clusters = Turn::with_logs(Box::pin(shared).await, |all| {
+        all.iter().for_each(Cluster::print_logs)
+    })
+    .await;
     for cluster in &mut *clusters {
         cluster.begin_turn().await.unwrap();
     }

@@ -282,7 +282,7 @@ impl Restarter<'_> {
         }
         // A copy may have been deleted since it was read.
         protections.amend(&key, |known| {
-            known.losses = known.losses.saturating_sub(losses)
+            known.losses = known.losses.saturating_sub(losses);
         });
         Ok(())
     }

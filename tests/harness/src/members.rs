@@ -119,7 +119,7 @@ impl Member {
     }
 }
 
-/// Binds a ClusterRole to the service account of the other members.
+/// Binds a `ClusterRole` to the service account of the other members.
 fn allow_others(cluster: &Cluster, namespace: &str, role: &str) -> Result<()> {
     let args = ["create", "rolebinding", "members", "--clusterrole", role];
     let more = ["--serviceaccount=default:members", "--namespace", namespace];

@@ -21,8 +21,14 @@ impl Soak {
     /// Starts the time.
     #[must_use]
     pub fn start() -> Self {
+        Self::of(0)
+    }
+
+    /// Starts a time that lasts this many seconds without `QUORATE_SOAK`.
+    #[must_use]
+    pub fn of(default: u64) -> Self {
         Self {
-            until: Instant::now() + Duration::from_secs(seconds().unwrap_or(0)),
+            until: Instant::now() + Duration::from_secs(seconds().unwrap_or(default)),
         }
     }
 

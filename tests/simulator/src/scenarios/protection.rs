@@ -308,6 +308,7 @@ impl Team {
         world.trace.count("second tries");
     }
 
+    #[expect(clippy::unused_self, reason = "it has the type of all episodes")]
     fn lost_copy(&mut self, world: &mut World) {
         let pod = &world.list("Pod")[0];
         let name = format!(

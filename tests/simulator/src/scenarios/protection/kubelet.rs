@@ -59,7 +59,7 @@ impl Container {
     fn advance(&mut self, world: &mut World, pod: &Value) -> bool {
         let before = (self.run, self.readiness);
         match self.run {
-            Some((start, _, crash)) if (now() - start).as_secs() >= crash => {
+            Some((start, _, crash)) if now().saturating_sub(start).as_secs() >= crash => {
                 (self.run, self.last) = (None, Some((start, now())));
                 world.trace.count("crashes of applications");
             }
@@ -68,7 +68,7 @@ impl Container {
         }
         let is_ready = self
             .run
-            .is_some_and(|(start, ready, _)| (now() - start).as_secs() >= ready);
+            .is_some_and(|(start, ready, _)| now().saturating_sub(start).as_secs() >= ready);
         if self
             .readiness
             .is_none_or(|(was_ready, _)| was_ready != is_ready)
@@ -101,7 +101,7 @@ impl Container {
     }
 
     fn status(&self) -> Value {
-        let time = |at: Duration| format!("{:.0}", wall() - (now() - at));
+        let time = |at: Duration| format!("{:.0}", wall() - now().saturating_sub(at));
         let (is_ready, since) = self.readiness.unwrap();
         let conditions = ["Ready", "ContainersReady"].map(|type_| {
             json!({"type": type_, "status": if is_ready { "True" } else { "False" }, "lastTransitionTime": time(since)})
