@@ -13,7 +13,7 @@ use super::{
     rollout::inputs::rejection_reasons,
     rollout_of,
 };
-use crate::store::{Checks, Pod, ReplicaReport};
+use crate::store::{Checks, ReplicaReport};
 
 /// How long a restart waits for checks. It covers three attempts of a check that hangs, with the
 /// default time limit.
@@ -21,6 +21,16 @@ const PATIENCE: Duration = Duration::from_secs(45);
 
 /// The words by which the stored reason of a rollback shows that running pods rejected it.
 pub const BEFORE_RESTART: &str = "rejected it before their restart";
+
+/// A pinned pod that is not being deleted.
+pub struct Checker {
+    /// Its uid.
+    pub uid: String,
+    /// The revision that it is pinned to.
+    pub pin: i64,
+    /// Whether it is ready.
+    pub ready: bool,
+}
 
 /// The reports of a config's pinned pods, and its restarts.
 pub struct Verdicts<'a> {
@@ -59,14 +69,13 @@ impl Verdicts<'_> {
         }
     }
 
-    /// Judges a restart that they [concern](Self::concern), by the pods of its workload and their
-    /// pins.
+    /// Judges a restart that they [concern](Self::concern), by the pods of its workload.
     #[must_use]
-    pub fn judge(&self, restart: &RestartStatus, pods: &[(Pod, Option<i64>)]) -> Checks {
+    pub fn judge(&self, restart: &RestartStatus, pods: &[Checker]) -> Checks {
         let (head, workload) = (self.inputs.head, &restart.workload);
-        let judges = pods.iter().filter_map(|(pod, pin)| {
+        let judges = pods.iter().filter_map(|pod| {
             // Once the restart has begun, only its new pods count.
-            let has_pin = *pin == restart.pinned && !pod.terminating;
+            let has_pin = Some(pod.pin) == restart.pinned;
             Some((pod, self.reports.get(&pod.uid).filter(|_| has_pin)?))
         });
         let judges: Vec<_> = judges.collect();
@@ -75,7 +84,8 @@ impl Verdicts<'_> {
         let (total, rejected) = (judges.len(), rejections.len());
         let reasons = rejection_reasons(rejections.into_iter());
         let allowed = rollout_of(self.inputs.spec).max_rejected().at_most(total);
-        let is_awaited = |(pod, report): &(&Pod, &ReplicaReport)| pod.ready && self.is_open(report);
+        let is_awaited =
+            |(pod, report): &(&Checker, &ReplicaReport)| pod.ready && self.is_open(report);
         let reason = match restart.state {
             // One such pod keeps its workload from becoming available.
             RestartState::Restarting if rejected > 0 => {

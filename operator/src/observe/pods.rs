@@ -353,26 +353,6 @@ async fn list_pods(
     Ok(())
 }
 
-/// Lists the living pods of a workload by quorum, each with the revision that it pins of a config.
-///
-/// # Errors
-/// Those of the API server.
-pub async fn of_workload(
-    client: &Client,
-    config: &Key,
-    selector: &str,
-) -> Result<Vec<(Pod, Option<i64>)>, ApiError> {
-    let (pods, pin) = (api(client, &config.namespace), names::pin(&config.name));
-    let (params, mut living) = (ListParams::default().labels(selector), Vec::new());
-    let listed = quorate_client::list(&pods, &params, |raw| {
-        let object = parse(&raw);
-        let pod = living_pod(&object, &[], Timestamp::now());
-        living.extend(pod.map(|pod| (pod, pinned::origin(&object, &pin).pin)));
-    });
-    call(|| format!("list the pods that {config} restarts"), listed).await?;
-    Ok(living)
-}
-
 /// The pod, unless it has ended. A Job's pod that has succeeded stays, since it may have run a
 /// candidate.
 pub(super) fn living_pod(pod: &PodObject, steps: &[Step], now: Timestamp) -> Option<Pod> {

@@ -2,6 +2,7 @@
 //!
 //! Calls the API server.
 
+mod pinned_pods;
 pub mod pins;
 pub mod restart;
 pub mod stuck;

@@ -12,7 +12,7 @@ use quorate_crds::{
 };
 use serde_json::{Value, json};
 
-use super::{api, record, template::parse};
+use super::{api, pinned_pods, record, template::parse};
 use crate::{
     Key, Operator,
     api::{ApiError, call, found},
@@ -20,7 +20,6 @@ use crate::{
         checks::Verdicts,
         restart::{RestartInputs, RestartOutcome, named},
     },
-    observe::pods,
     store::{Checks, HeadSnapshot, STATUS_INTERVAL, Template, TemplateKind, WorkloadsUnknown},
 };
 
@@ -200,7 +199,7 @@ impl Restarter<'_> {
             if restart.state == RestartState::Pending && due.keys().any(|name| *name != key.name) {
                 continue;
             }
-            let pods = pods::of_workload(&operator.client, &key, &template.selector).await?;
+            let pods = pinned_pods::list(&operator.client, &key, &template.selector).await?;
             match verdicts.judge(restart, &pods) {
                 Checks::Passed => {}
                 Checks::Awaited(left) => {

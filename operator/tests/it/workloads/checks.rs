@@ -136,11 +136,8 @@ async fn old_pods_do_not_judge_for_other_pods() {
         }
         pass(10).await;
         assert_eq!(shop.published(), published, "{case}");
-        assert_eq!(
-            shop.api.calls("patch one"),
-            usize::from(case != "control"),
-            "{case}"
-        );
+        let has_restarted = shop.restarts("web") == "one Restarting 2";
+        assert_eq!(has_restarted, case != "control", "{case}");
     }
 }
 
@@ -203,10 +200,10 @@ async fn a_late_template_gets_the_rejected_content() {
         shop.verdict("a", "Rejected");
         pass(10).await;
         assert_eq!(shop.published(), "r3 old");
-        shop.api.set_time(Timestamp::now().as_second() - age);
+        let created = Timestamp::from_second(Timestamp::now().as_second() - age).unwrap();
         shop.has_pods(2, 1);
-        let metadata =
-            json!({"name": "one-new", "namespace": "shop", "ownerReferences": [{"uid": "one"}]});
+        let metadata = json!({"name": "one-new", "namespace": "shop", "creationTimestamp": created,
+            "ownerReferences": [{"uid": "one"}]});
         shop.api.put(
             REPLICA_SETS,
             json!({"metadata": metadata, "spec": pinning(1)}),
