@@ -19,7 +19,7 @@
 - name: {{ $subject }}-protection.quorate.io
   admissionReviewVersions: [v1]
   failurePolicy: Ignore
-  timeoutSeconds: 5
+  timeoutSeconds: 10
   clientConfig:
     service: {namespace: {{ .Release.Namespace }}, name: {{ include "quorate.webhook" . }}, port: {{ .Values.injection.webhook.port }}, path: /protect-{{ $subject }}}
   {{- if eq $subject "pod" }}

@@ -567,4 +567,21 @@ mod tests {
             Err(forbidden)
         );
     }
+
+    #[test]
+    fn files_of_a_workload_name_their_sources() {
+        let file = quorate_crds::head::BundleFile {
+            mode: 0o440,
+            secret: true,
+            bytes: b"hunter2".to_vec(),
+        };
+        let mut bundle = Bundle::default();
+        for path in ["secret/db/user", "secret/db2/user"] {
+            bundle.files.insert(path.into(), file.clone());
+        }
+        let head = Head::next(None, 1, bundle, crate::testing::at(0));
+        let explained = of_workload(&crate::testing::config(), Some(&head), "/secret/db");
+        let expected = [("secret/db/user".into(), "Secret shop/db".into())];
+        assert_eq!(explained.files, BTreeMap::from(expected));
+    }
 }

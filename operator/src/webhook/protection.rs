@@ -21,7 +21,7 @@ use crate::{
 const REVIEWS: usize = 8;
 
 /// A review gives up after this time, just before the API server does.
-const TIME_LIMIT: Duration = Duration::from_millis(4500);
+const TIME_LIMIT: Duration = Duration::from_millis(9500);
 
 /// What a webhook of the chart is called for.
 #[derive(Clone, Copy)]
