@@ -51,7 +51,8 @@ pub struct AdoptArgs {
     #[arg(long, conflicts_with = "plain")]
     pub hide_token: bool,
 
-    /// Accept that other pods of the workload's service account can read secret files.
+    /// Accept that other pods of the workload's service account can read secret files. The
+    /// warning then gives no advice.
     #[arg(long, conflicts_with = "plain")]
     pub allow_shared_account: bool,
 

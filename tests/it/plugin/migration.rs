@@ -149,7 +149,7 @@ async fn a_release_gets_values_for_its_chart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn secret_files_reach_no_others_without_consent() {
+async fn adopt_warns_of_others_who_get_secret_files() {
     let fixture = shared().await;
     let env = namespace(&fixture.cluster);
     let manifest = example()
@@ -162,13 +162,16 @@ async fn secret_files_reach_no_others_without_consent() {
     let adopt = "adopt deployment/web --config web";
     let apply = format!("{adopt} --apply --hide-token");
     plugin(&env, adopt).says(0, "warning: web has secret files");
-    plugin(&env, &apply).says(3, "or use --plain");
+    let dry_run = format!("{apply} --dry-run=server");
+    plugin(&env, &dry_run).says(0, "every pod that names no account. Give the workload");
 
     kubectl(&env, "create serviceaccount web").ok();
     kubectl(&env, "set serviceaccount deployment/web web").ok();
     let before = template(&env);
     plugin(&env, &format!("{adopt} --apply")).says(3, "would lose the pod's token: logs");
-    plugin(&env, &format!("{apply} --dry-run=server")).ok();
+    let alone = plugin(&env, &dry_run);
+    assert!(!alone.err.contains("secret files"), "{}", alone.err);
+    alone.ok();
     kubectl(&env, "create cronjob report --image=x --schedule=@daily").ok();
     kubectl(&env, "set serviceaccount cronjob/report web").ok();
     let overrides = r#"{"spec":{"serviceAccountName":"web"}}"#;
@@ -177,10 +180,12 @@ async fn secret_files_reach_no_others_without_consent() {
         &format!("run debug --image=x --overrides={overrides}"),
     )
     .ok();
-    plugin(&env, &apply).says(3, "could read: cronjob.batch/report, pod/debug. ");
-    assert_eq!((template(&env), accounts(&env)), (before, Value::Null));
+    let warning = "could read: cronjob.batch/report, pod/debug";
+    plugin(&env, &format!("{dry_run} --allow-shared-account")).says(0, &format!("{warning}\n"));
+    assert_eq!((&template(&env), accounts(&env)), (&before, Value::Null));
 
-    plugin(&env, &format!("{apply} --allow-shared-account")).says(0, "warning: web has secret");
+    plugin(&env, &apply).says(0, &format!("{warning}. Give the workload"));
+    assert_ne!(template(&env), before);
     assert_eq!(accounts(&env), json!(["web"]));
 }
 

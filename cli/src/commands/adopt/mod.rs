@@ -48,7 +48,7 @@ struct Plan {
 ///
 /// # Errors
 /// Fails, before any change, when a container would lose a file, or without consent when one would
-/// lose its token or other pods could read secret files.
+/// lose its token.
 pub async fn run(cluster: &Cluster, printer: Printer, options: &AdoptArgs) -> Result {
     let (plan, what) = (plan(cluster, options).await?, &options.workload);
     let for_source = for_source(&plan, options, &cluster.namespace);
@@ -133,8 +133,7 @@ async fn plan(cluster: &Cluster, options: &AdoptArgs) -> Result<Plan> {
         }));
         return Ok(plan);
     }
-    let shared = access(cluster, &plan, options, has_secrets).await?;
-    plan.objections.extend(shared);
+    access(cluster, &plan, options, has_secrets).await?;
     let lost = lost_tokens(&plan.before, &plan.after);
     plan.objections.extend(lost.filter(|_| !options.hide_token));
     for warning in advice::warnings(&plan.config, what, &plan.workload) {
@@ -146,16 +145,16 @@ async fn plan(cluster: &Cluster, options: &AdoptArgs) -> Result<Plan> {
     Ok(plan)
 }
 
-/// Announces the access that the pods need. Returns an objection if it would reveal secret files.
+/// Announces the access that the pods need, and warns if other pods could then read secret files.
 async fn access(
     cluster: &Cluster,
     plan: &Plan,
     options: &AdoptArgs,
     has_secrets: bool,
-) -> Result<Option<String>> {
+) -> Result<()> {
     let (account, name) = (pods::account(&plan.before), &options.config);
     if account::with(&plan.config, account).is_none() {
-        return Ok(None);
+        return Ok(());
     }
     note(&format!(
         "--apply adds {account} to spec.access.serviceAccounts of {name}"
@@ -166,22 +165,19 @@ async fn access(
             manager.name
         ));
     }
-    if !has_secrets {
-        return Ok(None);
+    if has_secrets
+        && let Some(others) = account::others(cluster, &options.workload, account).await?
+    {
+        let advice = if options.allow_shared_account {
+            ""
+        } else {
+            ". Give the workload an account of its own, or use --plain, which grants nothing"
+        };
+        note(&format!(
+            "warning: {name} has secret files, which all users of the service account {account} could read: {others}{advice}"
+        ));
     }
-    let Some(others) = account::others(cluster, &options.workload, account).await? else {
-        return Ok(None);
-    };
-    let exposure = format!(
-        "{name} has secret files, which all users of the service account {account} could read: {others}"
-    );
-    if options.allow_shared_account {
-        note(&format!("warning: {exposure}"));
-        return Ok(None);
-    }
-    Ok(Some(format!(
-        "{exposure}. Give the workload an account of its own, or use --plain, which grants nothing. To accept it, add --allow-shared-account"
-    )))
+    Ok(())
 }
 
 /// Returns an objection if a container that has the pod's token today would lose it.
