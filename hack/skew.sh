@@ -1,11 +1,16 @@
 #!/bin/bash
 # Builds the operator and the sidecar of the commit in hack/skew-base once per machine, with the
 # machine's cached libraries. Prints their folder. Exits with 77 if this clone lacks the commit.
+# SKEW_BASE names another commit, and `skew.sh commit` prints the one that applies.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-commit=$(cat "$here/skew-base")
+commit=${SKEW_BASE:-$(cat "$here/skew-base")}
 programs=(quorate-operator quorate-sidecar)
 case ${1:-} in
+  commit)
+    echo "$commit"
+    exit
+    ;;
   build) # FOLDER, for cache.sh
     echo "Building operator and sidecar of ${commit:0:7} (takes a minute, once per machine)"
     # In tests, these variables would make cargo rebuild its libraries.

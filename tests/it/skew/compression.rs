@@ -25,12 +25,19 @@ async fn an_old_sidecar_blocks_compression_visibly() {
         "{filesFrom: [{configMapRef: {name: a}}, {configMapRef: {name: b, optional: true}}], \
          compression: Gzip, selector: {matchLabels: {app: web}}}",
     ));
-    let old_sidecar = pod(&env, "old", &old).await;
+    let mut old_sidecar = pod(&env, "old", &old).await;
     let _new_sidecar = pod(&env, "new", &new_build()).await;
     env.until("web", "both pods", |config| {
         config["status"]["pods"]["summary"] == "2/2"
     })
     .await;
+    // The report of a release before compression lacks this field.
+    old_sidecar.process.kill();
+    let uid = env.get("pod", "old")["metadata"]["uid"].take();
+    let report = format!("configreplica/web.{}", uid.as_str().unwrap());
+    let patch = r#"--patch={"spec": {"features": null}}"#;
+    env.kubectl(&["patch", &report, "--type=merge", patch])
+        .unwrap();
     create("b");
     let message = env.reason("web", "TooLarge").await;
     assert!(
@@ -38,7 +45,6 @@ async fn an_old_sidecar_blocks_compression_visibly() {
         "{message}"
     );
 
-    drop(old_sidecar);
     env.kubectl(&["delete", "pod", "old", "--force"]).unwrap();
     // This cluster has no garbage collector.
     env.kubectl(&["delete", "configreplicas", "--all"]).unwrap();

@@ -130,7 +130,7 @@ async fn old_sidecars_keep_their_files_and_locks() {
     let Some(old) = old_build() else { return };
     let cluster = Cluster::start().await.unwrap();
     let env = TestEnv::new(&cluster);
-    let commit = fs::read_to_string(root().join("hack/skew-base")).unwrap();
+    let commit = output(Command::new(root().join("hack/skew.sh")).arg("commit"));
     let old_chart = unpack(&env, commit.trim());
     deploy(&cluster, &old_chart, "--set=replicaCount=3").unwrap();
     let mut old_operator = operator(&env, &old).await;
