@@ -1,7 +1,11 @@
 //! Follows the README's quick start on an empty cluster with a real node, and then tutorial and
-//! guides.
+//! guides. With `PAGES_OF`, these are the pages of a release, beside today's chart and programs.
 
-use std::fs;
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use quorate_harness::{
     Cluster,
@@ -14,10 +18,42 @@ use quorate_harness::{
 };
 
 const TUTORIAL: &str = "get-started";
+const RELEASES: &str = "tests/compat/releases";
+
+/// Returns the releases that have pages to follow, which the oldest one has not.
+fn releases() -> Vec<String> {
+    let order = fs::read_to_string(root().join(RELEASES).join("order.txt")).unwrap();
+    let names = order.lines().filter(|line| !line.starts_with('#'));
+    names.skip(1).map(str::to_owned).collect()
+}
+
+/// Unpacks the pages of a release, with the changes that the upgrade guide asks of its users.
+fn unpack(cluster: &Cluster, release: &str) -> PathBuf {
+    let folder = cluster.folder().join("pages");
+    let script = r#"mkdir "$1"; git archive "$0" README.md docs | tar -x -C "$1"; cd "$1"
+        [ ! -e "$2" ] || GIT_CEILING_DIRECTORIES=${1%/*} git apply "$2""#;
+    let output = Command::new("bash")
+        .args(["-eo", "pipefail", "-c", script, release])
+        .arg(&folder)
+        .arg(root().join(RELEASES).join(release).join("pages.patch"))
+        .current_dir(root())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{release}: {output:?}");
+    folder
+}
+
+/// Opens a shell in a clone of this checkout, whose examples are those of the pages.
+fn shell<'a>(cluster: &'a Cluster, pages: &Path, namespace: &str) -> anyhow::Result<Shell<'a>> {
+    let shell = Shell::new(cluster, namespace)?.in_a_clone()?;
+    shell.run(&format!("ln -sfT '{}/docs' docs", pages.display()))?;
+    Ok(shell)
+}
 
 /// Returns the names of the guides: all, or those in the variable GUIDES.
-fn guides() -> Vec<String> {
-    let files = fs::read_dir(root().join("docs/guides")).unwrap();
+fn guides(pages: &Path) -> Vec<String> {
+    let files = fs::read_dir(pages.join("docs/guides")).unwrap();
+    let has_tutorial = pages.join(format!("docs/{TUTORIAL}.md")).exists();
     let mut names: Vec<_> = files
         .map(|file| {
             file.unwrap()
@@ -27,9 +63,9 @@ fn guides() -> Vec<String> {
                 .display()
                 .to_string()
         })
-        .chain([TUTORIAL.to_owned()])
+        .chain(has_tutorial.then(|| TUTORIAL.to_owned()))
         .collect();
-    if let Ok(chosen) = std::env::var("GUIDES") {
+    if let Ok(chosen) = env::var("GUIDES") {
         names.retain(|name| chosen.contains(name));
     }
     // The others need the installation of the quick start, and the last needs none to exist.
@@ -38,9 +74,20 @@ fn guides() -> Vec<String> {
     names
 }
 
+/// Follows the README's quick start, which installs the chart.
+fn quick_start(cluster: &Cluster, pages: &Path) -> anyhow::Result<()> {
+    let shell = shell(cluster, pages, "default")?;
+    let readme = fs::read_to_string(pages.join("README.md"))?;
+    let followed = shell.follow(section(&readme, "Quick start").unwrap());
+    shell.run("kubectl delete deployments --all")?;
+    let outcomes = followed?;
+    anyhow::ensure!(outcomes == 3, "the quick start shows {outcomes} outcomes");
+    Ok(())
+}
+
 /// Follows a guide in a namespace of its own. Some name a registry, and the files of a release.
-fn follow(cluster: &Cluster, guide: &str) -> anyhow::Result<()> {
-    let mut shell = Shell::new(cluster, guide)?.in_a_clone()?;
+fn follow(cluster: &Cluster, pages: &Path, guide: &str) -> anyhow::Result<()> {
+    let mut shell = shell(cluster, pages, guide)?;
     shell.install(&path_of("kubectl-quorate")?)?;
     shell.install(&tools::debian("lua5.1")?)?;
     let folder = if guide == TUTORIAL {
@@ -48,7 +95,7 @@ fn follow(cluster: &Cluster, guide: &str) -> anyhow::Result<()> {
     } else {
         "docs/guides"
     };
-    let page = fs::read_to_string(root().join(format!("{folder}/{guide}.md")))?;
+    let page = fs::read_to_string(pages.join(format!("{folder}/{guide}.md")))?;
     if page.contains("$REGISTRY") {
         shell.use_registry()?;
         shell.run(&format!(
@@ -66,11 +113,8 @@ fn follow(cluster: &Cluster, guide: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn quick_start_and_guides_work_as_written() {
-    if !node::available() {
-        return;
-    }
+/// Follows the pages of a release or of this checkout on a new cluster. Returns those that fail.
+async fn failing_pages(release: Option<&str>) -> Vec<String> {
     let options = Options {
         node: true,
         ..Options::default()
@@ -83,22 +127,36 @@ async fn quick_start_and_guides_work_as_written() {
     }
     node.tag(BUSYBOX, "docker.io/library/busybox:1.37").unwrap();
 
-    let shell = Shell::new(&cluster, "default")
-        .unwrap()
-        .in_a_clone()
-        .unwrap();
-    let readme = fs::read_to_string(root().join("README.md")).unwrap();
-    let outcomes = shell.follow(section(&readme, "Quick start").unwrap());
-    shell.run("kubectl delete deployments --all").unwrap();
-
+    let pages = release.map_or_else(|| root().to_owned(), |release| unpack(&cluster, release));
+    let mut failed = Vec::new();
+    let mut note = |page: &str, followed: anyhow::Result<()>| {
+        if let Err(error) = followed {
+            let page = format!("{page} of {}", release.unwrap_or("this checkout"));
+            eprintln!("=== {page}: {error:#}");
+            failed.push(page);
+        }
+    };
+    note("README", quick_start(&cluster, &pages));
     let _registry = node.start_registry().await.unwrap();
-    let mut failed = guides();
-    failed.retain(|guide| {
-        let followed = follow(&cluster, guide);
-        followed
-            .inspect_err(|error| eprintln!("=== {guide}: {error:#}"))
-            .is_err()
-    });
-    assert_eq!(outcomes.unwrap(), 3, "outcomes of the quick start");
+    for guide in guides(&pages) {
+        note(&guide, follow(&cluster, &pages, &guide));
+    }
+    failed
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn quick_start_and_guides_work_as_written() {
+    if !node::available() {
+        return;
+    }
+    // Each set of pages takes minutes, so only `make soak` asks for those of the releases.
+    let chosen: Vec<_> = match env::var("PAGES_OF").ok().as_deref() {
+        Some("releases") => releases().into_iter().map(Some).collect(),
+        release => vec![release.map(str::to_owned)],
+    };
+    let mut failed = Vec::new();
+    for release in chosen {
+        failed.extend(Box::pin(failing_pages(release.as_deref())).await);
+    }
     assert_eq!(failed, [""; 0]);
 }
