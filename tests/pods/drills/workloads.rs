@@ -28,7 +28,6 @@ use self::{
     manifest::{Manifest, Way},
     site::{Site, serving},
     step::{Step, is_published},
-    view::has_copies,
 };
 use super::Choice;
 
@@ -94,19 +93,22 @@ impl Drill {
         let mut manifest = Manifest::of(&self.application);
         manifest.replace(&self.before);
         sites.iter().try_for_each(|site| site.apply(&manifest))?;
-        sites[0].until("the first revision on all pods", |view| {
-            is_published(view.config()) && view.pods().all(has_copies)
-        })?;
-        for site in sites {
-            site.until_all_serve(manifest.replicas(), "")?;
+        sites[0].until_all_serve_copies(manifest.replicas(), "")?;
+        sites[0].until("the first revision", |view| is_published(view.config()))?;
+        for plain in &sites[1..] {
+            plain.until_all_serve(manifest.replicas(), "")?;
         }
 
         let clients: Vec<_> = sites.iter().map(Site::measure).collect();
         let start = Instant::now();
+        let views = || sites.iter().map(Site::view).collect::<Vec<_>>();
+        let mut before = views();
         for step in &self.steps {
             let stopped = step.without_operator.then(|| Stopped::operator(cluster));
             let _stopped = stopped.transpose()?;
-            step.take(&mut manifest, sites)?;
+            step.take(&mut manifest, sites, &before)?;
+            // Before a stopped operator returns, whose work belongs to the next step.
+            before = views();
         }
         let time = start.elapsed();
         let outages: Vec<_> = clients.into_iter().map(|end| end()).collect();

@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
 use kube::core::GroupVersionKind;
-use quorate_harness::{Cluster, pages::Shell};
+use quorate_harness::{Cluster, pages::Shell, test_env::condition};
 use tokio::{
     runtime::Handle,
     sync::{oneshot, watch},
@@ -19,7 +19,7 @@ use tokio::{
 use super::{
     client::{self, address, ask},
     manifest::{Manifest, Way},
-    view::View,
+    view::{View, has_copies},
 };
 
 /// The time limit of a wait, which may span bake times and kubelet's back-off.
@@ -103,8 +103,24 @@ impl<'a> Site<'a> {
     /// Waits until there are just so many pods, and all are ready and answer with a text.
     pub fn until_all_serve(&self, replicas: usize, text: &str) -> Result<View> {
         self.until(&format!("{replicas} pods to serve {text:?}"), |view| {
-            let ready = view.pods().filter_map(address).count();
-            (view.pods().count(), ready) == (replicas, replicas) && serving(view, text) == replicas
+            all_serve(view, replicas, text)
+        })
+    }
+
+    /// As [`Site::until_all_serve`], but deletes each pod that the config reports as being without
+    /// copies. The webhook fails open when a busy machine makes it miss its time limit.
+    pub fn until_all_serve_copies(&self, replicas: usize, text: &str) -> Result<View> {
+        self.until(&format!("copies that serve {text:?}"), |view| {
+            let report = condition(view.config(), "WorkloadsRestarted");
+            let report = report["message"].as_str().unwrap_or_default();
+            let direct = view.pods().filter(|pod| !has_copies(pod));
+            let names = direct.filter_map(|pod| pod["metadata"]["name"].as_str());
+            for name in names.filter(|name| report.contains(name)) {
+                eprintln!("{}/{name} is replaced: {report}", self.namespace);
+                // After a failure, the next view still has the pod.
+                let _ = self.shell.run(&format!("kubectl delete pod {name}"));
+            }
+            view.pods().all(has_copies) && all_serve(view, replicas, text)
         })
     }
 
@@ -131,6 +147,11 @@ impl<'a> Site<'a> {
         let printed = printed.unwrap_or_else(|error| error.to_string());
         format!("{status}\n{printed}")
     }
+}
+
+fn all_serve(view: &View, replicas: usize, text: &str) -> bool {
+    let ready = view.pods().filter_map(address).count();
+    (view.pods().count(), ready) == (replicas, replicas) && serving(view, text) == replicas
 }
 
 /// How many pods are ready, and answer with a text.

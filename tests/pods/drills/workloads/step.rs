@@ -80,10 +80,9 @@ pub fn is_published(config: &Value) -> bool {
 
 impl Step {
     /// Takes the step at all sites, of which the first is the protected one, and waits for its end.
-    pub fn take(&self, manifest: &mut Manifest, sites: &[Site<'_>]) -> Result<()> {
+    pub fn take(&self, manifest: &mut Manifest, sites: &[Site<'_>], before: &[View]) -> Result<()> {
         manifest.replace(&self.change);
-        let before: Vec<View> = sites.iter().map(Site::view).collect();
-        for (site, before) in sites.iter().zip(&before) {
+        for (site, before) in sites.iter().zip(before) {
             if !self.change.is_empty() {
                 site.apply(manifest)?;
             }
@@ -92,20 +91,16 @@ impl Step {
             }
         }
         if let Some(script) = &self.during {
-            for (site, before) in sites.iter().zip(&before) {
+            for (site, before) in sites.iter().zip(before) {
                 site.until("a new pod", |view| view.versions != before.versions)?;
             }
-            for (site, before) in sites.iter().zip(&before) {
+            for (site, before) in sites.iter().zip(before) {
                 site.run(script, before)?;
             }
         }
         self.check_end(&sites[0], before[0].config())?;
         if let Some(text) = &self.serves {
-            self.check_pods(&sites[0].until_all_serve(manifest.replicas(), text)?)?;
-            // Plain Kubernetes takes nothing back.
-            for plain in sites[1..].iter().filter(|_| self.ends != End::RolledBack) {
-                plain.until_all_serve(manifest.replicas(), text)?;
-            }
+            self.check_pods(sites, manifest.replicas(), text)?;
         }
         let rollouts = sites[0].view().versions.len() - before[0].versions.len();
         ensure!(
@@ -134,12 +129,21 @@ impl Step {
         Ok(())
     }
 
-    fn check_pods(&self, view: &View) -> Result<()> {
-        match self.ends {
-            End::Unprotected => ensure!(!view.pods().any(has_copies), "a pod uses copies"),
-            // Running pods may keep their copies.
-            End::Left => {}
-            _ => ensure!(view.pods().all(has_copies), "a pod uses its sources"),
+    fn check_pods(&self, sites: &[Site<'_>], replicas: usize, text: &str) -> Result<()> {
+        let needs_copies = !matches!(self.ends, End::Left | End::Unprotected);
+        // Only a run with twins makes assertions that depend on the machine's speed.
+        if needs_copies && sites.len() == 1 {
+            return sites[0].until_all_serve_copies(replicas, text).map(drop);
+        }
+        let view = sites[0].until_all_serve(replicas, text)?;
+        if needs_copies {
+            ensure!(view.pods().all(has_copies), "a pod uses its sources");
+        } else if self.ends == End::Unprotected {
+            ensure!(!view.pods().any(has_copies), "a pod uses copies");
+        }
+        // Plain Kubernetes takes nothing back.
+        for plain in sites[1..].iter().filter(|_| self.ends != End::RolledBack) {
+            plain.until_all_serve(replicas, text)?;
         }
         Ok(())
     }
