@@ -46,12 +46,15 @@ pub fn gets_published(
     spec.pin.is_some() || spec.suspend || is_doubtful && knows_code(head, code)
 }
 
-/// Whether the workload runs rejected content with new code, which makes it another change.
+/// Whether new code gets the rejected content of its sources, which makes it another change. That
+/// is known before its first pod exists, so the status of the new template never has the old
+/// verdict.
 #[must_use]
 pub fn tries_again(head: &Head, workload: &ObservedWorkload) -> bool {
     let rejected = head.rollout_state.rolled_back.as_ref().map(|of| &of.hash);
     let current = workload.current().and_then(|version| version.hash());
-    rejected.is_some() && current == rejected && !knows_code(head, &workload.template.code)
+    rejected.is_some_and(|rejected| current.is_none_or(|current| current == rejected))
+        && !knows_code(head, &workload.template.code)
 }
 
 /// Records that pods work with the published content, once it does not bake.
