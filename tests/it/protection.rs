@@ -373,6 +373,16 @@ async fn a_bad_change_waits_as_a_canary_and_goes_back() {
     let restarted = new_pod(&env, "web", &[&first, &second, &canary]).await;
     assert_eq!(restarted["metadata"]["annotations"][STAMP], "0");
     assert_eq!(reads(&env, &restarted).1, "good");
+
+    // A new image is another change, whose verdict is open before any pod has it.
+    replacement["spec"]["paused"] = json!(true);
+    replacement["spec"]["template"]["spec"]["containers"][0]["image"] = json!("next");
+    fs::write(&file, replacement.to_string()).unwrap();
+    env.kubectl(&["replace", "-f", &file]).unwrap();
+    env.until("deployment-web", "the rejected content", |config| {
+        config["status"]["revision"] == 4 && config["status"]["phase"] == "Progressing"
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
