@@ -383,6 +383,21 @@ async fn a_bad_change_waits_as_a_canary_and_goes_back() {
         config["status"]["revision"] == 4 && config["status"]["phase"] == "Progressing"
     })
     .await;
+
+    // The release has not brought that content, so it goes back when it fails again.
+    env.kubectl(&["rollout", "resume", "deployment/web"])
+        .unwrap();
+    let released = new_pod(&env, "web", &[&first, &second, &canary, &restarted]).await;
+    assert_eq!(reads(&env, &released).1, "bad");
+    report(&env, &released, false);
+    let repaired = new_pod(
+        &env,
+        "web",
+        &[&first, &second, &canary, &restarted, &released],
+    )
+    .await;
+    assert_eq!(repaired["spec"]["containers"][0]["image"], "next");
+    assert_eq!(reads(&env, &repaired).1, "good");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -287,8 +287,11 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
     {
         let rollout = rollout_of(context.spec);
         let second_try = second_try::due(&rollout, head, rolled_back, context.inputs);
-        let mut workload = context.inputs.workload.iter();
-        if second_try.is_some() || workload.any(|of| protection::tries_again(head, of)) {
+        let workload = context.inputs.workload.as_ref();
+        if let Some(state) = workload.and_then(|of| protection::tries_again(head, of)) {
+            return Action::UpdateRollout(Box::new(state));
+        }
+        if second_try.is_some() {
             return Action::UpdateRollout(Box::new(RolloutState {
                 rolled_back: None,
                 second_try,

@@ -2,7 +2,7 @@
 //! any config; this module adds what depends on the workload.
 //!
 //! *Code* is the spec of a pod template. A [`Proof`] says that some code has worked with some
-//! content. Guarantees that content is taken back only to what the workload's code has worked with.
+//! content. Guarantees that a release which changes code and content never gets the old content.
 
 mod restart;
 
@@ -46,15 +46,37 @@ pub fn gets_published(
     spec.pin.is_some() || spec.suspend || is_doubtful && knows_code(head, code)
 }
 
-/// Whether new code gets the rejected content of its sources, which makes it another change. That
-/// is known before its first pod exists, so the status of the new template never has the old
-/// verdict.
+/// The state in which new code tries the rejected content of its sources, which it may be made for.
+/// That is due before its first pod exists, so the new template never has the old verdict.
+///
+/// The release has left the content as it was, so its code inherits the proof of what is running,
+/// and may go back to that.
 #[must_use]
-pub fn tries_again(head: &Head, workload: &ObservedWorkload) -> bool {
-    let rejected = head.rollout_state.rolled_back.as_ref().map(|of| &of.hash);
+pub fn tries_again(head: &Head, workload: &ObservedWorkload) -> Option<RolloutState> {
+    let (state, code) = (&head.rollout_state, &workload.template.code);
+    let rejected = &state.rolled_back.as_ref()?.hash;
     let current = workload.current().and_then(|version| version.hash());
-    rejected.is_some_and(|rejected| current.is_none_or(|current| current == rejected))
-        && !knows_code(head, &workload.template.code)
+    if knows_code(head, code) || current.is_some_and(|current| current != rejected) {
+        return None;
+    }
+    let running = state.proven.iter().find(|proof| proof.hash == head.hash);
+    let inherited = running.map(|proof| Proof {
+        code: code.clone(),
+        ..proof.clone()
+    });
+    Some(RolloutState {
+        rolled_back: None,
+        second_try: None,
+        ..with_proof(state, inherited)
+    })
+}
+
+fn with_proof(state: &RolloutState, new: Option<Proof>) -> RolloutState {
+    let all = new.into_iter().chain(state.proven.iter().cloned());
+    RolloutState {
+        proven: all.take(MAX_PROOFS).collect(),
+        ..state.clone()
+    }
 }
 
 /// Records that pods work with the published content, once it does not bake.
@@ -78,11 +100,8 @@ pub fn record_proof(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> O
         start,
         at: inputs.now,
     };
-    let all = [new].into_iter().chain(state.proven.iter().cloned());
-    Some(Action::UpdateRollout(Box::new(RolloutState {
-        proven: all.take(MAX_PROOFS).collect(),
-        ..state.clone()
-    })))
+    let state = with_proof(state, Some(new));
+    Some(Action::UpdateRollout(Box::new(state)))
 }
 
 /// The seconds since the first pod with the published content became ready.

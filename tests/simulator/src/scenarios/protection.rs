@@ -256,6 +256,11 @@ impl Team {
         // A restart does not bring it back.
         self.change_checksum(world);
         self.expect(world, "rejected-content-stays-away", "RolledBack");
+        if BAD[..2].contains(&quality) && dice::chance(0.5) {
+            self.change_image(world);
+            world.run_for(Duration::from_secs(5));
+            self.expect(world, "bad-change-ends", "RolledBack");
+        }
         world
             .trace
             .count("changes taken back from protected workloads");
