@@ -719,8 +719,9 @@ async fn upgrades_restart_no_pod_and_uninstalls_keep_files() {
         &["upgrade", "--wait", "--set", "injection.mode=auto"],
     )
     .unwrap();
-    let webhook = ["get", "mutatingwebhookconfiguration", "quorate-webhook"];
-    assert!(cluster.kubectl(&webhook).is_err());
+    // Protection keeps its webhooks.
+    let webhooks = cluster.kubectl(&["get", "mutatingwebhookconfigurations", "-o", "yaml"]);
+    assert!(!webhooks.unwrap().contains("sidecar-injection.quorate.io"));
     let by_policy = TestApp::with_pods(&cluster, "strategy: Immediate").await;
     by_policy.close(&cluster);
     test_app.apply(&cluster, &config("two", "strategy: Immediate"));
