@@ -100,6 +100,8 @@ fn calls_since(shop: &Shop, before: usize) -> Vec<String> {
 }
 
 async fn calls_of_a_change(shop: &Shop) -> Vec<String> {
+    // The other configs are new and have no pods, so they list them again after half a minute.
+    pass(2).await;
     let before = shop.api.log().len();
     put_map(shop, "own", "two");
     pass(1).await;
