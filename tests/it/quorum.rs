@@ -45,7 +45,7 @@ async fn clusters() -> Turn<Vec<Cluster>> {
     });
     let shared = SHARED.get(|| async { Mutex::new(try_join_all(start).await.unwrap()) });
     let mut clusters = Turn::with_logs(Box::pin(shared).await, |all| {
-        all.iter().for_each(Cluster::print_logs)
+        all.iter().for_each(Cluster::print_logs);
     })
     .await;
     for cluster in &mut *clusters {
