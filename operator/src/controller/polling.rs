@@ -78,7 +78,7 @@ pub(super) fn interval(
     // The pods that are created with a config may come after its first list. If they may not read
     // it, no report tells of them.
     let is_new = snapshot.head()?.previous_hash.is_none() && age < 2 * AFTER_NEWS.1;
-    if pods == 0 && is_new && config.spec.selector.is_some() {
+    if pods == 0 && is_new && (config.spec.selector.is_some() || config.spec.access.is_none()) {
         return Some(Duration::from_secs(AFTER_NEWS.1));
     }
     let seconds = (age / 2).clamp(AFTER_NEWS.0, AFTER_NEWS.1);

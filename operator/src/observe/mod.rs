@@ -12,6 +12,7 @@ pub mod pods;
 mod reporting_pods;
 mod scope;
 pub mod selected;
+mod shut_out;
 mod sources;
 mod versions;
 mod view;

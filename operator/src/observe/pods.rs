@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::{
     health::{self, PodStatus},
-    pinned, reporting_pods,
+    pinned, reporting_pods, shut_out,
     volumes::PodSpec,
     watches::parse_replica,
 };
@@ -319,6 +319,9 @@ async fn list_pods(
     let selector = match (&config.spec.selector, store.protections.get(&key).workload) {
         (Some(selector), _) => labels(selector),
         (None, Some(workload)) => workload.state.selector.clone(),
+        (None, None) if shut_out::may_exist(store, config) => {
+            return shut_out::list(client, store, config).await;
+        }
         (None, None) => return reporting_pods::list(client, store, &key).await,
     };
     let (pods, rollout) = (api(client, &key.namespace), rollout_of(&config.spec));

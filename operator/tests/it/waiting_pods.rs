@@ -70,6 +70,20 @@ async fn a_pod_after_its_config_shows_until_it_reports() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_waiting_pod_shows_without_a_selector() {
+    let shop = Shop::new();
+    shop.api.put(PODS, waiting(60));
+    shop.change("web", |spec| spec["selector"] = Value::Null)
+        .await;
+    let _operator = shop.operator().await;
+    pass(35).await;
+    shop.shows("Ready", NO_ACCESS);
+    shop.api.remove(&format!("{PODS}/a"));
+    pass(35).await;
+    shop.shows("Ready", GREEN);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_vote_of_a_pod_without_files_counts() {
     for (state, published) in [("Staged", "r2 x: 2"), ("Stale", "r1 x: 1")] {
         let shop = Shop::new();

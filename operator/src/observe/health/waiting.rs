@@ -9,7 +9,7 @@ use super::{PodSpec, PodStatus};
 const SIDECAR: &str = "quorate-sidecar";
 
 /// How long a sidecar may take for its first files, in seconds.
-const PATIENCE: i64 = 20;
+pub(in crate::observe) const PATIENCE: i64 = 20;
 
 /// Says why a pod that names this config cannot start, as far as the pod shows it. The caller must
 /// prefer the pod's own report.
