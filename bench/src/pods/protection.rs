@@ -44,6 +44,10 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
     }
     let mut rows = Vec::from(starts.map(|(name, times)| row("protected-start", name, times)));
     scale(cluster, "protected", 1)?;
+    // Only content that a pod has worked with is restored.
+    let head = ("secret", "default", "deployment-protected.quorate");
+    let has_proof = |head: &Value| head["metadata"].to_string().contains("proven");
+    cluster.until(head, "a proof", has_proof).await?;
     let mut reverts = Vec::new();
     for sample in 0..samples {
         reverts.push(Box::pin(revert(env, sample)).await?);
