@@ -4,7 +4,7 @@
 use std::{fs, time::SystemTime};
 
 use anyhow::{Context, Result};
-use quorate_crds::names::{PROTECT, STAMP};
+use quorate_crds::names::{PROTECT, ROLLOUT, STAMP};
 use quorate_harness::{
     Cluster,
     installation::{SYSTEM, pod},
@@ -46,17 +46,22 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
     scale(cluster, "protected", 1)?;
     // Only content that a pod has worked with is restored.
     let head = ("secret", "default", "deployment-protected.quorate");
-    let has_proof = |head: &Value| head["metadata"].to_string().contains("proven");
+    let has_proof = |head: &Value| {
+        let state = head["metadata"]["annotations"][ROLLOUT].as_str();
+        state.is_some_and(|state| state.contains(r#""proven":"#))
+    };
     cluster.until(head, "a proof", has_proof).await?;
     let mut reverts = Vec::new();
     for sample in 0..samples {
         reverts.push(Box::pin(revert(env, sample)).await?);
     }
     rows.push(row("protected-revert", "quorate", reverts));
-    rows.push(Box::pin(idle(env, settings::number("SIZES", 1_000)?)).await?);
     for row in &rows {
         println!("{row}");
     }
+    let idle = Box::pin(idle(env, settings::number("SIZES", 1_000)?)).await?;
+    println!("{idle}");
+    rows.push(idle);
     Ok(rows)
 }
 
