@@ -320,6 +320,17 @@ policies:
     # volumeRefresh.enabled.
     enabled: true
 
+# A webhook that hears of each rollback, held change and recovery: docs/operations.md. Slack, Teams
+# and Mattermost show its text.
+notifications:
+  # Its address, which operator.allowedDestinations must allow.
+  url: ""
+  # A Secret in the release's namespace with the address, in place of url. The operator reads it when
+  # it starts.
+  secretRef:
+    name: ""
+    key: url
+
 volumeRefresh:
   # Annotates selected pods without a sidecar after each publication, so that kubelet updates their
   # volumes at once: docs/config/plain-volumes.md. Gives the operator the right to patch pods.

@@ -98,7 +98,8 @@ impl ConfigOutcome {
 /// Whether a condition says that applications do not work with the published content, or lack it.
 #[must_use]
 pub fn fails_applications(condition: &Condition) -> bool {
-    const REASONS: [&str; 6] = [
+    const REASONS: [&str; 7] = [
+        "FellBack",
         "PodsCrashing",
         "PodsUnready",
         "ReloadFailing",

@@ -23,8 +23,8 @@ use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
 
 use crate::{
-    Cause, DistributedConfig, Freshness, HeadMetadata, RolloutState, freshness_text, names,
-    unknown_field,
+    Cause, DistributedConfig, Freshness, HeadMetadata, HealthState, RolloutState, freshness_text,
+    names, unknown_field,
 };
 
 pub use self::packed::{COMPRESSED_KEY, MAX_PLAIN_BYTES, compressed_size};
@@ -294,6 +294,11 @@ impl Head {
             (names::FRESHNESS.to_owned(), freshness_text(&self.freshness)),
             (names::LAMPORT.to_owned(), self.lamport.to_string()),
         ]);
+        let health = &self.rollout_state.health;
+        if **health != HealthState::default() {
+            let text = serde_json::to_string(health).unwrap_or_default();
+            annotations.insert(names::HEALTH_STATE.to_owned(), text);
+        }
         if self.term > 0 {
             annotations.insert(names::FENCING_TOKEN.to_owned(), self.term.to_string());
         }
@@ -523,7 +528,10 @@ impl Head {
             changed_by: secret.annotations().get(names::CHANGED_BY).cloned(),
             lamport: number(secret, names::LAMPORT)?.unwrap_or_default(),
             term: number(secret, names::FENCING_TOKEN)?.unwrap_or_default(),
-            rollout_state: json(secret, names::ROLLOUT, &mut unknown)?,
+            rollout_state: RolloutState {
+                health: json(secret, names::HEALTH_STATE, &mut None).unwrap_or_default(),
+                ..json(secret, names::ROLLOUT, &mut unknown)?
+            },
             freshness: json(secret, names::FRESHNESS, &mut unknown)?,
             unknown,
             report_window: number(secret, names::REPORT_WINDOW)?.unwrap_or_default(),

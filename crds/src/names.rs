@@ -67,6 +67,8 @@ pub const FENCING_TOKEN: &str = "quorate.io/fencing-token";
 pub const LAMPORT: &str = "quorate.io/lamport";
 /// Annotation on the head: the rollout state as JSON ([`crate::RolloutState`]).
 pub const ROLLOUT: &str = "quorate.io/rollout";
+/// Annotation on the head: what it records of the health of pods, as JSON ([`crate::HealthState`]).
+pub const HEALTH_STATE: &str = "quorate.io/health-state";
 /// Annotation on the head: the versions that its last writer had read, as JSON ([`crate::Cause`]).
 pub const CAUSE: &str = "quorate.io/cause";
 /// Annotation on the head: spec.headTemplate.metadata as JSON.

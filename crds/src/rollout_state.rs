@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::Freshness;
+use crate::{Freshness, HealthState};
 
 /// Identifies the content of one Secret. A vote names all three fields, so it counts for no other
 /// content.
@@ -141,28 +141,6 @@ pub struct RolledBack {
     pub at: Timestamp,
 }
 
-/// Content that gets, or has got, a second try after its rollback.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SecondTry {
-    /// The content's hash.
-    pub hash: String,
-    /// How far it has come.
-    pub stage: SecondTryStage,
-}
-
-/// How far a second try has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SecondTryStage {
-    /// Its pods have failed. It returns if new pods on the old content fail too.
-    Blamed,
-    /// All pods failed when it began. It returns when they are well, or if they stay unwell.
-    Withdrawn,
-    /// It has returned to pods that were well. Another rollback is final.
-    Retried,
-    /// It has returned because the old content failed too. Failing pods do not take it back.
-    Excused,
-}
-
 /// Records that pods have started on some content, and worked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -209,9 +187,9 @@ pub struct RolloutState {
     /// The contents with which a protected workload has worked, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub proven: Vec<Proof>,
-    /// The content that pods have last failed with, if it may not have been the cause.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub second_try: Option<SecondTry>,
+    /// What is recorded of the health of the pods, in an annotation of its own.
+    #[serde(skip)]
+    pub health: Box<HealthState>,
     /// The highest revision that was ever proposed. The next one is above it.
     #[serde(default)]
     pub highest: i64,
@@ -301,10 +279,7 @@ mod tests {
                 start: StartUp::default(),
                 at: Timestamp::UNIX_EPOCH,
             }],
-            second_try: Some(SecondTry {
-                hash: "g".into(),
-                stage: SecondTryStage::Blamed,
-            }),
+            health: Box::default(),
         };
         let text = serde_json::to_string(&state).unwrap();
         assert_eq!(

@@ -245,7 +245,8 @@ pub struct PodCounts {
     /// How many pods of spec.selector are pinned to a revision. They are in no other count.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub pinned: i32,
-    /// How many pods with a sidecar have yet to answer, or to finish their reload hooks.
+    /// How many pods with a sidecar have yet to answer, or to finish their reload hooks. At least 1
+    /// while pods are being replaced, and none has answered.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub pending: i32,
     /// How many pods crash, are not ready, or fail to reload. They are in the other counts too.

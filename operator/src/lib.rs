@@ -25,6 +25,7 @@ pub mod inventory;
 mod key;
 pub mod lock_reclaim;
 mod namespace_limit;
+pub mod notify;
 pub mod observe;
 mod operator;
 pub mod options;

@@ -63,6 +63,7 @@ fn run() -> anyhow::Result<()> {
             allowed_destinations: options.allowed_destinations.clone(),
             member_network: None,
             reveal_gate_values: options.reveal_gate_values,
+            notify_url: options.notify_url.clone(),
             election,
             webhook: options.webhook(),
             namespace_budget_mib: Some(options.namespace_budget_mib),

@@ -7,6 +7,7 @@ use crate::{
     agreement::Agreements,
     clusters::Clusters,
     gates::GateClient,
+    notify::Notifier,
     resolvers::Resolvers,
     server::{health::Health, metrics::Metrics},
     store::Store,
@@ -30,6 +31,8 @@ pub struct Operator {
     pub health: Health,
     /// The client for a Canary's gates.
     pub gates: GateClient,
+    /// The notices for the administrator's webhook.
+    pub notifier: Notifier,
     /// Whether pods without a sidecar are annotated after each publication.
     pub refresh_volumes: bool,
     /// Whether queues are cleaned up, and the locks of ended processes released.

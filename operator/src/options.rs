@@ -14,6 +14,7 @@ use crate::{
     Key,
     controller::leader::Election,
     egress::Allowlist,
+    notify::NotifyUrl,
     resolvers::PoolSize,
     store::{Collector, DEFAULT_BUDGET_MIB},
     webhook,
@@ -69,6 +70,16 @@ pub struct Options {
     /// Show the value of each Prometheus gate in the config's status and events.
     #[arg(long, env = "QUORATE_REVEAL_GATE_VALUES")]
     pub reveal_gate_values: bool,
+
+    /// Address of a webhook that hears of each rollback, held change and recovery. It gets a POST
+    /// of JSON with the field text.
+    #[arg(
+        long,
+        env = "QUORATE_NOTIFY_URL",
+        value_name = "URL",
+        hide_env_values = true
+    )]
+    pub notify_url: Option<NotifyUrl>,
 
     /// Memory that the configs of one namespace may take, in MiB. The ConfigMaps and Secrets of one
     /// config may have a quarter of it. Configs beyond either get the reason `OverBudget`.

@@ -93,6 +93,8 @@ pub enum Reason {
     ReloadFailing,
     /// Containers started on older content, and nothing reloads or restarts them.
     RestartNeeded,
+    /// Pods could not start on the published revision, and have older content.
+    FellBack,
     /// Pods are unhealthy, as they were before their revision.
     AlreadyUnhealthy,
 }
@@ -151,6 +153,7 @@ impl Reason {
             Self::PodsUnready => "PodsUnready",
             Self::ReloadFailing => "ReloadFailing",
             Self::RestartNeeded => "RestartNeeded",
+            Self::FellBack => "FellBack",
             Self::AlreadyUnhealthy => "AlreadyUnhealthy",
         }
     }

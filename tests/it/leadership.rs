@@ -181,9 +181,9 @@ async fn a_standby_replaces_the_leader_however_it_ends() {
     assert!(left.contains("op-c") && !left.contains("op-b"), "{left}");
 
     // The next leader is stopped for longer than its lease. When it continues, it writes nothing
-    // and ends.
-    let mut d = candidate(&env, "op-d", SHORT).await;
-    let last = candidate(&env, "op-e", LONG).await;
+    // and stands by.
+    let d = candidate(&env, "op-d", SHORT).await;
+    let mut last = candidate(&env, "op-e", LONG).await;
     c.process.signal(Signal::TERM);
     c.process.until_ended();
     until_elected(&d).await;
@@ -192,16 +192,31 @@ async fn a_standby_replaces_the_leader_however_it_ends() {
     let third = published(&env, "three").await;
     assert!(third > second, "{third} after {second}");
     d.process.signal(Signal::CONT);
-    d.process.until_ended();
-    let output = d.process.output();
-    assert!(output.contains("is no longer the leader"), "{output}");
+    wait_for("the former leader to be a candidate", || async {
+        let (output, claims) = (d.process.output(), claims(&env).await);
+        (output.contains("is no longer the leader") && claims.contains("op-d"))
+            .then_some(())
+            .ok_or(output)
+    })
+    .await
+    .unwrap();
     assert_eq!(published(&env, "three").await, third);
     until_led_by(&env, &last, "op-e").await;
+    d.ready().await.unwrap();
 
     // Deleting the head does not reset its fence.
     env.kubectl(&["delete", "secret", "web.quorate", "--wait=false"])
         .unwrap();
     assert_eq!(published(&env, "three").await, third);
+
+    // The same process leads again, in a new term.
+    last.process.signal(Signal::TERM);
+    last.process.until_ended();
+    apply(&env, "four");
+    let fourth = published(&env, "four").await;
+    assert!(fourth > third, "{fourth} after {third}");
+    // Its short lease may lapse on a busy machine, which would raise the term again.
+    drop(d);
 
     // The API server rejects writes of a deposed leader, even if nobody has written in between.
     let policy = Helm::new(None)
@@ -233,7 +248,7 @@ async fn a_standby_replaces_the_leader_however_it_ends() {
         match write(second).await {
             Err(kube::Error::Api(status)) if status.code != 409 => Ok(status.message.clone()),
             Err(other) => Err(other.to_string()),
-            Ok(()) => write(third).await.map_or_else(
+            Ok(()) => write(u64::from(u32::MAX) + fourth).await.map_or_else(
                 |error| Err(error.to_string()),
                 |()| Err("written".to_owned()),
             ),
@@ -242,12 +257,7 @@ async fn a_standby_replaces_the_leader_however_it_ends() {
     .await
     .unwrap();
     assert!(error.contains("no longer the leader"), "{error}");
-    // The leader may write the head at the same time.
-    wait_for("the leader to be admitted", || async {
-        write(third).await.map_err(|error| error.to_string())
-    })
-    .await
-    .unwrap();
+    write(u64::from(u32::MAX) + fourth).await.unwrap();
 }
 
 fn rand() -> String {

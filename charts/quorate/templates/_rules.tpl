@@ -106,6 +106,10 @@
 - apiGroups: [""]
   resources: [pods]
   verbs: [delete]
+# Has a pod replaced that stays broken after a rollback, within its disruption budget.
+- apiGroups: [""]
+  resources: [pods/eviction]
+  verbs: [create]
 {{- end }}
 {{- if .Values.protection.enabled }}
 # (protection.enabled) Reads the stored template of a new pod, which says what is copied for it.

@@ -97,6 +97,13 @@ spec:
         {{- if .Values.operator.trustedCA.configMap }}
         - {name: SSL_CERT_FILE, value: /etc/trusted-ca/{{ .Values.operator.trustedCA.key }}}
         {{- end }}
+        {{- with .Values.notifications }}
+        {{- if .secretRef.name }}
+        - {name: QUORATE_NOTIFY_URL, valueFrom: {secretKeyRef: {name: {{ quote .secretRef.name }}, key: {{ quote .secretRef.key }}, optional: true}}}
+        {{- else if .url }}
+        - {name: QUORATE_NOTIFY_URL, value: {{ .url | replace "$" "$$" | quote }}}
+        {{- end }}
+        {{- end }}
         - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         - {name: POD_UID, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
         - {name: CONTAINER_NAME, value: operator}

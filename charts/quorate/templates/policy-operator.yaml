@@ -73,7 +73,7 @@ spec:
       rule.apiGroups == ['quorate.io'] && rule.resources == ['configreplicas'] ||
       rule.apiGroups == [''] && rule.resources == ['secrets'] && rule.verbs.all(verb, verb in ['get', 'list', 'watch']) &&
       has(rule.resourceNames) && rule.resourceNames.all(name, name in [variables.name, variables.name + '-next'] ||
-      {{ or .Values.workloads.enabled .Values.protection.enabled }} && name.startsWith(variables.name) && name.substring(variables.name.size()).matches('^-r[0-9]+$'))))
+      name.startsWith(variables.name) && name.substring(variables.name.size()).matches('^-r[0-9]+$'))))
     message: a Role of Quorate's operator may only allow reading the config's published Secret, candidate and log, and reporting
     reason: Forbidden
   - expression: >-

@@ -186,22 +186,39 @@ fn suspension_wait(config: &DistributedConfig) -> Option<&'static str> {
 /// Runs `retry`.
 ///
 /// # Errors
-/// Fails when no rollout was rolled back.
+/// Fails when no rollout was rolled back, and no pod has fallen back.
 pub async fn retry(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
     let ConfigTarget { cluster, name, .. } = target;
     let config = cluster.config(name).await?;
-    let revision = rolled_back(
-        &config,
-        &revision_store::head_annotations(cluster, name)
-            .await?
-            .unwrap_or_default(),
-    )?;
+    let head = revision_store::head_annotations(cluster, name).await?;
+    let revision = match (
+        rolled_back(&config, &head.unwrap_or_default()),
+        left_by_pods(&config),
+    ) {
+        (Err(_), Some(published)) => {
+            let effect = format!("the pods on older content get revision {published} again");
+            let intent = Intent {
+                effect: Box::new(move |_| effect.clone()),
+                ..retry_intent(published)
+            };
+            let (_, change) = intent.apply(cluster, name).await?;
+            return report(target, change, watch::Goal::Finished, follow).await;
+        }
+        (rolled_back, _) => rolled_back?,
+    };
     let (config, change) = retry_intent(revision).apply(cluster, name).await?;
     let goal = watch::Goal::Retried {
         rolled_back: revision,
         published: config.status.and_then(|status| status.revision),
     };
     report(target, change, goal, follow).await
+}
+
+/// The published revision, if pods have fallen back from it.
+fn left_by_pods(config: &DistributedConfig) -> Option<i64> {
+    let status = config.status.as_ref()?;
+    let mut reasons = status.conditions.iter().map(|one| one.reason.as_str());
+    (status.revision).filter(|_| reasons.any(|reason| reason == "FellBack"))
 }
 
 pub(super) fn retry_intent(revision: i64) -> Intent {

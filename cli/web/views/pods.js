@@ -16,6 +16,7 @@ import {
 import { useState } from "../vendor/hooks.js";
 
 const STATES = {
+  unhealthy: "Unhealthy",
   rejected: "Rejected",
   stale: "Stale",
   orphaned: "Orphaned",
@@ -99,7 +100,7 @@ export function PodMap({ pods }) {
         ? `${who} rejected revision ${pod.revision}`
         : `${who}: ${STATES[pod.state].toLowerCase()}`;
     return html`
-      <${Notice} tone=${pod.state === "rejected" ? "bad" : "warn"}>
+      <${Notice} tone=${["rejected", "unhealthy"].includes(pod.state) ? "bad" : "warn"}>
         <strong>${what}</strong>
         <p>${sentence(message)}</p>
       <//>

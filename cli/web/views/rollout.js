@@ -56,7 +56,7 @@ export function Rollout({ status, rollout, pods, history }) {
         ${last ? html`<${Ago} time=${last.time} />` : "Never"}
       <//>
     </dl>
-    <${Steps} rollout=${rollout} status=${status} />
+    <${Steps} rollout=${rollout} history=${history} status=${status} />
     <${PodMap} pods=${pods} />
     ${table("Gates", GATES, gates)}
     ${table("Outputs", OUTPUTS, status.outputs)}
@@ -98,10 +98,22 @@ function canaryStage({ pause, pods, among, bakeTime }) {
   };
 }
 
-function Steps({ rollout, status: { candidate, phase } }) {
+/** The number of the stage in which the last change was rolled back, and its number of steps. */
+function failedStage({ phase, rolledBack, history }, { strategy, steps }) {
+  if (phase !== "RolledBack" || !rolledBack) return [0, 0];
+  const [, step, count] = rolledBack.reason.match(/^step (\d+) of (\d+)/) ?? [];
+  const before = strategy === "Quorum" ? 1 : steps.length;
+  const wasPublished = history.some(({ revision }) => revision === rolledBack.revision);
+  return [wasPublished ? before + 1 : Number(step ?? 0) || +(strategy === "Quorum"), Number(count)];
+}
+
+function Steps({ rollout, history, status: { candidate, phase, rolledBack } }) {
+  const [failed, failedSteps] = failedStage({ phase, rolledBack, history }, rollout);
+  const hasLastStep = (candidate?.steps ?? failedSteps) > rollout.steps.length;
   const vote = { title: "Vote", note: `quorum: ${rollout.quorum}`, needed: rollout.votesNeeded };
   const stages = [
     ...(rollout.strategy === "Quorum" ? [vote] : rollout.steps.map(canaryStage)),
+    ...(hasLastStep ? [{ title: "Other workloads", note: "1 pod of each" }] : []),
     {
       title: "Publish",
       note: "to all pods",
@@ -110,7 +122,7 @@ function Steps({ rollout, status: { candidate, phase } }) {
     },
   ];
   const current = rollout.bakingSince ? stages.length : candidate ? (candidate.step ?? 1) : 0;
-  if (stages.length === 1 && !current) return null;
+  if (stages.length === 1 && !current && !failed) return null;
   const isHeld = ["Paused", "Suspended"].includes(phase);
   const since = rollout.bakingSince ?? (!isHeld && candidate?.bakingSince);
   const progress = ({ bakeTime, pause, needed }) => {
@@ -124,8 +136,10 @@ function Steps({ rollout, status: { candidate, phase } }) {
     `;
   };
   const step = (stage, index) => {
-    const [isDone, isCurrent] = [index + 1 < current, index + 1 === current];
-    const tone = isDone ? "good" : !isCurrent ? "plain" : isHeld ? "warn" : "busy";
+    const [isDone, isCurrent] = [index + 1 < (current || failed), index + 1 === current];
+    const hasFailed = index + 1 === failed;
+    const waits = !isCurrent ? "plain" : isHeld ? "warn" : "busy";
+    const tone = isDone ? "good" : hasFailed ? "bad" : waits;
     const notes = [stage.note, stage.bakeTime && `bake ${duration(stage.bakeTime)}`];
     return html`
       <li class=${tone} aria-current=${isCurrent && "step"}>
@@ -142,7 +156,7 @@ function Steps({ rollout, status: { candidate, phase } }) {
         <div>
           <strong>${stage.title}</strong>
           <small>${notes.filter(Boolean).join(" · ")}</small>
-          ${isCurrent && progress(stage)}
+          ${isCurrent && progress(stage)}${hasFailed && html`<b>Failed here</b>`}
         </div>
       </li>
     `;

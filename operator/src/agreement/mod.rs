@@ -149,6 +149,11 @@ impl Agreements {
         self.lock().remove(key);
     }
 
+    /// Forgets all registers, in which another leader may decide from now on.
+    pub fn close_all(&self) {
+        self.lock().clear();
+    }
+
     fn lock(&self) -> MutexGuard<'_, HashMap<Key, OpenRegister>> {
         self.inner.lock()
     }

@@ -8,6 +8,7 @@ use kube::{
     api::{Patch, PatchParams, PostParams},
 };
 use quorate_crds::{
+    HealthState,
     head::{Bundle, Head},
     names,
 };
@@ -70,6 +71,10 @@ impl Applier<'_> {
             "uid": base.version.uid, "resourceVersion": base.version.resource_version,
             "annotations": annotations,
         });
+        let had_health = *base.head.rollout_state.health != HealthState::default();
+        if had_health && !annotations.contains_key(names::HEALTH_STATE) {
+            metadata["annotations"][names::HEALTH_STATE] = serde_json::Value::Null;
+        }
         head.template.patch(&base.head.template, &mut metadata);
         let patch = Patch::Merge(serde_json::json!({"metadata": metadata}));
         let written = repeat_until_known(&key, || {

@@ -37,10 +37,22 @@ pub async fn emit_events(
             .filter(|_| is_own)
             .map(|of| status::on_workload(&event, (&key.namespace, &of.reference, &of.state.uid)));
         let written = async {
-            for event in [&event].into_iter().chain(&copy) {
-                write_event(&operator.client, event).await?;
+            let created = create_event(&operator.client, &event).await;
+            // An event that exists was told of by its author.
+            if created
+                .as_ref()
+                .map_or_else(ApiError::is_rejection, |is_new| *is_new)
+                && is_own
+            {
+                operator
+                    .notifier
+                    .tell(status::Notice::of_event(&key, &event));
             }
-            Ok::<_, ApiError>(())
+            created?;
+            match &copy {
+                Some(copy) => write_event(&operator.client, copy).await,
+                None => Ok(()),
+            }
         };
         match written.await {
             Err(error) if error.is_rejection() => {
@@ -59,6 +71,11 @@ pub async fn emit_events(
 /// # Errors
 /// Those of the API server.
 pub async fn write_event(client: &Client, event: &Event) -> Result<(), ApiError> {
+    create_event(client, event).await.map(drop)
+}
+
+/// Returns whether the event is new.
+async fn create_event(client: &Client, event: &Event) -> Result<bool, ApiError> {
     let namespace = event.namespace().unwrap_or_default();
     let events: Api<Event> = Api::namespaced(client.clone(), &namespace);
     let params = PostParams::default();
@@ -69,7 +86,7 @@ pub async fn write_event(client: &Client, event: &Event) -> Result<(), ApiError>
     .await
     {
         Err(error) if error.code() != Some(409) => Err(error),
-        _ => Ok(()),
+        created => Ok(created.is_ok()),
     }
 }
 

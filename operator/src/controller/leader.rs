@@ -28,7 +28,7 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Duration::fro
 /// How long resigning may delay the exit.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long a leader that has lost its leadership stays, to release its Lease. It is below the time
+/// How long a former leader tries to release its Lease before it stands by. It is below the time
 /// after which `/livez` fails.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(45);
 
@@ -52,10 +52,12 @@ pub struct Election {
     pub signs: bool,
 }
 
+type Candidacy = quorate_coordination::Election<KubeRegister<LockState>>;
+
 /// This operator's part in the leader election.
 #[derive(Default)]
 pub struct Leader {
-    candidate: OnceLock<quorate_coordination::Election<KubeRegister<LockState>>>,
+    candidate: OnceLock<Candidacy>,
     leadership: Mutex<Option<Arc<Leadership<KubeRegister<LockState>>>>>,
 }
 
@@ -73,22 +75,15 @@ impl Leader {
         let Election {
             namespace,
             lease,
-            ttl,
             identity,
-            process,
-            signs,
+            ..
         } = election;
-        let mut session = Session::new(identity)?;
-        session.signs = *signs;
-        if let Some(mut process) = process.clone() {
-            if let Err(error) = process.mark_instance(quorate_coordination::TERMINATION_LOG) {
-                tracing::warn!(%error, "the termination log cannot be written: after a crash, standbys wait until the Lease expires");
-            }
-            session = session.with_process(process);
-        }
-        let leases = KubeNamespace::new(client, namespace);
-        let elected = quorate_coordination::Election::on_lease(&leases, lease, session, *ttl)?;
-        let elected = self.candidate.get_or_init(|| elected);
+        let elected = if let Some(known) = self.candidate.get() {
+            known
+        } else {
+            let new = candidacy(client, election)?;
+            self.candidate.get_or_init(|| new)
+        };
         tracing::info!(lease = %format!("{namespace}/{lease}"), identity, "waiting to be elected as the leader");
         let mut backoff = Backoff::new(BACKOFF.0, BACKOFF.1, identity);
         loop {
@@ -158,6 +153,27 @@ impl Leader {
             .as_ref()
             .is_some_and(|leadership| !leadership.valid_for().is_zero())
     }
+}
+
+fn candidacy(client: Client, election: &Election) -> anyhow::Result<Candidacy> {
+    let Election {
+        namespace,
+        lease,
+        ttl,
+        identity,
+        process,
+        signs,
+    } = election;
+    let mut session = Session::new(identity)?;
+    session.signs = *signs;
+    if let Some(mut process) = process.clone() {
+        if let Err(error) = process.mark_instance(quorate_coordination::TERMINATION_LOG) {
+            tracing::warn!(%error, "the termination log cannot be written: after a crash, standbys wait until the Lease expires");
+        }
+        session = session.with_process(process);
+    }
+    let leases = KubeNamespace::new(client, namespace);
+    Ok(Candidacy::on_lease(&leases, lease, session, *ttl)?)
 }
 
 /// Reports the operator as alive while it waits.

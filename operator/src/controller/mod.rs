@@ -21,6 +21,7 @@ mod retries;
 mod run;
 mod run_error;
 mod takeover;
+mod victims;
 mod withheld;
 
 use std::{collections::HashMap, future::Future, sync::Arc, time::Duration};
@@ -40,6 +41,7 @@ use crate::{
     egress::Allowlist,
     gates::GateClient,
     inventory, lock_reclaim,
+    notify::{Notifier, NotifyUrl},
     observe::watches,
     protection,
     resolvers::{PoolSize, Resolvers},
@@ -84,6 +86,8 @@ pub struct Settings {
     pub member_network: Option<Arc<dyn clusters::MemberNetwork>>,
     /// Whether a status shows the value of a Prometheus gate that fails.
     pub reveal_gate_values: bool,
+    /// The webhook that hears of rollbacks, held changes and recoveries.
+    pub notify_url: Option<NotifyUrl>,
     /// The leader election, if there are several replicas.
     pub election: Option<leader::Election>,
     /// The webhook that injects sidecars, if the operator serves it.
@@ -106,8 +110,7 @@ impl From<Vec<String>> for Settings {
 /// Runs the operator until `shutdown`.
 ///
 /// # Errors
-/// The listener failed, or the operator lost its leadership. It then exits, since its state may be
-/// outdated.
+/// A listener failed, or the parameters of the election are invalid.
 pub async fn run(
     client: Client,
     settings: impl Into<Settings>,
@@ -124,6 +127,7 @@ pub async fn run(
         allowed_destinations,
         member_network,
         reveal_gate_values,
+        notify_url,
         election,
         webhook,
         namespace_budget_mib,
@@ -141,6 +145,7 @@ pub async fn run(
             client.clone()
         },
         gates: GateClient::new(allowed_destinations.clone(), reveal_gate_values),
+        notifier: Notifier::new(notify_url),
         store,
         resolutions: NamespaceLimit::default(),
         resolvers: resolvers.map(Resolvers::new),
@@ -167,6 +172,7 @@ pub async fn run(
     tokio::select! {
         () = http.run() => Ok(()),
         Some(()) = injection => Ok(()),
+        () = Box::pin(operator.notifier.run(&operator.gates)) => Ok(()),
         () = watches::run(Arc::clone(&operator)) => Ok(()),
         () = workloads::watch(&operator, &workload_kinds) => Ok(()),
         () = Box::pin(protection::watch_namespaces(&client, &operator.namespaces, &operator.store.protections)), if protect_workloads => Ok(()),
@@ -182,37 +188,44 @@ pub async fn run(
     }
 }
 
-/// Runs the controllers after this operator was elected, or at once without leader election.
+/// Runs the controllers whenever this operator is the leader, or at once without leader election.
 async fn run_as_leader(
     client: Client,
     operator: &Arc<Operator>,
     leader: &leader::Leader,
     election: Option<&leader::Election>,
 ) -> anyhow::Result<()> {
-    let mut takeovers = Takeover::of_all_scopes(operator);
     let Some(election) = election else {
         operator.metrics.leader.set(1);
-        run_controllers(operator, takeovers).await?;
-        return Ok(());
+        return run_controllers(operator, Takeover::of_all_scopes(operator)).await;
     };
-    let term = tokio::select! {
-        term = leader.elected(client, election, &operator.health) => term?,
-        never = Box::pin(takeover::stand_by(operator, &mut takeovers)) => match never {},
-    };
-    operator.metrics.standby_warm.set(0);
-    tracing::info!(term, "elected as the leader");
-    operator.store.set_term(term);
-    operator.metrics.leader.set(1);
-    let reason = tokio::select! {
-        finished = run_controllers(operator, takeovers) => return finished,
-        reason = leader.lost() => reason,
-    };
-    operator.metrics.leader.set(0);
-    tracing::warn!(reason, "the leadership is lost; releasing the Lease");
-    leader.clean_up().await;
-    anyhow::bail!(
-        "this operator is no longer the leader: {reason}; exiting, to start again as a standby"
-    )
+    loop {
+        let mut takeovers = Takeover::of_all_scopes(operator);
+        let term = tokio::select! {
+            term = leader.elected(client.clone(), election, &operator.health) => term?,
+            never = Box::pin(takeover::stand_by(operator, &mut takeovers)) => match never {},
+        };
+        operator.metrics.standby_warm.set(0);
+        tracing::info!(term, "elected as the leader");
+        operator.store.set_term(term);
+        operator.metrics.leader.set(1);
+        let reason = tokio::select! {
+            finished = run_controllers(operator, takeovers) => return finished,
+            reason = leader.lost() => reason,
+        };
+        operator.metrics.leader.set(0);
+        // An exit would stop the webhooks, and kubelet delays each restart for longer.
+        tracing::warn!(
+            reason,
+            "this operator is no longer the leader; it releases the Lease and stands by"
+        );
+        operator.health.record_turn();
+        leader.clean_up().await;
+        // The aborted runs have ended when this task is polled again.
+        tokio::task::yield_now().await;
+        operator.store.stand_down();
+        operator.agreements.close_all();
+    }
 }
 
 /// Reconciles configs, maintains counters and queues, and probes ClusterQuorums.

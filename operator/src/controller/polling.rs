@@ -3,12 +3,16 @@
 
 use std::time::Duration;
 
-use quorate_crds::{DistributedConfig, RestartState};
+use quorate_crds::{DistributedConfig, RestartState, Span};
 
 use super::{deliver::yielding, evaluate::PODS_AGE};
 use crate::{
     Key, Operator,
-    decide::{health::WINDOW, rollout_of},
+    decide::{
+        fallback,
+        health::{WATCH, WINDOW},
+        rollout_of, second_try,
+    },
     observe::pods,
     protection,
     store::{HeadSnapshot, Store},
@@ -19,6 +23,10 @@ const PER_POD: Duration = Duration::from_millis(10);
 
 /// The shortest and the longest interval after a publication or an incident, in seconds.
 const AFTER_NEWS: (u64, u64) = (2, 30);
+
+/// The longest interval while the health gate may take a change back or give it a second try, in
+/// seconds.
+const UNDER_WATCH: u64 = 10;
 
 /// The interval during a rollout or a bake time.
 pub(super) fn while_active(store: &Store, config: &DistributedConfig) -> Duration {
@@ -71,18 +79,37 @@ pub(super) fn interval(
     if pods > 0 && restarts.any(|restart| restart.state == RestartState::Restarting) {
         return Some(Duration::from_secs(AFTER_NEWS.0) + for_pods(pods));
     }
-    let age = age(
-        store,
-        last_incident.max(snapshot.head()?.decided_at.as_second()),
-    );
+    if store.has_lost_pods(&Key::of(config)) && pods == 0 {
+        return Some(Duration::from_secs(AFTER_NEWS.0));
+    }
+    let head = snapshot.head()?;
+    let state = &head.rollout_state;
+    let rolled_back = state.rolled_back.iter().map(|last| last.at);
+    let changed_at = rolled_back.fold(head.decided_at, Ord::max).as_second();
+    let rollout = rollout_of(&config.spec);
+    let watch = WATCH.cast_unsigned() + rollout.bake_time.map_or(0, Span::seconds) + UNDER_WATCH;
+    let is_watched = rollout.health_gate().is_some()
+        && (head.previous_hash.is_some() || state.rolled_back.is_some())
+        && age(store, changed_at) < watch
+        || (state.rolled_back.iter())
+            .any(|last| second_try::is_open(head, last, store.clock.now()));
+    let age = age(store, last_incident.max(changed_at));
     // The pods that are created with a config may come after its first list. If they may not read
     // it, no report tells of them.
-    let is_new = snapshot.head()?.previous_hash.is_none() && age < 2 * AFTER_NEWS.1;
+    let is_new = head.previous_hash.is_none() && age < 2 * AFTER_NEWS.1;
     if pods == 0 && is_new && (config.spec.selector.is_some() || config.spec.access.is_none()) {
         return Some(Duration::from_secs(AFTER_NEWS.1));
     }
-    let seconds = (age / 2).clamp(AFTER_NEWS.0, AFTER_NEWS.1);
-    (pods > 0 && age < WINDOW + AFTER_NEWS.1).then(|| Duration::from_secs(seconds) + for_pods(pods))
+    let longest = if is_watched {
+        UNDER_WATCH
+    } else {
+        AFTER_NEWS.1
+    };
+    let seconds = (age / 2).clamp(AFTER_NEWS.0, longest);
+    // A container that restarts in place is the first to start on the published revision.
+    let may_fall_back = !fallback::needed(head).is_empty();
+    (pods > 0 && (age < WINDOW + AFTER_NEWS.1 || is_watched || may_fall_back))
+        .then(|| Duration::from_secs(seconds) + for_pods(pods))
 }
 
 fn age(store: &Store, second: i64) -> u64 {

@@ -7,13 +7,14 @@ use quorate_crds::DistributedConfig;
 
 use super::{
     RunError,
-    deliver::deliver,
+    deliver::{deliver, yielding},
     evaluate::{PODS_AGE, assess_at_rest},
     failure::Attempt,
     polling,
     publish::publish,
     report::{Report, refresh_volumes, write_status},
     run::Run,
+    victims,
 };
 use crate::{
     Key, Operator, access, agreement, apply,
@@ -130,8 +131,12 @@ async fn take_steps(
     }
     attempt.step("counting pods, and writing events and status");
     let next = finish(operator, config, &run, access.as_ref()).await?;
+    attempt.step("checking the pods of the last rollback");
+    let mend = victims::mend(operator, config, &run.snapshot);
+    let next_mending = yielding(operator, &key, Box::pin(mend)).await;
     let next = next
         .into_iter()
+        .chain(next_mending)
         .chain(next_access_check)
         .chain(next_delivery)
         .chain(polling::interval(&operator.store, config, &run.snapshot))
@@ -177,13 +182,16 @@ async fn finish(
         run.problems.as_ref(),
     );
     conditions = status::with_waiting_pods(conditions, &store.pods_without_files(&key));
-    if let Some(head) = run
-        .snapshot
-        .head()
-        .filter(|head| head.rollout_state.blamed.is_some() || store.has_pinned_pods(&key))
+    let rollout = rollout_of(&config.spec);
+    let is_gated = rollout.health_gate().is_some();
+    if let Some(head) = run.snapshot.head()
+        && (is_gated || head.rollout_state.blamed.is_some() || store.has_pinned_pods(&key))
     {
         let inputs = pods::rollout_inputs(store, config, &run.snapshot);
         conditions = status::with_health(conditions, head, &inputs);
+        if is_gated {
+            conditions = status::with_untried(conditions, (&rollout, head), &inputs);
+        }
     }
     if config.spec.workload.is_some() {
         conditions = status::with_restart(conditions, store.delivery(config).restarts.first());

@@ -13,7 +13,7 @@ use crate::{
     apply::{self, emit_events},
     decide::rollout::RolloutInputs,
     observe::{pods, read_config},
-    status::{self, ConditionSet, DeliveryInputs, StatusInputs},
+    status::{self, ConditionSet, DeliveryInputs, Notice, StatusInputs},
     store::{AccessStatus, HeadSnapshot, STATUS_INTERVAL, has_same_spec},
     volume_refresh,
     workloads::pins,
@@ -181,6 +181,8 @@ pub(super) async fn write_status(
                 tracing::info!(config = %key, revision = status.revision, %reason, message);
             }
             operator.store.status_attempted(&key, false);
+            let notice = Notice::of_status(&key, newest.status.as_ref(), &status);
+            operator.notifier.tell(notice);
             if let Ok(mut written) = written.parse() {
                 // The watch has the current managedFields.
                 written

@@ -11,7 +11,7 @@ use tokio::task::spawn_blocking;
 use super::RunError;
 use crate::{
     Key, Operator,
-    decide::{Desired, inputs_hash},
+    decide::{Desired, inputs_hash, rollout_of, secrets_hash},
     resolvers::{Refusal, Resolvers},
     store::{SourceSnapshot, Store},
 };
@@ -72,7 +72,11 @@ impl Input {
 
     fn desired(&self, Resolution { bundle, notes }: Resolution) -> (Desired, Notes) {
         let inputs = inputs_hash(&self.config, &self.sources);
-        let desired = Desired::new(bundle, Some(inputs));
+        let is_gated = rollout_of(&self.config.spec).health_gate().is_some();
+        let desired = Desired {
+            secrets: is_gated.then(|| secrets_hash(&self.sources)),
+            ..Desired::new(bundle, Some(inputs))
+        };
         (desired.with_selected(&self.config.spec), notes)
     }
 }

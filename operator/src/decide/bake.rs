@@ -5,8 +5,9 @@ use jiff::Timestamp;
 use quorate_crds::{Rollout, RolloutState, Span, Strategy, head::Head};
 
 use super::{
-    Action, BlockReason, Decision, DecisionInput, NoOpReason, health, protection, reject,
-    roll_back,
+    Action, BlockReason, Decision, DecisionInput, NoOpReason,
+    blame::{reject, roll_back},
+    health, protection,
     rollout::{
         MAX_CLOCK_SKEW, Progress, RolloutInputs,
         gates::{Bake, GateResults},
@@ -81,11 +82,7 @@ pub(super) fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> 
     if let Some(gate) = rollout.health_gate() {
         let of_others = gates.failure.clone();
         finding.amend(gate, &mut gates);
-        let shared = finding
-            .shared_failure()
-            .map(|how| format!("gate {}: {how}", gate.name));
-        gates.failure = gates.failure.or(shared);
-        if second_try::is_excused(head) && gates.failure != of_others {
+        if second_try::excuses(head, &finding) && gates.failure != of_others {
             kept = std::mem::replace(&mut gates.failure, of_others);
             gates.has_unready_pods = false;
         }

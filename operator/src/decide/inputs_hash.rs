@@ -81,6 +81,21 @@ pub fn inputs_hash(config: &DistributedConfig, snapshot: &SourceSnapshot) -> Str
     format!("{DEFINITION}:{}", hex(&Sha256::digest(text)))
 }
 
+/// A short hash of the Secrets among a config's sources, salted with their uids.
+#[must_use]
+pub fn secrets_hash(snapshot: &SourceSnapshot) -> String {
+    let mut digest = Sha256::new();
+    for (source, uid) in &snapshot.secret_uids {
+        digest.update(uid);
+        let content = snapshot.content.keys.get(source).into_iter().flatten();
+        for (key, bytes) in content.flat_map(|content| &content.0) {
+            digest.update(Sha256::digest(key));
+            digest.update(Sha256::digest(bytes));
+        }
+    }
+    hex(&digest.finalize()[..8])
+}
+
 impl Desired {
     /// Appends a hash of the files that selectors gave to that of the inputs. The files are copies,
     /// so all versions agree on them.

@@ -7,11 +7,14 @@
 
 mod archive;
 mod bake;
+mod blame;
 pub mod checks;
+pub mod fallback;
 pub mod health;
 mod inputs_hash;
 mod next_head;
 pub mod protection;
+mod records;
 pub mod restart;
 pub mod rollout;
 pub mod second_try;
@@ -23,18 +26,19 @@ mod urgency;
 use std::borrow::Cow;
 
 use quorate_crds::{
-    ActiveRollout, ContentRef, DistributedConfigSpec, HeadMetadata, OnChange, RolledBack, Rollout,
-    RolloutState, Strategy, head::Head,
+    ActiveRollout, ContentRef, ContentStanding, DistributedConfigSpec, HeadMetadata, OnChange,
+    RolledBack, Rollout, RolloutState, Strategy, head::Head,
 };
 
 use self::{
-    restart::RestartOutcome,
-    rollout::{RolloutInputs, RolloutOutcome},
+    blame::{collapse, failure, record_blame, reject, roll_back},
+    records::Confirmation,
+    rollout::RolloutOutcome,
 };
 use crate::store::{Log, LogEntry, ObservedCandidate, ObservedHead, PublishedHead};
 
 pub use archive::good_revisions;
-pub use inputs_hash::inputs_hash;
+pub use inputs_hash::{inputs_hash, secrets_hash};
 pub use next_head::{NextHead, prunable_revisions};
 pub use types::*;
 pub(crate) use urgency::is_urgent;
@@ -71,6 +75,7 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
     if let Some(published) = published
         && let Some(action) =
             protection::record_proof(&rollout_of(spec), &published.head, context.inputs)
+                .or_else(|| fallback::record_start(context, &published.head))
     {
         return action.into();
     }
@@ -171,6 +176,9 @@ fn after_upkeep(
     decision: Decision,
 ) -> Decision {
     let rollout_state = &published.head.rollout_state;
+    if let Some(action) = fallback::advance(context, &published.head) {
+        return Decision { action, ..decision };
+    }
     if published.head.freshness != context.spec.freshness.clone().unwrap_or_default()
         || *published.head.template != HeadMetadata::of(context.spec)
     {
@@ -280,35 +288,17 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
     if desired.is_known_as(&head.hash, head.inputs.as_ref()) {
         return decide_same_content(context, published, desired);
     }
+    if rollout_of(context.spec).health_gate().is_some()
+        && let Some(state) = second_try::recall(head, desired, context.inputs.now)
+    {
+        return Action::UpdateRollout(Box::new(state));
+    }
     if let Some(rolled_back) = &rollout_state.rolled_back
         && desired.is_known_as(&rolled_back.hash, rolled_back.inputs.as_ref())
         && context.inputs.control.retry != Some(rolled_back.revision)
         && !second_vote::is_due(context.spec, head.revision, rolled_back, context.inputs)
     {
-        let rollout = rollout_of(context.spec);
-        let second_try = second_try::due(&rollout, head, rolled_back, context.inputs);
-        let workload = context.inputs.workload.as_ref();
-        if let Some(state) = workload.and_then(|of| protection::tries_again(head, of)) {
-            return Action::UpdateRollout(Box::new(state));
-        }
-        if second_try.is_some() {
-            return Action::UpdateRollout(Box::new(RolloutState {
-                rolled_back: None,
-                second_try,
-                ..rollout_state.clone()
-            }));
-        }
-        // The next version of the operator must recognize the current inputs.
-        if desired.inputs.is_some() && desired.inputs != rolled_back.inputs {
-            return Action::UpdateRollout(Box::new(RolloutState {
-                rolled_back: Some(RolledBack {
-                    inputs: desired.inputs.clone(),
-                    ..rolled_back.clone()
-                }),
-                ..rollout_state.clone()
-            }));
-        }
-        return Action::Block(BlockReason::RolledBack(rolled_back.clone()));
+        return decide_rejected_content(context, head, desired, rolled_back);
     }
     match rollout_of(context.spec).strategy {
         Strategy::Immediate => Action::Publish(desired.clone()),
@@ -320,6 +310,49 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
             }
         }
     }
+}
+
+/// Keeps content back that was rolled back, unless it turns out not to have been the cause.
+fn decide_rejected_content(
+    context: &DecisionInput<'_>,
+    head: &Head,
+    desired: &Desired,
+    rolled_back: &RolledBack,
+) -> Action {
+    let (rollout, inputs) = (rollout_of(context.spec), context.inputs);
+    let workload = inputs.workload.as_ref();
+    if let Some(state) = workload.and_then(|of| protection::tries_again(head, of)) {
+        return Action::UpdateRollout(Box::new(state));
+    }
+    // A failed candidate does not end the watch of the revision before it.
+    if let Some(reason) = collapse(context, head) {
+        return reject(context, head, reason);
+    }
+    if let Some(standing) = second_try::due(&rollout, head, rolled_back, inputs) {
+        let other = second_try::alternative(head).filter(|other| context.log.contains_key(other));
+        return match other.filter(|_| standing == ContentStanding::Excused) {
+            Some(revision) => Action::Restore {
+                revision,
+                reason: RestoreReason::Rejected(rolled_back.reason.clone()),
+            },
+            None => Action::UpdateRollout(Box::new(second_try::returned(
+                head,
+                &rolled_back.hash,
+                standing,
+            ))),
+        };
+    }
+    // The next version of the operator must recognize the current inputs.
+    if desired.inputs.is_some() && desired.inputs != rolled_back.inputs {
+        return Action::UpdateRollout(Box::new(RolloutState {
+            rolled_back: Some(RolledBack {
+                inputs: desired.inputs.clone(),
+                ..rolled_back.clone()
+            }),
+            ..head.rollout_state.clone()
+        }));
+    }
+    Action::Block(BlockReason::RolledBack(rolled_back.clone()))
 }
 
 /// Keeps the published content, which the layers still produce, unless pods reject it.
@@ -339,10 +372,10 @@ fn decide_same_content(
         .as_ref()
         .is_some_and(|entry| !desired.is_known_as(&entry.hash, entry.inputs.as_ref()))
     {
-        return Action::UpdateRollout(Box::new(RolloutState {
-            rolled_back: None,
-            ..rollout_state.clone()
-        }));
+        let mut state = rollout_state.clone();
+        state.rolled_back = None;
+        (state.health.rejected).retain(|of| of.standing.has_returned());
+        return Action::UpdateRollout(Box::new(state));
     }
     if desired.is_explained_by(published) {
         Action::NoOp(NoOpReason::Current)
@@ -382,19 +415,17 @@ fn propose(context: &DecisionInput<'_>, head: &Head, desired: &Desired) -> Actio
         Some(active)
             if follows && desired.is_known_as(&candidate.hash, candidate.inputs.as_ref()) =>
         {
-            Action::UpdateRollout(Box::new(RolloutState {
+            let mut state = RolloutState {
                 rollout: Some(ActiveRollout {
                     inputs: desired.inputs.clone(),
                     ..active
                 }),
-                rolled_back: None,
-                superseded: head.rollout_state.superseded,
                 highest: candidate.revision,
-                baking_since: head.rollout_state.baking_since,
-                blamed: head.rollout_state.blamed.clone(),
                 proven: Vec::new(),
-                second_try: second_try::carried_over(head, &candidate.hash),
-            }))
+                ..head.rollout_state.clone()
+            };
+            second_try::begin(&mut state, &candidate.hash);
+            Action::UpdateRollout(Box::new(state))
         }
         _ => Action::DeleteCandidate(version.clone()),
     }
@@ -436,13 +467,14 @@ fn decide_active_rollout(
     if !exists || !(is_desired || has_successor) || !rollout::is_plan_of(&active.plan, &rollout) {
         return supersede(head, active).into();
     }
-    let update = |rollout, rolled_back| {
+    let update = |next| {
         Action::UpdateRollout(Box::new(RolloutState {
-            rollout,
-            rolled_back,
+            rollout: Some(next),
+            rolled_back: None,
             ..head.rollout_state.clone()
         }))
     };
+    let confirmation = Confirmation::of(&head.rollout_state, inputs);
     let (outcome, mut progress) = rollout::evaluate(&rollout, active, inputs);
     if has_successor {
         progress.message += "; newer content waits for the end of this rollout, or for `abort`";
@@ -454,25 +486,25 @@ fn decide_active_rollout(
                 inputs: new_inputs,
                 ..active.clone()
             };
-            update(Some(recorded), None)
+            update(recorded)
         }
+        RolloutOutcome::RollBack(reason) => blame::reject_candidate(context, head, active, reason),
+        // The published revision stays under watch. The candidate begins again after its rollback.
+        _ if collapse(context, head).is_some()
+            && !rollout::findings_of_step(&rollout, active, inputs).is_suspect() =>
+        {
+            supersede(head, active)
+        }
+        _ if confirmation == Confirmation::Lapsed => update(ActiveRollout {
+            since: inputs.now,
+            ..active.clone()
+        }),
+        RolloutOutcome::Wait if confirmation == Confirmation::Due => update(active.clone()),
         RolloutOutcome::Wait => Action::NoOp(NoOpReason::Progressing),
         _ if !inputs.relisted => Action::Relist,
-        RolloutOutcome::Update(next) => update(Some(next), None),
+        RolloutOutcome::Update(next) => update(next),
         RolloutOutcome::Accept => Action::PublishCandidate,
-        RolloutOutcome::RollBack(reason) | RolloutOutcome::TimeOut(reason) => {
-            let (revision, hash) = (proposal.revision, proposal.hash.clone());
-            update(
-                None,
-                Some(RolledBack {
-                    revision,
-                    hash,
-                    inputs: active.inputs.clone(),
-                    reason,
-                    at: inputs.now,
-                }),
-            )
-        }
+        RolloutOutcome::TimeOut(reason) => blame::reject_candidate(context, head, active, reason),
     };
     Decision {
         action,
@@ -490,104 +522,6 @@ fn supersede(head: &Head, active: &ActiveRollout) -> Action {
         superseded,
         ..head.rollout_state.clone()
     }))
-}
-
-/// Restores the last good content if too many pods reject the published revision. Returns `None` if
-/// they do not.
-fn roll_back(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
-    let DecisionInput { spec, inputs, .. } = context;
-    let reason = match &inputs.restarts {
-        RestartOutcome::Failed(workload) if head.restored.is_none() => {
-            let deadline = rollout_of(spec).progress_deadline();
-            format!("{workload} was not available within {deadline} of its restart's last progress")
-        }
-        RestartOutcome::Rejected(reason) => reason.clone(),
-        _ => failure(context, head)?,
-    };
-    Some(reject(context, head, reason))
-}
-
-/// Why the pods that follow the head cannot stay on its revision.
-fn failure(context: &DecisionInput<'_>, head: &Head) -> Option<String> {
-    let (rollout, last_good) = (rollout_of(context.spec), restorable(head, context.log));
-    let may_go_back = last_good.is_some() && obstacle(context, head).is_none();
-    rollout::immediate::rejection(&rollout, head, last_good.is_some(), context.inputs)
-        .or_else(|| collapse(&rollout, head, context.inputs).filter(|_| may_go_back))
-}
-
-/// Why pods take a revision back that does not bake: its restart cannot succeed, or a `podsReady`
-/// gate has seen grave failures.
-fn collapse(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<String> {
-    let is_chosen = head.restored.is_some() || inputs.control.force_promote == Some(head.revision);
-    if is_chosen || second_try::is_excused(head) {
-        return None;
-    }
-    let finding = health::of_head(rollout, head, inputs);
-    let blame = finding.blame()?;
-    match rollout.health_gate() {
-        Some(gate) if finding.is_grave() => Some(format!("gate {}: {blame}", gate.name)),
-        _ => (inputs.restarts == RestartOutcome::Unfinished && finding.cannot_start())
-            .then_some(blame),
-    }
-}
-
-/// Why the last good content of a protected workload must not be restored.
-fn obstacle(context: &DecisionInput<'_>, head: &Head) -> Option<&'static str> {
-    let code = &context.inputs.workload.as_ref()?.template.code;
-    let good = context.log.get(&restorable(head, context.log)?)?;
-    protection::proof(head, &good.hash, code)
-        .is_none()
-        .then_some(
-            "the containers or volumes changed too, and the last good content may not suit them: \
-         correct the release, or take all of it back by `helm rollback` or `kubectl rollout undo`",
-        )
-}
-
-/// Records in the head that pods have failed with its revision, since they and their history may be
-/// gone when the next revision needs to know. An action that replaces the revision comes first.
-fn record_blame(context: &DecisionInput<'_>, head: &Head, action: &Action) -> Option<Action> {
-    let stays = matches!(
-        action,
-        Action::NoOp(_) | Action::Block(_) | Action::CreateCandidate(_)
-    );
-    // Content of a protected workload is good only by its proof.
-    if !stays || head.rollout_state.blamed.is_some() || context.spec.workload.is_some() {
-        return None;
-    }
-    let finding = health::of_head(&rollout_of(context.spec), head, context.inputs);
-    // New pods may also have a new image, which older content need not suit, so their crashes mark
-    // a change and never roll it back. A bake time has a verdict of its own.
-    let is_change = head.previous_hash.is_some()
-        && head.restored.is_none()
-        && head.rollout_state.baking_since.is_none();
-    let blame = finding
-        .blame()
-        .or_else(|| finding.failed_starts().filter(|_| is_change))?;
-    Some(Action::UpdateRollout(Box::new(RolloutState {
-        blamed: Some(blame),
-        ..head.rollout_state.clone()
-    })))
-}
-
-/// The newest archived good revision, if its content differs from the published one.
-fn restorable(head: &Head, log: &Log) -> Option<i64> {
-    let good = good_revisions(head.last_good?, log).next();
-    good.filter(|good| log.get(good).is_some_and(|entry| entry.hash != head.hash))
-}
-
-/// Replaces the published revision by the last good content.
-fn reject(context: &DecisionInput<'_>, head: &Head, reason: String) -> Action {
-    if let Some(obstacle) = obstacle(context, head) {
-        return Action::Block(BlockReason::Kept(format!("{reason}; {obstacle}")));
-    }
-    match restorable(head, context.log) {
-        _ if !context.inputs.relisted => Action::Relist,
-        Some(revision) => Action::Restore {
-            revision,
-            reason: RestoreReason::Rejected(reason),
-        },
-        None => Action::Block(BlockReason::NoGoodRevision(reason)),
-    }
 }
 
 #[cfg(test)]

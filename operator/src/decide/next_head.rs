@@ -8,9 +8,10 @@ use quorate_crds::{
 use super::{
     Action, RestoreReason,
     archive::archived_as,
-    bake,
+    bake, blame, fallback, health, records,
     rollout::{self, RolloutInputs},
-    rollout_of, second_try,
+    rollout_of,
+    second_try::{self, Rollback},
 };
 use crate::store::{Log, ObservedHead, PublishedHead};
 
@@ -50,9 +51,7 @@ impl NextHead<'_> {
             Action::Publish(desired) => {
                 let mut head = self.revision(desired.bundle.clone());
                 head.inputs.clone_from(&desired.inputs);
-                head.rollout_state.rolled_back = None;
-                head.rollout_state.second_try =
-                    before.and_then(|before| second_try::carried_over(before, &desired.hash));
+                second_try::begin(&mut head.rollout_state, &desired.hash);
                 head.changed_by.clone_from(&inputs.changed_by);
                 head
             }
@@ -84,15 +83,7 @@ impl NextHead<'_> {
                 head.restored = Some(*revision);
                 match (reason, before) {
                     (RestoreReason::Rejected(reason), Some(before)) => {
-                        head.rollout_state.second_try =
-                            second_try::after_rollback(&rollout_of(spec), before, inputs);
-                        head.rollout_state.rolled_back = Some(RolledBack {
-                            revision: before.revision,
-                            hash: before.hash.clone(),
-                            inputs: before.inputs.clone(),
-                            reason: reason.clone(),
-                            at: inputs.now,
-                        });
+                        self.record_rollback(before, &mut head, reason);
                     }
                     // Pods run it, in contrast to the last log entry, perhaps.
                     (RestoreReason::InvalidLayers(_) | RestoreReason::HeadLost, _) => {
@@ -118,11 +109,38 @@ impl NextHead<'_> {
         if before.is_some_and(|before| before.revision != head.revision && self.is_good(before)) {
             head.report_window = report_window(spec, inputs.replicas.len());
         }
+        records::update(&rollout_of(spec), before, &mut head, inputs);
         head.freshness = spec.freshness.clone().unwrap_or_default();
         *head.template = HeadMetadata::of(spec);
         head.lamport = inputs.lamport(before.map_or(0, |before| before.lamport));
         head.term = inputs.term_after(before.map_or(0, |before| before.term));
         Some(head)
+    }
+
+    fn record_rollback(&self, before: &Head, head: &mut Head, reason: &str) {
+        let (rollout, inputs) = (&rollout_of(self.spec), self.inputs);
+        if rollout.health_gate().is_some() {
+            // The rollback may have skipped revisions that are still under watch.
+            head.last_good = head.restored;
+        }
+        if second_try::alternative(before) == head.restored {
+            return second_try::record_alternative(&mut head.rollout_state, inputs.now);
+        }
+        let mut others = blame::choices(rollout, before, self.log, inputs).into_iter();
+        let rollback = Rollback {
+            rollout,
+            finding: &health::of_head(rollout, before, inputs),
+            inputs,
+            alternative: others.find(|other| Some(*other) != head.restored),
+        };
+        let rolled_back = RolledBack {
+            revision: before.revision,
+            hash: before.hash.clone(),
+            inputs: before.inputs.clone(),
+            reason: reason.to_owned(),
+            at: inputs.now,
+        };
+        rollback.record(&mut head.rollout_state, rolled_back);
     }
 
     /// The next revision, with these files.
@@ -160,30 +178,24 @@ fn report_window(spec: &DistributedConfigSpec, pods: usize) -> u16 {
 
 /// The log entries beyond `spec.revisionHistoryLimit`, oldest first.
 ///
-/// The published, the pinned and the last good revision are never pruned. Without a valid head
-/// nothing is.
+/// The published, the pinned and the last good revision are never pruned, nor those that pods may
+/// need to start. Without a valid head nothing is.
 #[must_use]
 pub fn prunable_revisions(
     spec: &DistributedConfigSpec,
     observed: &ObservedHead,
     log: &Log,
 ) -> Vec<i64> {
-    let ObservedHead::Owned(PublishedHead {
-        head: Head {
-            revision: current,
-            last_good,
-            ..
-        },
-        ..
-    }) = observed
-    else {
+    let ObservedHead::Owned(PublishedHead { head, .. }) = observed else {
         return Vec::new();
     };
+    let (current, last_good, needed) = (&head.revision, &head.last_good, fallback::needed(head));
     let limit = usize::try_from(spec.revision_history_limit)
         .unwrap_or(1)
         .max(1);
     let pinned = spec.pin.as_ref().map(|pin| pin.revision);
-    let removable = log.keys().copied().filter(|revision| {
+    let unneeded = log.keys().copied().filter(|old| !needed.contains(old));
+    let removable = unneeded.filter(|revision| {
         revision != current && Some(*revision) != *last_good && Some(*revision) != pinned
     });
     // A published revision without an entry counts too, which makes room for it under a quota.

@@ -15,6 +15,9 @@ use crate::store::Pod;
 /// `CronJob`, would otherwise vote forever.
 const MAX_CANDIDATES: i64 = 6;
 
+/// The words by which the stored reason of a rollback shows that a pod's check has refused it.
+const CHECKED: &str = "rejected by the pre-publish check";
+
 /// Whether rolled back content is proposed again. No application has seen it, and none does unless
 /// the new pods accept it. Their rejection stays in their reports, so no pod votes twice.
 pub(super) fn is_due(
@@ -30,9 +33,16 @@ pub(super) fn is_due(
                 && report.created_at.as_second() >= rolled_back.at.as_second() - MAX_CLOCK_SKEW
         })
     };
-    let has_new_voters = rollout.strategy == Strategy::Quorum
+    let was_voted_down = match rollout.strategy {
+        Strategy::Quorum => rolled_back.reason.contains(VOTED_DOWN),
+        Strategy::Canary => {
+            let is_candidate = rolled_back.revision > published;
+            is_candidate && rollout.health_gate().is_some() && rolled_back.reason.contains(CHECKED)
+        }
+        Strategy::Immediate => false,
+    };
+    let has_new_voters = was_voted_down
         && rolled_back.revision.saturating_sub(published) < MAX_CANDIDATES
-        && rolled_back.reason.contains(VOTED_DOWN)
         && !inputs.pods.is_empty()
         && inputs.pods.iter().all(is_successor);
     // The successors of pinned pods start on the old content, which may not suit them.

@@ -18,6 +18,8 @@ pub struct Desired {
     pub inputs: Option<String>,
     /// SHA-256 of the provenance.
     pub provenance: [u8; 32],
+    /// The [`secrets_hash`](super::secrets_hash), if the config has the health gate.
+    pub secrets: Option<String>,
 }
 
 impl Desired {
@@ -28,6 +30,7 @@ impl Desired {
             hash: bundle.hash(),
             inputs,
             provenance: provenance_hash(&bundle),
+            secrets: None,
             bundle,
         }
     }

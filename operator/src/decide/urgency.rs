@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use quorate_crds::{DistributedConfig, ReplicaState, RestartState};
 
-use super::{health::WINDOW, rollout_of};
+use super::{health::WATCH, rollout_of};
 use crate::store::ReplicaReport;
 
 /// Whether the status or a report shows that a rollback or another step may be due.
@@ -15,8 +15,9 @@ pub fn is_urgent<'a>(
     let Some(status) = &config.status else {
         return true;
     };
-    let is_recent = (status.history.first())
-        .is_some_and(|newest| now.as_second().abs_diff(newest.time.0.as_second()) < WINDOW);
+    let is_recent = (status.history.first()).is_some_and(|newest| {
+        now.as_second().abs_diff(newest.time.0.as_second()) < WATCH.cast_unsigned()
+    });
     let mut restarts = status.restarts.iter().map(|restart| restart.state);
     status.candidate.is_some()
         || status.baking_since.is_some()

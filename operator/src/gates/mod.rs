@@ -232,7 +232,7 @@ impl GateClient {
     }
 
     /// Returns a client for one request. Gates are checked too rarely to keep connections open.
-    fn client(
+    pub(crate) fn client(
         &self,
         namespace: &str,
         roots: Option<RootCertStore>,

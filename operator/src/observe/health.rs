@@ -1,5 +1,6 @@
 //! Reads the health of an application from its pod. Pure.
 
+pub(super) mod ends;
 pub(super) mod readers;
 mod start;
 pub(super) mod waiting;
@@ -8,10 +9,13 @@ use k8s_openapi::{
     api::core::v1::{ContainerState, ContainerStateTerminated, PodCondition},
     apimachinery::pkg::apis::meta::v1::Time,
 };
+use kube::api::ObjectMeta;
+use quorate_crds::head::hex;
 use serde::Deserialize;
+use sha2::{Digest, Sha256};
 
 use super::volumes::PodSpec;
-use crate::store::health::{Exit, Incident, Lifetime, PodHealth, Probes};
+use crate::store::health::{Exit, ExitCause, Incident, Lifetime, PodHealth, Probes};
 
 /// How the names of injected containers begin. They are not the application.
 const INJECTED: &str = "quorate-";
@@ -24,7 +28,11 @@ const STATUS_DELAY: i64 = 2;
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Container {
     name: String,
+    image: String,
+    command: Vec<String>,
+    args: Vec<String>,
     restart_policy: Option<String>,
+    resize_policy: Vec<ends::ResizePolicy>,
     readiness_probe: Option<Probe>,
     liveness_probe: Option<Probe>,
     startup_probe: Option<Probe>,
@@ -76,6 +84,8 @@ impl Probe {
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct PodStatus {
     pub phase: Option<String>,
+    reason: String,
+    message: String,
     conditions: Vec<PodCondition>,
     #[serde(rename = "podIP")]
     address: String,
@@ -133,8 +143,16 @@ fn second(time: Option<&Time>) -> Option<i64> {
 }
 
 /// What one list shows of a pod at `now`.
-pub(super) fn read(spec: &PodSpec, status: &PodStatus, now: i64) -> PodHealth {
+pub(super) fn read(
+    (metadata, spec, status): (&ObjectMeta, &PodSpec, &PodStatus),
+    now: i64,
+) -> PodHealth {
+    let initialized = status.condition("Initialized");
     let mut health = PodHealth {
+        created_at: second(metadata.creation_timestamp.as_ref()).unwrap_or_default(),
+        initialized_at: initialized
+            .filter(|done| done.status == "True")
+            .and_then(|done| second(done.last_transition_time.as_ref())),
         listed_at: now,
         is_pending: status.phase.as_deref() == Some("Pending"),
         lifetime: lifetime(spec, status),
@@ -142,6 +160,9 @@ pub(super) fn read(spec: &PodSpec, status: &PodStatus, now: i64) -> PodHealth {
         ..PodHealth::default()
     };
     let is_job = health.lifetime != Lifetime::Service;
+    if !is_job {
+        health.workload = readers::workload(metadata).into();
+    }
     let init = spec
         .init_containers
         .iter()
@@ -155,7 +176,7 @@ pub(super) fn read(spec: &PodSpec, status: &PodStatus, now: i64) -> PodHealth {
         let state = all.find(|one| one.name == container.name);
         add_probes(&mut health.probes, container, state);
         if let Some(state) = state.filter(|state| !(may_finish && state.has_succeeded())) {
-            add_runs(&mut health, state);
+            add_runs(&mut health, state, ends::resize(metadata, spec, container));
         }
     }
     // Ready also turns false when the node is lost, which kubelet gives no reason for.
@@ -185,9 +206,20 @@ pub(super) fn read(spec: &PodSpec, status: &PodStatus, now: i64) -> PodHealth {
             });
         }
     }
+    ends::add_eviction(&mut health, status);
     health.incidents.sort_by_key(|incident| incident.from);
     health.start = start::read(spec, status, &health);
     health
+}
+
+/// A digest of the images and commands of the application's containers.
+pub(super) fn code(spec: &PodSpec) -> Box<str> {
+    let all = spec.init_containers.iter().chain(&spec.containers);
+    let own = all.filter(|one| !one.name.starts_with(INJECTED));
+    let own: Vec<_> = own.map(|of| (&of.image, &of.command, &of.args)).collect();
+    // Strings: serializing them cannot fail.
+    let digest = Sha256::digest(serde_json::to_vec(&own).unwrap_or_default());
+    hex(&digest[..8]).into()
 }
 
 fn lifetime(spec: &PodSpec, status: &PodStatus) -> Lifetime {
@@ -227,7 +259,7 @@ fn add_probes(probes: &mut Probes, container: &Container, state: Option<&Contain
     }
 }
 
-fn add_runs(health: &mut PodHealth, container: &ContainerStatus) {
+fn add_runs(health: &mut PodHealth, container: &ContainerStatus, resize: Option<ends::Resize>) {
     let first = container.starts().min();
     health.first_start = first.into_iter().chain(health.first_start).min();
     // The count can fall to 0, so it is no evidence of a crash, only of a gap in the history.
@@ -244,10 +276,18 @@ fn add_runs(health: &mut PodHealth, container: &ContainerStatus) {
             Some("Unknown" | "ContainerStatusUnknown")
         );
         if let Some(at) = second(end.finished_at.as_ref()).filter(|_| !is_lost) {
+            let started_at = second(end.started_at.as_ref()).unwrap_or(at);
             let exit = Exit {
                 container: container.name.clone(),
                 code: end.exit_code,
-                started_at: second(end.started_at.as_ref()).unwrap_or(at),
+                started_at,
+                cause: if end.reason.as_deref() == Some("OOMKilled") {
+                    ExitCause::OutOfMemory
+                } else if resize.is_some_and(|resize| resize.has_ended(started_at, at)) {
+                    ExitCause::Resize
+                } else {
+                    ExitCause::Own
+                },
             };
             health.incidents.push(Incident {
                 exit: Some(exit),

@@ -7,6 +7,7 @@ mod head;
 mod health;
 mod listed_heads;
 pub mod logs;
+mod past;
 mod pinned;
 pub mod pods;
 mod reporting_pods;

@@ -1,6 +1,9 @@
 //! Reads the pods of a config and their reports: the inputs of rollout decisions.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -12,13 +15,13 @@ use kube::{
 use quorate_client::Raw;
 use quorate_crds::{
     ActiveRollout, ConfigReplica, DistributedConfig, Placement, RestartState, RolloutControl, Step,
-    Strategy, names,
+    names,
 };
 use tokio::time::Instant;
 
 use super::{
     health::{self, PodStatus},
-    pinned, reporting_pods, shut_out,
+    past, pinned, reporting_pods, shut_out,
     volumes::PodSpec,
     watches::parse_replica,
 };
@@ -27,7 +30,6 @@ use crate::{
     api::{ApiError, call},
     decide::{
         checks::BEFORE_RESTART,
-        health::History,
         restart::{self, RestartOutcome},
         rollout::{self, RolloutInputs},
         rollout_of,
@@ -54,8 +56,15 @@ pub fn rollout_inputs(
     let key = Key::of(config);
     let mut replicas = store.replicas(&key);
     let workload = store.protections.get(&key).workload;
+    let (evicted, living): (Vec<_>, Vec<_>) =
+        (store.pods(&key).into_iter()).partition(|pod| pod.health.lifetime == Lifetime::Evicted);
+    let evicted = evicted.into_iter().filter_map(|pod| {
+        let report = replicas.get(&pod.uid);
+        past::evicted(pod, report, snapshot, workload.as_deref())
+    });
+    let evicted = evicted.collect();
     let (pinned, mut pods): (Vec<_>, Vec<_>) =
-        (store.pods(&key).into_iter()).partition(|pod| pod.health.origin.is_some());
+        (living.into_iter()).partition(|pod| pod.health.origin.is_some());
     let pinned = pinned
         .into_iter()
         .filter(|_| workload.is_some() == config.spec.workload.is_some());
@@ -98,23 +107,16 @@ pub fn rollout_inputs(
         .any(|(restart, head)| restart.state == RestartState::Held && restart.hash == head.hash);
     // The pods of a protected workload speak for themselves.
     restarts.retain(|_| config.spec.workload.is_none());
-    if let Some(head) = snapshot.head() {
-        let history = History {
-            config: &key.name,
-            head,
-            log: &snapshot.log,
-            has_canaries: rollout_of(&config.spec).strategy == Strategy::Canary,
-            restarts: &restarts,
-        };
-        for pod in &mut pods {
-            if let Some((readers, report)) = pod.health.readers.as_ref().zip(replicas.get(&pod.uid))
-            {
-                pod.health.outdated = history.outdated(readers, report);
-            }
-        }
+    for pod in &mut pods {
+        let report = replicas.get(&pod.uid);
+        past::add(pod, report, (config, snapshot), &restarts);
     }
+    let health = snapshot.head().map(|head| &head.rollout_state.health);
     let inputs = RolloutInputs {
         pods,
+        evicted,
+        victims: health.and_then(|health| health.victims.clone()),
+        has_lost_pods: store.has_lost_pods(&key),
         replicas,
         notified_revisions,
         pinned,
@@ -202,7 +204,8 @@ pub fn current_step(
     let known = store
         .step_state(&Key::of(config))
         .filter(|known| known.of == of);
-    Some(known.unwrap_or(StepState {
+    Some(known.unwrap_or_else(|| StepState {
+        gates: past::gate_failures(config, of.2),
         of,
         ..StepState::default()
     }))
@@ -232,6 +235,7 @@ pub fn step_state(store: &Store, config: &DistributedConfig, active: &ActiveRoll
         .and_then(|stored| stored.baking_since.as_ref())
         .map(|time| time.0);
     StepState {
+        gates: stored.map_or_else(BTreeMap::new, |_| past::gate_failures(config, of.2)),
         of,
         baking_since,
         ..StepState::default()
@@ -330,9 +334,12 @@ async fn list_pods(
     let head = names::head_name(&key.name);
     let (mut living, mut volume_pods) = (Vec::new(), Vec::new());
     let (pin, reports) = (names::pin(&key.name), store.replicas(&key));
+    let is_gated = rollout.health_gate().is_some();
     let listed = quorate_client::list(&pods, &params, |raw| {
         let object = parse(&raw);
-        if let Some(mut pod) = living_pod(&object, &rollout.steps, Timestamp::now()) {
+        let pod = read_pod(&object, &rollout.steps, Timestamp::now());
+        let pod = pod.filter(|pod| is_gated || pod.health.lifetime != Lifetime::Evicted);
+        if let Some(mut pod) = pod {
             if pod.health.lifetime == Lifetime::Succeeded {
                 living.extend(reports.contains_key(&pod.uid).then_some(pod));
                 return;
@@ -343,6 +350,13 @@ async fn list_pods(
             {
                 pod.health.origin = Some(Box::new(pinned::origin(&object, &pin)));
             }
+            if pod.health.lifetime == Lifetime::Evicted {
+                return living.push(pod);
+            }
+            pod.health.code = is_gated.then(|| health::code(&object.spec));
+            pod.health.is_told = health::readers::is_told(&object.metadata, &key.name);
+            pod.health.has_sidecar =
+                health::waiting::has_sidecar(&object.metadata, &object.spec, &key.name);
             if let Some(status) = object.status.as_ref().filter(|_| !pod.terminating) {
                 let parts = (&object.metadata, &object.spec, status);
                 pod.health.lacks_files = health::waiting::read(config, parts, pod.health.listed_at);
@@ -359,18 +373,24 @@ async fn list_pods(
 /// The pod, unless it has ended. A Job's pod that has succeeded stays, since it may have run a
 /// candidate.
 pub(super) fn living_pod(pod: &PodObject, steps: &[Step], now: Timestamp) -> Option<Pod> {
+    read_pod(pod, steps, now).filter(|pod| pod.health.lifetime != Lifetime::Evicted)
+}
+
+/// Like [`living_pod`], but a pod also stays for a while after an eviction for its own limits.
+pub(super) fn read_pod(pod: &PodObject, steps: &[Step], now: Timestamp) -> Option<Pod> {
     let status = pod.status.clone().unwrap_or_default();
-    let mut health = health::read(&pod.spec, &status, now.as_second());
+    let mut health = health::read((&pod.metadata, &pod.spec, &status), now.as_second());
     health.readers = health::readers::read(&pod.metadata, &pod.spec, &status);
     let has_succeeded = health.lifetime == Lifetime::Succeeded;
     let ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
     // Kubelet evicts a pod without deleting it.
     let is_leaving = pod.metadata.deletion_timestamp.is_some() || status.is("DisruptionTarget");
-    (!ended || has_succeeded && !steps.is_empty()).then(|| Pod {
+    let is_evicted = health.lifetime == Lifetime::Evicted;
+    (!ended || is_evicted || has_succeeded && !steps.is_empty()).then(|| Pod {
         uid: pod.uid().unwrap_or_default(),
         name: pod.name_any(),
         ready: status.is("Ready"),
-        terminating: is_leaving || has_succeeded,
+        terminating: is_leaving || has_succeeded || is_evicted,
         placement: Placement::for_steps(steps, pod.labels(), pod.spec.node_name.as_ref()),
         health,
     })

@@ -12,6 +12,7 @@ pub struct PodSpec {
     pub node_name: Option<String>,
     pub(super) service_account_name: Option<String>,
     pub(super) restart_policy: Option<String>,
+    pub(super) termination_grace_period_seconds: Option<i64>,
     #[serde(default)]
     pub(super) containers: Vec<Container>,
     #[serde(default)]

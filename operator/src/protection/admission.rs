@@ -161,7 +161,12 @@ impl Admission<'_> {
         let content = sources.of_workload(self.namespace, &choices, &uses);
         if let Some(config) = config
             && let Some(head) = self.head(config).await?
-            && gets_published(&config.spec, &head, &parse::identify(pods).code, &content)
+            && gets_published(
+                &config.spec,
+                &head,
+                &parse::identify(pods).code,
+                (&content, jiff::Timestamp::now()),
+            )
         {
             return Ok(head.bundle);
         }

@@ -30,19 +30,29 @@ const RETRY_INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration:
 
 /// Keeps the configs in step with what workloads ask for, forever.
 pub async fn run(operator: &Operator) {
-    let (mut unfinished, mut delay) = (BTreeSet::new(), Duration::MAX);
+    let (mut due, mut delay) = (Due(operator, BTreeSet::new()), Duration::MAX);
     loop {
         let touched = timeout(delay, operator.store.protections.touched()).await;
-        let mut due: BTreeSet<String> = std::mem::take(&mut unfinished);
-        due.extend(touched.unwrap_or_default());
+        due.1.extend(touched.unwrap_or_default());
         delay = Duration::MAX;
-        for namespace in due {
-            if let Some(retry) = Box::pin(reconcile(operator, &namespace)).await {
-                delay = delay.min(retry);
-                unfinished.insert(namespace);
+        for namespace in due.1.clone() {
+            match Box::pin(reconcile(operator, &namespace)).await {
+                Some(retry) => delay = delay.min(retry),
+                None => _ = due.1.remove(&namespace),
             }
         }
         sleep(BATCH_DELAY).await;
+    }
+}
+
+/// The namespaces that are not in step yet. They stay due if the leadership ends.
+struct Due<'a>(&'a Operator, BTreeSet<String>);
+
+impl Drop for Due<'_> {
+    fn drop(&mut self) {
+        for namespace in &self.1 {
+            self.0.store.protections.touch(namespace);
+        }
     }
 }
 

@@ -126,7 +126,12 @@ impl Restarter<'_> {
             workload: &workload,
             inputs: &inputs,
             gets_head: sources.bundle.hash() == head.hash
-                || protection::gets_published(&config.spec, head, &workload.template.code, sources),
+                || protection::gets_published(
+                    &config.spec,
+                    head,
+                    &workload.template.code,
+                    (sources, jiff::Timestamp::now()),
+                ),
             now: store.clock.now(),
         };
         let before = store.delivery(config).restarts;

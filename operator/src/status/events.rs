@@ -150,8 +150,8 @@ pub fn rollout_events(
             .and_then(|reported| reported.step)
             .and_then(|step| usize::try_from(step).ok())
             .unwrap_or_default();
-        let count = rollout_of(&config.spec).steps.len();
         for number in reported + 1..=step + 1 {
+            let count = rollout_of(&config.spec).steps.len().max(number);
             let note = format!("revision {revision}: step {number} of {count} begins");
             events.push(
                 Draft::normal(*revision, "StepStarted", &note)

@@ -1,12 +1,13 @@
 //! Computes what the status shows of pods that crash, are not ready, or fail to reload.
 
-use quorate_crds::head::Head;
+use quorate_crds::{Rollout, head::Head};
 
 use super::{ConditionSet, conditions::stalled};
 use crate::{
     Reason,
     decide::{
-        health::{Baseline, Exposure},
+        fallback,
+        health::{self, Baseline, Damage, Exposure, Victims},
         rollout::{PinnedPod, RolloutInputs, inputs::name_list},
     },
     store::{Pod, ReplicaReport},
@@ -19,20 +20,26 @@ pub(super) const CONDITION: &str = "PodsHealthy";
 const RECOVERY: i64 = 60;
 
 /// The reasons of the condition, gravest first.
-const REASONS: [Reason; 5] = [
+const REASONS: [Reason; 6] = [
     Reason::PodsCrashing,
     Reason::PodsUnready,
+    Reason::FellBack,
     Reason::ReloadFailing,
     Reason::RestartNeeded,
     Reason::AlreadyUnhealthy,
 ];
 
-/// What to do about containers that started on older content.
-const RESTART_REMEDY: &str = "restart these pods now, and give later changes spec.restart or a \
-    reload hook, or annotate the pods with quorate.io/watches-files: \"true\" if they watch their files";
+/// How a change reaches an application.
+const DELIVERY: &str = "give the config spec.restart or the pods a reload hook, or annotate them \
+    with quorate.io/watches-files: \"true\" if they watch their files";
 
-/// The pods that are unhealthy now, each with a reason and a description.
-pub(super) struct Troubles(Vec<(Reason, String)>);
+/// The pods that are unhealthy now.
+pub(super) struct Troubles {
+    /// A reason and a description for each pod, gravest first.
+    all: Vec<(Reason, String)>,
+    /// Whether a ready pod has started on the published revision.
+    has_started: bool,
+}
 
 impl Troubles {
     pub fn of(head: &Head, inputs: &RolloutInputs) -> Self {
@@ -46,6 +53,9 @@ impl Troubles {
                     None => since.unwrap_or(head.decided_at.as_second()),
                 },
             };
+            if let Some(trouble) = aftermath(head, pod, inputs) {
+                return Some(trouble);
+            }
             match symptom(exposure) {
                 Some((_, text))
                     if exposure.baseline() == Baseline::Unhealthy && !has_recovered(exposure) =>
@@ -77,22 +87,80 @@ impl Troubles {
         let staying = staying.chain(inputs.staying_pinned().map(|of| &of.pod));
         let mut all: Vec<_> = staying.filter_map(trouble).collect();
         all.sort_by_key(|(reason, _)| REASONS.iter().position(|one| one == reason));
-        Self(all)
+        let has_started = !all.is_empty()
+            && health::readers(head, inputs).iter().any(|one| {
+                let health = &one.pod.health;
+                one.pod.ready
+                    && health.outdated.is_empty()
+                    && health.start.oldest_run >= Some(one.since)
+            });
+        Self { all, has_started }
     }
 
     pub const fn count(&self) -> usize {
-        self.0.len()
+        self.all.len()
     }
 
     /// The reason and the message of the condition, if there is one.
     pub fn condition(&self) -> Option<(Reason, String)> {
-        let (reason, _) = self.0.first()?;
-        let mut message = name_list(self.0.iter().map(|(_, text)| text.as_str()));
-        if *reason == Reason::RestartNeeded {
-            message = format!("{message}: {RESTART_REMEDY}");
-        }
+        let (reason, _) = self.all.first()?;
+        let mut message = name_list(self.all.iter().map(|(_, text)| text.as_str()));
+        message += &match reason {
+            Reason::RestartNeeded if self.has_started => {
+                format!(": restart these pods now. For later changes, {DELIVERY}")
+            }
+            Reason::RestartNeeded => format!(
+                ", so the change is untried, and a new pod may fail on it. To have changes tried, \
+                 {DELIVERY}"
+            ),
+            Reason::FellBack => {
+                ": correct the change, or send the pods back to it with `kubectl quorate retry`"
+                    .into()
+            }
+            _ => String::new(),
+        };
         Some((*reason, message))
     }
+}
+
+/// What is left of content on which a pod has failed.
+fn aftermath(head: &Head, pod: &Pod, inputs: &RolloutInputs) -> Option<(Reason, String)> {
+    let name = &pod.name;
+    if let Some(older) = fallback::of_pod(head, pod, inputs) {
+        let text = format!(
+            "{name} could not start on revision {}, and has revision {older}",
+            head.revision
+        );
+        return Some((Reason::FellBack, text));
+    }
+    let (reason, how) = match Victims::of(inputs)?.lasting(pod)? {
+        Damage::Unready => (Reason::PodsUnready, "is still not ready"),
+        Damage::Reload => (Reason::ReloadFailing, "has not reloaded its old files"),
+        Damage::Gate => (Reason::PodsUnready, "still fails a gate"),
+    };
+    Some((
+        reason,
+        format!("{name} {how} after the rollback, and must be replaced"),
+    ))
+}
+
+/// Says so if the pods have a change, and none is known to have read it.
+#[must_use]
+pub fn with_untried(
+    mut conditions: ConditionSet,
+    (rollout, head): (&Rollout, &Head),
+    inputs: &RolloutInputs,
+) -> ConditionSet {
+    let is_change = head.previous_hash.is_some() && head.restored.is_none();
+    if is_change
+        && conditions.reason == Reason::Published
+        && health::of_head(rollout, head, inputs).is_untried()
+    {
+        conditions.message += &format!(
+            ", but untried, because no pod is known to have read it. To have changes tried, {DELIVERY}"
+        );
+    }
+    conditions
 }
 
 /// Whether the pod has been ready for a while between the switch and its present trouble.
@@ -137,8 +205,11 @@ fn symptom(exposure: Exposure<'_>) -> Option<(Reason, String)> {
 pub fn with_health(conditions: ConditionSet, head: &Head, inputs: &RolloutInputs) -> ConditionSet {
     let still_fail = || {
         matches!(
-            Troubles::of(head, inputs).0.first(),
-            Some((Reason::PodsCrashing | Reason::PodsUnready, _))
+            Troubles::of(head, inputs).all.first(),
+            Some((
+                Reason::PodsCrashing | Reason::PodsUnready | Reason::FellBack,
+                _
+            ))
         )
     };
     match &head.rollout_state.blamed {

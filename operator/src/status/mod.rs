@@ -8,6 +8,7 @@ mod events;
 mod findings;
 mod gates;
 mod health;
+mod notices;
 mod pods;
 mod protection;
 mod restart_limits;
@@ -41,7 +42,8 @@ pub use events::{
     restart_events, rollout_events, volume_refresh_warning,
 };
 pub use findings::Findings;
-pub use health::with_health;
+pub use health::{with_health, with_untried};
+pub use notices::Notice;
 pub use protection::{on_workload, refusal_event, with_restart, workload_event};
 pub use restart_limits::restart_limits;
 pub use unstarted::{with_start_command, with_waiting_pods};
@@ -96,7 +98,7 @@ fn candidate_status(
         uid: active.proposal.uid.clone(),
         strategy: rollout_of(&config.spec).strategy,
         step: step.map(|step| count(step + 1)),
-        steps: step.map(|_| count(rollout_of(&config.spec).steps.len())),
+        steps: step.map(|step| count(rollout_of(&config.spec).steps.len().max(step + 1))),
         since: Time(whole_seconds(active.since)),
         baking_since: progress.baking_since.map(|at| MicroTime(microseconds(at))),
         total: count(progress.total),

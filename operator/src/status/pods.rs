@@ -4,9 +4,11 @@ use quorate_crds::{DistributedConfig, PodCounts, ReplicaState, head::Head};
 
 use super::{count, health::Troubles};
 use crate::decide::{
+    fallback,
     rollout::{RolloutInputs, immediate},
     rollout_of,
 };
+use crate::store::{Pod, health::Lifetime};
 
 /// After this time without the published revision, a pod counts as stale, in seconds.
 const STALE_AFTER: u64 = 60;
@@ -38,6 +40,7 @@ pub(super) fn pod_counts(
             None if inputs.notified_revisions.get(&pod.uid) == Some(&head.revision) => {
                 delivered += 1;
             }
+            Some(_) if fallback::of_pod(head, pod, inputs).is_some() => stale += 1,
             // A pod that runs a canary's candidate is not late.
             Some(_) if replica.and_then(|r| r.running_revision) > Some(head.revision) => {}
             // A reload hook may have a delay of minutes.
@@ -78,6 +81,9 @@ pub(super) fn pod_counts(
     {
         pending += rejected;
     }
+    if applied + rejected + delivered + pinned == 0 && awaits_a_pod(head, inputs) {
+        pending = pending.max(1);
+    }
     let counts = PodCounts {
         desired,
         applied,
@@ -89,5 +95,18 @@ pub(super) fn pod_counts(
         unhealthy,
         summary,
     };
-    (desired > 0 || config.spec.selector.is_some()).then_some(counts)
+    (desired > 0 || pending > 0 || config.spec.selector.is_some()).then_some(counts)
+}
+
+/// Whether a pod is on its way that will judge a change: it starts, succeeds one that ends, or
+/// cannot check the files yet.
+fn awaits_a_pod(head: &Head, inputs: &RolloutInputs) -> bool {
+    let is_coming = |pod: &Pod| match inputs.replicas.get(&pod.uid) {
+        Some(report) => {
+            pod.terminating && pod.health.lifetime == Lifetime::Service
+                || report.state == ReplicaState::Stale && report.revision == Some(head.revision)
+        }
+        None => pod.health.has_sidecar && pod.health.is_pending,
+    };
+    head.previous_hash.is_some() && (inputs.has_lost_pods || inputs.pods.iter().any(is_coming))
 }

@@ -6,6 +6,8 @@
 
 use std::net::IpAddr;
 
+use quorate_crds::StartUp;
+
 /// The most incidents that are kept for a pod.
 const MAX_INCIDENTS: usize = 8;
 
@@ -54,6 +56,33 @@ pub struct PodHealth {
     pub start: Start,
     /// Where a pod comes from whose content was fixed when it was created.
     pub origin: Option<Box<Origin>>,
+    /// The name of the pod's workload; empty for a Job's pod, and for one without a controller.
+    pub workload: Box<str>,
+    /// A digest of the application's images and commands, if the config has the health gate.
+    pub code: Option<Box<str>>,
+    /// When the pod was created, by the API server's clock.
+    pub created_at: i64,
+    /// When its init containers were done.
+    pub initialized_at: Option<i64>,
+    /// Whether it was injected for this config.
+    pub has_sidecar: bool,
+    /// Whether a reload hook or a declared watch tells the application of new files.
+    pub is_told: bool,
+    /// What the gate behind the last rollback has said of the pod since.
+    pub recheck: Option<Recheck>,
+    /// When the head says that the pod was healthy. Only the inputs of a reconcile have it.
+    pub well_at: Option<i64>,
+    /// How pods with the same code have started on other content. Only those inputs have it.
+    pub usual: Option<StartUp>,
+}
+
+/// The latest answers of a gate about one pod, after a rollback. Times are the operator's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Recheck {
+    /// When the gate was last asked.
+    pub at: i64,
+    /// Since when it has failed each time.
+    pub failing_since: Option<i64>,
 }
 
 /// The start of a pod's application.
@@ -64,6 +93,8 @@ pub struct Start {
     pub running_since: Option<i64>,
     /// When a list first showed that time, by the operator's clock.
     pub running_seen_at: i64,
+    /// When the container started that has been running longest.
+    pub oldest_run: Option<i64>,
     /// The most times that one container has ended.
     pub crashes: i32,
     /// Whether a container cannot be created, as when a source of its variables is gone.
@@ -130,6 +161,8 @@ pub enum Lifetime {
     Job,
     /// It has done its work.
     Succeeded,
+    /// Kubelet has ended it for exceeding its own limits.
+    Evicted,
 }
 
 /// The times of a pod's slowest probes.
@@ -167,6 +200,29 @@ pub struct Exit {
     pub code: i32,
     /// When this run of the container had begun.
     pub started_at: i64,
+    /// Who ended it.
+    pub cause: ExitCause,
+}
+
+/// Who has ended a container.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExitCause {
+    /// The application, or a failed probe.
+    Own,
+    /// The kernel, at the container's memory limit.
+    OutOfMemory,
+    /// Kubelet, at a limit of the pod's storage.
+    Eviction,
+    /// Kubelet, to give it other resources.
+    Resize,
+}
+
+impl Incident {
+    /// Whether a container has ended against its will, or by itself.
+    #[must_use]
+    pub fn is_crash(&self) -> bool {
+        (self.exit.as_ref()).is_some_and(|exit| exit.cause != ExitCause::Resize)
+    }
 }
 
 impl PodHealth {
@@ -182,6 +238,7 @@ impl PodHealth {
         }
         self.start.ready = before.start.ready.or(self.start.ready);
         self.unknown_until = before.unknown_until;
+        self.recheck = before.recheck;
         self.changed_at = before.changed_at.min(self.listed_at);
         let is_ready = listed.iter().all(|incident| incident.until.is_some());
         if let Some(at) = self.transition
@@ -223,6 +280,14 @@ impl PodHealth {
         earlier.map_or(self.forgotten_until, |at| at + AFTERMATH)
     }
 
+    /// The most times that one container has crashed.
+    #[must_use]
+    pub fn crashes(&self) -> i32 {
+        let ends = self.incidents.iter().filter(|one| one.exit.is_some());
+        let resizes = ends.filter(|one| !one.is_crash()).count();
+        self.start.crashes - i32::try_from(resizes).unwrap_or_default()
+    }
+
     /// The loss of readiness that still lasts.
     #[must_use]
     pub fn lasting(&self) -> Option<&Incident> {
@@ -250,8 +315,11 @@ impl PodHealth {
     }
 
     fn record(&mut self, new: Incident) {
+        // A later resize must not give an end another cause.
+        let run =
+            |of: &Incident| (of.exit.as_ref()).map(|of| (of.container.clone(), of.started_at));
         let is_known = |known: &Incident| {
-            (&known.exit, known.from, known.until) == (&new.exit, new.from, new.until)
+            (known.from, known.until) == (new.from, new.until) && run(known) == run(&new)
                 // The status keeps an exit that the history has dropped.
                 || new.exit.is_some() && self.incidents.len() >= MAX_INCIDENTS && known.from > new.from + AFTERMATH
         };

@@ -15,6 +15,11 @@ impl Milestone {
             .send_if_modified(|reached| reached.insert(scope.map(str::to_owned)));
     }
 
+    /// Records that it has to happen again.
+    pub fn reset(&self) {
+        self.0.send_replace(BTreeSet::new());
+    }
+
     /// Waits until it has happened.
     pub async fn reached(&self, scope: Option<&str>) {
         let (scope, mut reached) = (scope.map(str::to_owned), self.0.subscribe());

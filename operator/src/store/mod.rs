@@ -27,6 +27,7 @@ mod rollout;
 mod selected;
 mod snapshot;
 mod sources;
+mod stand_down;
 pub mod volume_pods;
 mod work_queue;
 mod workloads;
@@ -34,7 +35,10 @@ mod workloads;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -99,7 +103,7 @@ pub struct Store {
     pub(crate) listed: Milestone,
     /// The first lists of Roles and `RoleBindings` are over.
     pub(crate) access_listed: Milestone,
-    term: OnceLock<u64>,
+    term: AtomicU64,
     inner: Mutex<Inner>,
 }
 
@@ -156,14 +160,13 @@ struct ConfigEntry {
 impl Store {
     /// Records that this operator leads in this term.
     pub fn set_term(&self, term: u64) {
-        // The term is set once. An operator that loses its leadership exits.
-        let _ = self.term.set(term);
+        self.term.store(term, Ordering::Relaxed);
     }
 
     /// The term of this operator's leadership; 0 without leader election.
     #[must_use]
     pub fn term(&self) -> u64 {
-        self.term.get().copied().unwrap_or_default()
+        self.term.load(Ordering::Relaxed)
     }
 
     /// The config, if it exists.

@@ -252,6 +252,13 @@ impl Protections {
         }
     }
 
+    /// Has all workloads read again.
+    pub(super) fn forget_workloads(&self) {
+        for known in self.inner.lock().configs.values_mut() {
+            known.state = Protection::default();
+        }
+    }
+
     /// The sources of a config's workload that are read.
     #[must_use]
     pub fn sources(&self, config: &Key) -> BTreeSet<SourceRef> {

@@ -7,7 +7,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::{Pod, ReplicaReport, Store, VolumePod};
+use super::{Pod, ReplicaReport, Store, VolumePod, health::Recheck};
 use crate::Key;
 
 /// The delay of a run that pod reports trigger, so that one run covers the reports of many pods.
@@ -23,9 +23,14 @@ const REPORT_DELAY_PER_POD: Duration = Duration::from_micros(40);
 /// pod.
 const POD_LIST_PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(1));
 
+/// How long after the end of a pod its successor may take to appear.
+const SUCCESSION: Duration = Duration::from_secs(10);
+
 /// The last list of a config's pods.
 #[derive(Default)]
 pub(super) struct PodListing {
+    /// When a pod that reported was last found gone.
+    lost_at: Option<Instant>,
     /// When the list was requested; `None` if a pod that is not on it has reported since.
     at: Option<Instant>,
     /// When the list was requested, even if it is outdated.
@@ -171,6 +176,9 @@ impl Store {
         entry.listings.before_relist.remove(pod_uid);
         entry.pods.unlisted.remove(pod_uid);
         let was_known = entry.replicas.remove(pod_uid).is_some();
+        if was_known && entry.pods.pods.iter().any(|pod| pod.uid == pod_uid) {
+            entry.pods.lost_at = Some(Instant::now());
+        }
         if was_known && entry.config.is_some() {
             self.queue.add_after(key.clone(), REPORT_BATCH_DELAY);
         }
@@ -280,6 +288,23 @@ impl Store {
         )
     }
 
+    /// Whether a pod has ended so lately that its successor may not exist yet.
+    #[must_use]
+    pub fn has_lost_pods(&self, key: &Key) -> bool {
+        let inner = self.lock();
+        let lost_at = inner.entries.get(key).and_then(|entry| entry.pods.lost_at);
+        lost_at.is_some_and(|at| at.elapsed() < SUCCESSION)
+    }
+
+    /// Records what a gate has said of a pod of that list.
+    pub fn pod_rechecked(&self, key: &Key, uid: &str, recheck: Recheck) {
+        let mut inner = self.lock();
+        let mut pods = (inner.live_entry(key).into_iter()).flat_map(|entry| &mut entry.pods.pods);
+        if let Some(pod) = pods.find(|pod| pod.uid == uid) {
+            pod.health.recheck = Some(recheck);
+        }
+    }
+
     /// Whether that list has a pod whose content is fixed.
     #[must_use]
     pub fn has_pinned_pods(&self, key: &Key) -> bool {
@@ -359,10 +384,16 @@ impl Store {
                 .and_then(ReplicaReport::switched_at);
             pod.health.continue_from(before.get(&pod.uid).copied());
         }
+        let living: HashSet<_> = pods.iter().map(|pod| &pod.uid).collect();
+        let mut gone = before.keys().filter(|uid| !living.contains(**uid));
+        let lost_at = (gone.any(|uid| entry.replicas.contains_key(*uid)))
+            .then(Instant::now)
+            .or(listed.lost_at);
         let mut unlisted = std::mem::take(&mut listed.unlisted);
         unlisted.retain(|uid, at| *at >= began && pods.iter().all(|pod| pod.uid != *uid));
         let pause = POD_LIST_PAUSE.1 * u32::try_from(pods.len()).unwrap_or(u32::MAX);
         *listed = PodListing {
+            lost_at,
             pause_end: Some(Instant::now() + pause.max(POD_LIST_PAUSE.0)),
             at: unlisted.is_empty().then_some(began),
             began: Some(began),

@@ -232,6 +232,15 @@ impl WorkQueue {
         }
     }
 
+    /// Makes this the empty queue of a standby.
+    pub(super) fn stand_down(&self) {
+        let mut inner = self.inner.lock();
+        *inner = Inner {
+            open: std::mem::take(&mut inner.open),
+            ..Inner::default()
+        };
+    }
+
     fn release(&self, key: &Key, change: impl FnOnce(&mut Lane)) {
         self.inner.lock().update(&key.namespace, change);
         self.changed.notify_one();

@@ -9,15 +9,15 @@ use super::{api, template};
 use crate::{
     Key, Operator,
     api::{ApiError, call, found},
-    decide::{prunable_revisions, restart::named},
+    decide::{fallback, prunable_revisions, restart::named, rollout_of},
     store::{HeadSnapshot, Log, Store, TemplateKind, WorkloadsUnknown},
 };
 
 /// The most revisions of a config that pins keep. The newest come first.
 const MAX_REVISIONS: usize = 256;
 
-/// The revisions that are pinned, or about to be. While workloads are not known, the status has
-/// them.
+/// The revisions that are pinned, or about to be, and those to which pods have fallen back. While
+/// workloads are not known, the status has the pins.
 #[must_use]
 pub fn pinned(store: &Store, config: &DistributedConfig) -> BTreeSet<i64> {
     let key = Key::of(config);
@@ -36,6 +36,11 @@ pub fn pinned(store: &Store, config: &DistributedConfig) -> BTreeSet<i64> {
     let restarts = store.delivery(config).restarts;
     let pending = restarts.iter().filter(|r| r.state == RestartState::Pending);
     pinned.extend(pending.filter_map(|restart| restart.due));
+    if rollout_of(&config.spec).health_gate().is_some()
+        && let (_, Some(snapshot)) = store.head(&key)
+    {
+        pinned.extend(snapshot.head().into_iter().flat_map(fallback::in_use));
+    }
     // Made-up numbers must not push real ones out. Without the log, none is left out.
     if pinned.len() > MAX_REVISIONS
         && let (_, Some(snapshot)) = store.head(&key)

@@ -22,6 +22,7 @@ mod support;
 mod takeover;
 mod tenants;
 mod upgrades;
+mod verdicts;
 mod waiting_pods;
 mod watches;
 mod who_counts;

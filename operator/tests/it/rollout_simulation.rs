@@ -572,6 +572,9 @@ impl Simulation {
             pinned: Vec::new(),
             workload: None,
             is_held: false,
+            evicted: Vec::new(),
+            victims: None,
+            has_lost_pods: false,
             restarts: match self.restarted_at {
                 None => RestartOutcome::NoWorkloads,
                 Some(at) if at > self.now => RestartOutcome::Unfinished,

@@ -24,6 +24,8 @@ pub enum WatchError {
         name: String,
         reason: CandidateError,
     },
+    #[error("the pod is to start on older content, but Secret {0} is missing or damaged")]
+    Older(String),
     #[error("{0}")]
     Content(#[from] ContentError),
 }
@@ -32,7 +34,7 @@ impl WatchError {
     pub const fn category(&self) -> Category {
         match self {
             Self::Api { category, .. } => *category,
-            Self::Candidate { .. } => Category::Content,
+            Self::Candidate { .. } | Self::Older(_) => Category::Content,
             Self::Content(ContentError::Unwritten { .. }) => Category::Disk,
             Self::Content(ContentError::Unchecked { .. }) => Category::CheckFailed,
         }

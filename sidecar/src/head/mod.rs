@@ -2,6 +2,7 @@
 //! with it, and knows how old that knowledge is.
 
 pub mod candidate;
+mod confirmation;
 mod error;
 pub mod freshness;
 pub(crate) mod preview;

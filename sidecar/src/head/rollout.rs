@@ -1,16 +1,20 @@
 //! A pod's part in a rollout: it applies the head's content or the candidate, votes, and says what
 //! to report.
 //!
-//! A pod that cannot have the candidate's files gets the head's, and a candidate that cannot be
+//! A pod that the head sends to an older revision takes that for the head's content. A pod that
+//! cannot have the candidate's files gets the head's, and a candidate that cannot be
 //! read or checked is no vote against it. The caller must pass only verified heads, and try again
 //! after an error.
 
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use kube::api::GetParams;
+use kube::{
+    ResourceExt,
+    api::{GetParams, ListParams},
+};
 use quorate_coordination::Lamport;
-use quorate_crds::{ContentRef, ReplicaState, head::Head, names};
+use quorate_crds::{ActiveRollout, ContentRef, ReplicaState, head::Head, names};
 
 use crate::{
     files::{
@@ -34,6 +38,8 @@ pub struct Participant<'a, D> {
     /// The pod's uid; empty if it does not report, and so takes part in no rollout.
     pub uid: &'a str,
     pub replica_created_at: Option<Timestamp>,
+    /// Whether the operator has failed to confirm the canary step in time.
+    pub is_unconfirmed: bool,
     pub content: &'a mut ContentManager<D>,
     /// Is set to the content that the head expects this pod to have.
     pub expected: &'a mut Expected,
@@ -70,12 +76,56 @@ impl Outcome {
 impl<D: Disk + Send + Sync + 'static> Participant<'_, D> {
     /// Applies the content that a head determines for this pod, and votes if it has to. `own` is
     /// the head's own content, and an error means that this could not be applied.
-    pub async fn follow(
+    pub async fn follow(self, own: &ContentRef, head: &Arc<Head>) -> Result<Outcome, WatchError> {
+        let state = &head.rollout_state;
+        let rollout = state.rollout.as_ref().filter(|_| !self.is_unconfirmed);
+        let Some(revision) = state.fallback(own.revision, self.uid) else {
+            return self.follow_with(own, head, rollout).await;
+        };
+        match self.read_older(revision).await {
+            Ok((older, files)) => self.follow_with(&older, &files, rollout).await,
+            // An outage must not take a pod from the only content that it can start on.
+            Err(error)
+                if self
+                    .content
+                    .active()
+                    .is_some_and(|set| set.revision == revision) =>
+            {
+                Err(error)
+            }
+            Err(error) => Ok(Outcome {
+                obstacle: Some(error),
+                ..self.follow_with(own, head, rollout).await?
+            }),
+        }
+    }
+
+    /// Reads a revision of the history. It is listed, because a pod may do no more with those.
+    async fn read_older(&self, revision: i64) -> Result<(ContentRef, Arc<Head>), WatchError> {
+        let name = names::revision_name(self.config, revision);
+        let params = ListParams::default().fields(&format!("metadata.name={name}"));
+        self.health.record_progress(self.config);
+        let request = self.secrets.api.list(&params);
+        let listed = self.secrets.call(&name, "list", request).await?;
+        let older = listed.items.first().and_then(|secret| {
+            let head = Head::from_secret(secret).ok()?;
+            let content = ContentRef {
+                uid: secret.uid()?,
+                revision,
+                hash: head.hash.clone(),
+            };
+            (secret.type_.as_deref() == Some(names::REVISION_TYPE) && head.revision == revision)
+                .then(|| (content, Arc::new(head)))
+        });
+        older.ok_or_else(|| WatchError::Older(self.secrets.with_namespace(&name)))
+    }
+
+    async fn follow_with(
         mut self,
         own: &ContentRef,
         head: &Arc<Head>,
+        rollout: Option<&ActiveRollout>,
     ) -> Result<Outcome, WatchError> {
-        let rollout = head.rollout_state.rollout.as_ref();
         let pod = Pod {
             uid: self.uid,
             replica_created_at: self.replica_created_at,

@@ -33,6 +33,7 @@ use crate::{
     ConfigContext, Shared,
     files::{content::ContentManager, disk::Disk},
     head::{
+        confirmation::Confirmation,
         error::WatchError,
         rollout::{Participant, with_reloads},
         schedule::{BACKOFF, Schedule, SessionEnd},
@@ -65,6 +66,9 @@ pub struct HeadWatcher<D> {
     expected: Expected,
     /// Whether a canary rollout is active, which may select this pod.
     has_canary: bool,
+    confirmation: Confirmation,
+    /// The head, while the pod has a candidate that it may have to leave without an API server.
+    way_back: Option<(ContentRef, Arc<Head>)>,
     /// When the head is read again, by the clock of its freshness.
     next_read_at: Duration,
     /// The metadata of the head that needs no more work. While a read shows the same, the files are
@@ -102,6 +106,8 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             newest_version: None,
             expected: Err(HeadUnknown::NotRead),
             has_canary: false,
+            confirmation: Confirmation::default(),
+            way_back: None,
             next_read_at: Duration::ZERO,
             settled: None,
             schedule: Schedule::new(&seed),
@@ -148,10 +154,34 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         let end = Instant::now() + delay;
         loop {
             tokio::select! {
+                biased;
+                Some(()) = OptionFuture::from(self.limit().map(sleep_until)) => self.leave_candidate().await,
                 () = sleep_until(end) => return,
                 () = self.shared.strong_reads.requested(&self.config) => return,
                 () = self.content.reloads_changed() => self.follow_reloads().await,
             }
+        }
+    }
+
+    /// When the pod must leave its candidate, unless the operator confirms it before.
+    fn limit(&self) -> Option<Instant> {
+        self.way_back.as_ref().and(self.confirmation.end())
+    }
+
+    /// Returns to the published files.
+    async fn leave_candidate(&mut self) {
+        let Some((own, head)) = self.way_back.take() else {
+            return;
+        };
+        tracing::warn!(
+            config = self.config,
+            "no operator has confirmed the candidate in time; returning to the published files"
+        );
+        if let Err(error) = Box::pin(self.reconcile(&own, &head)).await {
+            self.handle_error(&error);
+            // A full disk may pass, and no read may come that repeats this.
+            self.way_back = Some((own, head));
+            self.confirmation.put_off(self.backoff.next_delay());
         }
     }
 
@@ -305,11 +335,16 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                 }
                 continue;
             }
+            let limit = self.limit();
             let event = tokio::select! {
                 biased;
                 event = events.next() => event,
                 () = self.content.reloads_changed() => {
                     self.follow_reloads().await;
+                    continue;
+                }
+                Some(()) = OptionFuture::from(limit.map(sleep_until)) => {
+                    self.leave_candidate().await;
                     continue;
                 }
                 () = sleep_until(last_event + WATCH_SILENCE) => break,
@@ -420,6 +455,10 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
     async fn reconcile(&mut self, own: &ContentRef, head: &Arc<Head>) -> Result<(), WatchError> {
         let rollout = head.rollout_state.rollout.as_ref();
         self.has_canary = rollout.is_some_and(|rollout| rollout.mode.step().is_some());
+        self.confirmation.observe(head.rollout_state.confirmed_at());
+        let is_unconfirmed = self.confirmation.has_lapsed();
+        let is_limited = self.confirmation.end().is_some() && !is_unconfirmed;
+        self.way_back = is_limited.then(|| (own.clone(), Arc::clone(head)));
         let window = Duration::from_secs(head.report_window.into());
         self.schedule.spread_like_reports(window);
         let shared = &self.shared;
@@ -432,6 +471,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                 ""
             },
             replica_created_at,
+            is_unconfirmed,
             content: &mut self.content,
             expected: &mut self.expected,
             secrets: &self.secrets,
@@ -440,6 +480,9 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             lamport: &shared.lamport,
         };
         let outcome = participant.follow(own, head).await?;
+        if rollout.is_none_or(|active| !self.content.is_active(&active.proposal)) {
+            self.way_back = None;
+        }
         self.report(ReplicaReport {
             in_rollout: rollout.is_some(),
             window,

@@ -96,7 +96,7 @@ impl Supervised {
                 self.address = rest.split_whitespace().next().map(str::to_owned);
             }
             self.is_leader |= line.contains("elected as the leader term=");
-            self.may_end |= line.contains("is no longer the leader");
+            self.is_leader &= !line.contains("is no longer the leader");
             self.line.clear();
         }
         Ok(())

@@ -30,6 +30,7 @@ const SETTLE_LIMIT: Duration = Duration::from_secs(200);
 type Action = Box<dyn FnOnce(&mut World)>;
 
 pub struct World {
+    pub seed: u64,
     pub clusters: [Cluster; 3],
     pub network: Network,
     pub faults: FaultProfile,
@@ -50,6 +51,7 @@ impl World {
         (trace.is_verbose, trace.has_wrong_clocks) = (is_verbose, faults.has_wrong_clocks);
         trace.log(format_args!("{faults:?}"));
         Self {
+            seed,
             clusters: std::array::from_fn(|_| Cluster::new()),
             network: Network::default(),
             faults,

@@ -12,6 +12,8 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 enum PodState {
+    /// Crashes or is not ready, whatever it runs.
+    Unhealthy,
     Rejected,
     Stale,
     Orphaned,
@@ -48,6 +50,8 @@ pub struct PodRow {
     has_ended: bool,
     #[serde(skip)]
     has_copies: bool,
+    #[serde(skip)]
+    trouble: Option<String>,
 }
 
 impl PodRow {
@@ -73,6 +77,7 @@ impl PodRow {
             running: pinned,
             has_ended: matches!(phase, Some("Succeeded" | "Failed")),
             has_copies: pod.annotations().contains_key(names::COPIES),
+            trouble: trouble(pod),
             ..Self::default()
         }
     }
@@ -119,11 +124,42 @@ pub fn rows<'a>(
             PodState::Unprotected
         };
     }
+    for row in &mut rows {
+        // A rejection or a stale report says more, and may be the cause.
+        if let Some(trouble) = row
+            .trouble
+            .take()
+            .filter(|_| row.state > PodState::Orphaned)
+        {
+            (row.state, row.message) = (PodState::Unhealthy, Some(trouble));
+        }
+    }
     for row in rows.iter_mut().filter(|row| row.lacks_zone()) {
         row.zone = row.node.as_ref().and_then(|node| zones.get(node)).cloned();
     }
     rows.sort_by(|a, b| (a.state, &a.name).cmp(&(b.state, &b.name)));
     rows
+}
+
+/// Why a pod does not serve, unless it is only being created or deleted.
+fn trouble(pod: &Pod) -> Option<String> {
+    let status = pod.status.as_ref()?;
+    let mut conditions = status.conditions.iter().flatten();
+    let ready = conditions.find(|one| one.type_ == "Ready")?;
+    if ready.status == "True" || pod.metadata.deletion_timestamp.is_some() {
+        return None;
+    }
+    let containers = [&status.init_container_statuses, &status.container_statuses];
+    let mut containers = containers.into_iter().flatten().flatten();
+    let crash = containers.find_map(|container| {
+        let mut states = container.state.iter().chain(&container.last_state);
+        let end = states.find_map(|state| state.terminated.as_ref())?;
+        let (name, code) = (&container.name, end.exit_code);
+        (!container.ready && code != 0)
+            .then(|| format!("container {name} has crashed with exit code {code}"))
+    });
+    let is_running = status.phase.as_deref() == Some("Running");
+    crash.or_else(|| is_running.then(|| "the pod is not ready".to_owned()))
 }
 
 fn state(config: &DistributedConfig, report: &ConfigReplicaSpec) -> PodState {
@@ -167,6 +203,49 @@ mod tests {
             rows.iter().all(|row| json!(row.state) == row.name),
             "{rows:?}"
         );
+    }
+
+    #[test]
+    fn a_pod_that_crashes_is_not_shown_as_applied() {
+        let crashed = json!([{
+            "name": "app", "image": "", "imageID": "", "ready": false, "restartCount": 3,
+            "state": {"waiting": {}}, "lastState": {"terminated": {"exitCode": 1}},
+        }]);
+        let report = ConfigReplicaSpec {
+            running_revision: Some(3),
+            ..replica("a", ReplicaState::Applied, None).spec
+        };
+        for (ready, containers, state, message) in [
+            (
+                "False",
+                crashed,
+                "unhealthy",
+                json!("container app has crashed with exit code 1"),
+            ),
+            (
+                "False",
+                json!([]),
+                "unhealthy",
+                json!("the pod is not ready"),
+            ),
+            ("True", json!([]), "applied", json!(null)),
+        ] {
+            let pod = json!({"metadata": {"name": "a", "uid": "a-uid"}, "status": {
+                "phase": "Running", "conditions": [{"type": "Ready", "status": ready}],
+                "containerStatuses": containers,
+            }});
+            let pod = [PodRow::of(&serde_json::from_value(pod).unwrap(), "web")];
+            let rows = rows(
+                &config(),
+                pod.iter(),
+                [&report].into_iter(),
+                &BTreeMap::new(),
+            );
+            assert_eq!(
+                json!([rows[0].state, rows[0].message]),
+                json!([state, message])
+            );
+        }
     }
 
     #[test]

@@ -1,6 +1,9 @@
 //! One pod and one revision: how the pod was before it got the files, and what has happened since.
 
-use crate::store::{Pod, health::Incident};
+use crate::store::{
+    Pod,
+    health::{ExitCause, Incident},
+};
 
 /// How long before the switch a crash makes a pod unhealthy, in seconds.
 const LOOKBACK: i64 = 120;
@@ -36,7 +39,9 @@ impl<'a> Exposure<'a> {
     #[must_use]
     pub fn baseline(self) -> Baseline {
         let health = &self.pod.health;
-        let has_gap = health.unknown_until >= Some(self.since);
+        // The head bridges what a new operator has not seen.
+        let has_gap = health.unknown_until >= Some(self.since)
+            && health.well_at < Some(self.since - LOOKBACK);
         if self.has_started_with_files() {
             return Baseline::Unknown;
         }
@@ -46,7 +51,7 @@ impl<'a> Exposure<'a> {
             .max(self.since - LOOKBACK);
         let recent = || earlier().filter(|one| one.from >= lately);
         if earlier().any(|one| one.until.is_none_or(|end| end > self.since))
-            || recent().any(|one| one.exit.is_some())
+            || recent().any(Incident::is_crash)
             || recent().count() > 1
         {
             Baseline::Unhealthy
@@ -61,7 +66,41 @@ impl<'a> Exposure<'a> {
     #[must_use]
     pub fn has_started_with_files(self) -> bool {
         let (health, since) = (&self.pod.health, Some(self.since));
-        health.first_start >= since && health.unknown_until < since
+        health.initialized_at >= since
+            || health.first_start >= since && health.unknown_until < since
+    }
+
+    /// Whether the pod has no past of its own, but predecessors with which it can be compared.
+    #[must_use]
+    pub fn is_judged_by_start(self) -> bool {
+        let health = &self.pod.health;
+        health.origin.is_some() || health.usual.is_some() && self.has_started_with_files()
+    }
+
+    /// Whether the application is known to have read the files; `None` while it does not run.
+    #[must_use]
+    pub fn has_read(self) -> Option<bool> {
+        let health = &self.pod.health;
+        let has_started = health.start.oldest_run? >= self.since;
+        Some(has_started || health.origin.is_some() || health.is_told && health.outdated.is_empty())
+    }
+
+    /// Whether a container has started after the switch, and crashed.
+    #[must_use]
+    pub fn has_crashed_anew(self) -> bool {
+        let mut exits = self.incidents().filter_map(|one| one.exit.as_ref());
+        exits.any(|exit| exit.started_at > self.since)
+    }
+
+    /// How often containers have started on the files, and crashed.
+    #[must_use]
+    pub fn failed_starts(self) -> i32 {
+        if self.has_started_with_files() {
+            return self.pod.health.crashes();
+        }
+        let exits = self.incidents().filter_map(|one| one.exit.as_ref());
+        let anew = exits.filter(|exit| exit.started_at >= self.since).count();
+        i32::try_from(anew).unwrap_or(i32::MAX)
     }
 
     /// The crashes and losses of readiness since the switch.
@@ -71,13 +110,17 @@ impl<'a> Exposure<'a> {
         all.filter(move |one| one.from >= self.since && !self.is_planned(one))
     }
 
-    /// Whether a container ended in order, to start again with the new files.
+    /// Whether a container ended in order, to start again with other files or resources.
     fn is_planned(self, incident: &Incident) -> bool {
-        // 143 is the end by SIGTERM.
-        incident.exit.as_ref().is_some_and(|exit| {
-            matches!(exit.code, 0 | 143)
-                && exit.started_at < self.since
-                && (self.since..self.since + GRACE).contains(&incident.from)
+        incident.exit.as_ref().is_some_and(|exit| match exit.cause {
+            // 143 is the end by SIGTERM.
+            ExitCause::Own => {
+                matches!(exit.code, 0 | 143)
+                    && exit.started_at < self.since
+                    && (self.since..self.since + GRACE).contains(&incident.from)
+            }
+            ExitCause::Resize => true,
+            ExitCause::OutOfMemory | ExitCause::Eviction => false,
         })
     }
 
@@ -105,10 +148,12 @@ impl<'a> Exposure<'a> {
             .find_map(|one| Some((*one, one.exit.as_ref()?)));
         if let Some((crash, exit)) = crash {
             let (container, code) = (&exit.container, exit.code);
-            return Some((
-                crash,
-                format!("{name} crashed (container {container}, exit code {code})"),
-            ));
+            let how = match exit.cause {
+                ExitCause::Eviction => "was evicted for exceeding its own limits".to_owned(),
+                ExitCause::OutOfMemory => format!("crashed (container {container}, out of memory)"),
+                _ => format!("crashed (container {container}, exit code {code})"),
+            };
+            return Some((crash, format!("{name} {how}")));
         }
         match *incidents {
             [first, ..] if self.is_overdue(first) => {

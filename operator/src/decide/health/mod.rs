@@ -1,18 +1,20 @@
 //! Decides whether crashes and lost readiness are the fault of a revision.
 //!
-//! Blame needs pods that were healthy before they got the revision, failures within a bounded
-//! window, and more of them than `maxRejected`.
+//! Blame needs pods that can be compared with something, failures within a bounded window, and more
+//! of them than `maxRejected`.
 
 mod exposure;
 mod outdated;
 mod starts;
 mod trial;
+mod victims;
 
-use quorate_crds::{ActiveRollout, Rollout, Span, Strategy, head::Head};
+use quorate_crds::{ActiveRollout, IntOrPercent, Rollout, Span, Strategy, head::Head};
 
 use super::{
     protection,
     rollout::{RolloutInputs, immediate},
+    second_try,
 };
 use crate::store::Pod;
 
@@ -20,11 +22,12 @@ pub use exposure::{Baseline, Exposure};
 pub use outdated::History;
 pub use starts::{Starts, start_up};
 pub use trial::{Finding, Trial};
+pub use victims::{Damage, Victims};
 
-/// How long failures count against a published revision that has no bake time, in seconds.
+/// How long failures count against a published revision without the health gate, in seconds.
 pub const WINDOW: u64 = 120;
 
-/// How long the content of a protected workload stays under watch after it has worked, in seconds.
+/// How long a published revision stays under the watch of the health gate, in seconds.
 pub const WATCH: i64 = 600;
 
 /// How far a window reaches into the step before, for late reports of kubelet and for clocks that
@@ -82,7 +85,19 @@ pub fn started<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<Exposure<'a>> 
     exposed.map(|of| exposure(&of.pod)).collect()
 }
 
-/// What is expected of these pods, and for how long.
+/// The pods that were evicted with a revision, for their own limits.
+fn evicted(revision: i64, inputs: &RolloutInputs) -> impl Iterator<Item = Exposure<'_>> {
+    let own = inputs
+        .evicted
+        .iter()
+        .filter(move |of| of.revision == revision);
+    own.map(|of| Exposure {
+        pod: &of.pod,
+        since: of.since,
+    })
+}
+
+/// What is expected of pods that start on the published content, and for how long.
 #[must_use]
 pub fn starts(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Starts {
     let state = &head.rollout_state;
@@ -100,11 +115,10 @@ pub fn starts(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Starts 
     } else {
         let earlier = inputs.pinned.iter().filter(|pod| !pod.has(head));
         let age = inputs.last_restart_age.map(u64::cast_signed);
+        let watch = (rollout.health_gate()).map_or(WINDOW.cast_signed(), |_| WATCH);
         (
             start_up(earlier.map(|of| &of.pod).chain(&inputs.pods)),
-            age.map_or(i64::MIN, |age| {
-                inputs.now.as_second() - age + WINDOW.cast_signed()
-            }),
+            age.map_or(i64::MIN, |age| inputs.now.as_second() - age + watch),
         )
     };
     Starts {
@@ -137,7 +151,8 @@ pub fn of_candidate<'a>(
     (bake, allowed): (u64, usize),
     inputs: &'a RolloutInputs,
 ) -> Finding<'a> {
-    let exposed = canaries(active, inputs);
+    let mut exposed = canaries(active, inputs);
+    exposed.extend(evicted(active.proposal.revision, inputs));
     let others = inputs
         .following()
         .filter(|(_, report)| !report.has_files_of(active.proposal.revision));
@@ -154,10 +169,21 @@ pub fn of_candidate<'a>(
         others: others.map(|(pod, _)| pod).collect(),
         window: from..last.saturating_add_unsigned(bake + rollout.progress_deadline().seconds()),
         bake: i64::try_from(bake).unwrap_or(i64::MAX),
+        excused_until: i64::MIN,
         allowed,
-        starts: Starts::default(),
+        allowed_each: allowed_each(rollout),
+        starts: Starts {
+            deadline: rollout.progress_deadline().seconds().cast_signed(),
+            forgives: true,
+            ..Starts::default()
+        },
     };
     trial.judge()
+}
+
+fn allowed_each(rollout: &Rollout) -> IntOrPercent {
+    let gate = rollout.health_gate();
+    gate.map_or(IntOrPercent::Percent(100), |_| rollout.max_rejected())
 }
 
 /// Judges the published revision.
@@ -172,16 +198,23 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
             .is_none_or(|report| !report.is_stale())
     });
     exposed.extend(started(head, inputs));
+    exposed.extend(evicted(head.revision, inputs));
     let (published, state) = (head.decided_at.as_second(), &head.rollout_state);
     let bake = bake_time(rollout, rollout.bake_time, &exposed);
+    let withdrawn_at = state.health.withdrawn_at;
+    let excused_until = withdrawn_at.map_or(i64::MIN, |at| at.as_second() + second_try::PATIENCE);
     let until = match rollout.bake_time {
         _ if state.baking_since.is_some() => i64::MAX,
-        // Pods may suffer from a later candidate, or from the revision that a rollback replaced.
-        _ if state.highest > head.revision
-            || head.restored.is_some() && head.restored == head.last_good =>
+        // Pods may suffer from the revision that a rollback replaced, or from a later candidate.
+        _ if head.restored.is_some() && head.restored == head.last_good
+            || inputs.now.as_second() < excused_until =>
         {
             i64::MIN
         }
+        time if rollout.health_gate().is_some() && head.previous_hash.is_some() => {
+            (published + WATCH).saturating_add_unsigned(time.map_or(0, |_| bake))
+        }
+        _ if state.highest > head.revision => i64::MIN,
         Some(_) => published.saturating_add_unsigned(bake),
         None => published
             .saturating_add_unsigned(WINDOW.min(rollout.progress_deadline().seconds()).max(bake)),
@@ -205,9 +238,22 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
             .collect(),
         starts: starts(rollout, head, inputs),
         window: from..until,
+        excused_until,
+        allowed_each: allowed_each(rollout),
         bake: i64::try_from(bake).unwrap_or(i64::MAX),
     };
     trial.judge()
+}
+
+/// Whether pods may yet take the published revision back, or have failed with it.
+#[must_use]
+pub fn is_in_doubt(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
+    let finding = of_head(rollout, head, inputs);
+    // What has not taken it back under the gate's watch was a stray failure.
+    let has_passed = rollout.health_gate().is_some()
+        && inputs.pinned.is_empty()
+        && inputs.now.as_second() >= finding.window_end();
+    finding.is_suspect() && (!has_passed || finding.is_grave())
 }
 
 /// Whether a pod would be no witness for a revision that it got now.

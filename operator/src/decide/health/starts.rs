@@ -1,5 +1,5 @@
-//! Judges a pod that has started on its content, as pinned pods and those of protected workloads
-//! do. It has no past of its own, so the pods before it say what to expect.
+//! Judges a pod that has started on its content, as those of protected workloads always do. It has
+//! no past of its own, so the pods before it say what to expect.
 //!
 //! Guarantees that time counts only while a container runs, so that a slow image pull or a pod
 //! that cannot be scheduled is no failure. That time is the operator's own measure, so it
@@ -8,7 +8,10 @@
 use quorate_crds::StartUp;
 
 use super::Exposure;
-use crate::store::{Pod, health::Incident};
+use crate::store::{
+    Pod,
+    health::{Incident, Lifetime},
+};
 
 /// The least time that a container gets to become ready, in seconds.
 const SHORTEST_START: i64 = 30;
@@ -58,9 +61,12 @@ impl Starts {
             first.is_some_and(|first| one.from > first.at || one.until.is_none())
         };
         if let Some(crash) = counted().rfind(|one| one.exit.is_some()) {
-            let unusual = health.start.crashes - self.usual.unwrap_or_default().crashes;
+            let (unusual, is_evicted) = (
+                self.unusual_crashes(pod),
+                health.lifetime == Lifetime::Evicted,
+            );
             // Kubelet repeats a failed start at once, so the second crash costs no time.
-            if was_ready(crash) && unusual > 0 || !pod.ready && unusual > 1 {
+            if is_evicted || was_ready(crash) && unusual > 0 || !pod.ready && unusual > 1 {
                 return whole_life.failure(&[crash]);
             }
         }
@@ -78,11 +84,22 @@ impl Starts {
         )
     }
 
+    /// How many more times than its predecessors a pod has crashed.
+    #[must_use]
+    pub fn unusual_crashes(&self, pod: &Pod) -> i32 {
+        let usual = pod.health.usual.or(self.usual);
+        pod.health.crashes() - usual.unwrap_or_default().crashes
+    }
+
     fn limit(&self, pod: &Pod) -> i64 {
         let probes = pod.health.probes;
-        let usual = self.usual.map_or(self.deadline, |usual| {
-            usual.seconds.saturating_mul(SLACK).max(SHORTEST_START)
-        });
+        let usual = pod
+            .health
+            .usual
+            .or(self.usual)
+            .map_or(self.deadline, |usual| {
+                usual.seconds.saturating_mul(SLACK).max(SHORTEST_START)
+            });
         usual.min(self.deadline).max(probes.startup) + probes.recovery
     }
 }

@@ -1,13 +1,23 @@
 //! Judges a revision by the health of the pods that have it, beside those that do not.
+//!
+//! A pod speaks against a revision only by comparison: with its own past, or with the pods that
+//! started before it. Guarantees that each workload counts by itself, so that a large one cannot
+//! hide the loss of a small one.
 
-use std::{collections::BTreeSet, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
-use quorate_crds::Gate;
+use quorate_crds::{Gate, IntOrPercent};
 
 use super::{Baseline, Exposure, Starts};
 use crate::{
-    decide::rollout::{gates::GateResults, inputs::name_list},
-    store::{Pod, health::Incident},
+    decide::rollout::{HELD, gates::GateResults, inputs::name_list},
+    store::{
+        Pod,
+        health::{Incident, Lifetime},
+    },
 };
 
 /// How long a failure waits for pods without the revision to show the same, in seconds.
@@ -15,9 +25,6 @@ const CONFIRMATION: i64 = 2;
 
 /// How far apart pods may notice one outage, in seconds.
 const SPREAD: i64 = 15;
-
-/// Kubelet's longest back-off, by which one pod may recover later than another, in seconds.
-const BACK_OFF: i64 = 300;
 
 /// How long a pod may be down after a stray crash, in seconds.
 const RECOVERY: i64 = 60;
@@ -30,11 +37,15 @@ pub struct Trial<'a> {
     pub others: Vec<&'a Pod>,
     /// The time in which incidents count, in Unix seconds.
     pub window: Range<i64>,
+    /// Incidents that were over by this time are the work of a later candidate.
+    pub excused_until: i64,
     /// How long a pod that has recovered must stay healthy, in seconds.
     pub bake: i64,
-    /// How many pods may fail.
+    /// How many pods may fail in all.
     pub allowed: usize,
-    /// What is expected of pinned pods, which have started on the revision.
+    /// How many of one workload may.
+    pub allowed_each: IntOrPercent,
+    /// What is expected of pods that have started on the revision.
     pub starts: Starts,
 }
 
@@ -43,148 +54,187 @@ pub struct Trial<'a> {
 enum Verdict {
     /// Nothing against it. The pod may still have to become ready.
     Sound,
-    /// The pod was healthy, and has failed in this way.
+    /// The pod has failed in this way.
     Failed(String),
     /// The next seconds decide.
     Suspect,
-    /// The pod has crashed, and it is not known how it was before.
+    /// The pod has crashed, and there is nothing to compare that with.
     Doubtful,
-    /// Pods without the revision have failed at the same time.
+    /// It has failed, and so have the pods without the revision.
     Shared,
     /// The pod was unhealthy before, and has not recovered for long enough.
     Excused,
 }
 
+struct Witness<'a> {
+    one: Exposure<'a>,
+    verdict: Verdict,
+    /// How often it has crashed with the revision.
+    crashes: usize,
+}
+
+impl Witness<'_> {
+    fn failure(&self) -> Option<&str> {
+        match &self.verdict {
+            Verdict::Failed(how) => Some(how),
+            _ => None,
+        }
+    }
+}
+
 /// What all pods say about the revision.
 pub struct Finding<'a> {
-    verdicts: Vec<(Exposure<'a>, Verdict)>,
+    witnesses: Vec<Witness<'a>>,
     window: Range<i64>,
     allowed: usize,
+    allowed_each: IntOrPercent,
 }
 
 impl<'a> Trial<'a> {
     /// Hears each pod.
     #[must_use]
     pub fn judge(&self) -> Finding<'a> {
-        let outage = self.outage();
-        let verdict = |pod: &Exposure<'a>| (*pod, self.verdict(*pod, outage.as_ref()));
+        let outage_end = self.outage_end();
+        let hear = |one: &Exposure<'a>| Witness {
+            one: *one,
+            verdict: self.verdict(*one, outage_end),
+            crashes: self.crashes(*one),
+        };
         Finding {
-            verdicts: self.exposed.iter().map(verdict).collect(),
+            witnesses: self.exposed.iter().map(hear).collect(),
             window: self.window.clone(),
             allowed: self.allowed,
+            allowed_each: self.allowed_each,
         }
     }
 
-    /// The time in which at least half of the healthy pods without the revision had incidents.
-    fn outage(&self) -> Option<Range<i64>> {
+    /// Until when the healthy pods without the revision had incidents, if at least half had any.
+    fn outage_end(&self) -> Option<i64> {
         let since = self.exposed.iter().map(|pod| pod.since).min()?;
         let others = self.others.iter().map(|pod| Exposure { pod, since });
-        let controls: Vec<_> = others
-            .filter(|pod| pod.baseline() == Baseline::Healthy)
-            .collect();
-        let troubled = controls
-            .iter()
-            .filter(|pod| pod.incidents().next().is_some());
-        let incidents = || controls.iter().flat_map(|pod| pod.incidents());
-        let from = incidents().map(|one| one.from).min()?;
-        let until = incidents().map(|one| one.until.unwrap_or(i64::MAX)).max()?;
-        (troubled.count() * 2 >= controls.len())
-            .then(|| from - SPREAD..until.saturating_add(SPREAD))
+        let controls = others.filter(|pod| pod.baseline() == Baseline::Healthy);
+        let last_end = |pod: Exposure<'_>| {
+            let ends = pod.incidents().map(|one| one.until.unwrap_or(i64::MAX));
+            ends.max()
+        };
+        let ends: Vec<_> = controls.map(last_end).collect();
+        let troubled = ends.iter().flatten();
+        let end = troubled.clone().max()?.saturating_add(SPREAD);
+        (troubled.count() * 2 >= ends.len()).then_some(end)
     }
 
-    /// Whether at least half of the pods without the revision have crashed for as long as this one.
-    /// A restart of the operator hides how they were before, so they make no [`Self::outage`].
-    fn others_crash_like(&self, pod: Exposure<'_>) -> bool {
-        let last_crash = |pod: Exposure<'_>| {
-            let crash = pod.incidents().rfind(|one| one.exit.is_some())?;
-            Some((crash.from, crash.until.unwrap_or(i64::MAX)))
-        };
-        let (since, own) = (pod.since, last_crash(pod));
-        let others = self.others.iter().map(|pod| Exposure { pod, since });
-        let alike = others
-            .filter(|other| other.baseline() != Baseline::Unhealthy)
-            .filter_map(last_crash)
-            .filter(|(_, until)| own.is_some_and(|(from, _)| from - BACK_OFF < *until));
-        !self.others.is_empty() && alike.count() * 2 >= self.others.len()
+    fn is_own(&self, incident: &Incident) -> bool {
+        incident.until.is_none_or(|end| end >= self.excused_until)
     }
 
-    fn verdict(&self, pod: Exposure<'_>, outage: Option<&Range<i64>>) -> Verdict {
-        let (health, is_steady) = (&pod.pod.health, pod.is_steady(self.bake));
-        let has_crashed = pod.incidents().any(|one| one.exit.is_some());
-        let is_shared = |one: &&Incident| {
-            outage.is_some_and(|outage| {
-                outage.contains(&one.from) && one.from + health.length(one) - BACK_OFF < outage.end
-            })
+    fn counted(&self, pod: Exposure<'a>) -> Vec<&'a Incident> {
+        let all = pod.incidents();
+        all.filter(|one| self.window.contains(&one.from) && self.is_own(one))
+            .collect()
+    }
+
+    fn crashes(&self, one: Exposure<'a>) -> usize {
+        if one.pod.health.lifetime == Lifetime::Evicted {
+            1
+        } else if one.is_judged_by_start() {
+            usize::try_from(self.starts.unusual_crashes(one.pod)).unwrap_or_default()
+        } else {
+            let counted = self.counted(one);
+            counted.iter().filter(|one| one.is_crash()).count()
+        }
+    }
+
+    fn verdict(&self, one: Exposure<'a>, outage_end: Option<i64>) -> Verdict {
+        let (health, is_steady) = (&one.pod.health, one.is_steady(self.bake));
+        let unproven = if !is_steady && one.incidents().any(Incident::is_crash) {
+            Verdict::Doubtful
+        } else {
+            Verdict::Sound
         };
-        let is_unconfirmed = |incident: &Incident| {
-            !self.others.is_empty() && health.listed_at - incident.seen_at < CONFIRMATION
-        };
-        if health.origin.is_some() {
-            return match self.starts.failure(pod.pod) {
-                Some(_) if is_steady && self.starts.forgives => Verdict::Sound,
-                Some((incident, _)) if is_shared(&incident) => Verdict::Shared,
-                Some((incident, _)) if is_unconfirmed(incident) => Verdict::Suspect,
-                Some((_, how)) => Verdict::Failed(how),
-                None => Verdict::Sound,
+        let (failure, otherwise) = if one.is_judged_by_start() {
+            let until = match health.origin {
+                Some(_) => self.starts.until,
+                None => self.window.end,
             };
-        }
-        match pod.baseline() {
-            Baseline::Healthy => {}
-            Baseline::Unhealthy if !is_steady => return Verdict::Excused,
-            Baseline::Unknown if has_crashed && !is_steady => {
-                return if self.others_crash_like(pod) {
-                    Verdict::Shared
-                } else {
-                    Verdict::Doubtful
-                };
+            let starts = Starts {
+                until,
+                ..self.starts
+            };
+            let is_forgiven = is_steady && starts.forgives;
+            let failure = starts.failure(one.pod);
+            let failure = failure.filter(|(incident, _)| !is_forgiven && self.is_own(incident));
+            (failure, Verdict::Sound)
+        } else {
+            match one.baseline() {
+                Baseline::Healthy => {}
+                Baseline::Unhealthy if !is_steady => return Verdict::Excused,
+                Baseline::Unhealthy | Baseline::Unknown => return unproven,
             }
-            Baseline::Unhealthy | Baseline::Unknown => return Verdict::Sound,
-        }
-        let counted = pod
-            .incidents()
-            .filter(|one| self.window.contains(&one.from));
-        let (shared, own): (Vec<_>, Vec<_>) = counted.partition(is_shared);
-        match pod.failure(&own) {
-            Some((incident, _)) if is_unconfirmed(incident) => Verdict::Suspect,
-            Some((_, how)) => Verdict::Failed(how),
-            None if own.iter().any(|one| one.until.is_none()) => Verdict::Suspect,
-            None if !shared.is_empty() && !is_steady => Verdict::Shared,
-            None if has_crashed && !is_steady => Verdict::Doubtful,
-            None => Verdict::Sound,
+            let counted = self.counted(one);
+            let is_down = counted.iter().any(|incident| incident.until.is_none());
+            let otherwise = if is_down { Verdict::Suspect } else { unproven };
+            (one.failure(&counted), otherwise)
+        };
+        let Some((incident, how)) = failure else {
+            return otherwise;
+        };
+        match outage_end.filter(|end| incident.from < *end) {
+            Some(_) if is_steady => Verdict::Sound,
+            Some(_) => Verdict::Shared,
+            None if !self.others.is_empty()
+                && health.listed_at - incident.seen_at < CONFIRMATION =>
+            {
+                Verdict::Suspect
+            }
+            None => Verdict::Failed(how),
         }
     }
 }
 
 impl<'a> Finding<'a> {
     fn with(&self, wanted: Verdict) -> impl Iterator<Item = Exposure<'a>> {
-        let found = self
-            .verdicts
-            .iter()
-            .filter(move |(_, verdict)| *verdict == wanted);
-        found.map(|(pod, _)| *pod)
+        let found = self.witnesses.iter().filter(move |of| of.verdict == wanted);
+        found.map(|of| of.one)
     }
 
-    fn failures(&self) -> impl Iterator<Item = &str> {
-        self.verdicts
-            .iter()
-            .filter_map(|(_, verdict)| match verdict {
-                Verdict::Failed(how) => Some(how.as_str()),
-                _ => None,
-            })
+    fn failed(&self) -> impl Iterator<Item = Exposure<'a>> {
+        let failed = self.witnesses.iter().filter(|of| of.failure().is_some());
+        failed.map(|of| of.one)
     }
 
-    /// Why the revision is to blame, if more pods have failed than may.
+    fn by_workload(&self) -> BTreeMap<&str, Vec<&Witness<'a>>> {
+        let mut all = BTreeMap::<&str, Vec<_>>::new();
+        for witness in &self.witnesses {
+            let workload = &witness.one.pod.health.workload;
+            all.entry(workload).or_default().push(witness);
+        }
+        all
+    }
+
+    /// Why the revision is to blame, if more pods have failed than may, in all or of one workload.
     #[must_use]
     pub fn blame(&self) -> Option<String> {
-        let (failed, total, allowed) = (self.failures().count(), self.verdicts.len(), self.allowed);
-        (failed > allowed).then(|| {
-            let how = name_list(self.failures());
-            format!("{failed} of {total} pods failed with it (allowed: {allowed}): {how}")
+        let of = |whose: &str, pods: &[&Witness<'_>], allowed: usize| {
+            let failures = || pods.iter().filter_map(|pod| pod.failure());
+            let (failed, total) = (failures().count(), pods.len());
+            (failed > allowed).then(|| {
+                let how = name_list(failures());
+                format!(
+                    "{failed} of {total} pods{whose} failed with it (allowed: {allowed}): {how}"
+                )
+            })
+        };
+        of("", &Vec::from_iter(&self.witnesses), self.allowed).or_else(|| {
+            let mut named = self.by_workload().into_iter();
+            named.find_map(|(name, pods)| {
+                let allowed = self.allowed_each.at_most(pods.len());
+                of(&format!(" of {name}"), &pods, allowed).filter(|_| !name.is_empty())
+            })
         })
     }
 
-    /// Describes the pods if all have started with the revision, and keep crashing. None of them
-    /// has a healthy past, so they give no [`Self::blame`].
+    /// Describes the pods if all have started with the revision, and keep crashing. With new code
+    /// they give no [`Self::blame`].
     #[must_use]
     pub fn failed_starts(&self) -> Option<String> {
         let keeps_crashing = |one: &Exposure<'_>| {
@@ -193,8 +243,8 @@ impl<'a> Finding<'a> {
                 .filter(|crash| crash.exit.is_some() && self.window.contains(&crash.from));
             one.has_started_with_files() && !one.pod.ready && crashes.count() > 1
         };
-        let pods = || self.verdicts.iter().map(|(pod, _)| pod);
-        (self.verdicts.len() > self.allowed && pods().all(keeps_crashing)).then(|| {
+        let pods = || self.witnesses.iter().map(|of| &of.one);
+        (self.witnesses.len() > self.allowed && pods().all(keeps_crashing)).then(|| {
             let names = name_list(pods().map(|one| one.pod.name.as_str()));
             format!("all pods started with it and keep crashing: {names}")
         })
@@ -203,80 +253,100 @@ impl<'a> Finding<'a> {
     /// Whether the revision is to blame, or may be within seconds.
     #[must_use]
     pub fn is_suspect(&self) -> bool {
-        self.failures().count() + self.with(Verdict::Suspect).count() > self.allowed
+        self.failed().count() + self.with(Verdict::Suspect).count() > self.allowed
     }
 
-    /// Whether the failures are grave enough to take a revision back that does not bake: most pods
-    /// have failed. Of pinned pods, which are watched for longer, a quarter that crash repeatedly
-    /// are enough, and one stray crash is not.
+    /// Whether the failures take back a revision that does not bake: most pods of a workload have
+    /// failed, or a quarter of them have crashed. One stray crash is never enough.
     #[must_use]
     pub fn is_grave(&self) -> bool {
-        let (failed, total) = (self.failures().count(), self.verdicts.len());
-        let crashes = |pod: &Pod| pod.health.start.crashes;
-        let repeating = self.failed_pinned().filter(|pod| crashes(pod) > 1).count();
-        let is_stray = failed == 1
-            && self.failed_pinned().any(|pod| {
-                let down = pod.health.lasting().map(|one| pod.health.length(one));
-                crashes(pod) == 1 && down < Some(RECOVERY)
+        self.by_workload().into_values().any(|mut pods| {
+            pods.retain(|pod| pod.verdict != Verdict::Excused);
+            let total = pods.len();
+            pods.retain(|pod| pod.failure().is_some());
+            let crashes: usize = pods.iter().map(|pod| pod.crashes).sum();
+            let crashed = pods.iter().filter(|pod| pod.crashes > 0).count();
+            let is_stray = matches!(pods[..], [only] if crashes == 1 && {
+                let health = &only.one.pod.health;
+                health.lasting().map(|down| health.length(down)) < Some(RECOVERY)
             });
-        failed * 2 > total && !is_stray || repeating > 0 && repeating * 4 >= total
+            pods.len() * 2 > total && !is_stray || crashes > 1 && crashed * 4 >= total
+        })
     }
 
-    fn failed_pinned(&self) -> impl Iterator<Item = &'a Pod> {
-        let failed = self
-            .verdicts
-            .iter()
-            .filter(|(_, of)| matches!(of, Verdict::Failed(_)));
-        failed
-            .map(|(one, _)| one.pod)
-            .filter(|pod| pod.health.origin.is_some())
-    }
-
-    /// Whether a pinned pod has failed.
+    /// When incidents of pods that follow the head cease to count, in Unix seconds.
     #[must_use]
-    pub fn has_failed_start(&self) -> bool {
-        self.failed_pinned().next().is_some()
+    pub const fn window_end(&self) -> i64 {
+        self.window.end
+    }
+
+    /// Whether a pod has failed.
+    #[must_use]
+    pub fn has_failures(&self) -> bool {
+        self.failed().next().is_some()
+    }
+
+    /// Whether a pod has failed that was healthy until it got the files.
+    #[must_use]
+    pub fn has_broken_a_pod(&self) -> bool {
+        self.failed().any(|one| !one.is_judged_by_start())
     }
 
     /// Whether a pinned pod is down, and has never run well.
     #[must_use]
     pub fn cannot_start(&self) -> bool {
-        self.failed_pinned().any(|pod| {
+        self.failed().any(|Exposure { pod, .. }| {
             let start = pod.health.start;
-            !pod.ready && (start.ready.is_none() || start.crashes > 1)
+            pod.health.origin.is_some()
+                && !pod.ready
+                && (start.ready.is_none() || start.crashes > 1)
         })
     }
 
-    /// Describes the pinned pods that have failed together with the pods without the revision.
+    /// Describes the pods that have failed together with the pods without the revision, if more
+    /// have failed than may.
     #[must_use]
     pub fn shared_failure(&self) -> Option<String> {
-        let shared = self
-            .with(Verdict::Shared)
-            .filter(|one| one.pod.health.origin.is_some());
-        let names = name_list(shared.map(|one| one.pod.name.as_str()));
-        (!names.is_empty()).then(|| format!("the other pods failed together with its own: {names}"))
+        let shared = self.with(Verdict::Shared).count();
+        (shared > 0 && shared + self.failed().count() > self.allowed).then(|| {
+            let names = name_list(self.with(Verdict::Shared).map(|one| one.pod.name.as_str()));
+            format!("the other pods failed together with its own: {names}")
+        })
+    }
+
+    /// The pods that had worked before the revision, each with whether it is in trouble now. Those
+    /// in trouble come first.
+    #[must_use]
+    pub fn exposed(&self) -> Vec<(&'a Pod, bool)> {
+        let all = self.witnesses.iter();
+        let all = all.filter(|of| of.verdict != Verdict::Excused);
+        let mut all: Vec<_> = all
+            .map(|of| (of.one.pod, of.verdict != Verdict::Sound))
+            .collect();
+        all.sort_by_key(|(_, is_troubled)| !is_troubled);
+        all
+    }
+
+    /// Whether pods run, and none is known to have read the revision.
+    #[must_use]
+    pub fn is_untried(&self) -> bool {
+        let mut read = self.witnesses.iter().filter_map(|of| of.one.has_read());
+        read.next() == Some(false) && !read.any(|has_read| has_read)
     }
 
     /// Whether the pods cannot judge the revision now, through no fault of it.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        self.with(Verdict::Shared).next().is_some()
-            || !self.verdicts.is_empty()
-                && self
-                    .with(Verdict::Excused)
-                    .filter(|pod| !pod.has_relapsed())
-                    .count()
-                    == self.verdicts.len()
+        let waiting = self.with(Verdict::Excused).filter(|of| !of.has_relapsed());
+        !self.witnesses.is_empty() && waiting.count() == self.witnesses.len()
     }
 
     /// Those of these pods that only have to be ready.
     #[must_use]
     pub fn witnesses(&self, pods: &[&'a Pod]) -> Vec<&'a Pod> {
-        let others = self
-            .verdicts
-            .iter()
-            .filter(|(_, verdict)| *verdict != Verdict::Sound);
-        let others: BTreeSet<_> = others.map(|(pod, _)| &pod.pod.uid).collect();
+        let others = self.witnesses.iter();
+        let others = others.filter(|of| of.verdict != Verdict::Sound);
+        let others: BTreeSet<_> = others.map(|of| &of.one.pod.uid).collect();
         pods.iter()
             .copied()
             .filter(|pod| !others.contains(&pod.uid))
@@ -286,33 +356,36 @@ impl<'a> Finding<'a> {
     /// What the gate waits for, besides the readiness of the witnesses.
     #[must_use]
     pub fn obstacle(&self) -> Option<String> {
-        let about = |verdict, text| {
+        let about = |verdict, text: &str| {
             let names = name_list(self.with(verdict).map(|pod| pod.pod.name.as_str()));
             (!names.is_empty()).then(|| format!("{text}: {names}"))
         };
-        let unwitnessed = || {
-            let excused = about(
-                Verdict::Excused,
-                "waiting for pods that were unhealthy before it",
-            );
-            let remedy = "`kubectl quorate promote --force` skips the wait, and `undo` takes the change back";
-            excused
-                .map(|text| format!("{text}; {remedy}"))
-                .or_else(|| self.failures().next().map(str::to_owned))
+        let is_sound = |of: &&Witness<'_>| of.verdict == Verdict::Sound;
+        let lost_workload = || {
+            let all = self.by_workload().into_values();
+            let mut lost = all.filter(|pods| !pods.iter().any(is_sound)).flatten();
+            lost.find_map(|pod| pod.failure().map(str::to_owned))
         };
-        about(
-            Verdict::Shared,
-            "held, since pods without it have failed like these",
-        )
-        .or_else(|| about(Verdict::Suspect, "not ready"))
-        .or_else(|| about(Verdict::Doubtful, "crashed lately"))
-        .or_else(|| unwitnessed().filter(|_| self.with(Verdict::Sound).next().is_none()))
+        let unwitnessed = || {
+            let text = format!("{HELD} its pods were unhealthy before it");
+            let remedy = "`kubectl quorate promote --force` skips the wait, and `undo` takes the change back";
+            let text = about(Verdict::Excused, &text)?;
+            (self.with(Verdict::Sound).next().is_none()).then(|| format!("{text}; {remedy}"))
+        };
+        about(Verdict::Shared, "failed like the pods without it")
+            .or_else(|| about(Verdict::Suspect, "not ready"))
+            .or_else(|| about(Verdict::Doubtful, "crashed lately"))
+            .or_else(unwitnessed)
+            .or_else(lost_workload)
     }
 
     /// Adds the finding to the results of a `podsReady` gate.
     pub fn amend(&self, gate: &Gate, results: &mut GateResults) {
         let named = |text| format!("gate {}: {text}", gate.name);
         results.failure = self.blame().map(named).or(results.failure.take());
+        if results.failure.is_none() {
+            results.failure = self.shared_failure().map(named);
+        }
         if let Some(obstacle) = self.obstacle() {
             results.unmet.push(named(obstacle));
             results.has_unready_pods = !self.is_held();

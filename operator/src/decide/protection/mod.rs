@@ -9,7 +9,7 @@ mod restart;
 use quorate_crds::{DistributedConfigSpec, Proof, Rollout, RolloutState, head::Head};
 use quorate_resolve::workload::Content;
 
-use super::{Action, health, rollout::RolloutInputs};
+use super::{Action, health, rollout::RolloutInputs, second_try};
 use crate::store::ObservedWorkload;
 
 pub use restart::{Restart, next_stamp};
@@ -37,12 +37,14 @@ pub fn gets_published(
     spec: &DistributedConfigSpec,
     head: &Head,
     code: &str,
-    sources: &Content,
+    (sources, now): (&Content, jiff::Timestamp),
 ) -> bool {
-    let mut rejected = head.rollout_state.rolled_back.iter();
+    let earlier = second_try::remembered(head, now);
+    let mut rejected = head.rollout_state.rolled_back.iter().chain(earlier);
+    let hash = sources.bundle.hash();
     let is_doubtful = spec.validation.is_some()
         || !sources.problems.is_empty()
-        || rejected.any(|rejected| rejected.hash == sources.bundle.hash());
+        || rejected.any(|rejected| rejected.hash == hash);
     spec.pin.is_some() || spec.suspend || is_doubtful && knows_code(head, code)
 }
 
@@ -64,11 +66,9 @@ pub fn tries_again(head: &Head, workload: &ObservedWorkload) -> Option<RolloutSt
         code: code.clone(),
         ..proof.clone()
     });
-    Some(RolloutState {
-        rolled_back: None,
-        second_try: None,
-        ..with_proof(state, inherited)
-    })
+    let mut next = with_proof(state, inherited);
+    second_try::begin(&mut next, rejected);
+    Some(next)
 }
 
 fn with_proof(state: &RolloutState, new: Option<Proof>) -> RolloutState {

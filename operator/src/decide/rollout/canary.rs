@@ -6,9 +6,13 @@
 //! A step is complete when the canary pods applied the candidate, the bake time is over and every
 //! gate passed. Stale pods are not chosen. Pods that do not report are ignored after a while, but
 //! only as long as more than half of the canary pods applied the candidate.
+//!
+//! With the health gate, one more step follows if a workload has had no canary pod.
+
+use std::borrow::Cow;
 
 use jiff::Timestamp;
-use quorate_crds::{ActiveRollout, ReplicaState, Rollout, RolloutMode, Step};
+use quorate_crds::{ActiveRollout, IntOrPercent, ReplicaState, Rollout, RolloutMode, Step};
 
 use super::{
     Evaluation, Progress, RolloutInputs, RolloutOutcome,
@@ -17,7 +21,7 @@ use super::{
     selection,
 };
 use crate::{
-    decide::health::{self, Finding},
+    decide::health::{self, Finding, Victims},
     store::{Pod, ReplicaReport, health::Lifetime},
 };
 
@@ -90,13 +94,38 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
     tally
 }
 
+/// The rules of a step. The one after the last is for the workloads without a canary pod.
+#[must_use]
+pub fn rules_of_step(rollout: &Rollout, index: usize) -> Option<Cow<'_, Step>> {
+    let of_workloads = || Step {
+        pods: Some(IntOrPercent::Count(1)),
+        bake_time: rollout.steps.iter().rev().find_map(|step| step.bake_time),
+        ..Step::default()
+    };
+    let own = rollout.steps.get(index).map(Cow::Borrowed);
+    own.or_else(|| (index == rollout.steps.len()).then(|| Cow::Owned(of_workloads())))
+}
+
+/// What the health of the pods says of a candidate, if no failure were tolerated.
+#[must_use]
+pub fn findings_of_step<'a>(
+    rollout: &Rollout,
+    active: &ActiveRollout,
+    inputs: &'a RolloutInputs,
+) -> Finding<'a> {
+    let rules = rules_of_step(rollout, active.mode.step().unwrap_or_default());
+    let asked = rules.and_then(|rules| rules.bake_time);
+    let bake = health::bake_time(rollout, asked, &health::canaries(active, inputs));
+    health::of_candidate(rollout, active, (bake, 0), inputs)
+}
+
 pub(super) fn evaluate(
     rollout: &Rollout,
     active: &ActiveRollout,
     inputs: &RolloutInputs,
 ) -> Evaluation {
     let index = active.mode.step().unwrap_or_default();
-    let Some(rules) = rollout.steps.get(index) else {
+    let Some(rules) = &rules_of_step(rollout, index) else {
         return (RolloutOutcome::Wait, Progress::default());
     };
     // The pods of earlier steps say nothing about the zone or the nodes of this one.
@@ -112,17 +141,18 @@ pub(super) fn evaluate(
         .baking_since
         .filter(|at| *at >= active.since)
         .map_or(inputs.now, |at| at.min(inputs.now));
+    let steps = rollout.steps.len().max(index + 1);
     let progress = Progress {
         total,
         accepted,
         rejected,
         step: Some(index),
-        steps: Some(rollout.steps.len()),
+        steps: Some(steps),
         baking_since: all_applied.then_some(baking_since),
         recheck_after: Some(remaining.max(1)),
         ..Progress::default()
     };
-    let step_name = format!("step {} of {}", index + 1, rollout.steps.len());
+    let step_name = format!("step {} of {steps}", index + 1);
 
     let allowed = rollout.max_rejected().at_most(total);
     if rejected > allowed {
@@ -139,7 +169,8 @@ pub(super) fn evaluate(
         (bake, allowed.saturating_sub(rejected)),
         inputs,
     );
-    if let Some((gate, blame)) = rollout.health_gate().zip(health.blame()) {
+    let failure = health.blame().or_else(|| health.shared_failure());
+    if let Some((gate, blame)) = rollout.health_gate().zip(failure) {
         let reason = format!("{step_name}: gate {}: {blame}", gate.name);
         return (RolloutOutcome::RollBack(reason), progress);
     }
@@ -152,6 +183,7 @@ pub(super) fn evaluate(
         inputs,
         tally,
         health,
+        aftermath: Victims::of(inputs).and_then(Victims::obstacle),
         index,
         bake,
         remaining,
@@ -175,6 +207,8 @@ struct RunningStep<'a> {
     inputs: &'a RolloutInputs,
     tally: Tally<'a>,
     health: Finding<'a>,
+    /// Why the step must spare healthy pods.
+    aftermath: Option<String>,
     index: usize,
     /// The bake time, and the time until the time-out, in seconds.
     bake: u64,
@@ -184,8 +218,14 @@ struct RunningStep<'a> {
 
 impl RunningStep<'_> {
     fn counts(&self) -> String {
+        let is_untried = self.rollout.health_gate().is_some() && self.health.is_untried();
+        let untried = if is_untried {
+            " (untried: no pod is known to have read it)"
+        } else {
+            ""
+        };
         format!(
-            "{}: {} of {} applied",
+            "{}: {} of {} applied{untried}",
             self.step_name,
             self.tally.applied.len(),
             self.tally.selected
@@ -194,7 +234,8 @@ impl RunningStep<'_> {
 
     /// Whether the deadline has passed. It does not apply while the pods cannot judge.
     fn is_late(&self) -> bool {
-        self.remaining == 0 && !(self.rollout.health_gate().is_some() && self.health.is_held())
+        let is_held = self.health.is_held() || self.aftermath.is_some();
+        self.remaining == 0 && !(self.rollout.health_gate().is_some() && is_held)
     }
 
     /// Evaluates the gates for a bake time.
@@ -210,6 +251,7 @@ impl RunningStep<'_> {
         if let Some(gate) = self.rollout.health_gate() {
             self.health.amend(gate, &mut results);
         }
+        results.unmet.extend(self.aftermath.clone());
         results
     }
 
@@ -222,7 +264,11 @@ impl RunningStep<'_> {
             step_name,
             ..
         } = self;
-        let was_shown = selection::has_pods(&active.mode);
+        // The victims of the last rollback are replaced whatever the candidate does.
+        let had_victims = matches!((&active.mode, &inputs.victims),
+            (RolloutMode::CanaryPods { pods, .. }, Some(victims))
+                if pods.is_subset(&victims.pods));
+        let was_shown = selection::has_pods(&active.mode) && !had_victims;
         let (wanted, late) = if rules.is_targeted() {
             (
                 "with the step's labels, zones and nodes",
@@ -252,9 +298,12 @@ impl RunningStep<'_> {
             };
             return (RolloutOutcome::Update(next), progress);
         }
-        progress.message = format!(
-            "{step_name}: no pod {wanted} reports that it follows the published Secret, so none can run it"
-        );
+        progress.message = match &self.aftermath {
+            Some(aftermath) => format!("{step_name}: {aftermath}"),
+            None => format!(
+                "{step_name}: no pod {wanted} reports that it follows the published Secret, so none can run it"
+            ),
+        };
         (RolloutOutcome::Wait, progress)
     }
 
@@ -351,11 +400,19 @@ impl RunningStep<'_> {
     /// Begins the next step, or accepts the candidate after the last one.
     fn complete(&self, mut progress: Progress) -> Evaluation {
         progress.message = format!("{}; the step is complete", self.counts());
-        let Some(rules) = self.rollout.steps.get(self.index + 1) else {
+        let (steps, index) = (&self.rollout.steps, self.index + 1);
+        let mode = steps.get(index).map(|rules| self.select(index, rules));
+        let mode = mode.or_else(|| {
+            self.rollout
+                .health_gate()
+                .filter(|_| index == steps.len())?;
+            selection::for_other_workloads(self.active, index, self.inputs)
+        });
+        let Some(mode) = mode else {
             return (RolloutOutcome::Accept, progress);
         };
         let next = ActiveRollout {
-            mode: self.select(self.index + 1, rules),
+            mode,
             since: self.inputs.now,
             ..self.active.clone()
         };

@@ -1,6 +1,8 @@
 //! The strategy Immediate: every pod reads a revision at once, and too many rejections roll it
 //! back.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use quorate_crds::{ReplicaState, Rollout, Strategy, head::Head};
 
 use super::{RolloutInputs, inputs::rejection_reasons};
@@ -20,9 +22,44 @@ pub fn rejection(
     inputs: &RolloutInputs,
 ) -> Option<String> {
     // Pinned and restored content is not rolled back.
-    let may_roll_back =
-        head.restored.is_none() && (within_deadline(rollout, head, inputs) || !has_good_revision);
+    let is_in_time = within_deadline(rollout, head, inputs) || was_missed(rollout, head, inputs);
+    let may_roll_back = head.restored.is_none() && (is_in_time || !has_good_revision);
     excess_rejections(rollout, head, inputs).filter(|_| may_roll_back)
+}
+
+/// Whether all rejections have come in time, and the operator has not. That counts for an hour, and
+/// only with the health gate.
+fn was_missed(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
+    let deadline = rollout.progress_deadline().seconds();
+    let end = head
+        .decided_at
+        .as_second()
+        .saturating_add_unsigned(deadline);
+    let is_in_time = |of: &&ReplicaReport| of.reload.since.is_some_and(|at| at.as_second() < end);
+    rollout.health_gate().is_some()
+        && inputs.now.as_second() - end < 3600
+        && rejections(head, inputs).1.iter().all(is_in_time)
+}
+
+/// Whether more pods of one workload reject a revision than may. It needs the health gate.
+fn has_lost_a_workload(
+    rollout: &Rollout,
+    rejections: &[&ReplicaReport],
+    inputs: &RolloutInputs,
+) -> bool {
+    if rejections.is_empty() || rollout.health_gate().is_none() {
+        return false;
+    }
+    let rejecting: BTreeSet<_> = rejections.iter().map(|report| &report.pod_uid).collect();
+    let mut workloads = BTreeMap::<&str, (usize, usize)>::new();
+    for (pod, _) in inputs.reporting() {
+        let (rejected, total) = workloads.entry(&pod.health.workload).or_default();
+        *rejected += usize::from(rejecting.contains(&pod.uid));
+        *total += 1;
+    }
+    workloads.remove("");
+    let mut all = workloads.into_values();
+    all.any(|(rejected, total)| rejected > rollout.max_rejected().at_most(total))
 }
 
 /// The reasons, if more pods reject the published revision than may.
@@ -31,13 +68,25 @@ pub fn excess_rejections(rollout: &Rollout, head: &Head, inputs: &RolloutInputs)
     let (total, mut rejections) = rejections(head, inputs);
     rejections.retain(|report| counts(rollout, head, report));
     let allowed = rollout.max_rejected().at_most(total);
-    (rejections.len() > allowed).then(|| {
-        let rejected = rejections.len();
-        format!(
-            "{rejected} of {total} pods rejected it (allowed: {allowed}): {}",
-            rejection_reasons(rejections.into_iter())
-        )
-    })
+    let reasons = || rejection_reasons(rejections.iter().copied());
+    let of_workload = || {
+        let text = || {
+            format!(
+                "more pods of one workload rejected it than may: {}",
+                reasons()
+            )
+        };
+        has_lost_a_workload(rollout, &rejections, inputs).then(text)
+    };
+    (rejections.len() > allowed)
+        .then(|| {
+            let rejected = rejections.len();
+            format!(
+                "{rejected} of {total} pods rejected it (allowed: {allowed}): {}",
+                reasons()
+            )
+        })
+        .or_else(of_workload)
 }
 
 /// How many rejections of the published revision count towards `maxRejected`.
@@ -78,7 +127,7 @@ pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
             .iter()
             .any(|of| of.hash == head.hash);
     }
-    if head.rollout_state.blamed.is_some() || health::of_head(rollout, head, inputs).is_suspect() {
+    if head.rollout_state.blamed.is_some() || health::is_in_doubt(rollout, head, inputs) {
         return false;
     }
     let (total, rejections) = rejections(head, inputs);

@@ -7,7 +7,7 @@ use std::{
 
 use jiff::Timestamp;
 use quorate_coordination::Lamport;
-use quorate_crds::{RolloutControl, head::Head, pod_id};
+use quorate_crds::{PodSet, RolloutControl, head::Head, pod_id};
 
 use crate::{
     decide::restart::RestartOutcome,
@@ -46,12 +46,29 @@ impl PinnedPod {
     }
 }
 
+/// A pod that kubelet has ended for exceeding its own limits.
+#[derive(Clone, Debug)]
+pub struct EvictedPod {
+    /// The pod.
+    pub pod: Pod,
+    /// The revision that it had.
+    pub revision: i64,
+    /// Since when it had that, in Unix seconds.
+    pub since: i64,
+}
+
 /// Everything that a rollout decision depends on, except the spec and the stored objects.
 #[derive(Clone, Debug)]
 pub struct RolloutInputs {
     /// The living pods that match the selector. Without a selector: those that report.
     pub pods: Vec<Pod>,
-    /// The reports of these pods, by pod uid.
+    /// The pods that were evicted lately for their own limits. They are in no other list.
+    pub evicted: Vec<EvictedPod>,
+    /// The pods that had the content of the last rollback.
+    pub victims: Option<PodSet>,
+    /// Whether a pod has ended so lately that its successor may not exist yet.
+    pub has_lost_pods: bool,
+    /// The reports of the living pods, by pod uid.
     pub replicas: BTreeMap<String, ReplicaReport>,
     /// By pod uid, the published revision that the operator announced to pods without a sidecar.
     pub notified_revisions: BTreeMap<String, i64>,

@@ -15,7 +15,8 @@ use jiff::Timestamp;
 use quorate_crds::{ActiveRollout, ContentRef, Rollout, RolloutMode, Strategy, head::hex};
 use sha2::{Digest, Sha256};
 
-pub use inputs::{PinnedPod, RolloutInputs};
+pub use canary::{findings_of_step, rules_of_step};
+pub use inputs::{EvictedPod, PinnedPod, RolloutInputs};
 
 /// The clock difference between operators that is tolerated, in seconds. A start time further in
 /// the future comes from a clock that was set back since.
@@ -23,6 +24,9 @@ pub(super) const MAX_CLOCK_SKEW: i64 = 10;
 
 /// The words by which the stored reason of a rollback shows a lost vote.
 pub(super) const VOTED_DOWN: &str = "pods rejected it (needed to accept it";
+
+/// The word with which a message says that a step waits for pods which the change has not broken.
+pub const HELD: &str = "held, since";
 
 /// The decision about a candidate.
 #[derive(Clone, Debug, PartialEq, Eq)]

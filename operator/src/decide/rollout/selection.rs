@@ -1,13 +1,14 @@
 //! Chooses the canary pods of a step among those that follow the head now, in the order of their
-//! ranks, and healthy ones first. A canary pod stays one.
+//! ranks, and healthy ones first. A canary pod stays one. While pods have not recovered from the
+//! last rollback, only they are chosen.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use quorate_crds::{Rollout, RolloutMode, Step, pod_id, rank};
+use quorate_crds::{ActiveRollout, Rollout, RolloutMode, Step, pod_id, rank};
 
 use super::RolloutInputs;
-use crate::decide::health;
+use crate::decide::health::{self, Victims};
 
 /// The longest list of canary pods: 150 kB of the 256 KiB that the head's annotations may have.
 const MAX_LISTED: usize = 10_000;
@@ -54,7 +55,7 @@ pub(super) fn has_pods(mode: &RolloutMode) -> bool {
 
 /// Moves `mode` to a step, and adds the pods that the step needs.
 pub(super) fn extend(
-    mut mode: RolloutMode,
+    mode: RolloutMode,
     (index, rules): (usize, &Step),
     candidate_uid: &str,
     inputs: &RolloutInputs,
@@ -74,6 +75,49 @@ pub(super) fn extend(
         .collect();
     ranked.sort_unstable();
     let needed = rules.size(ranked.len());
+    let Some(victims) = Victims::of(inputs).filter(|all| all.obstacle().is_some()) else {
+        return add(mode, index, (&ranked, needed), inputs);
+    };
+    let down: BTreeSet<_> = victims.down().map(|pod| &pod.uid).collect();
+    // A threshold would take in healthy pods too.
+    let is_list = matches!(mode, RolloutMode::CanaryPods { .. });
+    ranked.retain(|(.., uid)| is_list && needed > 0 && down.contains(uid));
+    add(mode, index, (&ranked, ranked.len()), inputs)
+}
+
+/// Moves `mode` to a step that adds a healthy pod of each workload without a canary pod. Returns
+/// `None` if there is no such workload.
+pub(super) fn for_other_workloads(
+    active: &ActiveRollout,
+    index: usize,
+    inputs: &RolloutInputs,
+) -> Option<RolloutMode> {
+    let (mut tried, mut first) = (BTreeSet::new(), BTreeMap::<&str, Ranked<'_>>::new());
+    for (pod, report) in inputs.following() {
+        let workload = &*pod.health.workload;
+        if active.selects(&pod.uid, report.created_at) {
+            tried.insert(workload);
+        } else if !workload.is_empty() && pod.ready && !health::is_unhealthy(pod) {
+            let own = (false, rank(&active.proposal.uid, &pod.uid), &pod.uid);
+            let best = first.entry(workload).or_insert(own);
+            *best = own.min(*best);
+        }
+    }
+    first.retain(|workload, _| !tried.contains(workload));
+    let ranked: Vec<_> = first.into_values().collect();
+    (!ranked.is_empty()).then(|| add(active.mode.clone(), index, (&ranked, ranked.len()), inputs))
+}
+
+/// Whether a pod is unhealthy, its rank, and its uid.
+type Ranked<'a> = (bool, u64, &'a String);
+
+/// Moves `mode` to a step, in which `needed` of these pods are chosen.
+fn add(
+    mut mode: RolloutMode,
+    index: usize,
+    (ranked, needed): (&[Ranked<'_>], usize),
+    inputs: &RolloutInputs,
+) -> RolloutMode {
     match &mut mode {
         RolloutMode::Vote => {}
         RolloutMode::CanaryStep {

@@ -73,6 +73,16 @@ pub(in crate::observe) fn read(
     })
 }
 
+/// Whether a reload hook or a declared watch tells the pod's application of this config's files.
+pub(in crate::observe) fn is_told(metadata: &ObjectMeta, config: &str) -> bool {
+    metadata.annotations.as_ref().is_some_and(|annotations| {
+        annotations
+            .get(WATCHES_FILES)
+            .is_some_and(|it| it == "true")
+            || has_hook(annotations, config)
+    })
+}
+
 /// An init container that has finished counts too: it may have copied the files.
 fn reader(config: &str, container: &Container, status: &PodStatus) -> Option<Reader> {
     let mut all = status
@@ -109,7 +119,7 @@ fn has_hook(annotations: &BTreeMap<String, String>, config: &str) -> bool {
 }
 
 /// The name of the pod's workload. That of a `ReplicaSet` ends with a hash.
-fn workload(metadata: &ObjectMeta) -> String {
+pub(super) fn workload(metadata: &ObjectMeta) -> String {
     let mut owners = metadata.owner_references.iter().flatten();
     let name = owners
         .find(|owner| owner.controller == Some(true))

@@ -37,6 +37,7 @@ pub(super) fn read(spec: &PodSpec, status: &PodStatus, health: &PodHealth) -> St
     Start {
         running_since,
         running_seen_at: health.listed_at,
+        oldest_run: main().map(running).min().flatten(),
         crashes: ends.max().unwrap_or_default(),
         lacks_source: main().chain(init()).any(|one| {
             let reason = one

@@ -1,8 +1,10 @@
 //! From the statuses that kubelet writes to blame. The pod gets the revision at second 1000.
 
+mod ends;
 mod starts;
 
 use jiff::Timestamp;
+use quorate_crds::IntOrPercent;
 use serde_json::{Value, json};
 
 use crate::{
@@ -65,8 +67,10 @@ fn trial<'a>(pod: &'a Pod, others: &[&'a Pod]) -> Trial<'a> {
         exposed: vec![Exposure { pod, since: SWITCH }],
         others: others.to_vec(),
         window: 0..2000,
+        excused_until: 0,
         bake: 30,
         allowed: 0,
+        allowed_each: IntOrPercent::Percent(100),
         starts: Starts::default(),
     }
 }
@@ -158,15 +162,18 @@ fn a_long_crash_loop_keeps_its_baseline() {
 fn failures_may_be_shared_or_tolerated() {
     let crashed = |end| healthy_then([end + 2, end + 5].map(|at| (at, restarted(10, end, 1))));
     let (canary, earlier, well) = (crashed(1100), crashed(1010), healthy_then([]));
-    for (others, is_held) in [
+    for (others, is_shared) in [
         (vec![&canary, &well], true),
         (vec![&canary, &well, &well], false),
         (vec![&earlier], false),
     ] {
         let finding = trial(&canary, &others).judge();
         assert_eq!(
-            (finding.is_held(), finding.blame().is_none()),
-            (is_held, is_held)
+            (
+                finding.shared_failure().is_some(),
+                finding.blame().is_none()
+            ),
+            (is_shared, is_shared)
         );
     }
     let mut tolerant = Trial {

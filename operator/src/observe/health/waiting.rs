@@ -11,6 +11,13 @@ const SIDECAR: &str = "quorate-sidecar";
 /// How long a sidecar may take for its first files, in seconds.
 pub(in crate::observe) const PATIENCE: i64 = 20;
 
+/// Whether the pod was injected for this config.
+pub(in crate::observe) fn has_sidecar(metadata: &ObjectMeta, spec: &PodSpec, config: &str) -> bool {
+    let named = (metadata.annotations.as_ref()).and_then(|all| all.get(names::LABEL_CONFIG));
+    named.is_some_and(|configs| configs.split(',').any(|one| one.trim() == config))
+        && spec.init_containers.iter().any(|one| one.name == SIDECAR)
+}
+
 /// Says why a pod that names this config cannot start, as far as the pod shows it. The caller must
 /// prefer the pod's own report.
 pub(in crate::observe) fn read(
@@ -23,10 +30,9 @@ pub(in crate::observe) fn read(
     // A failing startup probe restarts the sidecar.
     let since = sidecar.starts().min()?;
     let (name, annotations) = (config.name_any(), metadata.annotations.as_ref()?);
-    let mut configs = annotations.get(names::LABEL_CONFIG)?.split(',');
     if status.phase.as_deref() != Some("Pending")
         || now - since < PATIENCE
-        || configs.all(|one| one.trim() != name)
+        || !has_sidecar(metadata, spec, &name)
     {
         return None;
     }

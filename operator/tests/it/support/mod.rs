@@ -139,6 +139,7 @@ impl Server {
             namespaces,
             serves_coordination: true,
             gates: quorate_operator::gates::GateClient::default(),
+            notifier: quorate_operator::notify::Notifier::default(),
             refresh_volumes: false,
             clusters: quorate_operator::clusters::Clusters::default(),
             agreements: quorate_operator::agreement::Agreements::default(),

@@ -79,6 +79,16 @@ impl Server {
         if request.uri == "/version" {
             return Ok(Reply::Json(200, r#"{"gitVersion":"v1.37.0"}"#.to_owned()));
         }
+        // There are no disruption budgets, so an eviction is a deletion.
+        if let Some(pod) = request.uri.strip_suffix("/eviction") {
+            let deletion = Request {
+                method: Method::DELETE,
+                uri: pod.to_owned(),
+                body: request.body["deleteOptions"].clone(),
+                ..request.clone()
+            };
+            return self.handle(store, &deletion);
+        }
         let target = Target::of(request)?;
         if request.method == Method::GET {
             self.read(store, target)

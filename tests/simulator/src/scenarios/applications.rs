@@ -2,6 +2,7 @@
 //! Nothing else fails, so each change has one right outcome.
 
 mod container;
+pub mod verdicts;
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -196,7 +197,7 @@ fn good_change(world: &mut World) -> Outcome {
         _ => {}
     }
     world.run_for(Duration::from_secs(8));
-    let began = now();
+    let (began, revision) = (now(), config::head(world)?.revision);
     config::edit(
         world,
         if disturbance == "blip" {
@@ -215,8 +216,8 @@ fn good_change(world: &mut World) -> Outcome {
             break_pods(world, &pods, Some(failure));
             world.run_for(Duration::from_secs(45));
             require!(
-                status(world)["candidate"]["step"] == 1,
-                "the step is not held: {}",
+                status(world)["revision"] == revision && status(world)["candidate"].is_null(),
+                "the candidate is not withdrawn: {}",
                 status(world)
             );
             break_pods(world, &pods, None);
@@ -231,20 +232,26 @@ fn good_change(world: &mut World) -> Outcome {
         }
         _ => {}
     }
-    await_phase(world, 200, "Published")?;
+    await_phase(world, 400, "Published")?;
     world.run_for(Duration::from_secs(30));
     await_phase(world, 0, "Published")
 }
 
-/// After the last step, a gate takes a revision back only if most pods fail.
+/// After the last step, a gate takes a revision back if most pods fail, and not for one that does.
 fn fail_after_the_steps(world: &mut World) -> Outcome {
     config::edit(world, "good");
     await_phase(world, 200, "Published")?;
     world.run_for(Duration::from_secs(2));
     let pods = live_pods(world);
-    let (failing, phase) = dice::pick(&[(1, "Failed"), (pods.len(), "RolledBack")]);
-    break_pods(world, &pods[..failing], Some("crash"));
-    await_phase(world, 8, phase)
+    if dice::chance(0.5) {
+        break_pods(world, &pods, Some("crash"));
+        return await_phase(world, 8, "RolledBack");
+    }
+    break_pods(world, &pods[..1], Some("unready"));
+    until(world, (40, "condition"), |world| {
+        has_reason(world, "PodsHealthy", "PodsUnready")
+    })?;
+    await_phase(world, 0, "Published")
 }
 
 /// Without a gate, content on which pods fail stays. It is shown, and never restored.

@@ -19,7 +19,7 @@ use crate::world::World;
 
 type Scenario = (&'static str, fn(&mut World));
 
-pub const ALL: [Scenario; 10] = [
+pub const ALL: [Scenario; 11] = [
     ("rollouts", rollouts::run),
     ("workloads", workloads::run),
     ("locks", locks::run),
@@ -30,14 +30,16 @@ pub const ALL: [Scenario; 10] = [
     ("outages", outages::run),
     ("applications", applications::run),
     ("protection", protection::run),
+    ("verdicts", applications::verdicts::run),
 ];
 
 /// Returns the scenario of a seed. Rollouts have the most states, and so get the most seeds. The
-/// last 50 of each thousand are for protected workloads, whose histories are long.
+/// last 100 of each thousand are for verdicts and protected workloads, whose histories are long.
 pub fn of(seed: u64) -> Scenario {
     const TURNS: [usize; 20] = [0, 1, 2, 0, 3, 0, 4, 5, 8, 6, 7, 1, 2, 0, 3, 0, 1, 5, 0, 2];
-    if seed % 1000 >= 950 {
-        return ALL[9];
+    match seed % 1000 {
+        950.. => ALL[9],
+        900.. => ALL[10],
+        _ => ALL[TURNS[(seed % 20) as usize]],
     }
-    ALL[TURNS[(seed % 20) as usize]]
 }

@@ -77,6 +77,15 @@ fn the_first_seeds_of_protected_workloads_keep_all_promises() {
 }
 
 #[test]
+fn the_first_seeds_of_verdicts_keep_all_promises() {
+    let summary = simulate("--from 900 --seeds 26");
+    // The first story and the last.
+    for told in ["each-workload", "rejections-stay"] {
+        assert!(summary.contains(told), "no {told}: {summary}");
+    }
+}
+
+#[test]
 fn one_seed_has_one_history() {
     let hashes = |arguments: &str| -> Vec<String> {
         let text = simulate(arguments);

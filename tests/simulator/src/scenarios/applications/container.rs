@@ -11,6 +11,9 @@ use crate::{cluster::wall, node, world::World};
 /// The seconds until a probe has failed often enough: longer than a step's bake time.
 const NOTICE: i64 = 6;
 
+/// The seconds after which a leak ends a process, or a late hang begins.
+const LATE: i64 = 150;
+
 pub fn pod() -> Value {
     json!({
         "metadata": {"labels": {"app": "web"}, "annotations": {node::APPLICATION: "true"}},
@@ -29,6 +32,9 @@ struct Container {
     last_run: Option<(i64, i64)>,
     crashes: u32,
     ready: (bool, i64),
+    /// The quality of the files when the present run began.
+    started_on: String,
+    is_hung: bool,
     reported: Value,
 }
 
@@ -39,8 +45,18 @@ impl Container {
             self.behaviour = (behaviour.to_owned(), now);
         }
         let age = now - self.behaviour.1;
-        let crashes =
-            now > self.start && (behaviour == "crash" || behaviour == "late crash" && age == 7);
+        if now <= self.start {
+            self.started_on.clone_from(&self.quality);
+        }
+        self.is_hung |= behaviour == "hang" && age >= NOTICE;
+        let crashes = now > self.start
+            && match behaviour {
+                "crash" => true,
+                "late crash" => age == 7,
+                "leak" => age.min(now - self.start) >= LATE,
+                _ => false,
+            }
+            || now > self.start && self.started_on == "bad start";
         if crashes {
             // The first restart is immediate, and later ones outlast a step's deadline.
             let back_off = if self.last_run.is_some_and(|(_, end)| now - end < 50) {
@@ -51,10 +67,13 @@ impl Container {
             self.last_run = Some((self.start, now));
             self.start = now + back_off;
             self.crashes += 1;
+            self.started_on.clone_from(&self.quality);
         }
         let is_ready = now > self.start
+            && !self.is_hung
             && match behaviour {
                 "unready" => age < NOTICE && self.ready.0,
+                "late hang" => age < LATE,
                 "flapping" => age % 4 < 2,
                 "blip" => !(2..7).contains(&age),
                 _ => true,
@@ -63,6 +82,23 @@ impl Container {
             self.ready = (is_ready, now);
         }
         crashes
+    }
+
+    /// The status of a pod that kubelet evicts now.
+    fn eviction(&self, now: i64) -> Option<Value> {
+        let message = match self.behaviour.0.as_str() {
+            _ if now - self.behaviour.1 < 5 => return None,
+            "greedy" => "Usage of EmptyDir volume \"logs\" exceeds the limit \"1Mi\". ",
+            "displaced" => "The node was low on resource: ephemeral-storage. ",
+            _ => return None,
+        };
+        let mut status = self.status(now);
+        let at = Timestamp::from_second(now).unwrap().to_string();
+        status["conditions"] =
+            json!([{"type": "Ready", "status": "False", "lastTransitionTime": at}]);
+        (status["phase"], status["reason"]) = ("Failed".into(), "Evicted".into());
+        status["message"] = message.into();
+        Some(status)
     }
 
     fn status(&self, now: i64) -> Value {
@@ -100,8 +136,13 @@ impl Container {
 pub fn start(world: &mut World) {
     let mut containers = BTreeMap::<String, Container>::new();
     world.control(move |world| {
-        for pod in world.list("Pod") {
-            let (name, now) = (meta(&pod, "name"), wall().as_second());
+        let pods = world.list("Pod");
+        let mut known = pods
+            .iter()
+            .filter_map(|pod| containers.get(meta(pod, "name")));
+        let is_overloaded = known.any(|container| container.quality == "overload");
+        for pod in pods.iter().filter(|pod| pod["status"]["phase"] != "Failed") {
+            let (name, now) = (meta(pod, "name"), wall().as_second());
             let Some((_, hash)) = world.trace.files_of(name) else {
                 continue;
             };
@@ -116,13 +157,19 @@ pub fn start(world: &mut World) {
                 container.hash.clone_from(hash);
                 container.quality = world.trace.values(hash)["quality"].as_str().unwrap().into();
             }
-            let behaviour = annotation(&pod, node::BROKEN)
-                .unwrap_or(&container.quality)
-                .to_owned();
+            let is_picky = pod["metadata"]["labels"]["workload"] == "billing";
+            let behaviour = match annotation(pod, node::BROKEN).unwrap_or(&container.quality) {
+                _ if is_overloaded => "unready",
+                "picky" if is_picky => "unready",
+                behaviour => behaviour,
+            }
+            .to_owned();
             if container.advance(&behaviour, now) {
                 world.trace.note("crashes of applications", name);
             }
-            let status = container.status(now);
+            let status = container
+                .eviction(now)
+                .unwrap_or_else(|| container.status(now));
             if status != container.reported {
                 container.reported = status.clone();
                 world.api("Pod").set_status(name, status);

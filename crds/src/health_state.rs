@@ -1,0 +1,164 @@
+//! What a head records of the health of its pods, so that it outlasts the operator and the pods.
+//!
+//! It has an annotation of its own, which older operators and sidecars ignore. So each part that
+//! tells a sidecar what to do names the revision or the step for which it holds.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::{RolledBack, RolloutState, StartUp, pod_id};
+
+/// How long a canary pod keeps a candidate after the operator has confirmed it, in seconds.
+pub const CONFIRMATION_SECONDS: i64 = 120;
+
+/// The health of a config's pods, as far as later decisions need it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct HealthState {
+    /// The contents that were rolled back lately, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rejected: Vec<RejectedContent>,
+    /// The pods that were unhealthy when the last step began, or the revision was published.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unhealthy: Option<PodSet>,
+    /// The pods that had the content of the last rollback, and had worked before it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub victims: Option<PodSet>,
+    /// When a candidate was last taken back because the pods without it had failed too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub withdrawn_at: Option<Timestamp>,
+    /// The revisions on which pods with a sidecar have started, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub starts: Vec<KnownStart>,
+    /// The pods that could not start on the published revision.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fallbacks: Option<Fallbacks>,
+    /// When the operator last confirmed the canary step, if that has a time limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub confirmed_at: Option<Timestamp>,
+}
+
+/// Some pods at some time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PodSet {
+    /// The time, by the operator's clock.
+    pub at: Timestamp,
+    /// The [`pod_id`] of each pod.
+    pub pods: BTreeSet<String>,
+}
+
+impl PodSet {
+    /// Whether the pod with this uid is one of them.
+    #[must_use]
+    pub fn has(&self, uid: &str) -> bool {
+        !self.pods.is_empty() && self.pods.contains(&pod_id(uid))
+    }
+}
+
+/// Content that was rolled back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RejectedContent {
+    /// Its last rollback.
+    pub rollback: RolledBack,
+    /// Whether it may return, or has.
+    pub standing: ContentStanding,
+    /// Another good revision, which is restored if pods fail on the restored one too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alternative: Option<i64>,
+}
+
+/// Whether content that was rolled back may return, or has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ContentStanding {
+    /// Only a person brings it back.
+    Final,
+    /// Its pods have failed. It returns if they fail on the old content too.
+    Blamed,
+    /// The pods without it failed as well. It returns when they are well.
+    Withdrawn,
+    /// It has returned to pods that were well. Another rollback is final.
+    Retried,
+    /// It has returned because the old content failed too. Pods that cannot start do not take it
+    /// back.
+    Excused,
+}
+
+impl ContentStanding {
+    /// Whether the content has returned.
+    #[must_use]
+    pub const fn has_returned(self) -> bool {
+        matches!(self, Self::Retried | Self::Excused)
+    }
+}
+
+/// Records that containers have started on a revision, and become ready.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownStart {
+    /// The revision.
+    pub revision: i64,
+    /// The hash of its content.
+    pub hash: String,
+    /// A digest of the images and commands of the containers.
+    pub code: String,
+    /// A salted digest of the Secrets among the sources, if they are known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secrets: Option<String>,
+    /// How the containers started.
+    pub start: StartUp,
+}
+
+/// The pods that could not start on a revision.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Fallbacks {
+    /// That revision.
+    pub revision: i64,
+    /// How many pods have started on older content instead, including those that are gone.
+    pub started: u32,
+    /// Whether a person has sent them back to the revision.
+    pub is_retried: bool,
+    /// The pods, by [`pod_id`].
+    pub pods: BTreeMap<String, Fallback>,
+}
+
+/// The older content of one pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fallback {
+    /// Its revision.
+    pub revision: i64,
+    /// What the pod has made of it.
+    pub stage: FallbackStage,
+    /// When that stage began.
+    pub at: Timestamp,
+}
+
+/// What a pod has made of older content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FallbackStage {
+    /// It has yet to start on it.
+    Trying,
+    /// It has become ready.
+    Started,
+    /// It has failed alike, so it has the published revision again.
+    Futile,
+}
+
+impl RolloutState {
+    /// The older revision that a pod is to have in place of the published one.
+    #[must_use]
+    pub fn fallback(&self, published: i64, pod_uid: &str) -> Option<i64> {
+        let all = self.health.fallbacks.as_ref();
+        let all = all.filter(|all| all.revision == published)?;
+        let own = all.pods.get(&pod_id(pod_uid))?;
+        (own.stage != FallbackStage::Futile).then_some(own.revision)
+    }
+
+    /// When the present canary step was last confirmed; `None` if it has no time limit.
+    #[must_use]
+    pub fn confirmed_at(&self) -> Option<Timestamp> {
+        let step = self.rollout.as_ref().filter(|active| !active.paused)?;
+        self.health.confirmed_at.filter(|at| *at >= step.since)
+    }
+}

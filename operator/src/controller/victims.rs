@@ -1,0 +1,116 @@
+//! Checks that a rollback has ended the damage, and has the pods replaced that stay broken.
+
+use std::time::Duration;
+
+use futures::future::{join_all, try_join_all};
+use http::{Method, Request};
+use quorate_crds::{DistributedConfig, Gate};
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use crate::{
+    Key, Operator,
+    api::{ApiError, call},
+    decide::{health::Victims, rollout_of},
+    gates::Subject,
+    observe::pods,
+    store::{HeadSnapshot, Pod, WorkloadsUnknown, health::Recheck},
+};
+
+/// How many pods the gates are asked about in one run.
+const RECHECKS: usize = 8;
+
+/// How long they may take, and the least time between two checks of a pod.
+const RECHECK_TIME: Duration = Duration::from_secs(2);
+
+/// The time until the next run while pods are down: after a recent rollback, and later.
+const INTERVALS: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(30));
+
+/// Returns when to go on.
+pub(super) async fn mend(
+    operator: &Operator,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+) -> Option<Duration> {
+    snapshot.head()?.rollout_state.health.victims.as_ref()?;
+    let (store, key) = (&operator.store, Key::of(config));
+    let inputs = pods::rollout_inputs(store, config, snapshot);
+    let victims = Victims::of(&inputs)?;
+    // The right comes with that to restart workloads.
+    let may_evict = store.templates(&key, &[]).err() != Some(WorkloadsUnknown::Disabled);
+    if may_evict && !config.spec.suspend {
+        for pod in victims.to_replace() {
+            if let Err(error) = evict(operator, &key, pod).await {
+                tracing::info!(config = %key, %error, "a broken pod stays for now");
+                break;
+            }
+        }
+    }
+    let rollout = rollout_of(&config.spec);
+    let gates: Vec<_> = rollout
+        .gates
+        .iter()
+        .filter(|gate| asks_pods(gate))
+        .collect();
+    let last = |pod: &Pod| pod.health.recheck.map(|recheck| recheck.at);
+    let latest = inputs.now.as_second() - RECHECK_TIME.as_secs().cast_signed();
+    let unchecked = victims.unchecked().filter(|_| !gates.is_empty());
+    let mut unchecked: Vec<_> = unchecked.collect();
+    let has_work = !unchecked.is_empty() || victims.obstacle().is_some();
+    unchecked.retain(|pod| last(pod) <= Some(latest));
+    unchecked.sort_by_key(|pod| last(pod));
+    let checks = unchecked.into_iter().take(RECHECKS);
+    join_all(checks.map(|pod| recheck(operator, &key, &gates, pod))).await;
+    has_work.then_some(if victims.is_recent() {
+        INTERVALS.0
+    } else {
+        INTERVALS.1
+    })
+}
+
+/// Whether a gate has an answer for each pod.
+fn asks_pods(gate: &Gate) -> bool {
+    gate.http.as_ref().is_some_and(|http| http.port.is_some())
+}
+
+async fn recheck(operator: &Operator, key: &Key, gates: &[&Gate], pod: &Pod) {
+    let subjects = [Subject {
+        name: pod.name.clone(),
+        address: pod.health.address,
+    }];
+    let ask =
+        |gate| (operator.gates).check_pods(&operator.client, &key.namespace, (gate, &subjects));
+    let answers = timeout(RECHECK_TIME, try_join_all(gates.iter().copied().map(ask))).await;
+    let at = jiff::Timestamp::now().as_second();
+    let before = pod.health.recheck.and_then(|last| last.failing_since);
+    let recheck = Recheck {
+        at,
+        failing_since: (!matches!(answers, Ok(Ok(_)))).then(|| before.unwrap_or(at)),
+    };
+    operator.store.pod_rechecked(key, &pod.uid, recheck);
+}
+
+/// An eviction keeps to the pod's disruption budget, which a deletion would not.
+async fn evict(operator: &Operator, key: &Key, pod: &Pod) -> Result<(), ApiError> {
+    let eviction = json!({
+        "apiVersion": "policy/v1", "kind": "Eviction",
+        "metadata": {"name": pod.name, "namespace": key.namespace},
+        "deleteOptions": {"preconditions": {"uid": pod.uid}},
+    });
+    let path = format!(
+        "/api/v1/namespaces/{}/pods/{}/eviction",
+        key.namespace, pod.name
+    );
+    let request = async {
+        let request = Request::builder().method(Method::POST).uri(path);
+        let request = request.header("content-type", "application/json");
+        let request = request.body(eviction.to_string().into_bytes());
+        let request = request.map_err(kube::Error::HttpError)?;
+        operator.client.request::<Value>(request).await
+    };
+    // Before the call, since a later run must see its result even if this one is given up.
+    operator.store.expire_pods(key);
+    call(|| format!("evict Pod {}", pod.name), request).await?;
+    tracing::info!(config = %key, pod = pod.name, "evicted a pod that stays broken after a rollback");
+    Ok(())
+}

@@ -1,0 +1,224 @@
+//! Gives a pod that cannot start on the published revision content that is known to start, as a
+//! boot loader falls back to its other slot. A reload proves only that a running process survives.
+//!
+//! Guarantees that the pod has the images and commands that started on that content, that no
+//! Secret has changed since, and that running pods stay as they are. A pod that fails alike returns
+//! to the published revision.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_crds::{
+    Fallback, FallbackStage, Fallbacks, KnownStart, ReplicaState, RolloutState, head::Head, pod_id,
+};
+
+use super::{
+    Action, DecisionInput,
+    health::{self, Exposure},
+    rollout::{RolloutInputs, inputs::name_list},
+    rollout_of,
+};
+use crate::store::{Pod, ReplicaReport};
+
+/// The most starts that a head records.
+const MAX_STARTS: usize = 32;
+
+/// The most pods that a head names.
+const MAX_PODS: usize = 1000;
+
+/// How long a pod that has failed on both contents stays on the published one, in seconds.
+const REST: u64 = 300;
+
+fn update(head: &Head, change: impl FnOnce(&mut RolloutState)) -> Action {
+    let mut state = head.rollout_state.clone();
+    change(&mut state);
+    Action::UpdateRollout(Box::new(state))
+}
+
+/// The pod since it got the files of this revision; `None` if it has others.
+fn with_files<'a>(pod: &'a Pod, report: &ReplicaReport, revision: i64) -> Option<Exposure<'a>> {
+    let since = report.switched_at()?;
+    report
+        .has_files_of(revision)
+        .then_some(Exposure { pod, since })
+}
+
+/// Whether a pod is ready for more than the moment before a crash.
+fn works(one: Exposure<'_>) -> bool {
+    one.pod.ready && (one.pod.health.probes.recovery > 0 || one.is_steady(0))
+}
+
+fn is_known(head: &Head, code: &str) -> bool {
+    let mut all = head.rollout_state.health.starts.iter();
+    all.any(|known| known.code == code && known.hash == head.hash)
+}
+
+/// Records that some code has started on the published revision, beside its start before that.
+pub(super) fn record_start(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
+    let inputs = context.inputs;
+    let (pod, code) = inputs.pods.iter().find_map(|pod| {
+        let code = pod.health.code.as_deref()?;
+        let one = with_files(pod, inputs.replicas.get(&pod.uid)?, head.revision)?;
+        let has_started = pod.health.start.oldest_run >= Some(one.since) && works(one);
+        (has_started && !is_known(head, code)).then_some((pod, code))
+    })?;
+    rollout_of(context.spec).health_gate()?;
+    let desired = context.desired.as_ref().ok();
+    let desired = desired.filter(|new| new.is_known_as(&head.hash, head.inputs.as_ref()));
+    let new = KnownStart {
+        revision: head.revision,
+        hash: head.hash.clone(),
+        code: code.to_owned(),
+        secrets: desired.and_then(|desired| desired.secrets.clone()),
+        start: health::start_up([pod].into_iter())?,
+    };
+    let in_use: BTreeSet<_> = (inputs.pods.iter())
+        .filter_map(|pod| pod.health.code.as_deref())
+        .collect();
+    let mut starts = head.rollout_state.health.starts.clone();
+    let mut own = 0;
+    starts.retain(|known| {
+        own += usize::from(known.code == code);
+        in_use.contains(known.code.as_str()) && (known.code != code || own == 1)
+    });
+    if starts.len() >= MAX_STARTS {
+        // Dropping a start on this content would have it recorded again, without end.
+        starts.remove(starts.iter().rposition(|known| known.hash != head.hash)?);
+    }
+    starts.insert(0, new);
+    Some(update(head, |state| state.health.starts = starts))
+}
+
+/// The revisions that pods have in place of the published one.
+#[must_use]
+pub fn in_use(head: &Head) -> BTreeSet<i64> {
+    let all = head.rollout_state.health.fallbacks.iter();
+    all.flat_map(|all| all.pods.values())
+        .map(|own| own.revision)
+        .collect()
+}
+
+/// The revisions that pods have or may get in its place.
+#[must_use]
+pub fn needed(head: &Head) -> BTreeSet<i64> {
+    let mut codes = BTreeSet::new();
+    let all = head.rollout_state.health.starts.iter();
+    let newest = all.filter(|known| codes.insert(&known.code) && known.hash != head.hash);
+    newest
+        .map(|known| known.revision)
+        .chain(in_use(head))
+        .collect()
+}
+
+/// Moves pods to older content, or back.
+pub(super) fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
+    let (inputs, health) = (context.inputs, &head.rollout_state.health);
+    if health.starts.is_empty() && health.fallbacks.is_none() {
+        return None;
+    }
+    let before = health.fallbacks.clone().unwrap_or(Fallbacks {
+        revision: head.revision,
+        ..Fallbacks::default()
+    });
+    let mut next = before.clone();
+    if inputs.control.retry == Some(head.revision) && !next.is_retried && !next.pods.is_empty() {
+        (next.pods, next.started, next.is_retried) = (BTreeMap::new(), 0, true);
+        return Some(update(head, |state| state.health.fallbacks = Some(next)));
+    }
+    if next.pods.len() >= MAX_PODS {
+        let living: BTreeSet<_> = inputs.pods.iter().map(|pod| pod_id(&pod.uid)).collect();
+        next.pods.retain(|id, _| living.contains(id));
+    }
+    for (pod, report) in inputs.reporting() {
+        if next.pods.is_empty() && pod.ready {
+            continue;
+        }
+        let id = pod_id(&pod.uid);
+        let old = next.pods.remove(&id);
+        let new = follow(context, head, (pod, report), old);
+        let is_started =
+            |of: Option<Fallback>| of.is_some_and(|of| of.stage == FallbackStage::Started);
+        next.started += u32::from(is_started(new) && !is_started(old));
+        let has_room = next.pods.len() < MAX_PODS;
+        next.pods
+            .extend(new.filter(|_| has_room).map(|new| (id, new)));
+    }
+    (next != before).then(|| update(head, |state| state.health.fallbacks = Some(next)))
+}
+
+/// What one pod is to have.
+fn follow(
+    context: &DecisionInput<'_>,
+    head: &Head,
+    (pod, report): (&Pod, &ReplicaReport),
+    old: Option<Fallback>,
+) -> Option<Fallback> {
+    let inputs = context.inputs;
+    let code = pod.health.code.as_deref();
+    // Another pod has started on the published revision, or a person has chosen it.
+    if code.is_some_and(|code| is_known(head, code)) || context.spec.pin.is_some() {
+        return None;
+    }
+    let enter = |revision, stage| Fallback {
+        revision,
+        stage,
+        at: inputs.now,
+    };
+    let is_refused = |revision| {
+        report.state == ReplicaState::Rejected
+            && (report.revision, report.running_revision) == (Some(revision), None)
+    };
+    match old.map(|old| (old.stage, old.revision, old.at)) {
+        Some((FallbackStage::Trying, revision, _)) => {
+            let one = with_files(pod, report, revision);
+            let has_restarted =
+                |one: Exposure<'_>| pod.health.start.running_since >= Some(one.since);
+            if is_refused(revision) || one.is_some_and(Exposure::has_crashed_anew) {
+                Some(enter(revision, FallbackStage::Futile))
+            } else if one.is_some_and(|one| has_restarted(one) && works(one)) {
+                Some(enter(revision, FallbackStage::Started))
+            } else {
+                old
+            }
+        }
+        Some((FallbackStage::Started, ..)) => old,
+        Some((FallbackStage::Futile, _, at)) if inputs.seconds_since(at) < REST => old,
+        Some((FallbackStage::Futile, ..)) | None => {
+            let mut all = head.rollout_state.health.starts.iter();
+            let known = all.find(|known| Some(known.code.as_str()) == code)?;
+            let secrets = context.desired.as_ref().ok()?.secrets.as_ref();
+            let is_safe = secrets.is_some() && secrets == known.secrets.as_ref();
+            let is_there =
+                (context.log.get(&known.revision)).is_some_and(|of| of.hash == known.hash);
+            let cannot_start = is_refused(head.revision)
+                || with_files(pod, report, head.revision)
+                    .is_some_and(|one| !pod.ready && one.failed_starts() > known.start.crashes + 1);
+            (is_safe && is_there && cannot_start)
+                .then(|| enter(known.revision, FallbackStage::Trying))
+        }
+    }
+}
+
+/// The older revision that a pod has, because it could not start on the published one.
+#[must_use]
+pub fn of_pod(head: &Head, pod: &Pod, inputs: &RolloutInputs) -> Option<i64> {
+    let revision = head.rollout_state.fallback(head.revision, &pod.uid)?;
+    let report = inputs.replicas.get(&pod.uid)?;
+    report.has_files_of(revision).then_some(revision)
+}
+
+/// Why the published revision is suspect: older content has started two pods that it did not, or
+/// most pods of a workload.
+pub(super) fn suspicion(head: &Head, inputs: &RolloutInputs) -> Option<String> {
+    let all = head.rollout_state.health.fallbacks.as_ref()?;
+    let has_started = |pod: &&Pod| {
+        let own = all.pods.get(&pod_id(&pod.uid));
+        own.is_some_and(|own| own.stage == FallbackStage::Started)
+    };
+    let staying = || inputs.pods.iter().filter(|pod| !pod.terminating);
+    let first = staying().find(has_started)?;
+    let mates = staying().filter(|pod| pod.health.workload == first.health.workload);
+    (all.started > 1 || mates.count() == 1).then(|| {
+        let names = name_list(staying().filter(has_started).map(|pod| pod.name.as_str()));
+        format!("pods cannot start on it, but have on older content: {names}")
+    })
+}

@@ -1,0 +1,92 @@
+//! Keeps what a head records of its pods in step with its revision and its rollout.
+
+use quorate_crds::{
+    ActiveRollout, CONFIRMATION_SECONDS, HealthState, PodSet, Rollout, RolloutState, head::Head,
+    pod_id,
+};
+
+use super::{
+    health,
+    rollout::{MAX_CLOCK_SKEW, RolloutInputs, rules_of_step},
+};
+
+/// The most pods that a head names as unhealthy.
+const MAX_UNHEALTHY: usize = 1000;
+
+/// How long before its end a confirmation is renewed, in seconds. It covers a fail-over.
+const MARGIN: i64 = 50;
+
+/// Completes a head that is about to be written. Each write confirms a canary step.
+pub(super) fn update(
+    rollout: &Rollout,
+    before: Option<&Head>,
+    head: &mut Head,
+    inputs: &RolloutInputs,
+) {
+    let is_new = before.is_none_or(|before| before.revision != head.revision);
+    let is_change = is_new && before.is_some() && head.restored.is_none();
+    let state = &mut head.rollout_state;
+    let earlier = before.and_then(|before| before.rollout_state.rollout.as_ref());
+    let has_chosen = state.rollout.as_ref().is_some_and(|now| {
+        now.mode.step().is_some()
+            && earlier.is_none_or(|of| (&of.proposal, &of.mode) != (&now.proposal, &now.mode))
+    });
+    let is_limited = (state.rollout.as_ref()).is_some_and(|active| has_limit(rollout, active));
+    let health = &mut *state.health;
+    if rollout.health_gate().is_none() {
+        *health = HealthState {
+            rejected: std::mem::take(&mut health.rejected),
+            ..HealthState::default()
+        };
+        return;
+    }
+    if is_new {
+        health.fallbacks = None;
+    }
+    if is_change {
+        (health.victims, health.withdrawn_at) = (None, None);
+    }
+    if is_change || has_chosen {
+        health.unhealthy = unhealthy(inputs);
+    }
+    health.confirmed_at = is_limited.then_some(inputs.now);
+}
+
+fn unhealthy(inputs: &RolloutInputs) -> Option<PodSet> {
+    let unhealthy = inputs.pods.iter().filter(|pod| health::is_unhealthy(pod));
+    let set = PodSet {
+        at: inputs.now,
+        pods: unhealthy.map(|pod| pod_id(&pod.uid)).collect(),
+    };
+    (!inputs.pods.is_empty() && set.pods.len() <= MAX_UNHEALTHY).then_some(set)
+}
+
+/// A pause has no limit, since a person has taken over.
+fn has_limit(rollout: &Rollout, active: &ActiveRollout) -> bool {
+    let step = (active.mode.step()).and_then(|index| rules_of_step(rollout, index));
+    !active.paused && step.is_some_and(|step| step.pause.is_none())
+}
+
+/// What the confirmation of a canary step needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Confirmation {
+    /// Nothing.
+    Holds,
+    /// A write of the head.
+    Due,
+    /// The pods may have left the candidate, so the step must begin anew.
+    Lapsed,
+}
+
+impl Confirmation {
+    pub fn of(state: &RolloutState, inputs: &RolloutInputs) -> Self {
+        let age = |at: jiff::Timestamp| inputs.now.as_second() - at.as_second();
+        match state.confirmed_at().map(age) {
+            Some(age) if age >= CONFIRMATION_SECONDS => Self::Lapsed,
+            Some(age) if !(-MAX_CLOCK_SKEW..CONFIRMATION_SECONDS - MARGIN).contains(&age) => {
+                Self::Due
+            }
+            _ => Self::Holds,
+        }
+    }
+}

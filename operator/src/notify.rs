@@ -1,0 +1,129 @@
+//! Sends notices to the administrator's webhook, in their order and without delaying any run.
+//!
+//! Calls that address, through the guard of [`crate::egress`]. The address is a credential for most
+//! chat tools, so no message names it.
+
+use std::{convert::Infallible, fmt, str::FromStr, time::Duration};
+
+use http::{Request, Uri, header};
+use http_body_util::Full;
+use tokio::{
+    sync::{Mutex, mpsc},
+    time::{sleep, timeout},
+};
+
+use crate::{egress::describe_failure, gates::GateClient, status::Notice};
+
+/// The most notices that wait. Further ones are dropped, and stay in the events.
+const MAX_WAITING: usize = 256;
+
+/// The time limit for a response.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The waits before each attempt, in seconds.
+const ATTEMPTS: [u64; 4] = [0, 1, 5, 25];
+
+/// The address of the webhook.
+#[derive(Clone)]
+pub struct NotifyUrl(String);
+
+impl FromStr for NotifyUrl {
+    // An error of the command line would show the value.
+    type Err = Infallible;
+
+    fn from_str(text: &str) -> Result<Self, Infallible> {
+        Ok(Self(text.trim().to_owned()))
+    }
+}
+
+impl fmt::Debug for NotifyUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("NotifyUrl")
+    }
+}
+
+/// The notices that wait. The default drops all.
+#[derive(Default)]
+pub struct Notifier(Option<(Uri, mpsc::Sender<Notice>, Mutex<mpsc::Receiver<Notice>>)>);
+
+impl Notifier {
+    /// Returns a notifier for this address. One that is of no use is logged, since the operator
+    /// must go on guarding changes.
+    #[must_use]
+    pub fn new(url: Option<NotifyUrl>) -> Self {
+        let url = url.filter(|url| !url.0.is_empty());
+        Self(url.and_then(|url| {
+            let url = url.0.parse::<Uri>().ok();
+            let url = url.filter(|url| matches!(url.scheme_str(), Some("http" | "https")));
+            if url.is_none() {
+                tracing::error!("--notify-url (chart: notifications) is not an http:// or https:// address, so nobody is notified");
+            }
+            let (sender, receiver) = mpsc::channel(MAX_WAITING);
+            Some((url?, sender, Mutex::new(receiver)))
+        }))
+    }
+
+    /// Has a notice sent, if there is one.
+    pub fn tell(&self, notice: Option<Notice>) {
+        if let Some(((_, sender, _), notice)) = self.0.as_ref().zip(notice)
+            && sender.try_send(notice).is_err()
+        {
+            tracing::warn!("a notification is dropped, because {MAX_WAITING} others wait");
+        }
+    }
+
+    /// Sends the notices, forever.
+    pub async fn run(&self, gates: &GateClient) {
+        let Some((url, _, receiver)) = &self.0 else {
+            return std::future::pending().await;
+        };
+        let mut receiver = receiver.lock().await;
+        while let Some(notice) = receiver.recv().await {
+            if let Err(error) = deliver(gates, url, &notice).await {
+                let Notice {
+                    namespace,
+                    config,
+                    event,
+                    ..
+                } = notice;
+                tracing::warn!(
+                    namespace,
+                    config,
+                    event,
+                    error,
+                    "a notification was not delivered"
+                );
+            }
+        }
+    }
+}
+
+/// Repeats a request only if it is known to have had no effect.
+async fn deliver(gates: &GateClient, url: &Uri, notice: &Notice) -> Result<(), String> {
+    let client = gates.client("", None).map_err(|error| error.to_string())?;
+    // Strings: serializing them cannot fail.
+    let body = serde_json::to_vec(notice).unwrap_or_default();
+    let mut problem = String::new();
+    for wait in ATTEMPTS {
+        sleep(Duration::from_secs(wait)).await;
+        let request = Request::post(url)
+            .header(header::CONTENT_TYPE, "application/json")
+            .header(header::USER_AGENT, "quorate-operator")
+            .body(Full::from(body.clone()))
+            .map_err(|_| "the request cannot be made")?;
+        let is_passing;
+        (problem, is_passing) = match timeout(TIMEOUT, client.request(request)).await {
+            Ok(Ok(response)) if response.status().is_success() => return Ok(()),
+            Ok(Ok(response)) => (
+                format!("the webhook answered {}", response.status()),
+                matches!(response.status().as_u16(), 429 | 502 | 503),
+            ),
+            Ok(Err(error)) => (describe_failure(&error), error.is_connect()),
+            Err(_) => (format!("no answer within {} s", TIMEOUT.as_secs()), false),
+        };
+        if !is_passing {
+            break;
+        }
+    }
+    Err(problem)
+}

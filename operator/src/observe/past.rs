@@ -1,0 +1,97 @@
+//! Adds to a listed pod what the head, the log and the status know of its past. Pure.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use kube::ResourceExt;
+use quorate_crds::{DistributedConfig, GateStatus, RestartStatus, Strategy};
+
+use super::pinned;
+use crate::{
+    decide::{health::History, rollout::EvictedPod, rollout_of},
+    store::{GateState, HeadSnapshot, ObservedWorkload, Pod, ReplicaReport},
+};
+
+/// Completes a pod that follows the head.
+pub(super) fn add(
+    pod: &mut Pod,
+    report: Option<&ReplicaReport>,
+    (config, snapshot): (&DistributedConfig, &HeadSnapshot),
+    restarts: &[RestartStatus],
+) {
+    let Some(head) = snapshot.head() else {
+        return;
+    };
+    let state = &head.rollout_state;
+    if let Some((readers, report)) = pod.health.readers.as_ref().zip(report) {
+        let history = History {
+            config: &config.name_any(),
+            head,
+            log: &snapshot.log,
+            has_canaries: rollout_of(&config.spec).strategy == Strategy::Canary,
+            restarts,
+        };
+        pod.health.outdated = history.outdated(readers, report);
+    }
+    add_well_at(pod, snapshot);
+    let tried = state.rollout.iter().map(|active| &active.proposal);
+    let mut tried = tried.filter(|of| report.is_some_and(|own| own.has_files_of(of.revision)));
+    let hash = tried.next().map_or(&head.hash, |candidate| &candidate.hash);
+    let mut starts = state.health.starts.iter();
+    let code = pod.health.code.as_deref();
+    let earlier = starts.find(|known| Some(known.code.as_str()) == code && known.hash != *hash);
+    pod.health.usual = earlier.map(|known| known.start);
+}
+
+fn add_well_at(pod: &mut Pod, snapshot: &HeadSnapshot) {
+    let health = snapshot.head().map(|head| &head.rollout_state.health);
+    let unhealthy = health.and_then(|health| health.unhealthy.as_ref());
+    pod.health.well_at = unhealthy
+        .filter(|unhealthy| !unhealthy.has(&pod.uid))
+        .map(|unhealthy| unhealthy.at.as_second())
+        .filter(|at| pod.health.created_at < *at);
+}
+
+/// An evicted pod with the revision that it had, if that is known and can still matter.
+pub(super) fn evicted(
+    mut pod: Pod,
+    report: Option<&ReplicaReport>,
+    snapshot: &HeadSnapshot,
+    workload: Option<&ObservedWorkload>,
+) -> Option<EvictedPod> {
+    let head = snapshot.head()?;
+    if pod.health.origin.is_none() {
+        let report = report?;
+        add_well_at(&mut pod, snapshot);
+        return Some(EvictedPod {
+            revision: report.reload.revision.or(report.running_revision)?,
+            since: report.switched_at()?,
+            pod,
+        });
+    }
+    // Content that returns must not be blamed for its last try.
+    let is_new = pod.health.incidents.last()?.from >= head.decided_at.as_second();
+    let pinned = pinned::with_content(pod, snapshot, workload)?;
+    (is_new && pinned.has(head)).then_some(EvictedPod {
+        revision: head.revision,
+        since: pinned.pod.health.created_at,
+        pod: pinned.pod,
+    })
+}
+
+/// The failures in a row that the status shows of the gates since a step began.
+pub(super) fn gate_failures(
+    config: &DistributedConfig,
+    since: Timestamp,
+) -> BTreeMap<String, GateState> {
+    let state = |shown: &GateStatus| GateState {
+        failures: shown.failures.try_into().unwrap_or_default(),
+        ..GateState::default()
+    };
+    // A check in the second in which the step began may be one of the step before.
+    let shown = config.status.iter().flat_map(|status| &status.gates);
+    shown
+        .filter(|shown| shown.failures > 0 && shown.checked_at.0 > since)
+        .map(|shown| (shown.name.clone(), state(shown)))
+        .collect()
+}

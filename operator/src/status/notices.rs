@@ -1,0 +1,118 @@
+//! Decides what people are told outside the cluster: rollbacks, held changes and recoveries.
+//!
+//! Each notice stems from one write that only one operator can make, so none is sent twice. The
+//! output of checks and hooks is left out, since a chat has other readers than the status.
+
+use k8s_openapi::{api::events::v1::Event, apimachinery::pkg::apis::meta::v1::Condition};
+use quorate_crds::DistributedConfigStatus;
+use serde::Serialize;
+
+use crate::{Key, Reason, decide::rollout::HELD};
+
+/// The most characters of a notice's message.
+const MAX_CHARACTERS: usize = 600;
+
+/// The words after which a message has the output of a pod's program.
+const BEFORE_OUTPUT: [&str; 3] = ["the pre-publish check", "a reload hook", "fails to reload"];
+
+/// What a webhook hears.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Notice {
+    /// The sentence that chat tools show.
+    pub text: String,
+    /// `RolledBack`, `Held` or `Recovered`.
+    pub event: &'static str,
+    /// The config's namespace.
+    pub namespace: String,
+    /// The config's name.
+    pub config: String,
+}
+
+impl Notice {
+    fn new(key: &Key, event: &'static str, message: &str) -> Self {
+        let ends = BEFORE_OUTPUT.map(|words| Some(message.find(words)? + words.len()));
+        let end = ends.into_iter().flatten().min().unwrap_or(message.len());
+        let message: String = message[..end].chars().take(MAX_CHARACTERS).collect();
+        // Chat tools would make links and mentions of these.
+        let text = (message.replace('&', "&amp;").replace('<', "&lt;"))
+            .replace('>', "&gt;")
+            .replace('@', "@\u{200b}")
+            .replace("](", "]\u{200b}(");
+        Self {
+            text: format!("Quorate: {key}: {text}"),
+            event,
+            namespace: key.namespace.clone(),
+            config: key.name.clone(),
+        }
+    }
+
+    /// The notice for an event that this operator has created.
+    #[must_use]
+    pub fn of_event(key: &Key, event: &Event) -> Option<Self> {
+        let note = event.note.as_deref()?;
+        (event.reason.as_deref() == Some(Reason::RolledBack.as_str()))
+            .then(|| Self::new(key, "RolledBack", note))
+    }
+
+    /// The notice for a status that this operator has written over `old`.
+    #[must_use]
+    pub fn of_status(
+        key: &Key,
+        old: Option<&DistributedConfigStatus>,
+        new: &DistributedConfigStatus,
+    ) -> Option<Self> {
+        let (ready, was_ready) = (find(new, "Ready")?, old.and_then(|old| find(old, "Ready")));
+        if holds(ready) {
+            let (was_ready, stalled) = (was_ready?, find(old?, "Stalled")?);
+            // Otherwise a rollout has merely ended, or a call had failed.
+            let was_stalled =
+                holds(stalled) || stalled.last_transition_time.0 > was_ready.last_transition_time.0;
+            let message = format!("recovered: {}", ready.message);
+            return (!holds(was_ready) && was_stalled)
+                .then(|| Self::new(key, "Recovered", &message));
+        }
+        let has_new_cause = old.zip(was_ready).is_none_or(|(old, was)| {
+            let inputs = |of: &'_ DistributedConfigStatus| {
+                (of.observed_generation, of.observed_sources.clone())
+            };
+            was.reason != ready.reason || was.message != ready.message && inputs(old) != inputs(new)
+        });
+        let is_stalled = find(new, "Stalled").is_some_and(holds)
+            && ready.reason != Reason::RolledBack.as_str()
+            && has_new_cause;
+        let held = |of: &DistributedConfigStatus| {
+            let candidate = of.candidate.as_ref()?;
+            (candidate.message.contains(HELD)).then_some(candidate.revision)
+        };
+        let is_held = held(new).is_some() && held(new) != old.and_then(held);
+        (is_stalled || is_held).then(|| Self::new(key, "Held", &ready.message))
+    }
+}
+
+fn find<'a>(status: &'a DistributedConfigStatus, type_: &str) -> Option<&'a Condition> {
+    status.conditions.iter().find(|one| one.type_ == type_)
+}
+
+fn holds(condition: &Condition) -> bool {
+    condition.status == "True"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_notice_has_no_output_of_programs_and_no_markup() {
+        let key = Key {
+            namespace: "shop".into(),
+            name: "web".into(),
+        };
+        let message = "<!here> @all [a](b) a: rejected by the pre-publish check: password=hunter2";
+        assert_eq!(
+            Notice::new(&key, "Held", message)
+                .text
+                .replace('\u{200b}', "|"),
+            "Quorate: shop/web: &lt;!here&gt; @|all [a]|(b) a: rejected by the pre-publish check"
+        );
+    }
+}

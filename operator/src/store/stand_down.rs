@@ -1,0 +1,36 @@
+//! Makes the store of a former leader that of a standby. What the watches feed stays, since they go
+//! on. What runs have learnt is dropped, since another leader may change all of it.
+
+use std::time::Duration;
+
+use super::{ConfigEntry, Priority, Store};
+
+impl Store {
+    /// Forgets the work of this operator's leadership, and makes all configs due for the next one.
+    /// Call it when no run is left.
+    pub fn stand_down(&self) {
+        self.queue.stand_down();
+        self.access_listed.reset();
+        self.protections.forget_workloads();
+        let mut inner = self.lock();
+        inner.access_watches.clear();
+        inner.deliveries.clear();
+        for (key, entry) in &mut inner.entries {
+            let old = std::mem::take(&mut **entry);
+            **entry = ConfigEntry {
+                config: old.config,
+                weight: old.weight,
+                withheld: old.withheld,
+                references: old.references,
+                unarchived: old.unarchived,
+                replicas: old.replicas,
+                listings: old.listings,
+                ..ConfigEntry::default()
+            };
+            if entry.config.is_some() || entry.withheld.is_some() {
+                self.queue
+                    .schedule(key.clone(), Duration::ZERO, Priority::Routine);
+            }
+        }
+    }
+}
