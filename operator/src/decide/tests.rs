@@ -9,7 +9,7 @@ use quorate_crds::{
 };
 use quorate_resolve::{Problem, ProblemKind, Problems};
 
-use super::{rollout::RolloutInputs, *};
+use super::{restart::RestartOutcome, rollout::RolloutInputs, *};
 use crate::store::{Pod, ReplicaReport, Version};
 
 fn bundle(text: &str) -> Bundle {

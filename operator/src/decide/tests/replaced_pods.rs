@@ -6,7 +6,7 @@ use serde_json::{from_value, json};
 use super::*;
 use crate::store::{
     Reload,
-    health::{Exit, Incident, PodHealth},
+    health::{Exit, ExitCause, Incident, PodHealth},
 };
 
 /// A name, and how a case differs from the one in which the operator acts.
@@ -101,6 +101,7 @@ impl Upgrade {
     fn crash(&mut self, seconds: &[i64]) {
         let crash = |second: &i64| Incident {
             exit: Some(Exit {
+                cause: ExitCause::Own,
                 container: "app".into(),
                 code: 1,
                 started_at: *second,

@@ -69,7 +69,7 @@ fn canary() -> Value {
 }
 
 fn immediate() -> Value {
-    json!({"gates": [{"name": "up", "podsReady": {}}]})
+    json!({"bakeTime": "5s", "gates": [{"name": "up", "podsReady": {}}]})
 }
 
 impl Stage<'_> {
