@@ -98,7 +98,7 @@ pub enum Command {
     Promote(PromoteArgs),
     /// Abort a rollout. The published revision stays, unless it is still baking.
     Abort(ConfigFollowArgs),
-    /// Retry the rollout that was last rolled back or aborted.
+    /// Retry the rollout that was last rolled back or aborted, or content that pods fell back from.
     Retry(ConfigFollowArgs),
     /// Let the change pass that a transition rule, or an emptied document, holds back.
     Allow(ConfigArgs),

@@ -13,9 +13,12 @@ pub(in crate::observe) const PATIENCE: i64 = 20;
 
 /// Whether the pod was injected for this config.
 pub(in crate::observe) fn has_sidecar(metadata: &ObjectMeta, spec: &PodSpec, config: &str) -> bool {
+    names_config(metadata, config) && spec.init_containers.iter().any(|one| one.name == SIDECAR)
+}
+
+fn names_config(metadata: &ObjectMeta, config: &str) -> bool {
     let named = (metadata.annotations.as_ref()).and_then(|all| all.get(names::LABEL_CONFIG));
     named.is_some_and(|configs| configs.split(',').any(|one| one.trim() == config))
-        && spec.init_containers.iter().any(|one| one.name == SIDECAR)
 }
 
 /// Says why a pod that names this config cannot start, as far as the pod shows it. The caller must
@@ -32,7 +35,7 @@ pub(in crate::observe) fn read(
     let (name, annotations) = (config.name_any(), metadata.annotations.as_ref()?);
     if status.phase.as_deref() != Some("Pending")
         || now - since < PATIENCE
-        || !has_sidecar(metadata, spec, &name)
+        || !names_config(metadata, &name)
     {
         return None;
     }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::support::shop::{PODS, REPLICAS, Shop, pass};
 
-const NAMED: &str = "False RestartNeeded: a (app, copy) started on older content: ";
+const NAMED: &str = "False RestartNeeded: a (app, copy) started on older content";
 
 /// Pod `a` of the Deployment `one` has these annotations, and has just started its containers.
 fn start(shop: &Shop, annotations: &Value, mount: &Value, at: Timestamp) {
@@ -57,6 +57,15 @@ async fn old_content_is_named_until_a_restart() {
     shop.shows("PodsHealthy", NAMED);
     assert_eq!(shop.status("web")["pods"]["summary"], "1/1 (1 unhealthy)");
     assert_eq!(shop.published(), "r2 x: 2");
+    // A restart is advised only once a pod has shown that it can start.
+    shop.shows("PodsHealthy", "so the change is untried");
+    shop.pod("b", "web");
+    shop.api.edit(&format!("{PODS}/b"), |pod| {
+        let running = json!({"running": {"startedAt": ago(-1)}});
+        pod["status"]["containerStatuses"] = json!([{"name": "app", "state": running}]);
+    });
+    shop.report("b", 2, "Applied").await;
+    shop.shows("PodsHealthy", "restart these pods now");
 
     start(&shop, &annotations, &mount, ago(-60));
     pass(310).await;
