@@ -4,6 +4,7 @@
 mod limits;
 mod migration;
 mod startup;
+mod verdicts;
 mod volumes;
 mod workloads;
 

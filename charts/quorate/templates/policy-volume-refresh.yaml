@@ -23,6 +23,8 @@ spec:
   # The policy `protection` restricts that.
   - name: is-no-deletion
     expression: request.operation != 'DELETE'
+  - name: is-no-eviction
+    expression: request.?subResource != optional.of('eviction')
   {{- end }}
   variables:
   - name: newAnnotations
