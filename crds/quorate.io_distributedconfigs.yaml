@@ -1692,7 +1692,9 @@ spec:
                     format: int32
                     type: integer
                   pending:
-                    description: How many pods with a sidecar have yet to answer, or to finish their reload hooks.
+                    description: |-
+                      How many pods with a sidecar have yet to answer, or to finish their reload hooks. At least 1
+                      while pods are being replaced, and none has answered.
                     format: int32
                     type: integer
                   pinned:
