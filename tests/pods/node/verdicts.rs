@@ -52,11 +52,14 @@ async fn a_pod_that_cannot_start_falls_back_alone() {
     let Some(cluster) = cluster().await else {
         return;
     };
-    let rollout = "strategy: Immediate, bakeTime: 1s, gates: [{name: ready, podsReady: {}}]";
+    let rollout = "strategy: Immediate, bakeTime: 1h, gates: [{name: ready, podsReady: {}}]";
     let script = format!("grep misspelt {FILE} && exit 1; touch /tmp/ready; exec sleep 86400");
     let app = start(&cluster, rollout, &script).await;
     until_start_is_known(&cluster, &app).await;
     app.apply(&cluster, &config("misspelt", rollout));
+    app.until_all_have(&cluster, "misspelt").await;
+    // This skips the watch, in which the failed start would take the change back for all pods.
+    app.plugin(&cluster, "promote web --force");
     let is_published = |status: &Value| status["revision"] == 2 && status["phase"] == "Published";
     app.status(&cluster, "the change", is_published).await;
 
