@@ -6,7 +6,7 @@ use quorate_crds::{
 };
 
 use crate::{
-    Notes, change, file_rules,
+    Notes, change, conversions, file_rules,
     files::{self, Renderer},
     files_from, layers, paths,
     problem::{Location, Observer, Problem, ProblemKind, Problems},
@@ -102,10 +102,16 @@ pub fn resolve_observed(
     if stored + provenance.len() <= MAX_BYTES {
         bundle.provenance = provenance;
     }
-    let misspelt = merged.as_ref().map(spellings::check).unwrap_or_default();
+    let doubts = |merged| {
+        [
+            spellings::check(merged),
+            conversions::check(&root.spec, merged),
+        ]
+    };
+    let doubts: Vec<_> = merged.iter().flat_map(doubts).flatten().collect();
     let of_layers = merged.map(|merged| merged.notes).unwrap_or_default();
     (notes.absent, notes.blank) = (of_layers.absent, of_layers.blank);
-    for warning in of_layers.warnings.into_iter().chain(misspelt) {
+    for warning in of_layers.warnings.into_iter().chain(doubts) {
         notes.warn(warning);
     }
     if let Some(published) = published {

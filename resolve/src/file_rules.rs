@@ -97,7 +97,8 @@ pub fn value(spec: &DistributedConfigSpec, path: &str, file: &BundleFile) -> Res
             ..File::default()
         })
     });
-    let value = parse(&file.bytes, syntax).map_err(|mut error| {
+    let value = parse(&file.bytes, syntax).map_err(|error| {
+        let mut error = error.naming_invisible(&file.bytes);
         if file.secret {
             "details are withheld because the file is secret".clone_into(&mut error.reason);
         }

@@ -13,11 +13,21 @@ use crate::{
     value::Value,
 };
 
-/// Splits a key at its dots and indexes. Indexes with leading zeros are a part of the key.
+/// Splits a key at its dots and indexes. Indexes with leading zeros are a part of the key, and so
+/// are dots in brackets, as in Spring Boot's `limits[a.b]`.
 #[must_use]
 pub fn split(key: &str) -> Vec<Part<'_>> {
     let mut parts = Vec::new();
-    for mut name in key.split('.') {
+    let (mut is_in_brackets, mut unclosed) = (false, key.matches(']').count());
+    let is_separator = |c| {
+        match c {
+            '[' => is_in_brackets = unclosed > 0,
+            ']' => (is_in_brackets, unclosed) = (false, unclosed - 1),
+            _ => {}
+        }
+        c == '.' && !is_in_brackets
+    };
+    for mut name in key.split(is_separator) {
         let start = parts.len();
         while let Some((before, index)) = split_index(name) {
             parts.push(Part::Index(index));

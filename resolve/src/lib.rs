@@ -10,6 +10,8 @@
 
 mod bundle;
 pub mod change;
+mod conversions;
+pub mod cost;
 mod document;
 mod file_rules;
 mod files;

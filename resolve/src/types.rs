@@ -1,5 +1,7 @@
 //! Strings that stand where a number or a boolean is expected.
 
+use std::collections::HashSet;
+
 use quorate_crds::Types;
 
 use crate::{Problem, Syntax, Tree, Value, notes::warning, parse, pointer, problem::invalid};
@@ -17,6 +19,26 @@ pub fn boolean(text: &str) -> Option<bool> {
 pub fn number(text: &str) -> Option<Value> {
     text.trim().parse::<f64>().ok()?;
     parse(text.as_bytes(), Syntax::Json).ok()
+}
+
+/// Returns the keys that some reader of INI finds in an object beside its members.
+fn hidden_keys(object: &Tree) -> HashSet<&str> {
+    let mut keys = HashSet::new();
+    for (name, member) in object.live_members() {
+        if let Tree::Leaf { value, key, .. } = member
+            && key.verbatim == Some(Syntax::Ini)
+        {
+            keys.extend(parse::hidden_keys(name, value));
+        }
+    }
+    keys
+}
+
+/// Whether a new key names an option that an INI document has set in another way.
+fn is_set_again(key: &str, hidden: &HashSet<&str>, old: &Tree) -> bool {
+    let name = parse::name_of(key);
+    let is_of_ini = |member: &Tree| member.key().verbatim == Some(Syntax::Ini);
+    hidden.contains(name) || old.member(name).is_some_and(is_of_ini)
 }
 
 /// Compares the strings of a patch with the values that they override.
@@ -39,11 +61,10 @@ impl Overrides<'_> {
                 (Value::List(_), Tree::Object { .. }) => {
                     Some("all sections of this name; write a list of sections, or join them")
                 }
+                // Lines below an empty first one are usually the items of a list.
                 (Value::String(text), _)
-                    if text
-                        .lines()
-                        .skip(1)
-                        .any(|line| line.starts_with([' ', '\t']) && line.contains('=')) =>
+                    if parse::hidden_keys("", value).next().is_some()
+                        && (!text.starts_with('\n') || text.contains('=')) =>
                 {
                     Some("the deeper lines after this key too; if they are keys, indent them alike")
                 }
@@ -55,7 +76,14 @@ impl Overrides<'_> {
         }
         match (patch, old) {
             (Tree::Object { members, .. }, Tree::Object { .. }) => {
+                let hidden = hidden_keys(old);
                 for (key, member) in members {
+                    if old.member(key).is_none() && is_set_again(key, &hidden, old) {
+                        let reason = "the override does not replace a key, because one of the two is \
+                                      written `key: value` or within another value; write both as \
+                                      `key = value`, each on a line of its own";
+                        self.report(warning(reason), path);
+                    }
                     if let Some(old) = old.member(key) {
                         path.push(key.clone());
                         self.adapt(member, old, path);

@@ -748,7 +748,7 @@ mod tests {
         let web = "apiVersion: quorate.io/v1alpha1\nkind: DistributedConfig\nmetadata: {name: web}\nspec:\n  \
                    files: [{path: a.yaml}]\n  layers:\n  - {name: l, at: /x, configMapRef: {name: m, key: a.yaml}}\n";
         let map = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: m}\ndata:\n  a.yaml: |\n    no: 1\n    \
-                   debug: off\n    id: [1_000, 12e4]\n    order: :year\n    quoted: [\"no\", ':year', true, 1.5, 12:30]\n";
+                   debug: off\n    id: [1_000, 12e4]\n    order: :year\n    quoted: [\"no\", ':year', true, 1.5, '12:30']\n";
         let (report, _) = report(&[("web.yaml", web), ("m.yaml", map)], false);
         assert_eq!(report.problems, []);
         let found: Vec<_> = report

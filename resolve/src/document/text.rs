@@ -1,13 +1,13 @@
 //! Reads one key of a ConfigMap or Secret: chooses its syntax, and then its documents.
 
 use indexmap::IndexMap;
-use quorate_crds::KeyStyle;
+use quorate_crds::{KeyStyle, LayerFormat};
 
 use super::{Reader, profiles, variables};
 use crate::{
     Position, keys,
     notes::warning,
-    parse::{self, ParseError, Syntax},
+    parse::{self, Doubt, Doubts, ParseError, Syntax},
     problem::{Problem, invalid},
     sources::{SourceKind, SourceRef},
     tree::Tree,
@@ -38,6 +38,11 @@ impl Reader<'_> {
         };
         if parse::text(bytes).is_ok_and(|text| text.trim().is_empty()) {
             self.notes.blank.push(layer.name.clone());
+            if syntax == Syntax::Json {
+                self.warn(warning(format!(
+                    "key {key:?} is empty, which is not JSON, and counts as {{}}; write {{}} if that is meant"
+                )));
+            }
         }
         let text = Text {
             source,
@@ -61,9 +66,13 @@ impl Reader<'_> {
         {
             return Err(invalid(format!(
                 "key {key:?} of {} is read as {}, and is not an object; place it below one with `at`, \
-                 such as /name, or set the layer's `format`, such as Env",
+                 such as /name, or set the layer's `format`, such as Env{}",
                 text.source,
-                syntax.name()
+                syntax.name(),
+                match text.source.kind {
+                    SourceKind::Secret => String::new(),
+                    _ => parse::invisible(bytes, 1..=usize::MAX),
+                }
             )));
         }
         documents
@@ -106,21 +115,12 @@ impl Reader<'_> {
     fn documents(&mut self, text: &Text<'_>) -> Result<Vec<Value>, Problem> {
         let layer = self.layer;
         let is_single = layer.document.is_none() && layer.profiles.is_empty();
-        let (mut all, ambiguous) =
+        let (mut all, doubts) =
             parse::documents(text.bytes, text.syntax, is_single).map_err(|error| {
                 let below = Some(error.pointer.as_str()).filter(|below| !below.is_empty());
                 text.problem(&error, below.map(|below| self.pointer(&[]) + below))
             })?;
-        if let (None, Some(first)) = (layer.format, ambiguous.first()) {
-            let lines: Vec<_> = ambiguous.iter().map(|at| at.line.to_string()).collect();
-            let reason = format!(
-                "key {:?} has a word such as off, no or 1_000 in line {}, which is a string in the files; set \
-                 the layer's `format: Yaml11` if your program reads it as a boolean or a number, or `format: Yaml`",
-                text.key,
-                lines.join(", ")
-            );
-            self.warn(warning(reason).position(Some(*first)));
-        }
+        self.warn_of(text, &doubts);
         if let Some(index) = layer.document {
             let count = all.len();
             let chosen = usize::try_from(index)
@@ -142,6 +142,31 @@ impl Reader<'_> {
             all.push(Value::Object(IndexMap::new()));
         }
         Ok(all)
+    }
+
+    /// Warns once of each kind of doubt that the layer's `format` does not settle.
+    fn warn_of(&mut self, text: &Text<'_>, doubts: &Doubts) {
+        for (first, doubt) in doubts {
+            let alike = doubts.iter().filter(|(_, other)| other == doubt);
+            if alike.clone().any(|(at, _)| at < first) {
+                continue;
+            }
+            let lines: Vec<_> = alike.map(|(at, _)| at.line.to_string()).collect();
+            let (key, lines) = (text.key, lines.join(", "));
+            let reason = match (doubt, self.layer.format) {
+                (Doubt::Word, None) => format!(
+                    "key {key:?} has a word such as off, no or 1_000 in line {lines}, which is a string in the files; set \
+                     the layer's `format: Yaml11` if your program reads it as a boolean or a number, or `format: Yaml`"
+                ),
+                (Doubt::Date, None | Some(LayerFormat::Yaml11)) => format!(
+                    "key {key:?} has a date or time in line {lines}, which is a string in quotes in the files; \
+                     quote it to confirm that, or write the file by a template or copy it whole"
+                ),
+                (Doubt::Ini(reason), _) => format!("line {lines} of key {key:?} {reason}"),
+                (Doubt::Word | Doubt::Date, Some(_)) => continue,
+            };
+            self.warn(warning(reason).position(Some(*first)));
+        }
     }
 
     fn env(&mut self, text: &Text<'_>) -> Result<Tree, Problem> {
@@ -183,6 +208,7 @@ impl Text<'_> {
     /// Describes what is wrong with the text. Whatever quotes it is left out if it is secret.
     pub fn problem(&self, error: &ParseError, pointer: Option<String>) -> Problem {
         let is_secret = self.source.kind == SourceKind::Secret;
+        let error = error.clone().naming_invisible(self.bytes);
         let reason = if is_secret {
             "details are withheld because it is in a Secret"
         } else {

@@ -66,13 +66,19 @@ fn lines(tree: &Tree, path: &[String], value: &Value) -> Result<String, FormatEr
             "INI has one level of sections: give the section a name with dots, as by `at: /auth.ldap` in place of `keys: Nested`",
         )),
     };
+    // An empty line keeps go-ini from joining the next one to a backslash.
+    let ended = |line: String| {
+        let end = if line.ends_with("\\\n") { "\n" } else { "" };
+        line + end
+    };
     match repeated(value) {
-        [] => Ok(format!("{key}\n")),
-        values => values.iter().map(line).collect(),
+        [] => Ok(ended(format!("{key}\n"))),
+        values => values.iter().map(|value| line(value).map(ended)).collect(),
     }
 }
 
-fn is_plain(text: &str) -> bool {
+/// Whether all readers take the text as it is.
+pub fn is_plain(text: &str) -> bool {
     text.trim() == text
         && !text.starts_with(['"', '\'', '`'])
         && !text.contains(|c: char| c.is_control() || matches!(c, '#' | ';' | '\\'))

@@ -18,6 +18,7 @@ use quorate_crds::{Dialect, File, Format, KeyCase};
 
 use crate::{pointer, tree::Tree, value::Value};
 
+pub use ini::is_plain as is_plain_in_ini;
 pub use yaml::{to_embedded_yaml, to_yaml};
 
 /// How a value is written.

@@ -2,25 +2,34 @@
 //!
 //! The file is ASCII: Java reads properties from a stream as Latin-1, but `\uXXXX` always alike.
 
-use std::{collections::HashMap, fmt::Write};
+use std::{
+    collections::{HashMap, HashSet},
+    fmt::Write,
+};
 
 use super::{FormatError, flat};
 use crate::{
-    flat::{Entry, entries},
+    flat::{Entry, Part, entries},
     keys::join,
     tree::Tree,
+    value::Value,
 };
 
 /// Writes a line for each entry.
 pub fn write(tree: &Tree) -> Result<String, FormatError> {
     let entries = entries(tree);
+    let joined: HashSet<_> = entries.iter().map(|entry| join(&entry.path)).collect();
     let mut file = String::new();
     let mut keys: HashMap<String, &Entry<'_>> = HashMap::new();
     for entry in &entries {
-        let Some(text) = flat::text(entry, ".properties")? else {
+        // As Spring Boot reads it from YAML. Without a line, the reader's default would apply.
+        let of_empty_list = matches!(entry.value, Value::List(_)).then(Default::default);
+        let Some(text) = flat::text(entry, ".properties")?.or(of_empty_list) else {
             continue;
         };
-        let key = join(&entry.path);
+        let key = key_of(tree, entry)
+            .filter(|key| !joined.contains(key))
+            .unwrap_or_else(|| join(&entry.path));
         if let Some(other) = keys.get(&key) {
             let key = flat::shown_name(tree, entry, &key);
             let reason = format!(
@@ -38,6 +47,23 @@ pub fn write(tree: &Tree) -> Result<String, FormatError> {
         keys.insert(key, entry);
     }
     Ok(file)
+}
+
+/// Returns the key as Spring Boot flattens it, if that differs: `[a.b]` in the object `limits` is
+/// `limits[a.b]`. A key from a flat document stays as it was written.
+fn key_of(tree: &Tree, entry: &Entry<'_>) -> Option<String> {
+    let is_bracketed = |part: &Part<'_>| matches!(part, Part::Key(key) if key.starts_with('[') && key.ends_with(']'));
+    entry.path.iter().find(|part| is_bracketed(part))?;
+    let (mut key, mut path) = (String::new(), Vec::new());
+    for part in &entry.path {
+        path.push(part.to_string());
+        let is_attached = is_bracketed(part) && !tree.nearest(&path).key().is_flat;
+        if matches!(part, Part::Key(_)) && path.len() > 1 && !is_attached {
+            key.push('.');
+        }
+        key += &join(&[*part]);
+    }
+    Some(key)
 }
 
 fn push_escaped(file: &mut String, text: &str, is_key: bool) {

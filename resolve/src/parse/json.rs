@@ -20,11 +20,7 @@ use crate::{Position, pointer, value::Value};
 pub fn parse(text: &str) -> Result<Value, ParseError> {
     strict(text).or_else(|error| {
         // They become spaces, so lines keep their numbers.
-        let mut plain = if text.contains('\n') {
-            text.to_owned()
-        } else {
-            text.replace('\r', "\n")
-        };
+        let mut plain = text.replace("\r\n", "\n").replace('\r', "\n");
         // A text that was cut off in its first comment is no empty document.
         if json_strip_comments::strip(&mut plain).is_err() || plain.trim().is_empty() {
             return Err(error);

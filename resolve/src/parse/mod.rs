@@ -9,6 +9,9 @@ mod properties;
 mod toml;
 
 pub use env::{Assignment, assignments, is_identifier, variables};
+pub use ini::{hidden_keys, name_of};
+
+use std::ops::RangeInclusive;
 
 use indexmap::{IndexMap, map::Entry};
 
@@ -92,6 +95,20 @@ impl Syntax {
     }
 }
 
+/// Something in a document that its readers understand differently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Doubt {
+    /// A boolean or number of YAML 1.1 only.
+    Word,
+    /// A date or time of YAML 1.1.
+    Date,
+    /// What is wrong with a line of INI, and what to do.
+    Ini(&'static str),
+}
+
+/// The first doubts of a text.
+pub type Doubts = Vec<(Position, Doubt)>;
+
 /// An error in a document, with its position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {} column {}: {reason}", .position.line, .position.column)]
@@ -118,6 +135,14 @@ impl ParseError {
         Self::new(position, format!("duplicate key {key:?}"))
     }
 
+    /// Names a character that looks like a space or like nothing, in the error's line or the one
+    /// before.
+    pub(crate) fn naming_invisible(mut self, bytes: &[u8]) -> Self {
+        let line = self.position.line;
+        self.reason += &invisible(bytes, line.saturating_sub(1)..=line);
+        self
+    }
+
     /// Returns the error of a member or item as that of the collection.
     pub(crate) fn below(mut self, token: &str) -> Self {
         self.pointer.insert_str(0, &pointer::of([token]));
@@ -141,18 +166,18 @@ pub fn parse(bytes: &[u8], syntax: Syntax) -> Result<Value, ParseError> {
             .0
             .pop()
             .unwrap_or(Value::Null)),
-        Syntax::Ini => ini::parse(text),
+        Syntax::Ini => Ok(ini::parse(text)?.0),
         Syntax::Text => Ok(Value::String(String::from_utf8_lossy(bytes).into_owned())),
     }
 }
 
 /// Parses the documents of a text, of which YAML and properties can have several. Also returns
-/// where YAML 1.1 and 1.2 differ.
+/// where their readers differ.
 pub(crate) fn documents(
     bytes: &[u8],
     syntax: Syntax,
     is_single: bool,
-) -> Result<(Vec<Value>, Vec<Position>), ParseError> {
+) -> Result<(Vec<Value>, Doubts), ParseError> {
     let values = match syntax {
         Syntax::Yaml | Syntax::Yaml11 => {
             return yaml::documents(text(bytes)?, syntax == Syntax::Yaml11, is_single);
@@ -161,6 +186,9 @@ pub(crate) fn documents(
             .into_iter()
             .map(object)
             .collect::<Result<_, _>>()?,
+        Syntax::Ini => {
+            return ini::parse(text(bytes)?).map(|(value, doubts)| (vec![value], doubts));
+        }
         _ => vec![parse(bytes, syntax)?],
     };
     Ok((values, Vec::new()))
@@ -195,6 +223,30 @@ pub(crate) fn text(bytes: &[u8]) -> Result<&str, ParseError> {
         ParseError::new(position, reason)
     })?;
     Ok(text.strip_prefix('\u{feff}').unwrap_or(text))
+}
+
+/// Returns the end of a message that names the last invisible character in these lines, if any.
+pub(crate) fn invisible(bytes: &[u8], lines: RangeInclusive<usize>) -> String {
+    let numbered = text(bytes).unwrap_or_default().lines().zip(1..);
+    let wanted = numbered.filter(|(_, number)| lines.contains(number));
+    let found = wanted.filter_map(|(line, number)| {
+        line.chars()
+            .zip(1..)
+            .find_map(|(c, column): (char, usize)| {
+                let name = match c {
+                    '\u{a0}' | '\u{2007}' | '\u{202f}' => "a no-break space",
+                    '\u{200b}' | '\u{2060}' | '\u{feff}' => "a zero-width space",
+                    _ if c.is_whitespace() && !c.is_ascii() => "an unusual space",
+                    _ => return None,
+                };
+                Some((name, u32::from(c), number, column))
+            })
+    });
+    found
+        .last()
+        .map_or_else(String::new, |(name, code, line, column)| {
+            format!("; line {line} has {name} (U+{code:04X}) in column {column}, so replace that")
+        })
 }
 
 /// A key and its value in a syntax without nesting.

@@ -6,11 +6,12 @@ use granit_parser::{Event, ScalarStyle, Span, Tag};
 
 use super::{
     node::{Entry, Kind, Node},
-    scalar::{ScalarError, Schema, is_non_specific, is_null, only_in_11},
+    scalar::{ScalarError, Schema, is_date_in_11, is_non_specific, is_null, only_in_11},
 };
 use crate::{
     ParseError, Position,
     limits::{MAX_DEPTH, MAX_WARNINGS},
+    parse::{Doubt, Doubts},
     pointer,
     weight::{LimitError, NODE_WEIGHT},
 };
@@ -25,7 +26,7 @@ pub struct Composer {
     /// What is wrong with the text, apart from its syntax.
     pub errors: Vec<ParseError>,
     /// The first values that YAML 1.1 reads differently.
-    pub ambiguous: Vec<Position>,
+    pub ambiguous: Doubts,
     /// Whether a second document is an error.
     pub is_single: bool,
     schema: Schema,
@@ -92,12 +93,8 @@ impl Composer {
                 if is_plain && text == "<<" && self.awaits_key() {
                     return self.begin_merge(position);
                 }
-                if is_plain
-                    && self.ambiguous.len() < MAX_WARNINGS
-                    && !self.awaits_key()
-                    && only_in_11(&text).is_some()
-                {
-                    self.ambiguous.push(position);
+                if is_plain && !self.awaits_key() {
+                    self.note_doubt(position, &text);
                 }
                 let weight = NODE_WEIGHT + text.len();
                 let kind = self
@@ -158,6 +155,17 @@ impl Composer {
             }
         }
         self.errors.push(error);
+    }
+
+    fn note_doubt(&mut self, position: Position, text: &str) {
+        let doubt = match only_in_11(text) {
+            Some(_) => Doubt::Word,
+            None if is_date_in_11(text) => Doubt::Date,
+            None => return,
+        };
+        if self.ambiguous.iter().filter(|(_, of)| *of == doubt).count() < MAX_WARNINGS {
+            self.ambiguous.push((position, doubt));
+        }
     }
 
     fn awaits_key(&self) -> bool {

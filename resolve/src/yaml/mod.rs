@@ -10,6 +10,7 @@ use granit_parser::{ErrorKind, Parser, ScanError, StrInput};
 use crate::{
     ParseError, Position, Value,
     limits::{MAX_DOCUMENT_WEIGHT, MAX_TOTAL_WEIGHT},
+    parse::Doubts,
     weight::{LimitError, NODE_WEIGHT},
 };
 use compose::Composer;
@@ -34,7 +35,7 @@ pub(crate) fn documents(
     text: &str,
     is_11: bool,
     is_single: bool,
-) -> Result<(Vec<Value>, Vec<Position>), ParseError> {
+) -> Result<(Vec<Value>, Doubts), ParseError> {
     let composer = composed(
         text,
         if is_11 {
@@ -90,6 +91,9 @@ pub fn parse(text: &str) -> (Vec<Node>, Vec<ParseError>) {
             Err(error) => {
                 let mut error = syntax_error(&error);
                 error.reason = format!("invalid YAML: {}", error.reason);
+                if composer.errors.is_empty() {
+                    error = error.naming_invisible(text.as_bytes());
+                }
                 composer.errors.push(error);
                 composer.abandon_document();
                 if !parser.proceed_next_document().unwrap_or(false) {
@@ -102,7 +106,7 @@ pub fn parse(text: &str) -> (Vec<Node>, Vec<ParseError>) {
     (composer.documents, composer.errors)
 }
 
-fn parser(text: &str) -> Parser<'_, StrInput<'_>> {
+pub(crate) fn parser(text: &str) -> Parser<'_, StrInput<'_>> {
     let options = granit_parser::options! {
         emit_comments: false,
         // If a text ends within a block scalar, its last line has no line break for most readers.

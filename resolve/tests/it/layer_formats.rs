@@ -246,6 +246,96 @@ fn off_becomes_no_string_silently() {
 }
 
 #[test]
+fn a_date_gets_no_quotes_silently() {
+    for (value, is_date) in [
+        ("2023-07-01", true),
+        ("2023-07-01T10:00:00Z", true),
+        ("2023-07-01 10:00:00", true),
+        ("12:30", true),
+        ("'2023-07-01'", false),
+        ("2023-07-01 is over", false),
+        ("8080:80", false),
+    ] {
+        let sources = with("v.yaml", &format!("a: [{value}]"));
+        for (format, warns) in [
+            ("", is_date),
+            ("format: Yaml11", is_date),
+            ("format: Yaml", false),
+        ] {
+            let warnings = sources.warnings(&layer("v.yaml", format));
+            assert_eq!(
+                warnings.contains("date or time in line 1"),
+                warns,
+                "{value}"
+            );
+        }
+    }
+}
+
+#[test]
+fn ini_syntax_reaches_no_other_format_silently() {
+    let json = "{path: f.json}";
+    for (line, file, warns) in [
+        ("name = \"orders\"", json, true),
+        ("name = 1 ; usual", json, true),
+        ("name: orders", json, true),
+        ("name = orders", json, false),
+        ("name = 'a'", "{path: f, from: /db/name}", true),
+        ("name = 'a'", "{path: f, from: /db/port}", false),
+        ("name = 'a'", "{path: f, template: '{{ db.name }}'}", true),
+        ("name = 'a'", "{path: f, template: '{{ db.port }}'}", false),
+        ("name = 'a'", "{path: f.ini}", false),
+    ] {
+        let sources = with("v.ini", &format!("[db]\nport = 1\n{line}\n"));
+        let warnings =
+            |fields| sources.warnings(&format!("{}files: [{file}]", layer("v.ini", fields)));
+        assert_eq!(warnings("").contains("/db/name"), warns, "{line} {file}");
+        assert_eq!(warnings("types: Keep"), "");
+    }
+}
+
+#[test]
+fn flat_files_keep_empty_lists_and_brackets() {
+    let to = |key, path| format!("{}files: [{{path: {path}}}]", layer(key, ""));
+    let nested = with("v.yaml", "app: {hosts: [], limits: {'[a.b]': 1}}");
+    assert_eq!(
+        nested.file(&to("v.yaml", "f.properties"), "f.properties"),
+        "app.hosts=\napp.limits[a.b]=1\n"
+    );
+    let warnings = with("v.yaml", "hosts: []").warnings(&to("v.yaml", ".env"));
+    assert!(warnings.contains("empty list"), "{warnings}");
+    let (key, text) = ("v.properties", "a[b.c].d=1\ne.[f.g]=2\n");
+    assert_eq!(with(key, text).file(&to(key, key), key), text);
+    assert_eq!(
+        with(key, text).value(&layer(key, "")),
+        json!({"a[b.c]": {"d": "1"}, "e": {"[f.g]": "2"}})
+    );
+}
+
+#[test]
+fn json_loses_nothing_to_blanks_and_comments() {
+    let spec = layer("v.json", "");
+    assert!(with("v.json", " \n").warnings(&spec).contains("is empty"));
+    assert_eq!(with("v.json", "{}").warnings(&spec), "");
+    let commented = with("v.json", "{ // c\r\"a\": 1,\n\"b\": 2}");
+    assert_eq!(commented.value(&spec), json!({"a": 1, "b": 2}));
+}
+
+#[test]
+fn a_refusal_names_a_no_break_space() {
+    for (key, text) in [
+        ("v.json", "{\"a\":\u{a0}1}"),
+        ("v.toml", "a\u{a0}= 1"),
+        ("v.env", "A\u{a0}=1"),
+        ("v.yaml", "a:\u{a0}1"),
+        ("v.yaml", "a: 1\nb:\u{a0}2\nc: 3"),
+    ] {
+        let parts = ["a no-break space (U+00A0)"];
+        with(key, text).assert_rejected(&layer(key, ""), SourceInvalid, &parts);
+    }
+}
+
+#[test]
 fn an_ini_override_loses_no_line_silently() {
     let spec =
         layer("v.ini", "") + "- {name: o, inline: {a: {x: 2, flag: null}}}\nfiles: [{path: v.ini}]";

@@ -249,9 +249,13 @@ fn flattened(value: &Value, key: &str, env: bool, leaves: &mut BTreeMap<String, 
         (true, true) => name.to_uppercase(),
         (true, false) => format!("{key}_{}", name.to_uppercase()),
         (false, true) => name.to_owned(),
+        (false, false) if name.starts_with('[') && name.ends_with(']') => format!("{key}{name}"),
         (false, false) => format!("{key}.{name}"),
     };
     match value {
+        Value::Array(items) if items.is_empty() && !env => {
+            leaves.insert(key.to_owned(), String::new());
+        }
         Value::Object(map) => map
             .iter()
             .for_each(|(name, member)| flattened(member, &joined(name), env, leaves)),

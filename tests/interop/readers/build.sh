@@ -21,7 +21,7 @@ again() { # COMMAND…: Maven does not repeat a failed download
 
 case ${1:-} in
   build) # FOLDER, for cache.sh
-    echo "Installing readers of YAML, TOML, properties and .env, once: one minute" >&2
+    echo "Installing readers of YAML, TOML, INI, properties and .env, once: one minute" >&2
     cp -r "$here"/{read.sh,python,node,java} "$2"
     PIP_ROOT_USER_ACTION=ignore quiet python3 -m pip install --no-deps --only-binary :all: \
       --require-hashes --target "$2/python" --requirement "$here/python/requirements.txt"

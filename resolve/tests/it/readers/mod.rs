@@ -7,6 +7,7 @@
 mod check;
 mod corpus;
 mod documents;
+mod ini;
 mod random;
 mod read;
 mod spring;

@@ -28,6 +28,8 @@ const DOCUMENTS: [&[&str]; 3] = [
         "app: {limits: {a.b: v@}}",
         "app.limits.a.b=v@",
         "app.limits[a.b]=v@",
+        "app.limits.[a.b]=v@",
+        "app.limits[/c]=v@",
         "app: {limits: {'[a.b]': v@}}",
         "app: {limits: {c: v@}}",
         "app.limits.C=v@",
@@ -43,7 +45,7 @@ fn spring_binds_the_same_or_there_is_a_warning() {
     let pairs = DOCUMENTS
         .iter()
         .flat_map(|ways| ways.iter().flat_map(|a| ways.iter().map(move |b| [a, b])));
-    for pair in pairs {
+    for (pair, path) in pairs.flat_map(|pair| [(pair, "f.yaml"), (pair, "f.properties")]) {
         let layers = [0, 1].map(|n| {
             let extension = if pair[n].contains('=') {
                 "properties"
@@ -65,8 +67,12 @@ fn spring_binds_the_same_or_there_is_a_warning() {
             .each_ref()
             .map(|(key, _)| format!("configMapRef: {{name: m, key: {key}}}"));
         let spec =
-            format!("{{layers: [{{name: a, {a}}}, {{name: b, {b}}}], files: [{{path: f.yaml}}]}}");
-        let merged = [("f.yaml".to_owned(), sources.file(&spec, "f.yaml"))];
+            format!("{{layers: [{{name: a, {a}}}, {{name: b, {b}}}], files: [{{path: {path}}}]}}");
+        // Properties refuse two spellings of one key.
+        if path != "f.yaml" && pair[0] != pair[1] && sources.resolve(&spec).is_err() {
+            continue;
+        }
+        let merged = [(path.to_owned(), sources.file(&spec, path))];
         for files in [&layers[..], &merged] {
             let folder = root.join(format!("{}-{}", cases.len(), files.len()));
             fs::create_dir_all(&folder).unwrap();

@@ -24,7 +24,7 @@ const fn ordered(language: &'static str, name: &'static str) -> Reader {
     }
 }
 
-const fn unordered(language: &'static str, name: &'static str) -> Reader {
+pub const fn unordered(language: &'static str, name: &'static str) -> Reader {
     Reader {
         language,
         name,
@@ -179,12 +179,16 @@ impl Target {
                         (None, true) => name.to_ascii_uppercase(),
                         (None, false) => name.clone(),
                         (Some(key), true) => format!("{key}_{}", name.to_ascii_uppercase()),
+                        (Some(key), false) if name.starts_with('[') && name.ends_with(']') => {
+                            format!("{key}{name}")
+                        }
                         (Some(key), false) => format!("{key}.{name}"),
                     };
                     self.flatten(member, Some(&joined), entries);
                 }
                 return;
             }
+            Value::List(items) if items.is_empty() && !self.is_env() => String::new(),
             Value::List(items) => {
                 let key = key.unwrap_or_default();
                 for (index, item) in items.iter().enumerate() {

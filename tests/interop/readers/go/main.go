@@ -17,6 +17,7 @@ import (
 	"github.com/BurntSushi/toml"
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/docker/cli/pkg/kvfile"
+	"gopkg.in/ini.v1"
 	yaml2 "gopkg.in/yaml.v2"
 	yaml3 "gopkg.in/yaml.v3"
 	"k8s.io/kubernetes/pkg/kubelet/util/env"
@@ -28,6 +29,7 @@ var readers = map[string]func(path string) (any, error){
 	"go-yaml-v3":       goYAML3,
 	"sigs.k8s.io-yaml": kubernetesYAML,
 	"BurntSushi-toml":  burntSushi,
+	"go-ini":           goINI,
 	"Compose":          compose,
 	"docker-env-file":  docker,
 	"kubelet":          kubelet,
@@ -197,6 +199,21 @@ func burntSushi(path string) (any, error) {
 	var value object
 	_, err := toml.DecodeFile(path, &value)
 	return value, err
+}
+
+// goINI returns the values by SECTION/KEY.
+func goINI(path string) (any, error) {
+	file, err := ini.LoadSources(ini.LoadOptions{AllowBooleanKeys: true}, path)
+	if err != nil {
+		return nil, err
+	}
+	values := object{}
+	for _, section := range file.Sections() {
+		for _, key := range section.Keys() {
+			values[section.Name()+"/"+key.Name()] = key.Value()
+		}
+	}
+	return values, nil
 }
 
 func compose(path string) (any, error) {

@@ -2,10 +2,11 @@
 
     read.py READER <paths      a line of JSON for each path; ../README.md describes it
 
-PyYAML, ruamel.yaml, python-dotenv, tomllib and json are libraries of Python. sh, bash and jq are
-programs, each started once for all files.
+PyYAML, ruamel.yaml, python-dotenv, configparser, tomllib and json are libraries of Python. sh, bash
+and jq are programs, each started once for all files.
 """
 
+import configparser
 import datetime
 import io
 import json
@@ -110,7 +111,14 @@ def jq(paths):
             paths = paths[1:]
 
 
+def ini(path: str) -> dict[str, str | None]:
+    parser = configparser.ConfigParser(allow_no_value=True, interpolation=None)
+    parser.read(path, "utf-8")
+    return {f"{name}/{key}": value for name in parser for key, value in parser[name].items()}
+
+
 READERS = {
+    "configparser": each(ini),
     "PyYAML": with_bytes(yaml.safe_load),
     "PyYAML-libyaml": with_bytes(lambda file: yaml.load(file, yaml.CSafeLoader)),
     "ruamel.yaml": with_bytes(lambda file: ruamel.yaml.YAML(typ="safe", pure=True).load(file)),
