@@ -1,11 +1,14 @@
 //! Lists and reads the ConfigMaps that a config selects by label, if it may.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use futures::future::try_join_all;
 use k8s_openapi::{ByteString, api::core::v1::ConfigMap};
 use kube::{Api, api::ListParams, core::PartialObjectMeta, runtime::watcher::Event};
-use quorate_client::Raw;
+use quorate_client::{Raw, list_patiently};
 use quorate_crds::DistributedConfig;
 use quorate_resolve::{
     Keys, Problem, ProblemKind, Problems, SourceKind, SourceRef,
@@ -16,8 +19,8 @@ use serde::Deserialize;
 use super::{ReadError, sources::Consistency};
 use crate::{
     Key, Operator,
-    api::{call, found, get_raw, in_scope, scopes},
-    store::{Member, Members, Size, SourceChange, Store, key_of},
+    api::{ApiError, CALL_LIMIT, call, found, get_raw, in_scope, scopes},
+    store::{Member, Members, Outdated, Size, SourceChange, Store, key_of},
 };
 
 /// The most ConfigMaps that are fetched at the same time.
@@ -49,8 +52,8 @@ pub fn denial(operator: &Operator, config: &DistributedConfig) -> Option<Problem
     Some(Problems(vec![problem]))
 }
 
-/// Returns the selected ConfigMaps, with `limit` bytes of their content at most; `None` if the
-/// config selects none or may not.
+/// Returns the selected ConfigMaps, with `limit` bytes of their content at most, and then those
+/// that were known before; `None` if the config selects none or may not.
 ///
 /// # Errors
 /// Those of the API server. A list that fails is never taken for an empty one.
@@ -59,18 +62,20 @@ pub(super) async fn read(
     config: &DistributedConfig,
     consistency: Consistency,
     limit: usize,
-) -> Result<Option<Arc<Members>>, ReadError> {
+) -> Result<Option<[Arc<Members>; 2]>, ReadError> {
     let (store, key) = (&operator.store, Key::of(config));
     let selections = selections(config).unwrap_or_default();
     let current = store.current_members(&key, &selections);
     if selections.is_empty() || denial(operator, config).is_some() {
         return Ok(None);
     }
-    if current.is_some() && matches!(consistency, Consistency::Cached) {
-        return Ok(current);
+    let is_cached = matches!(consistency, Consistency::Cached);
+    if let Some(current) = current.filter(|_| is_cached) {
+        return Ok(Some([Arc::clone(&current), current]));
     }
-    let known = store.begin_selection(&key, &selections);
-    let listed = list(operator, &selections).await?;
+    let (known, outdated) = store.begin_selection(&key, &selections);
+    let outdated = outdated.filter(|_| is_cached);
+    let listed = list(operator, &selections, &known, outdated).await?;
     let mut room = Room {
         selections: &selections,
         limit,
@@ -101,17 +106,36 @@ pub(super) async fn read(
     }
     let members = Arc::new(members);
     store.finish_selection(&key, Arc::clone(&members));
-    Ok(Some(members))
+    Ok(Some([members, known]))
 }
 
-/// Lists the metadata by quorum. A namespace with too many ConfigMaps gets one entry for all.
+/// Lists the metadata by quorum: of the outdated ConfigMaps, or else of all. A namespace with too
+/// many ConfigMaps gets one entry for all.
 async fn list(
     operator: &Operator,
     selections: &[Selection],
+    known: &Members,
+    outdated: Outdated,
 ) -> Result<BTreeMap<String, Members>, ReadError> {
     let mut namespaces = BTreeMap::<String, Members>::new();
+    // A namespace and a name each. A crowded namespace may have become small enough.
+    let parts: Option<BTreeSet<_>> = outdated.map(|outdated| {
+        let part = |source: SourceRef| {
+            let mut whole = source.clone();
+            ALL_NAMES.clone_into(&mut whole.name);
+            let name = (!known.contains_key(&whole)).then_some(source.name);
+            (source.namespace, name.unwrap_or(whole.name))
+        };
+        outdated.into_iter().map(part).collect()
+    });
+    for (source, member) in known {
+        let part = (source.namespace.clone(), source.name.clone());
+        if parts.as_ref().is_some_and(|parts| !parts.contains(&part)) {
+            let members = namespaces.entry(part.0).or_default();
+            members.insert(source.clone(), member.clone());
+        }
+    }
     for selection in selections {
-        let params = ListParams::default().labels(&selection.selector.to_string());
         let mut add = |raw: Raw<Metadata>| {
             let (source, labels) = (source_of(&raw), labels_of(&raw, selections));
             if !selection.selects(&source, &labels) {
@@ -143,21 +167,30 @@ async fn list(
                 *members = [(all, member)].into();
             }
         };
-        for scope in scopes(
-            selection
-                .namespaces
-                .as_ref()
-                .unwrap_or(&operator.namespaces),
-        ) {
+        let served = selection.namespaces.as_ref();
+        let lists: Vec<(Option<&str>, &str)> = match &parts {
+            Some(parts) => (parts.iter())
+                .filter(|(namespace, _)| selection.covers(namespace))
+                .map(|(namespace, name)| (Some(namespace.as_str()), name.as_str()))
+                .collect(),
+            None => (scopes(served.unwrap_or(&operator.namespaces)).into_iter())
+                .map(|scope| (scope, ALL_NAMES))
+                .collect(),
+        };
+        for (scope, name) in lists {
             let api: Api<Metadata> = in_scope(operator.client.clone(), scope);
-            let name = || {
-                let place = scope.unwrap_or("all namespaces");
-                format!(
-                    "list the ConfigMaps with \"{}\" in {place}",
-                    selection.selector
-                )
-            };
-            call(name, quorate_client::list(&api, &params, &mut add)).await?;
+            let mut params = ListParams::default().labels(&selection.selector.to_string());
+            params.field_selector = (name != ALL_NAMES).then(|| format!("metadata.name={name}"));
+            // The limit is for each object, since any team can make the whole list long.
+            let listed = list_patiently(&api, &params, CALL_LIMIT, &mut add).await;
+            listed.map_err(|cause| ApiError {
+                call: format!(
+                    "list the ConfigMaps with \"{}\" in {}",
+                    selection.selector,
+                    scope.unwrap_or("all namespaces")
+                ),
+                cause,
+            })?;
         }
     }
     Ok(namespaces)
@@ -270,7 +303,8 @@ impl Room<'_> {
 pub(super) fn notice(store: &Store, namespace: Option<&str>, event: &Event<Raw<Metadata>>) {
     match event {
         Event::Apply(raw) | Event::Delete(raw) if store.has_selections() => {
-            store.labelled_changed(&source_of(raw), &all_labels(raw));
+            let is_deleted = matches!(event, Event::Delete(_));
+            store.labelled_changed(&source_of(raw), &all_labels(raw), is_deleted);
         }
         Event::InitDone => store.labelled_relisted(namespace),
         _ => {}

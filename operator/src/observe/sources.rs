@@ -50,10 +50,10 @@ pub(super) async fn read_sources(
         needed.extend(required(config, &sources.content));
         if needed.is_empty() {
             let room = limit - sources.bytes;
-            if let Some(members) =
+            if let Some([members, before]) =
                 Box::pin(selected::read(operator, config, consistency, room)).await?
             {
-                sources.add_selected(&members);
+                sources.add_selected(&members, &before);
             }
             return Ok((sources, unknown_configs));
         }

@@ -43,7 +43,7 @@ pub async fn read_view(
     );
     let ((mut sources, mut unknown), mut snapshot) = (sources?, snapshot?);
     let mut view = sources.view(config);
-    if !view.is_at_least(&snapshot.view) {
+    if !sources.is_at_least(config, &snapshot.view) {
         let current = Box::pin(read_config(operator, &key)).await?;
         let Some(current) = current.filter(|current| has_same_intent(current, config)) else {
             return Ok(None);

@@ -65,7 +65,7 @@ pub use pods::{Pod, Reload, ReplicaReport};
 pub use protections::{ObservedWorkload, Protections, TemplateId, TemplateVersion, Wait};
 pub use replicas::ReplicaListing;
 pub use rollout::{GateState, StepState};
-pub use selected::{Collector, Member, Members, Size};
+pub use selected::{Collector, Member, Members, Outdated, Size};
 pub use snapshot::{
     ArchiveFailure, Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead,
     PublishedHead, Version,

@@ -39,25 +39,27 @@ pub struct SourceSnapshot {
     versions: BTreeMap<SourceRef, ObjectVersion>,
     /// One version for all ConfigMaps that the config selects.
     selected: Option<ObjectVersion>,
+    /// Their version before the last list, which was by quorum and so has made none of them older.
+    selected_before: Option<ObjectVersion>,
 }
 
 impl SourceSnapshot {
     /// Adds the ConfigMaps that the config selects. Their version is a digest of all, so a view
     /// that lacks one of them, or has another version of it, proves nothing.
-    pub fn add_selected(&mut self, members: &Members) {
-        let (mut all, mut newest) = (String::new(), 0_u128);
+    pub fn add_selected(&mut self, members: &Members, before: &Members) {
+        let version = |members: &Members| {
+            let (mut all, mut newest) = (String::new(), 0_u128);
+            for (uid, version) in members.values().map(|member| &member.version) {
+                all += &format!("{uid} {version}\n");
+                newest = newest.max(version.parse().unwrap_or_default());
+            }
+            ObjectVersion::new(Some(&all), None, Some(&newest.to_string()))
+        };
         for (source, member) in members {
-            let (uid, version) = &member.version;
-            all += &format!("{uid} {version}\n");
-            newest = newest.max(version.parse().unwrap_or_default());
             let labelled = member.labelled.clone();
             self.content.labelled.insert(source.clone(), labelled);
         }
-        self.selected = Some(ObjectVersion::new(
-            Some(&all),
-            None,
-            Some(&newest.to_string()),
-        ));
+        (self.selected, self.selected_before) = (Some(version(members)), Some(version(before)));
     }
 
     /// What these sources amount to for a workload that uses them so.
@@ -80,6 +82,17 @@ impl SourceSnapshot {
     /// The versions of a config and of these sources.
     #[must_use]
     pub fn view(&self, config: &DistributedConfig) -> Cause {
+        self.view_with(config, self.selected.as_ref())
+    }
+
+    /// Whether a config and these sources are provably as new as those of another view.
+    #[must_use]
+    pub fn is_at_least(&self, config: &DistributedConfig, other: &Cause) -> bool {
+        let mut versions = [&self.selected, &self.selected_before].into_iter();
+        versions.any(|of| self.view_with(config, of.as_ref()).is_at_least(other))
+    }
+
+    fn view_with(&self, config: &DistributedConfig, selected: Option<&ObjectVersion>) -> Cause {
         let version = |config: &DistributedConfig, resource_version| {
             let metadata = &config.metadata;
             ObjectVersion::new(
@@ -99,8 +112,8 @@ impl SourceSnapshot {
             .chain([(config_ref(&Key::of(config)), own)])
             .map(|(source, version)| (source.to_string(), version))
             .chain(
-                self.selected
-                    .clone()
+                selected
+                    .cloned()
                     .map(|version| (format!("SelectedConfigMaps {}", Key::of(config)), version)),
             )
             .collect()

@@ -1,13 +1,16 @@
 //! `spec.filesFrom` and compression, with whole operators in virtual time.
 
+use std::time::Duration;
+
 use quorate_crds::names;
 use quorate_operator::{Key, Settings, controller::reconcile::run};
 use quorate_testing::api_server::{ApiServer, Fault};
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use crate::support::{
     Server,
-    shop::{HEAD, PODS, REPLICAS, Shop, pass},
+    shop::{CONFIGS, HEAD, PODS, REPLICAS, Shop, pass},
 };
 
 fn maps(namespace: &str) -> String {
@@ -76,13 +79,31 @@ async fn files_follow_labels_in_batches() {
     let shop = shop_with(ApiServer::default(), boards(&["*"])).await;
     board(&shop, "a", "m", "1");
     let _operator = shop.operator_with(granting("shop:board")).await;
-    for namespace in ["b", "c"] {
-        board(&shop, namespace, "m", "2");
-        tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+    // From here on, a change must not cost a list of all teams.
+    shop.api.inject_faults(|call| {
+        (call.name == "list configmaps" && !call.query.contains("metadata.name"))
+            .then_some(Fault::Status(500))
+    });
+    for (namespace, text) in [("b", "2"), ("c", "1"), ("c", "2")] {
+        board(&shop, namespace, "m", text);
+        sleep(Duration::from_millis(10)).await;
+        assert_eq!(files(&shop), "a_m_b.json=1 b_m_b.json=2");
+        // A run for another reason does not split the batch.
+        shop.api.edit(&format!("{CONFIGS}/web"), |config| {
+            config["spec"]["revisionHistoryLimit"] = json!(7 + text.parse::<u8>().unwrap());
+        });
+        sleep(Duration::from_millis(200)).await;
     }
     pass(3).await;
     assert_eq!(files(&shop), "a_m_b.json=1 b_m_b.json=2 c_m_b.json=2");
-    assert_eq!((shop.head().revision, shop.api.calls("get m")), (2, 3));
+    assert_eq!((shop.head().revision, shop.api.calls("get m")), (3, 3));
+
+    // A ConfigMap that is replaced never loses its files.
+    shop.api.remove(&(maps("c") + "/m"));
+    sleep(Duration::from_millis(200)).await;
+    board(&shop, "c", "m", "2");
+    pass(3).await;
+    assert_eq!(shop.head().revision, 3);
 
     let lists = shop.api.calls("list configmaps");
     shop.api.put(
@@ -101,6 +122,26 @@ async fn files_follow_labels_in_batches() {
     shop.api.remove(&(maps("b") + "/m"));
     pass(3).await;
     assert_eq!(files(&shop), "c_m_b.json=2");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_list_may_take_longer_than_one_call() {
+    let shop = shop_with(ApiServer::default(), boards(&["*"])).await;
+    for n in 0..251 {
+        board(&shop, "large", &format!("m{n}"), "1");
+    }
+    // Each of the two pages takes 7 s, as if the team had large annotations.
+    let mut asked = 0;
+    shop.api.inject_faults(move |call| {
+        let is_page = call.name == "list configmaps" && call.query.contains("board");
+        asked += u32::from(is_page);
+        (is_page && asked % 8 != 0).then_some(Fault::Held)
+    });
+    let _operator = shop.operator_with(granting("shop:board")).await;
+    pass(10).await;
+    assert_eq!(shop.api.get(HEAD), None, "the list is not slow");
+    pass(50).await;
+    assert_eq!(shop.head().bundle.files.len(), 251);
 }
 
 #[tokio::test(start_paused = true)]
