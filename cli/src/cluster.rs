@@ -14,6 +14,7 @@ use crate::{
     exit::{CliError, Exit, Result},
     kubeconfig,
     options::{DryRun, Target},
+    overload,
     printer::note,
 };
 
@@ -68,6 +69,7 @@ impl Cluster {
             .unwrap_or_else(|| config.default_namespace.clone());
         let has_pod_token = quorate_client::has_pod_token(&config.auth_info);
         let client = quorate_client::client(config).map_err(|error| unusable(&error))?;
+        let client = overload::client(client);
         let client = match target.dry_run {
             DryRun::None => client,
             DryRun::Server => dry_run::client(client),
@@ -143,7 +145,7 @@ impl From<ApiError> for CliError {
     }
 }
 
-/// Runs one call with a timeout.
+/// Runs one call with a timeout, within which it is repeated if the API server asks for that.
 ///
 /// # Errors
 /// Returns an [`ApiError`] that names the call.
@@ -151,6 +153,7 @@ pub async fn call<T>(
     name: &str,
     request: impl Future<Output = kube::Result<T>>,
 ) -> std::result::Result<T, ApiError> {
+    let request = overload::repeating(request_timeout(), request);
     quorate_client::call(request_timeout(), || name.to_owned(), request).await
 }
 

@@ -1,6 +1,11 @@
 //! Finds what the chart has installed.
 
-use k8s_openapi::api::{apps::v1::Deployment, core::v1::Pod};
+use std::collections::BTreeSet;
+
+use k8s_openapi::api::{
+    admissionregistration::v1::ValidatingAdmissionPolicy, apps::v1::Deployment, core::v1::Pod,
+    rbac::v1::ClusterRoleBinding,
+};
 use kube::{
     Api, ResourceExt,
     api::{ApiResource, DynamicObject, ListParams, PostParams},
@@ -9,7 +14,11 @@ use quorate_client::ApiError;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, call, list_readable};
+use crate::{
+    cluster::{Cluster, call, list_readable},
+    format::printable,
+    printer::note,
+};
 
 /// The version of this plugin.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -33,6 +42,9 @@ pub struct Operator {
     /// The command line.
     #[serde(skip)]
     pub arguments: Vec<String>,
+    /// Whether an object that no tenant can write names its namespace.
+    #[serde(skip)]
+    pub is_verified: bool,
 }
 
 impl Operator {
@@ -57,6 +69,7 @@ impl Operator {
                 .as_ref()
                 .and_then(|status| status.available_replicas)
                 .unwrap_or(0),
+            is_verified: false,
         })
     }
 
@@ -84,11 +97,61 @@ pub fn is_of_the_chart(object: &impl ResourceExt) -> bool {
     label("app.kubernetes.io/name") == "quorate" || label("helm.sh/chart").starts_with("quorate-")
 }
 
-/// Lists the operators of all namespaces or, without that right, of the selected one.
+/// Lists the operators of all namespaces or, without that right, of the selected one. Any tenant
+/// can give a Deployment the chart's labels, so those outside the chart's namespaces are left out.
 ///
 /// # Errors
 /// Fails when no operator is found, and some Deployments cannot be listed.
 pub async fn operators(cluster: &Cluster) -> Result<Vec<Operator>, ApiError> {
+    let mut operators = labelled_operators(cluster).await?;
+    if operators.is_empty() {
+        return Ok(operators);
+    }
+    let namespaces = release_namespaces(cluster).await?;
+    operators.retain_mut(|operator| {
+        operator.is_verified = namespaces.contains(&operator.namespace);
+        let is_kept = operator.is_verified || namespaces.is_empty();
+        if !is_kept {
+            note(&printable(&format!(
+                "ignored: Deployment {}/{} has the operator's labels, but the chart is not installed there",
+                operator.namespace, operator.name
+            )));
+        }
+        is_kept
+    });
+    Ok(operators)
+}
+
+/// Returns the namespaces of operators, as the chart's cluster-wide objects name them; none if
+/// there are no such objects, or the user may not list them all.
+async fn release_namespaces(cluster: &Cluster) -> Result<BTreeSet<String>, ApiError> {
+    let client = &cluster.client;
+    let params = ListParams::default().labels("app.kubernetes.io/name");
+    let (policies, bindings) = (Api::all(client.clone()), Api::all(client.clone()));
+    let listed = futures::try_join!(
+        list_readable::<ValidatingAdmissionPolicy>(&policies, &params),
+        list_readable::<ClusterRoleBinding>(&bindings, &params)
+    );
+    let (policies, bindings) = match listed {
+        Err(error) if error.is_rejection() => return Ok(BTreeSet::new()),
+        listed => listed?,
+    };
+    let of_policies = (policies.into_iter().filter(is_of_the_chart))
+        .filter_map(|policy| policy.spec?.match_conditions)
+        .flatten()
+        .filter(|condition| condition.name.ends_with("by-the-operator"))
+        .filter_map(|condition| {
+            let (_, account) = condition.expression.split_once("system:serviceaccount:")?;
+            Some(account.split_once(':')?.0.to_owned())
+        });
+    let of_bindings = (bindings.into_iter().filter(is_of_the_chart))
+        .filter(|binding| binding.name_any().ends_with("-operator"))
+        .flat_map(|binding| binding.subjects.unwrap_or_default())
+        .filter_map(|subject| subject.namespace);
+    Ok(of_policies.chain(of_bindings).collect())
+}
+
+async fn labelled_operators(cluster: &Cluster) -> Result<Vec<Operator>, ApiError> {
     let params = ListParams::default().labels("app.kubernetes.io/component=operator");
     let list = async |api: Api<Deployment>| {
         let listed = list_readable(&api, &params).await?;

@@ -23,6 +23,7 @@ pub mod manifest;
 mod observed;
 pub mod options;
 pub mod outcome;
+mod overload;
 pub mod patch;
 pub mod pause;
 pub mod pointer;

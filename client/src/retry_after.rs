@@ -1,25 +1,23 @@
 //! The header `Retry-After`, by which an overloaded API server says when to come back.
 //!
-//! kube drops the headers of errors. An error in JSON has the same delay in its details, but an
-//! API server that rejects a request before it handles it responds with a plain text.
+//! kube drops the headers of errors. Most errors have the same delay in their details, but not
+//! those of a gateway, or of an API server that rejects a request before it handles it.
 
 use std::time::Duration;
 
-use http::{
-    HeaderMap, HeaderName, Response,
-    header::{CONTENT_TYPE, RETRY_AFTER},
-};
-use http_body_util::BodyExt;
-use kube::{
-    client::{Body, DynBody},
-    core::Status,
-    runtime::watcher,
-};
-use serde_json::json;
+use futures::stream;
+use http::{Response, header::RETRY_AFTER};
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::Frame;
+use kube::{client::DynBody, core::Status, runtime::watcher};
+use serde_json::{Value, json};
 use tower::BoxError;
 
 /// The longest wait that is honoured. API servers ask for 32 s at most.
 const LONGEST: Duration = Duration::from_secs(60);
+
+/// The longest error that is read.
+const MAX_ERROR_BYTES: usize = 64 << 10;
 
 /// Returns the wait that a response asks for.
 pub fn of(status: &Status) -> Option<Duration> {
@@ -41,29 +39,69 @@ pub fn requested_delay(error: &watcher::Error) -> Duration {
     }
 }
 
-/// Turns an error with the header into one in JSON, so that [`crate::Cause`] has the delay.
+/// Gives an error with the header a body in JSON with that delay, so that [`crate::Cause`] has it.
 pub fn keep(response: Response<Box<DynBody>>) -> Response<Box<DynBody>> {
-    let status = response.status();
-    let is_error = status.is_client_error() || status.is_server_error();
-    match seconds(response.headers()) {
-        Some(seconds) if is_error => response.map(|_| {
-            let error = json!({
-                "apiVersion": "v1", "kind": "Status", "status": "Failure", "code": status.as_u16(),
-                "message": status.canonical_reason().unwrap_or_default(),
-                "details": {"retryAfterSeconds": seconds},
+    let code = response.status();
+    let header = response.headers().get(RETRY_AFTER);
+    let seconds = header.and_then(|value| value.to_str().ok()?.parse::<u32>().ok());
+    let Some(seconds) = seconds.filter(|_| code.is_client_error() || code.is_server_error()) else {
+        return response;
+    };
+    response.map(|mut body| {
+        let frame = async move {
+            let mut sent = Vec::new();
+            while sent.len() < MAX_ERROR_BYTES
+                && let Some(Ok(frame)) = body.frame().await
+            {
+                sent.extend(frame.into_data().unwrap_or_default());
+            }
+            let sent = serde_json::from_slice(&sent).ok();
+            let is_status = |sent: &Value| sent["kind"] == "Status";
+            let mut error = sent.filter(is_status).unwrap_or_else(|| {
+                json!({
+                    "apiVersion": "v1", "kind": "Status", "status": "Failure", "code": code.as_u16(),
+                    "message": code.canonical_reason().unwrap_or_default(),
+                })
             });
-            let body = Body::from(error.to_string().into_bytes());
-            Box::new(body.map_err(BoxError::from)) as Box<DynBody>
-        }),
-        _ => response,
-    }
+            if !error["details"].is_object() {
+                error["details"] = json!({});
+            }
+            error["details"]["retryAfterSeconds"] = seconds.into();
+            Ok::<_, BoxError>(Frame::data(error.to_string().into()))
+        };
+        Box::new(StreamBody::new(Box::pin(stream::once(frame)))) as Box<DynBody>
+    })
 }
 
-/// The delay of a response whose body does not have it.
-fn seconds(headers: &HeaderMap) -> Option<u32> {
-    let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
-    if text(CONTENT_TYPE).is_some_and(|type_| type_.starts_with("application/json")) {
-        return None;
+#[cfg(test)]
+mod tests {
+    use http::Request;
+    use kube::{Client, client::Body};
+
+    use super::*;
+    use crate::Cause;
+
+    #[tokio::test]
+    async fn the_header_counts_whatever_the_body_is() {
+        let status = r#"{"kind": "Status", "status": "Failure", "code": 429, "message": "slow"}"#;
+        for (body, message) in [
+            (status, "slow (429)"),
+            (r#"{"error": "of a gateway"}"#, "Too Many Requests (429)"),
+            ("", "Too Many Requests (429)"),
+        ] {
+            let respond = move |_: Request<Body>| async move {
+                let body = Body::from(body.as_bytes().to_vec()).map_err(BoxError::from);
+                let response = Response::builder()
+                    .status(429)
+                    .header("content-type", "application/json")
+                    .header(RETRY_AFTER, "3")
+                    .body(Box::new(body) as Box<DynBody>)?;
+                Ok::<_, BoxError>(keep(response))
+            };
+            let client = Client::new(tower::service_fn(respond), "default");
+            let error = Cause::from(client.apiserver_version().await.unwrap_err());
+            assert_eq!(error.to_string(), message);
+            assert_eq!(error.retry_after(), Some(Duration::from_secs(3)));
+        }
     }
-    text(RETRY_AFTER)?.parse().ok()
 }

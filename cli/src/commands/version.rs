@@ -39,6 +39,12 @@ pub async fn run(target: &Target, printer: Printer, client_only: bool) -> Result
     for warning in versions.operators.iter().filter_map(Operator::skew) {
         note(&format!("warning: {warning}"));
     }
+    if !versions.operators.iter().all(|of| of.is_verified) {
+        note(
+            "warning: operators are known only by labels that any tenant can set, because the \
+             chart's policies and ClusterRoleBindings are missing or hidden from you",
+        );
+    }
     result
 }
 

@@ -244,6 +244,7 @@ mod tests {
                 service_account: String::new(),
                 available,
                 arguments: arguments.split(' ').map(Into::into).collect(),
+                is_verified: true,
             };
             Support::of(&[operator], "shop")
         };

@@ -173,6 +173,12 @@ async fn one_command_repairs_a_renumbered_cluster() {
     let token_of = |kind, name| env.get(kind, name)["metadata"]["annotations"][token].clone();
 
     let repair = |more: &str| plugin(&env, &format!("repair {admin} {more}"));
+    // A tenant's copy of the operator's Deployment.
+    let mut copy = (fixture.cluster).get("deployment", "quorate-system", "quorate-operator");
+    copy["metadata"] = json!({"name": "look-alike", "labels": copy["metadata"]["labels"]});
+    env.apply(&copy.to_string());
+    let versions = plugin(&env, "version -o jsonpath={.operators[*].name}");
+    assert_eq!(versions.ok(), "quorate-operator");
     repair("--dry-run=server").says(0, "web.quorate");
     repair("--recovery-group=other").says(3, "quorate-fencing");
     assert_eq!(token_of("secret", "web.quorate"), "50000000");
@@ -182,6 +188,10 @@ async fn one_command_repairs_a_renumbered_cluster() {
     assert_eq!(published(&env, "web"), "2 x: 2");
     assert_eq!(token_of("dcfg", "web"), Value::Null);
     assert_eq!(token_of("secret", "valid"), "1");
+    assert_eq!(
+        env.get("deployment", "look-alike")["metadata"]["generation"],
+        1
+    );
     let again = repair("").ok();
     assert!(!again.contains(&format!("{}/", env.namespace)), "{again}");
 }

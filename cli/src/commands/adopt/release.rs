@@ -11,6 +11,7 @@ use kube::{
     api::{DynamicObject, ListParams},
 };
 use quorate_injection::request::list;
+use quorate_resolve::cost;
 use serde_json::Value;
 
 use crate::{
@@ -50,6 +51,7 @@ fn decode(stored: &[u8]) -> Option<Value> {
     let (packed, mut json) = (BASE64_STANDARD.decode(stored).ok()?, Vec::new());
     let mut inflated = GzDecoder::new(&packed[..]).take(MAX_BYTES);
     inflated.read_to_end(&mut json).ok()?;
+    cost::check_json(&json).ok()?;
     serde_json::from_slice(&json).ok()
 }
 
@@ -72,6 +74,7 @@ fn place(release: &Value, (kind, name): (&str, &str), key: &str) -> Option<Vec<S
 
 /// Returns the file that has made an object, such as `shop/templates/deployment.yaml`.
 fn source_file<'m>(manifest: &'m str, kind: &str, name: &str) -> Option<&'m str> {
+    cost::check_yaml(manifest.as_bytes()).ok()?;
     manifest.split("---\n# Source: ").find_map(|part| {
         let (file, text) = part.split_once('\n')?;
         let object: Value = serde_yaml::from_str(text).ok()?;
@@ -132,6 +135,18 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_manifest_that_aliases_inflate_is_not_read() {
+        let file = |aliases: usize| {
+            let (text, aliases) = ("x".repeat(100_000), "*a,".repeat(aliases));
+            let manifest = format!(
+                "---\n# Source: f\nkind: Pod\nmetadata: {{name: p}}\na: &a {text}\nb: [{aliases}]"
+            );
+            source_file(&manifest, "Pod", "p").is_some()
+        };
+        assert!(file(2) && !file(200));
+    }
 
     #[test]
     fn the_keys_are_found_where_the_chart_reads_them() {

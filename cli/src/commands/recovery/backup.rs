@@ -10,6 +10,7 @@ use std::{
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, api::ObjectMeta};
 use quorate_crds::{head::Head, names};
+use quorate_resolve::cost;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -46,12 +47,14 @@ impl Backup {
     /// The errors of parsers are not shown, since they quote values.
     fn add_text(&mut self, bytes: &[u8], namespace: &str) -> Result<(), String> {
         if bytes.trim_ascii_start().starts_with(b"{") {
+            cost::check_json(bytes)?;
             for document in serde_json::Deserializer::from_slice(bytes).into_iter() {
                 let invalid = |error: serde_json::Error| format!("line {}", error.line());
                 let document = document.map_err(|error| invalid(error) + " is not valid JSON")?;
                 self.add(document, namespace)?;
             }
         } else {
+            cost::check_yaml(bytes)?;
             for document in serde_yaml::Deserializer::from_slice(bytes) {
                 let document = Value::deserialize(document).map_err(|error| {
                     let line = error.location().map_or(1, |at| at.line());
@@ -198,6 +201,19 @@ mod tests {
         for (text, problem) in [
             ("{\"a\":\n hunter2".to_owned(), "line 2 is not valid JSON"),
             ("a: [hunter2".to_owned(), "is not valid YAML"),
+            (
+                format!(
+                    "a: &a {}\nb: [{}]",
+                    "hunter2".repeat(30_000),
+                    "*a,".repeat(20_000)
+                ),
+                "aliases add more than 12 MiB",
+            ),
+            ("[".repeat(1_000_000), "line 1"),
+            (
+                format!("{{\"a\": [{}0]}}", "0,".repeat(4_000_000)),
+                "values",
+            ),
             (with("/data", json!("hunter2")), "is malformed"),
             (with("/data", json!({})), "is damaged"),
             (with("/metadata/name", json!("x")), "does not have the name"),

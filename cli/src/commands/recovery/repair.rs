@@ -54,6 +54,12 @@ pub async fn run(cluster: &Cluster, printer: Printer, group: &RecoveryGroup) -> 
     // A leader from before would write its high term again, so it must be gone first.
     for operator in installation::operators(cluster).await? {
         let what = format!("Deployment {}/{}", operator.namespace, operator.name);
+        if !operator.is_verified && operator.namespace != cluster.namespace {
+            report.problems.push(format!(
+                "{what} may be a tenant's: if it is the operator, name its namespace with -n"
+            ));
+            continue;
+        }
         match restart(cluster, &operator, printer.dry_run).await {
             Ok(true) => report.restarted.push(what),
             Ok(false) => report.problems.push(format!("{what} is still restarting")),
