@@ -242,7 +242,12 @@ pub fn start<D: Disk + Send + Sync + 'static>(
 ) {
     let (shared, config) = (&context.shared, &context.config);
     let writer = AtomicWriter::new(disk, shared.options.directory.join(config));
-    let writer = Arc::new(writer.with_volumes(shared.options.volumes.of(config)));
+    let mut volumes = shared.options.volumes.of(config);
+    if shared.options.mount.contains(config) {
+        let directory = shared.options.directory.join(".mounts").join(config);
+        volumes.push(files::volume::Volume::plain(directory));
+    }
+    let writer = Arc::new(writer.with_volumes(volumes));
     let (active_sender, active) = watch::channel(None);
     let content = ContentManager::new(
         Arc::clone(shared),

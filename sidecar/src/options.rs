@@ -38,6 +38,11 @@ pub struct Options {
     #[command(flatten)]
     pub volumes: VolumeOptions,
 
+    /// Config whose active files are also in DIRECTORY/.mounts/CONFIG, without other revisions and
+    /// the sidecar's own files; repeatable.
+    #[arg(long, value_name = "CONFIG", value_parser = config_name)]
+    pub mount: Vec<String>,
+
     /// Exit once the files of each config are written, for use as an init container.
     #[arg(long, env = "QUORATE_ONCE")]
     pub once: bool,
@@ -88,6 +93,11 @@ pub struct Options {
     /// Pre-publish check: the companion's --check-command.
     #[arg(long, requires = "companion")]
     pub companion_checks: bool,
+
+    /// Skip that check for the pod's first files, because it may need the work of an init container
+    /// that waits for them.
+    #[arg(long, env = "QUORATE_SKIP_FIRST_CHECK")]
+    pub skip_first_check: bool,
 
     /// Pre-publish check: an HTTP(S) address that must answer a POST with 2xx before files are
     /// published.

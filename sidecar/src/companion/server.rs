@@ -124,7 +124,8 @@ impl Server {
 
     /// Runs each line as a command, until one fails.
     async fn execute(&self, commands: &str, request: &Request) -> Result<Reply> {
-        for (config, set) in &request.sets {
+        // The directory is not mounted if it has files that the application may not read.
+        for (config, set) in request.sets.iter().filter(|_| self.files.exists()) {
             view::point(&self.view, &self.files, config, set)
                 .with_context(|| format!("the files of {config} cannot be linked"))?;
         }

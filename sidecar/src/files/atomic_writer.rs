@@ -11,6 +11,8 @@
 //! After a crash at any point, `..data` points to the complete old set or the complete new one. The
 //! next publication or start creates missing links and removes leftovers.
 
+mod mirror;
+
 use std::{
     collections::BTreeSet,
     ffi::OsStr,

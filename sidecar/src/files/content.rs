@@ -415,7 +415,13 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         if let Some(check) = &self.shared.check {
             check(&payload).await?;
         }
-        if let Some(companion) = &self.shared.companion
+        if options.skip_first_check && self.active.is_none() {
+            tracing::warn!(
+                config = self.config,
+                "the check command is skipped for the first files, because it may need an init \
+                 container that starts later: start that one first, or set quorate.io/order: last"
+            );
+        } else if let Some(companion) = &self.shared.companion
             && options.companion_checks
         {
             Box::pin(companion.check(&payload)).await?;

@@ -147,6 +147,18 @@ async fn a_new_pod_starts_when_its_check_answers_at_last() {
 }
 
 #[tokio::test]
+async fn only_the_first_check_can_be_skipped() {
+    let home = tempfile::tempdir().unwrap();
+    let socket = socket(home.path());
+    let arguments = [&socket, "--companion-checks", "--skip-first-check"];
+    let pod = Pod::web(&Server::default(), &arguments);
+    let _companion = companion(home.path(), pod.directory.path(), "--check-command=false");
+    assert_eq!(verdict(&pod, 1, "one").await, "");
+    assert!(verdict(&pod, 2, "two").await.contains("exited with 1"));
+    assert_eq!(pod.text(), "one");
+}
+
+#[tokio::test]
 async fn a_missing_program_is_no_verdict() {
     let home = tempfile::tempdir().unwrap();
     let pod = Pod::web(

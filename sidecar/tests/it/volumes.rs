@@ -108,6 +108,46 @@ async fn volumes_have_their_items_and_modes() {
     pod.wait_until("the repair", is_repaired).await;
 }
 
+/// Returns the files that a program finds which enters every folder, and follows no link.
+fn walk(folder: &Path) -> Vec<String> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
+        let (kind, name) = (entry.file_type().unwrap(), entry.file_name());
+        if kind.is_dir() {
+            found.extend(walk(&entry.path()));
+        } else if kind.is_file() {
+            let text = fs::read_to_string(entry.path()).unwrap();
+            found.push(format!("{}={text}", name.display()));
+        }
+    }
+    found
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reader_that_walks_finds_one_revision() {
+    let home = tempfile::tempdir().unwrap();
+    let pod = pod(home.path(), &["--volume=v:web:420", "--mount=web"]);
+    let mount = pod.directory.path().join(".mounts/web");
+    let first = head(1, &[("password", "old"), ("key", "withdrawn")]);
+    publish(&pod, &first, "Applied").await;
+    let published = head(2, &[("password", "new")]);
+    publish(&pod, &published, "Applied").await;
+    let proposal = pod.server.propose(&head(3, &[("password", "proposed")]));
+    let asking = with_rollout(published, &proposal, RolloutMode::Vote);
+    pod.server.publish(&asking);
+    pod.wait_for_report("Staged 3").await;
+    for folder in [&home.path().join("v/files"), &mount] {
+        assert_eq!(walk(folder), ["password=new"]);
+    }
+    assert_eq!(listing(&mount), "password 400 new");
+    // Negative control: the config's own directory.
+    let all = walk(&pod.directory.path().join("web")).concat();
+    assert!(
+        all.contains("withdrawn") && all.contains("proposed"),
+        "{all}"
+    );
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_revision_needs_the_files_that_are_mounted() {
     for needs in ["--volume-item=v:b:420:b", "--volume-sub-path=v:b"] {
@@ -180,7 +220,8 @@ async fn checks_and_reloads_see_the_volume_too() {
         fs::hard_link(checked.join("v/a"), home.join("mounted")).unwrap();
 
         let pod = pod(home, &[&volume[..], &[&socket, own]].concat());
-        let _companion = crate::companion::companion(home, pod.directory.path(), theirs);
+        // As in a pod whose other containers have other volumes.
+        let _companion = crate::companion::companion(home, &home.join("not-mounted"), theirs);
         publish(&pod, &head(1, &[("a", "1"), ("x/y", "1")]), "Applied").await;
         publish(&pod, &head(2, &[("a", "bad"), ("x/y", "2")]), "Rejected").await;
         assert_eq!(listing(&home.join("v/files")), "a 440 1, x/, x/y 440 1");

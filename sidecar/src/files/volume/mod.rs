@@ -1,5 +1,6 @@
-//! A ConfigMap or Secret volume of the pod that a config replaces. It gets a copy of each active
-//! set, with the names and modes that the volume asked for, and in kubelet's layout.
+//! A ConfigMap or Secret volume of the pod that a config replaces, or the directory of
+//! `mount.CONFIG`. It gets a copy of each active set, with the names and modes that the volume
+//! asked for, and in kubelet's layout.
 
 mod checked;
 mod options;
@@ -23,6 +24,8 @@ pub struct Volume {
     name: String,
     pub(crate) config: String,
     mode: u32,
+    /// Whether files have the modes of the config instead.
+    keeps_modes: bool,
     is_optional: bool,
     items: Vec<Item>,
     sub_paths: Vec<PathBuf>,
@@ -49,6 +52,15 @@ impl Item {
 }
 
 impl Volume {
+    /// Returns a directory with all files of a config, as they are.
+    pub(crate) fn plain(directory: PathBuf) -> Self {
+        Self {
+            keeps_modes: true,
+            directory,
+            ..Self::default()
+        }
+    }
+
     /// Returns the volume's files for a set.
     fn files(&self, set: &FileSet) -> Vec<Item> {
         let mut files = self.items.clone();
@@ -56,7 +68,11 @@ impl Volume {
         if self.items.is_empty() {
             files.extend(set.files.iter().map(|file| Item {
                 file: file.path.clone(),
-                mode: self.mode,
+                mode: if self.keeps_modes {
+                    file.mode
+                } else {
+                    self.mode
+                },
                 path: PathBuf::from(&file.path),
             }));
         }
@@ -94,7 +110,11 @@ impl Volume {
         for item in self.files(set) {
             let path = folder.join(&item.file);
             let file = BundleFile {
-                mode: item.shared_mode(),
+                mode: if self.keeps_modes {
+                    item.mode
+                } else {
+                    item.shared_mode()
+                },
                 secret: false,
                 bytes: fs::read(&path).map_err(io_error("read", &path))?,
             };
@@ -105,12 +125,6 @@ impl Volume {
             files: bundle.manifest().files,
             ..set.clone()
         };
-        let writer = AtomicWriter::new(RealDisk, self.directory.clone());
-        if writer.recover()?.is_some_and(|old| old.files == own.files) {
-            return Ok(());
-        }
-        let previous = writer.active_folder();
-        let own = writer.activate(writer.stage_set(&bundle, own)?)?;
-        writer.clean(&own, previous.as_deref())
+        AtomicWriter::new(RealDisk, self.directory.clone()).mirror(&bundle, &own)
     }
 }
