@@ -3,6 +3,7 @@
 //! namespace without the policies.
 
 mod cluster_quorums;
+mod large;
 mod operator;
 mod pauses;
 mod strangers;

@@ -39,7 +39,7 @@ request.userInfo.username in ["system:serviceaccount:kube-system:generic-garbage
 
 {{/* Whether the request is a manual repair. */}}
 {{- define "quorate.isRecovery" -}}
-request.userInfo.?groups.orValue([]).exists(group, group in {{ toJson .Values.policies.recoveryGroups }})
+{{ toJson (.Values.policies.recoveryGroups | default list) }}.exists(group, group in request.userInfo.?groups.orValue([]))
 {{- end }}
 
 {{/* How to repair manually, for messages in CEL strings. */}}
@@ -50,6 +50,30 @@ request.userInfo.?groups.orValue([]).exists(group, group in {{ toJson .Values.po
 {{/* Whether the user may decide on the configs of ClusterQuorums. The verb is Quorate's own. */}}
 {{- define "quorate.mayDecide" -}}
 authorizer.group('quorate.io').resource('acceptors').namespace(request.namespace).check('decide').allowed()
+{{- end }}
+
+{{/* Whether the user may give a config its new owners. One that does not exist has the config
+     deleted, and a new config publishes at once. */}}
+{{- define "quorate.mayChangeOwners" -}}
+object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences ||
+size(object.metadata.?ownerReferences.orValue([])) <= 16 &&
+object.metadata.?ownerReferences.orValue([]).all(owner, owner in oldObject.metadata.?ownerReferences.orValue([])) ||
+authorizer.requestResource.check('delete').allowed() || variables.mayResume
+{{- end }}
+
+{{/* An API server needs quadratic time for a long loop. So a policy that loops over these lists or
+     maps has this variable and this validation, and loops only if `isSmall`. */}}
+{{- define "quorate.isSmall" -}}
+- name: isSmall
+  expression: >-
+    [dyn(object), dyn(oldObject)].all(version, version == null{{ range $index, $path := . }}
+    {{ ternary "||" "&&" (eq $index 0) }} size(version.?{{ $path }}.orValue([])) <= 1000{{ end }})
+{{- end }}
+
+{{- define "quorate.mustBeSmall" -}}
+- expression: variables.isSmall
+  message: Quorate's operator may not write objects with more than 1000 {{ . }}
+  reason: Forbidden
 {{- end }}
 
 {{/* CEL variables, of which the last has the distinct items of another variable: up to a limit, and

@@ -20,6 +20,7 @@ spec:
   - name: by-the-operator
     expression: request.userInfo.username == '{{ include "quorate.operatorUser" . }}'
   variables:
+  {{- include "quorate.isSmall" (list "metadata.?ownerReferences") | nindent 2 }}
   - name: resource
     expression: request.resource.resource
   # The old version counts too, or an update could make another's object one of Quorate's.
@@ -31,13 +32,13 @@ spec:
     expression: string(variables.versions[0].metadata.?name.orValue(''))
   - name: isOutput
     expression: >-
-      {{ .Values.outputs.enabled }} && variables.versions.all(version,
+      {{ .Values.outputs.enabled }} && variables.isSmall && variables.versions.all(version,
       version.metadata.?labels[?'quorate.io/kind'].orValue('') == 'output' &&
       version.metadata.?ownerReferences.orValue([]).exists(owner, owner.apiVersion.startsWith('quorate.io/') && owner.kind == 'DistributedConfig') &&
       version.?type.orValue('Opaque') in ['Opaque', 'kubernetes.io/tls', 'kubernetes.io/basic-auth', 'kubernetes.io/dockerconfigjson'])
   - name: isCopy
     expression: >-
-      {{ .Values.protection.enabled }} && oldObject == null && variables.name.matches('[.]q-[0-9a-f]{10}$') &&
+      {{ .Values.protection.enabled }} && variables.isSmall && oldObject == null && variables.name.matches('[.]q-[0-9a-f]{10}$') &&
       variables.written.all(copy, copy.?immutable.orValue(false) && copy.?type.orValue('Opaque') == 'Opaque' && !has(copy.metadata.annotations) &&
       copy.metadata.?labels.orValue({}) == {'app.kubernetes.io/managed-by': 'quorate', 'quorate.io/kind': 'copy'} &&
       copy.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['ReplicaSet', 'ControllerRevision']))
@@ -47,6 +48,7 @@ spec:
       oldObject.metadata.?labels[?'app.kubernetes.io/managed-by'].orValue('') == 'quorate' &&
       oldObject.metadata.?labels[?'quorate.io/config'].orValue('') + '.quorate' == variables.name
   validations:
+  {{- include "quorate.mustBeSmall" "owners" | nindent 2 }}
   - expression: variables.resource != 'configmaps' || variables.isOutput || variables.isCopy
     message: Quorate's operator may only write ConfigMaps that are outputs of a config{{ if .Values.protection.enabled }}, and copies for protected workloads{{ end }}
     reason: Forbidden
@@ -62,7 +64,7 @@ spec:
     reason: Forbidden
   # A restore from a backup drops the owner and keeps the labels. What the operator writes has both.
   - expression: >-
-      !(variables.resource in ['roles', 'rolebindings']) ||
+      !(variables.resource in ['roles', 'rolebindings']) || variables.isSmall &&
       (variables.isRestored ? variables.written : variables.versions).all(version, version.metadata.?ownerReferences.orValue([]).exists(owner,
       owner.apiVersion.startsWith('quorate.io/') && owner.kind == 'DistributedConfig' && owner.name + '.quorate' == variables.name))
     message: Quorate's operator may only write Roles and RoleBindings named CONFIG.quorate, which that config owns

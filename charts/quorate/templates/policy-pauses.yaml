@@ -40,10 +40,8 @@ spec:
       this config has a pause step, so changing spec.selector requires the verb resume on distributedconfigs: ask
       somebody with the ClusterRole admin or {{ include "quorate.fullname" . }}-approver
     reason: Forbidden
-  # An owner that does not exist has the config deleted, and a new config publishes at once.
   - expression: >-
-      object.metadata.?ownerReferences.orValue([]).all(owner, owner in oldObject.metadata.?ownerReferences.orValue([])) ||
-      authorizer.requestResource.check('delete').allowed() || variables.mayResume
+      {{- include "quorate.mayChangeOwners" . | nindent 6 }}
     message: this config has a pause step, so giving it an owner requires the verb delete or resume on distributedconfigs
     reason: Forbidden
   # A pin publishes at once, even content that was rolled back.
@@ -71,14 +69,20 @@ spec:
   matchConditions:
   - name: has-transitions
     expression: dyn(oldObject.spec).?validation.?transitions.orValue([]).size() > 0
+  variables:
+  - name: mayResume
+    expression: authorizer.requestResource.check('resume').allowed()
   validations:
+  - expression: >-
+      {{- include "quorate.mayChangeOwners" . | nindent 6 }}
+    message: this config has transition rules, so giving it an owner requires the verb delete or resume on distributedconfigs
+    reason: Forbidden
   # With spec.agreement, content can come from a cluster without these rules.
   - expression: >-
       object.metadata.?annotations[?'quorate.io/allow'].orValue('') in ['', oldObject.metadata.?annotations[?'quorate.io/allow'].orValue('')] &&
       dyn(oldObject.spec).validation.transitions.all(rule, rule in dyn(object.spec).?validation.?transitions.orValue([])) &&
       (!has(object.spec.pin) || object.spec.?pin == oldObject.spec.?pin) &&
-      object.spec.?agreement == oldObject.spec.?agreement ||
-      authorizer.requestResource.check('resume').allowed()
+      object.spec.?agreement == oldObject.spec.?agreement || variables.mayResume
     message: >-
       this config has transition rules, so changing them or spec.agreement, allowing a change and setting spec.pin require the
       verb resume on distributedconfigs: ask somebody with the ClusterRole admin or {{ include "quorate.fullname" . }}-approver

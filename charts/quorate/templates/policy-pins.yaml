@@ -35,20 +35,30 @@ spec:
       .map(part, type(dyn(part)) == map && has(part.{{ . }}) ? dyn(part.{{ . }}) : dyn({}))
       {{- end }}
       .map(found, type(dyn(found)) == map ? dyn(found) : dyn({}))
-  # The API server needs quadratic time for a loop, so a huge map is searched as text first.
+  # The API server needs quadratic time for a long loop, so each has a limit.
+  - name: isCrowded
+    expression: variables.annotations[0].size() > 1000
   - name: newPins
     expression: >-
-      variables.annotations[0].size() > 1000 && !'%s'.format([variables.annotations[0]]).contains('quorate.io/revision.') ? [] :
+      variables.isCrowded ? [] :
       variables.annotations[0].filter(key, key.startsWith('quorate.io/revision.') && variables.annotations[0][?key] != variables.annotations[1][?key])
+  - name: restartTexts
+    expression: variables.versions.map(version, string(version.?metadata.?annotations[?'quorate.io/restart-on'].orValue('')))
   - name: restartOn
     expression: >-
-      variables.versions.map(version, version.?metadata.?annotations[?'quorate.io/restart-on'].orValue('').split(',').map(name, name.trim()))
+      variables.restartTexts.map(text, text.split(',', 257)).map(names, names.size() > 256 ? [] : names.map(name, name.trim()))
   - name: newRestartOn
     expression: variables.restartOn[0].filter(name, name != '' && !(name in variables.restartOn[1]))
   - name: references
     expression: variables.newPins.map(key, key.substring(20)) + variables.newRestartOn
   {{- include "quorate.distinct" (list "configs" "references" $maxConfigs) | nindent 2 }}
   validations:
+  - expression: >-
+      !variables.isCrowded || variables.annotations[0] == variables.annotations[1] ||
+      !'%s'.format([variables.annotations[0]]).contains('quorate.io/revision.')
+    message: a pod template with quorate.io/revision.CONFIG can have 1000 annotations at most
+  - expression: variables.restartOn[0].size() > 0 || variables.restartTexts[0] == variables.restartTexts[1]
+    message: quorate.io/restart-on can have 256 names at most
   - expression: variables.newPins.all(key, variables.annotations[0][key].matches('^[1-9][0-9]{0,17}$'))
     message: quorate.io/revision.CONFIG must be a revision such as "7"
   - expression: variables.newRestartOn.all(name, name.matches('^[a-z0-9]([a-z0-9.-]{0,52}[a-z0-9])?$'))

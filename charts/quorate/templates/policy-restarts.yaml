@@ -18,6 +18,7 @@ spec:
   - name: by-the-operator
     expression: request.userInfo.username == '{{ include "quorate.operatorUser" . }}'
   variables:
+  {{- include "quorate.isSmall" (list "metadata.?annotations" "spec.?template.?metadata.?annotations") | nindent 2 }}
   # Both directions, for fields that are added and fields that are removed.
   - name: pairs
     expression: '[[dyn(object), dyn(oldObject)], [dyn(oldObject), dyn(object)]]'
@@ -26,6 +27,7 @@ spec:
     expression: >-
       {{ .Values.protection.enabled }} && dyn(object).?spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue()
   validations:
+  {{- include "quorate.mustBeSmall" "annotations" | nindent 2 }}
   # The API server itself counts the templates of a DaemonSet in an annotation.
   {{- range $path, $free := dict
     "metadata" "key in ['annotations', 'generation', 'managedFields']"
@@ -35,7 +37,7 @@ spec:
     "spec.?template.?metadata" "key == 'annotations'"
     "spec.?template.?metadata.?annotations" "key.startsWith('quorate.io/revision.') || key.startsWith('outputs.quorate.io/') || key == 'quorate.io/stamp' && variables.isProtected" }}
   - expression: >-
-      variables.pairs.all(pair, pair[0].?{{ $path }}.orValue({}).all(key, {{ $free }} ||
+      !variables.isSmall || variables.pairs.all(pair, pair[0].?{{ $path }}.orValue({}).all(key, {{ $free }} ||
       pair[0].?{{ $path }}[?key] == pair[1].?{{ $path }}[?key]))
     message: Quorate's operator may only change the annotations quorate.io/revision.CONFIG, outputs.quorate.io/CONFIG and quorate.io/stamp of a pod template, not {{ replace "?" "" $path }}
     reason: Forbidden

@@ -25,16 +25,18 @@ spec:
     expression: request.operation != 'DELETE'
   {{- end }}
   variables:
+  {{- include "quorate.isSmall" (list "metadata.?annotations") | nindent 2 }}
   - name: newAnnotations
     expression: 'object == null ? {} : object.metadata.?annotations.orValue({})'
   - name: oldAnnotations
     expression: 'oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})'
   validations:
+  {{- include "quorate.mustBeSmall" "annotations" | nindent 2 }}
   - expression: request.operation == 'UPDATE' && !has(request.subResource)
     message: Quorate's operator may only update pods, not their subresources
     reason: Forbidden
   - expression: >-
-      request.operation != 'UPDATE' || has(request.subResource) || object.spec == oldObject.spec &&
+      request.operation != 'UPDATE' || has(request.subResource) || !variables.isSmall || object.spec == oldObject.spec &&
       object.metadata.?labels == oldObject.metadata.?labels && object.metadata.?finalizers == oldObject.metadata.?finalizers &&
       object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences &&
       variables.newAnnotations.all(key, key == 'quorate.io/revision' || variables.oldAnnotations[?key] == optional.of(variables.newAnnotations[key])) &&

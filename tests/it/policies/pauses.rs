@@ -73,6 +73,7 @@ async fn passing_a_transition_needs_the_verb_resume() {
         r#"{"spec": {"validation": null}}"#,
         r#"{"spec": {"validation": {"transitions": [{"rule": "true"}]}}}"#,
         r#"{"spec": {"pin": {"revision": 1}}}"#,
+        r#"{"metadata": {"ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": "a", "uid": "a"}]}}"#,
     ] {
         assert_denied("transitions", patch("--as=editor", change));
         patch("--as=", change).unwrap();

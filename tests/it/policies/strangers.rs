@@ -28,7 +28,7 @@ async fn foreign_objects_of_any_shape_are_admitted() {
         "pins",
         create(&env, &env.namespace, &DRY, &with_invalid_pin()),
     );
-    let mut crowded: Value = (0..1001).map(|n| (n.to_string(), "")).collect();
+    let mut crowded: Value = (0..999).map(|n| (n.to_string(), "")).collect();
     crowded["quorate.io/revision.web"] = json!("x");
     let message = assert_denied(
         "pins",
