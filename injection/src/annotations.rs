@@ -48,8 +48,8 @@ const TABLE: &[Row] = &[
     read(&["quorate.io/cpu-request", "quorate.io/cpu-limit"], "`5m`, none",
         "These four defaults [follow the pod](#resources)"),
     read(&["quorate.io/volume-size"], "`32Mi`",
-        "The size limit of all files. Each config has up to three sets of them, or four while \
-         reload hooks are due"),
+        "The size limit of all files. Each config has up to three sets of them, one more \
+         while reload hooks are due, and two more with `mount.CONFIG`"),
     read(&["quorate.io/check-container"], "none",
         "The container in whose image \
          [checks, commands and signals](hooks.md#checks-in-the-applications-image) run"),
@@ -59,6 +59,12 @@ const TABLE: &[Row] = &[
         "Directories that these commands write to, separated by commas"),
     read(&["quorate.io/check-memory"], "`256Mi`",
         "The memory limit of their container, in `Mi` or `Gi`"),
+    read(&["quorate.io/check-memory-request"], "the sidecar's",
+        "Its memory request")
+        .form("^([1-9][0-9]{0,11}(Ki|Mi|Gi|k|M|G)?)?$", "must be a quantity such as 64Mi"),
+    read(&["quorate.io/check-cpu-request", "quorate.io/check-cpu-limit"], "the sidecar's",
+        "Its CPU")
+        .form("^([1-9][0-9]{0,5}m?|[0-9]{1,3}[.][0-9]{1,3})?$", "must be a quantity such as 500m"),
     passed(&["quorate.io/check-exec", "quorate.io/check-http"], "none",
         "Other [pre-publish checks](hooks.md#checks-by-http-or-a-program)"),
     passed(&["quorate.io/notify-exec", "quorate.io/notify-http", "quorate.io/notify-signal"], "none",

@@ -18,9 +18,9 @@ use super::{
 };
 
 /// The name of the companion, and of its volume.
-const NAME: &str = "quorate-check";
+pub const NAME: &str = "quorate-check";
 /// The init container that copies the program into that volume.
-const INSTALLER: &str = "quorate-install";
+pub const INSTALLER: &str = "quorate-install";
 pub const PROGRAM: &str = "/.quorate/bin/quorate-sidecar";
 const SOCKET: &str = "/.quorate/socket/companion";
 
@@ -72,7 +72,7 @@ pub fn writable<'r>(request: &'r Request<'_>) -> Vec<&'r str> {
         .collect()
 }
 
-fn memory<'r>(request: &'r Request<'_>) -> &'r str {
+pub fn memory<'r>(request: &'r Request<'_>) -> &'r str {
     request.annotation("check-memory").unwrap_or("256Mi")
 }
 
@@ -85,6 +85,9 @@ pub fn problems(request: &Request<'_>) -> Vec<InjectionProblem> {
             "notify-command",
             "check-writable",
             "check-memory",
+            "check-memory-request",
+            "check-cpu-request",
+            "check-cpu-limit",
         ];
         let given = options.into_iter().filter(has);
         return given
@@ -274,13 +277,18 @@ fn container(request: &Request<'_>, application: &Value) -> Value {
 }
 
 fn mounts(request: &Request<'_>, application: &Value) -> Vec<Value> {
-    let mut mounts = vec![
-        json!({"name": "quorate", "mountPath": "/.quorate/files", "readOnly": true}),
+    // The companion runs the application's code, so it gets no config that the application lacks.
+    let is_mounted =
+        |of: &volumes::Replaced<'_>| !volumes::mounts_in(application, of.name).is_empty();
+    let sees_all = files::has_folder(request) || volumes::replaced(request).iter().all(is_mounted);
+    let all = json!({"name": "quorate", "mountPath": "/.quorate/files", "readOnly": true});
+    let mut mounts = Vec::from_iter(sees_all.then_some(all));
+    mounts.extend([
         program_mount(),
         folder("socket", "/.quorate/socket", false),
         // Kubernetes mounts no token where the path is taken.
         folder("empty", TOKEN_PATH, true),
-    ];
+    ]);
     for mount in files::mounts(request) {
         let name = mount
             .config

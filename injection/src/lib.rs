@@ -17,6 +17,7 @@ mod compat;
 pub mod files;
 pub mod hooks;
 mod locks;
+pub mod neighbours;
 pub mod parameters;
 pub mod platform;
 pub mod problems;
@@ -59,6 +60,13 @@ pub fn inject(
     if operations.is_empty() {
         return Ok(InjectOutcome::AlreadyInjected);
     }
+    apply(pod, operations)?;
+    let operations = neighbours::patch(pod);
+    apply(pod, operations)?;
+    Ok(InjectOutcome::Injected)
+}
+
+fn apply(pod: &mut Value, operations: Vec<Value>) -> Result<(), Vec<InjectionProblem>> {
     serde_json::from_value::<json_patch::Patch>(operations.into())
         .ok()
         .and_then(|patch| json_patch::patch(pod, &patch).ok())
@@ -66,8 +74,7 @@ pub fn inject(
             vec![InjectionProblem::of_spec(
                 "the sidecar does not fit into the pod: report this bug",
             )]
-        })?;
-    Ok(InjectOutcome::Injected)
+        })
 }
 
 /// Returns the operations of the JSON patch that adds the sidecar. None if the pod needs none.

@@ -1,16 +1,24 @@
 //! CPU and memory of the added containers. In CEL: `_injection-resources.tpl`.
 //!
-//! The defaults give way to the pod: a Guaranteed pod stays Guaranteed, and a resource that the pod
-//! has as a whole is shared. Annotations come before both.
+//! The defaults give way to the pod: a Guaranteed pod stays Guaranteed if it still scales, and a
+//! resource that the pod has as a whole is shared. Annotations come before both.
 
 use serde_json::{Map, Value, json};
 
-use super::request::Request;
+use super::{
+    companion,
+    problems::problem_if,
+    request::{InjectionProblem, Request},
+};
 
 const NAMES: [&str; 2] = ["cpu", "memory"];
 
 /// The CPU in a Guaranteed pod. The usual request, as a limit, would make checks time out.
 const GUARANTEED_CPU: &str = "100m";
+
+/// The most that is added to a pod's own requests to keep its class: a tenth, with room for
+/// rounding. At its limit, the application then reads as 90 %, and a target of 80 % scales out.
+const MAX_SHARE: f64 = 0.100_001;
 
 /// The request and the limit of a resource. An empty one is left out.
 type Amounts<'r> = [&'r str; 2];
@@ -20,18 +28,76 @@ pub fn of_sidecar(request: &Request<'_>) -> Value {
     to_value(NAMES.map(|name| amounts(request, name)))
 }
 
-/// Returns the resources of the companion, which has the sidecar's CPU and memory of its own.
+/// Returns the resources of the companion, which follow the sidecar's but for the memory limit.
 pub fn of_companion(request: &Request<'_>, limit: &str) -> Value {
     let [own_request, own_limit] = amounts(request, "memory");
-    let memory = if is_shared(request, "memory") {
+    let [memory_request, memory_limit] = if is_shared(request, "memory") {
         let limit = request.annotation("check-memory").unwrap_or_default();
         [shared_request(limit), limit]
-    } else if !own_limit.is_empty() && own_request == own_limit {
+    } else if own_request.is_empty() {
+        ["16Mi", limit]
+    } else if own_request == own_limit || amount(own_request) > amount(limit) {
         [limit, limit]
     } else {
-        ["16Mi", limit]
+        [own_request, limit]
     };
-    to_value([amounts(request, "cpu"), memory])
+    let [own_request, own_limit] = amounts(request, "cpu");
+    let cpu_limit = request.annotation("check-cpu-limit").unwrap_or(own_limit);
+    let cpu_request = if own_request != own_limit || cpu_limit.is_empty() {
+        own_request
+    } else if own_limit.is_empty() && is_shared(request, "cpu") {
+        shared_request(cpu_limit)
+    } else {
+        cpu_limit
+    };
+    let asked = |name, usual| request.annotation(name).unwrap_or(usual);
+    to_value([
+        [asked("check-cpu-request", cpu_request), cpu_limit],
+        [asked("check-memory-request", memory_request), memory_limit],
+    ])
+}
+
+/// Says that a Guaranteed pod becomes Burstable, unless it has chosen its request.
+pub fn warning(request: &Request<'_>) -> Option<InjectionProblem> {
+    problem_if(
+        is_guaranteed(request)
+            && !keeps_class(request)
+            && request.annotation("cpu-request").is_none(),
+        "cpu-request",
+        "stays low so that autoscalers see the application's load, which makes this Guaranteed pod \
+         Burstable: to keep the class, set it and quorate.io/cpu-limit to 100m, and scale by a \
+         ContainerResource metric",
+    )
+}
+
+/// Whether the added containers get requests that equal their limits. An autoscaler divides the use
+/// of a pod by the requests of all its containers, so large ones would hide a busy application.
+fn keeps_class(request: &Request<'_>) -> bool {
+    let cpu = request.setting("cpu-limit");
+    let is_chosen = !cpu.is_empty() && cpu == request.setting("cpu-request");
+    let cpu = if cpu.is_empty() { GUARANTEED_CPU } else { cpu };
+    let of_checks = request.annotation("check-cpu-limit");
+    let of_checks = of_checks.filter(|of| !of.is_empty()).unwrap_or(cpu);
+    let added = [
+        [cpu, of_checks],
+        [request.setting("memory-limit"), companion::memory(request)],
+    ];
+    let count = 1 + usize::from(companion::is_requested(request));
+    let is_small = |(name, added): (&str, [&str; 2])| {
+        let native =
+            (request.init_containers().iter()).filter(|of| of["restartPolicy"] == "Always");
+        let own = native.chain(request.containers());
+        let own: f64 = own
+            .filter_map(|of| thousandths(&of["resources"]["limits"][name]))
+            .sum();
+        let added: f64 = added.into_iter().take(count).map(amount).sum();
+        is_shared(request, name) || added <= own * MAX_SHARE
+    };
+    is_guaranteed(request) && (is_chosen || NAMES.into_iter().zip(added).all(is_small))
+}
+
+fn amount(quantity: &str) -> f64 {
+    thousandths(&quantity.into()).unwrap_or_default()
 }
 
 /// Returns the resources whose limit for the whole pod must be set to their request. The API server
@@ -53,7 +119,7 @@ fn amounts<'r>(request: &'r Request<'_>, name: &str) -> Amounts<'r> {
     if is_shared(request, name) {
         let limit = asked_limit.unwrap_or_default();
         [asked_request.unwrap_or(shared_request(limit)), limit]
-    } else if asked_request.is_some() || !is_guaranteed(request) {
+    } else if asked_request.is_some() || !keeps_class(request) {
         [usual_request, limit]
     } else if !limit.is_empty() {
         [limit, limit]

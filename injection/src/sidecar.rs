@@ -18,7 +18,7 @@ const CREDENTIALS: [&str; 2] = ["check-credentials", "notify-credentials"];
 pub const TOKEN_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// An empty volume for that path. Kubernetes mounts no token where the path is taken.
-const NO_TOKEN: &str = "quorate-no-token";
+pub(super) const NO_TOKEN: &str = "quorate-no-token";
 
 /// Builds the JSON patch for a request without problems. Additions come first in each list, so that
 /// the result does not depend on when other admission plugins append theirs.
@@ -98,7 +98,7 @@ fn connect(
         words.into_iter().map(Value::from),
     );
     let own = wanted.iter().filter(|mount| peer.gets(mount));
-    let own = own.map(|mount| files_mount(mount, waits));
+    let own = own.map(|mount| files_mount(request, mount, waits));
     let mounts = program.into_iter().chain(own);
     patch.insert(&format!("{path}/volumeMounts"), 0, mounts);
 }
@@ -188,12 +188,18 @@ fn files_volume(request: &Request<'_>, name: &Value) -> Value {
 }
 
 /// A `subPath` follows changes here: the sidecar switches the files within a config's directory,
-/// and never replaces that directory.
-fn files_mount(mount: &Mount<'_>, waits: bool) -> Value {
+/// and never replaces that directory. The copy in `.mounts` has the active files and nothing else.
+fn files_mount(request: &Request<'_>, mount: &Mount<'_>, waits: bool) -> Value {
+    let parent = if request.has_current_image {
+        ".mounts/"
+    } else {
+        ""
+    };
+    let folder = mount.config.map(|config| format!("{parent}{config}"));
     // A kubelet that does not know `fileKeyRef` leaves the variable empty, and then refuses this.
     let guard = (waits && mount.config.is_none()).then(|| format!("$({})", startup::VARIABLE));
     without_nulls(json!({
-        "name": "quorate", "mountPath": mount.path, "subPath": mount.config, "readOnly": true,
+        "name": "quorate", "mountPath": mount.path, "subPath": folder, "readOnly": true,
         "subPathExpr": guard,
     }))
 }
@@ -245,6 +251,10 @@ fn sidecar(request: &Request<'_>, parameters: &Parameters) -> Value {
     };
     let mut arguments = companion::sidecar_arguments(request).unwrap_or_default();
     arguments.extend(volumes::arguments(request));
+    let mounted = request
+        .with_prefix(files::MOUNT)
+        .filter(|_| request.has_current_image);
+    arguments.extend(mounted.map(|(config, _)| format!("--mount={config}")));
     without_nulls(json!({
         "name": SIDECAR,
         "image": parameters.get("image"),

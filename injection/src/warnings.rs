@@ -7,6 +7,7 @@ use super::{
     files, platform,
     problems::problem_if,
     request::{InjectionProblem, Request, list},
+    resources,
     volumes::{self, VOLUME},
 };
 
@@ -31,8 +32,15 @@ pub fn of(request: &Request<'_>) -> Vec<InjectionProblem> {
             "gives files of the sidecar's user that their group can read: if a program insists on \
              its own files or root's, set quorate.io/user to its UID, or keep the plain volume",
         ));
+        warnings.extend(problem_if(
+            any(is_exposed),
+            &annotation,
+            "is a Secret that some containers do not mount, but can read with the pod's token: \
+             name the others in quorate.io/containers, or set automountServiceAccountToken: false",
+        ));
     }
     warnings.extend(fs_group(request));
+    warnings.extend(resources::warning(request));
     warnings
 }
 
@@ -41,6 +49,16 @@ fn has_sub_path(request: &Request<'_>, name: &str) -> bool {
     containers
         .flat_map(|container| volumes::mounts_in(container.spec, name))
         .any(volumes::is_partial)
+}
+
+/// Injection cannot know whether a container needs the token, so it takes it only when asked to.
+fn is_exposed(request: &Request<'_>, name: &str) -> bool {
+    let is_secret = |volume: &Value| volume["name"] == name && volume["secret"].is_object();
+    let lacks_it = |of: &files::Container<'_>| volumes::mounts_in(of.spec, name).is_empty();
+    request.spec["automountServiceAccountToken"] != false
+        && request.annotation("containers").is_none()
+        && request.volumes().iter().any(is_secret)
+        && files::containers(request).iter().any(lacks_it)
 }
 
 /// Whether a file of the volume has a mode that keeps its group out.

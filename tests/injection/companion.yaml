@@ -61,7 +61,7 @@ spec:
 - {op: add, path: /spec/containers/1/volumeMounts/0/subPathExpr, value: "$(QUORATE_STARTED)"}
 - op: add
   path: /spec/containers/1/volumeMounts/1
-  value: {name: quorate, mountPath: /etc/nginx/conf.d, readOnly: true, subPath: web}
+  value: {name: quorate, mountPath: /etc/nginx/conf.d, readOnly: true, subPath: .mounts/web}
 - op: add
   path: /spec/initContainers/0
   value:
@@ -146,3 +146,4 @@ spec:
 - op: add
   path: /spec/volumes/3
   value: {name: quorate-no-token, emptyDir: {medium: Memory, sizeLimit: "1Mi"}}
+- {op: add, path: /spec/initContainers/2/args/-, value: --mount=web}

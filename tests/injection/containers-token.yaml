@@ -21,12 +21,13 @@ spec:
   volumes:
   - {name: own, secret: {secretName: own}}
 ---
+- {op: add, path: /spec/initContainers/0/args, value: [--mount=db, --mount=web]}
 - op: add
   path: /spec/containers/0/volumeMounts/-
-  value: {name: quorate, mountPath: /etc/db, readOnly: true, subPath: db}
+  value: {name: quorate, mountPath: /etc/db, readOnly: true, subPath: .mounts/db}
 - op: add
   path: /spec/containers/0/volumeMounts/-
-  value: {name: quorate, mountPath: /etc/nginx/conf.d, readOnly: true, subPath: web}
+  value: {name: quorate, mountPath: /etc/nginx/conf.d, readOnly: true, subPath: .mounts/web}
 - {op: remove, path: /spec/containers/1/volumeMounts/0}
 - {op: replace, path: /spec/initContainers/0/env/4/value, value: "web,db"}
 - {op: remove, path: /spec/initContainers/1/volumeMounts/0}
@@ -38,10 +39,10 @@ spec:
     readOnly: true
 - op: add
   path: /spec/initContainers/2/volumeMounts/-
-  value: {name: quorate, mountPath: /etc/db, readOnly: true, subPath: db}
+  value: {name: quorate, mountPath: /etc/db, readOnly: true, subPath: .mounts/db}
 - op: add
   path: /spec/initContainers/2/volumeMounts/-
-  value: {name: quorate, mountPath: /etc/nginx/conf.d, readOnly: true, subPath: web}
+  value: {name: quorate, mountPath: /etc/nginx/conf.d, readOnly: true, subPath: .mounts/web}
 - op: add
   path: /spec/volumes/2
   value: {name: quorate-no-token, emptyDir: {medium: Memory, sizeLimit: "1Mi"}}

@@ -18,18 +18,19 @@ spec:
   - {name: web, image: nginx}
   - {name: exporter, image: exporter}
 ---
+- {op: add, path: /spec/initContainers/0/args, value: [--mount=db, --mount=web]}
 - op: add
   path: /spec/containers/0/volumeMounts/-
-  value: {name: quorate, mountPath: /etc/db, readOnly: true, subPath: db}
+  value: {name: quorate, mountPath: /etc/db, readOnly: true, subPath: .mounts/db}
 - op: add
   path: /spec/containers/0/volumeMounts/-
-  value: {name: quorate, mountPath: /etc/nginx/conf.d, readOnly: true, subPath: web}
+  value: {name: quorate, mountPath: /etc/nginx/conf.d, readOnly: true, subPath: .mounts/web}
 - {op: remove, path: /spec/containers/1/volumeMounts}
 - {op: replace, path: /spec/initContainers/0/env/4/value, value: "web,db"}
 - {op: remove, path: /spec/initContainers/1/volumeMounts}
 - op: add
   path: /spec/initContainers/2/volumeMounts/-
-  value: {name: quorate, mountPath: /etc/db, readOnly: true, subPath: db}
+  value: {name: quorate, mountPath: /etc/db, readOnly: true, subPath: .mounts/db}
 - op: add
   path: /spec/initContainers/2/volumeMounts/-
-  value: {name: quorate, mountPath: /etc/nginx/conf.d, readOnly: true, subPath: web}
+  value: {name: quorate, mountPath: /etc/nginx/conf.d, readOnly: true, subPath: .mounts/web}

@@ -1,4 +1,4 @@
-# Equal amounts in different forms. The pod stays Guaranteed, with its companion too.
+# Equal amounts in different forms. The pod is just large enough to stay Guaranteed with a companion.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -14,8 +14,8 @@ spec:
   - name: web
     image: nginx
     resources:
-      requests: {cpu: 0.1, memory: "1073741824"}
-      limits: {cpu: 100m, memory: 1Gi}
+      requests: {cpu: 2.0, memory: "4294967296"}
+      limits: {cpu: 2000m, memory: 4Gi}
 ---
 - op: add
   path: /spec/initContainers/0

@@ -14,7 +14,8 @@ spec:
   containers:
   - {name: web, image: nginx}
 ---
+- {op: add, path: /spec/initContainers/0/args, value: [--mount=web]}
 - op: add
   path: /spec/containers/0/volumeMounts/-
-  value: {name: quorate, mountPath: /etc/web, readOnly: true, subPath: web}
+  value: {name: quorate, mountPath: /etc/web, readOnly: true, subPath: .mounts/web}
 - {op: move, from: /spec/initContainers/0, path: /spec/initContainers/1}

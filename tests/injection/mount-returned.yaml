@@ -30,10 +30,10 @@ spec:
 - {op: remove, path: /spec/containers/0/volumeMounts/1}
 - op: add
   path: /spec/containers/0/volumeMounts/1
-  value: {name: quorate, mountPath: /tls, readOnly: true, subPath: tls}
+  value: {name: quorate, mountPath: /tls, readOnly: true, subPath: .mounts/tls}
 - op: add
   path: /spec/containers/0/volumeMounts/2
-  value: {name: quorate, mountPath: /conf, readOnly: true, subPath: web}
+  value: {name: quorate, mountPath: /conf, readOnly: true, subPath: .mounts/web}
 - {op: remove, path: /spec/containers/1/volumeMounts/0}
 - op: add
   path: /spec/containers/1/volumeMounts/0
@@ -88,7 +88,7 @@ spec:
     - {name: data, mountPath: /data, readOnly: true}
 - op: add
   path: /spec/initContainers/2/args
-  value: [--companion=/.quorate/socket/companion, --companion-checks]
+  value: [--companion=/.quorate/socket/companion, --companion-checks, --mount=tls, --mount=web]
 - {op: replace, path: /spec/initContainers/2/env/4/value, value: "web,tls"}
 - op: add
   path: /spec/initContainers/2/volumeMounts/-

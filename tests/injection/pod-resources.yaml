@@ -9,7 +9,7 @@ metadata:
 spec:
   resources: {requests: {memory: 100Mi}}
   containers:
-  - {name: web, image: nginx, resources: {limits: {cpu: 100m, memory: 100Mi}}}
+  - {name: web, image: nginx, resources: {limits: {cpu: 1, memory: 100Mi}}}
 ---
 - {op: remove, path: /spec/initContainers/0/resources/limits/memory}
 - {op: add, path: /spec/initContainers/0/resources/limits/cpu, value: "100m"}

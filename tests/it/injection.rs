@@ -2,7 +2,9 @@
 //! the same messages, for every case in `injection/`.
 
 mod cases;
+mod limits;
 mod namespaces;
+mod neighbours;
 mod platforms;
 mod startup;
 mod warnings;
@@ -32,8 +34,9 @@ const UNSERVED: &str = "elsewhere";
 const STRICT: &str = "strict";
 /// The label of the parameters, whose name depends on their content.
 const PARAMETERS: &str = "app.kubernetes.io/component=injection";
-const TEMPLATES: [&str; 5] = [
+const TEMPLATES: [&str; 6] = [
     "warnings",
+    "neighbours",
     "namespaces",
     "parameters",
     "mutation",
@@ -278,7 +281,7 @@ async fn policy_and_plugin_inject_identically() {
             create(&cluster, SERVED, &by_plugin).unwrap(),
             "{name}"
         );
-        if by_nobody["status"]["qosClass"] == "Guaranteed" {
+        if by_nobody["status"]["qosClass"] == "Guaranteed" && name != "guaranteed-small" {
             assert_eq!(by_policy["status"]["qosClass"], "Guaranteed", "{name}");
             guaranteed += 1;
         }
@@ -353,6 +356,9 @@ async fn policy_and_plugin_inject_identically() {
 
     warnings::policy_and_plugin_warn_alike(&cluster);
     warnings::risky_takeovers_get_warnings(&cluster);
+    neighbours::no_order_of_injectors_blocks_a_pod(&cluster).await;
+    limits::large_pods_meet_a_stated_limit(&cluster);
+    limits::a_limit_range_has_an_answer(&cluster).await;
     namespaces::only_annotated_pods_depend_on_the_policy(&cluster).await;
 }
 

@@ -16,7 +16,8 @@
 - name: companionProblems
   expression: >-
     !variables.hasCompanion ?
-    ['check-command', 'notify-command', 'check-writable', 'check-memory'].filter(name, name in variables.annotations)
+    ['check-command', 'notify-command', 'check-writable', 'check-memory', 'check-memory-request', 'check-cpu-request', 'check-cpu-limit']
+    .filter(name, name in variables.annotations)
     .map(name, 'quorate.io/' + name + ' needs quorate.io/check-container, which names the container with the image') :
 
     ([variables.applications.size() == 0 ? 'quorate.io/check-container must name a container that gets the files' : '',
@@ -68,6 +69,8 @@
   expression: >-
     variables.companionFolders.map(folder, string(folder[1])) + ['/run/secrets']
     + variables.applications[0].?volumeMounts.orValue([]).map(mount, string(mount.mountPath))
+- name: applicationVolumes
+  expression: variables.applications[0].?volumeMounts.orValue([]).map(mount, string(mount.name))
 - name: tokenVolumes
   expression: >-
     variables.volumes.filter(volume, volume.?projected.?sources.orValue([]).exists(source, has(source.serviceAccountToken)))
@@ -79,7 +82,7 @@
 {{- define "quorate.injection.companionPatch" -}}
 {{- $mount := "Object.spec.initContainers.volumeMounts" -}}
 {{- $token := "/var/run/secrets/kubernetes.io/serviceaccount" -}}
-{{- $resources := include "quorate.injection.resources" (list "variables.companionRequest" "variables.companionLimit") -}}
+{{- $resources := include "quorate.injection.resources" (list "variables.companionRequests" "variables.companionLimits") -}}
 [JSONPatch{op: 'add', path: '/spec/initContainers/-', value: Object.spec.initContainers{
 name: 'quorate-install',
 image: variables.parameters['image'],
@@ -102,7 +105,8 @@ args: (['socket=/.quorate/socket/companion', 'files=/.quorate/files', 'view=' + 
 env: [Object.spec.initContainers.env{name: 'QUORATE_MEMORY', valueFrom: Object.spec.initContainers.env.valueFrom{
 resourceFieldRef: Object.spec.initContainers.env.valueFrom.resourceFieldRef{resource: 'limits.memory', divisor: '1'}}}],
 resources: {{ $resources }},
-volumeMounts: [{{ $mount }}{name: 'quorate', mountPath: '/.quorate/files', readOnly: true}]
+volumeMounts: (variables.hasFolder || variables.replacedNames.all(name, name in variables.applicationVolumes) ?
+[{{ $mount }}{name: 'quorate', mountPath: '/.quorate/files', readOnly: true}] : [])
 + variables.companionFolders.map(folder,
 {{ $mount }}{name: 'quorate-check', subPath: folder[0], mountPath: folder[1], readOnly: folder[0] in ['bin', 'empty']})
 + variables.applications[0].?volumeMounts.orValue([]).filter(mount, !(mount.name in variables.tokenVolumes)

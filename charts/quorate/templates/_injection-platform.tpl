@@ -1,13 +1,11 @@
 {{/* Operating system, user and group. In Rust: injection/src/platform.rs. */}}
 {{- define "quorate.injection.platform" -}}
-- name: nodeSelectorTerms
-  expression: object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([])
 - name: isWindows
   expression: >-
     object.spec.?os.?name.orValue('') == 'windows'
     || 'node.kubernetes.io/windows-build' in object.spec.?nodeSelector.orValue({})
     || ['kubernetes.io/os', 'beta.kubernetes.io/os'].exists(label, object.spec.?nodeSelector[?label].orValue('') == 'windows'
-    || variables.nodeSelectorTerms.size() > 0 && variables.nodeSelectorTerms.all(term, term.?matchExpressions.orValue([])
+    || variables.podTerms.size() > 0 && variables.podTerms.all(term, term.?matchExpressions.orValue([])
     .exists(rule, rule.key == label
     && (rule.operator == 'In' && rule.values == ['windows'] || rule.operator == 'NotIn' && 'linux' in rule.values))))
 - name: platformProblems

@@ -3,6 +3,7 @@
 
 {{/* The CEL variables, which follow the variable `parameters`. */}}
 {{- define "quorate.injection.variables" -}}
+{{ include "quorate.injection.limits" "object" }}
 # The pod's annotations, without their prefix.
 - name: annotations
   expression: >-
@@ -25,7 +26,7 @@
 - name: volumes
   expression: object.spec.?volumes.orValue([])
 - name: isInjected
-  expression: variables.initContainers.exists(container, container.name == 'quorate-sidecar')
+  expression: {{ include "quorate.injection.hasSidecar" . }}
 - name: isFirst
   expression: variables.settings['order'] == 'first'
 - name: startsByHook

@@ -31,7 +31,7 @@ spec:
   {{- include "quorate.injection.isAnnotated" . | nindent 2 }}
   {{- end }}
   - name: has-no-sidecar
-    expression: object.spec.?initContainers.orValue([]).all(container, container.name != 'quorate-sidecar')
+    expression: "!{{ include "quorate.injection.hasSidecar" . }}"
   variables:
   - name: parameters
     expression: {{ ternary (include "quorate.injection.parameters" . | fromYaml | toJson) "params.data" $byNamespace | quote }}
@@ -72,7 +72,7 @@ spec:
       # in each list, so that what other admission plugins append has the same order whether this
       # policy or kubectl quorate injected the sidecar.
       expression: >-
-        variables.problems.size() > 0 ? [] :
+        variables.excess != '' || variables.problems.size() > 0 ? [] :
 
         (has(object.spec.initContainers) ? [] : [JSONPatch{op: 'add', path: '/spec/initContainers', value: []}])
         + (!variables.hasInstaller ? [] :
@@ -122,7 +122,8 @@ spec:
         JSONPatch{op: 'remove', path: '/spec/{{ $list }}/' + string(index) + '/volumeMounts/' + string(place)}).reverse())
         + variables.mounts.transformList(place, mount, place == 0 || !(container.name in variables.earlier),
         JSONPatch{op: 'add', path: '/spec/{{ $list }}/' + string(index) + '/volumeMounts/' + string(place), value:
-        Object.spec.{{ $list }}.volumeMounts{name: 'quorate', mountPath: mount[1], subPath: mount[2], readOnly: true,
+        Object.spec.{{ $list }}.volumeMounts{name: 'quorate', mountPath: mount[1], readOnly: true,
+        subPath: (place > 0 && variables.parameters['probe'] == 'exec' ? '.mounts/' : '') + string(mount[2]),
         subPathExpr: place == 0 && variables.startsByHook && !(container.name in variables.earlier) ? '$(QUORATE_STARTED)' : ''}})).flatten()
         + object.spec.?{{ $list }}.orValue([]).transformList(index, container, variables.startsByHook && !(container.name in variables.earlier),
         (has(container.env) ? [] : [JSONPatch{op: 'add', path: '/spec/{{ $list }}/' + string(index) + '/env', value: []}])
@@ -151,7 +152,8 @@ spec:
         args: (!variables.hasCompanion ? [] : ['--companion=/.quorate/socket/companion']
         + ('check-command' in variables.annotations ? ['--companion-checks'] : [])
         + ('notify-command' in variables.annotations ? ['--notify-command=' + variables.annotations['notify-command']] : []))
-        + variables.volumeArguments,
+        + variables.volumeArguments
+        + variables.mounts.transformList(place, mount, place > 0 && variables.parameters['probe'] == 'exec', '--mount=' + string(mount[2])),
         env: [['POD_NAME', 'metadata.name'], ['POD_NAMESPACE', 'metadata.namespace'], ['POD_UID', 'metadata.uid'],
         ['NODE_NAME', 'spec.nodeName']].map(pair, Object.spec.initContainers.env{
         name: pair[0],
@@ -167,7 +169,7 @@ spec:
         .map(pair, Object.spec.initContainers.env{name: 'QUORATE_' + pair[0], value: pair[1]}),
         ports: [Object.spec.initContainers.ports{name: 'quorate', containerPort: int(variables.settings['port'])}],
         resources:
-        {{- include "quorate.injection.resources" (list "variables.requests['memory']" "variables.limits['memory']") | nindent 8 }},
+        {{- include "quorate.injection.resources" (list "variables.requests" "variables.limits") | nindent 8 }},
         ?lifecycle: !variables.startsByHook ? optional.none() :
         optional.of(Object.spec.initContainers.lifecycle{postStart: Object.spec.initContainers.lifecycle.postStart{
         exec: Object.spec.initContainers.lifecycle.postStart.exec{command: ['/quorate-sidecar', '--await-start']}}}),

@@ -17,7 +17,7 @@ spec:
   matchConditions:
   {{- include "quorate.injection.isAnnotated" . | nindent 2 }}
   validations:
-  - expression: object.spec.?initContainers.orValue([]).exists(container, container.name == 'quorate-sidecar')
+  - expression: {{ include "quorate.injection.hasSidecar" . }}
     message: >-
       the pod has annotations of Quorate, and its namespace the label quorate.io/injection, but it got
       no sidecar: upgrade Quorate's chart, which restores the injection

@@ -14,9 +14,12 @@ spec:
   - {name: parameters, expression: params.data}
   {{- include "quorate.injection.variables" . | nindent 2 }}
   validations:
-  - expression: variables.problems.size() == 0
-    messageExpression: variables.problems.join('; ')
-  - expression: variables.isInjected || variables.problems.size() > 0
+  - expression: variables.excess == '' || variables.isInjected
+    messageExpression: "'the pod has more than ' + variables.excess + ', which is the limit of the injection policy: use `kubectl quorate inject`'"
+  - expression: variables.excess != '' || variables.problems.size() == 0
+    # The API server evaluates every message, also of a rule that holds.
+    messageExpression: "variables.excess != '' ? '' : variables.problems.join('; ')"
+  - expression: variables.isInjected || variables.excess != '' || variables.problems.size() > 0
     message: >-
       the pod has the label quorate.io/inject, but no sidecar: is there the MutatingAdmissionPolicy
       {{ include "quorate.fullname" . }}-injection, with its binding?

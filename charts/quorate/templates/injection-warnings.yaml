@@ -17,17 +17,33 @@ spec:
   - name: has-a-config
     expression: object.spec.template.?metadata.?annotations[?'quorate.io/config'].hasValue()
   variables:
+  {{- include "quorate.injection.limits" "object.spec.template" | nindent 2 }}
+  # A template beyond the limits counts as empty.
   - name: annotations
-    expression: object.spec.template.metadata.annotations
+    expression: "variables.excess == '' ? variables.podAnnotations : {}"
   - name: pod
-    expression: dyn(object.spec.template.spec)
+    expression: "variables.excess == '' ? variables.podSpec : {}"
   - name: containers
-    expression: variables.pod.?initContainers.orValue([]) + variables.pod.containers
+    expression: variables.pod.?initContainers.orValue([]) + variables.pod.?containers.orValue([])
   # The annotations that name volumes.
   - name: replacing
+    expression: "variables.excess == '' ? variables.ownKeys.filter(key, key.startsWith('quorate.io/volume.')) : []"
+  # The names of the volumes that each container mounts, that any mounts in part, and that root
+  # mounts, as text between commas.
+  - name: mounted
     expression: >-
-      variables.annotations['quorate.io/config'].split(',').map(config, 'quorate.io/volume.' + config.trim())
-      .filter(key, key in variables.annotations)
+      variables.containers.filter(container, !container.name.startsWith('quorate-'))
+      .map(container, ',' + container.?volumeMounts.orValue([]).map(mount, string(mount.name)).join(',') + ',')
+  - name: partial
+    expression: >-
+      ',' + variables.containers.map(container, container.?volumeMounts.orValue([])
+      .filter(mount, has(mount.subPath) || has(mount.subPathExpr)).map(mount, string(mount.name)).join(',')).join(',') + ','
+  - name: ofRoot
+    expression: >-
+      ',' + variables.containers.filter(container, container.?securityContext.?runAsUser.orValue(variables.pod.?securityContext.?runAsUser.orValue(1)) == 0)
+      .map(container, container.?volumeMounts.orValue([]).map(mount, string(mount.name)).join(',')).join(',') + ','
+  - name: secrets
+    expression: variables.pod.?volumes.orValue([]).filter(volume, has(volume.secret)).map(volume, string(volume.name))
   # The volumes with a file whose mode keeps its group out.
   - name: private
     expression: >-
@@ -37,13 +53,16 @@ spec:
   - name: bySubPath
     expression: >-
       variables.replacing.filter(key, !(key.replace('/volume.', '/revision.') in variables.annotations)
-      && variables.annotations[key].split(',').exists(name, variables.containers.exists(container, container.?volumeMounts.orValue([])
-      .exists(mount, mount.name == name.trim() && (has(mount.subPath) || has(mount.subPathExpr))))))
+      && variables.annotations[key].split(',').exists(name, name.trim() != '' && variables.partial.contains(',' + name.trim() + ',')))
   - name: ofAnotherOwner
     expression: >-
       variables.replacing.filter(key, variables.annotations[key].split(',').exists(name, name.trim() in variables.private
-      || variables.containers.exists(container, container.?securityContext.?runAsUser.orValue(variables.pod.?securityContext.?runAsUser.orValue(1)) == 0
-      && container.?volumeMounts.orValue([]).exists(mount, mount.name == name.trim()))))
+      || name.trim() != '' && variables.ofRoot.contains(',' + name.trim() + ',')))
+  - name: exposed
+    expression: >-
+      !variables.pod.?automountServiceAccountToken.orValue(true) || 'quorate.io/containers' in variables.annotations ? [] :
+      variables.replacing.filter(key, variables.annotations[key].split(',').exists(name, name.trim() in variables.secrets
+      && variables.mounted.exists(names, !names.contains(',' + name.trim() + ','))))
   {{- $parameters := include "quorate.webhook.parameters" . | fromJson }}
   - name: getsFsGroup
     expression: >-
@@ -59,6 +78,10 @@ spec:
     messageExpression: >-
       variables.ofAnotherOwner.map(key, string(key) + " gives files of the sidecar's user that their group can read: if a program insists on"
       + " its own files or root's, set quorate.io/user to its UID, or keep the plain volume").join('; ')
+  - expression: variables.exposed.size() == 0
+    messageExpression: >-
+      variables.exposed.map(key, string(key) + " is a Secret that some containers do not mount, but can read with the pod's token:"
+      + ' name the others in quorate.io/containers, or set automountServiceAccountToken: false').join('; ')
   - expression: >-
       !variables.getsFsGroup || variables.private.size() == 0 && !variables.pod.?volumes.orValue([]).exists(volume, has(volume.persistentVolumeClaim))
     message: "quorate.io/group-as is fsGroup, which changes group and modes of the pod's other volumes: set it to supplementalGroups"
@@ -66,7 +89,7 @@ spec:
   - expression: >-
       object.spec.template.metadata.?labels[?'quorate.io/inject'].hasValue()
       || namespaceObject.metadata.?labels[?'quorate.io/injection'].orValue('') == 'enabled'
-      || variables.containers.exists(container, container.name == 'quorate-sidecar')
+      || variables.excess != '' || variables.containers.exists(container, container.name == 'quorate-sidecar')
     message: >-
       quorate.io/config has no effect, because the pods lack the label quorate.io/inject: "true". Add it, or
       give the namespace the label quorate.io/injection: enabled
@@ -79,4 +102,51 @@ spec:
       this check accepts the current files. Try the command with kubectl exec beforehand
 ---
 {{ include "quorate.policyBinding" (list . "injection-warnings") | replace "[Deny]" "[Warn]" }}
+---
+# Says when a Guaranteed pod becomes Burstable. The webhook tells pods itself.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "quorate.fullname" . }}-class-injection-warnings
+  {{- include "quorate.annotations" (list .) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [apps], apiVersions: [v1], resources: [deployments, statefulsets, daemonsets], operations: [CREATE, UPDATE]}
+    - {apiGroups: [batch], apiVersions: [v1], resources: [jobs, cronjobs], operations: [CREATE, UPDATE]}
+    {{- if eq (include "quorate.injection.mode" .) "policy" }}
+    - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
+    {{- end }}
+  {{- $template := "(request.kind.kind == 'Pod' ? dyn(object) : dyn(object.spec).?jobTemplate.?spec.orValue(dyn(object.spec)).template)" }}
+  matchConditions:
+  - name: asks-for-a-sidecar
+    expression: >-
+      ['quorate.io/config', 'quorate.io/api'].exists(name, {{ $template }}.?metadata.?annotations[?name].hasValue())
+      && {{ $template }}.?metadata.?labels[?'quorate.io/inject'].orValue('true') == 'true'
+  - name: is-not-by-a-controller
+    expression: "!(request.kind.kind in ['Pod', 'Job']) || !has(object.metadata.ownerReferences)"
+  variables:
+  - name: template
+    expression: {{ $template | quote }}
+  {{- include "quorate.injection.limits" "variables.template" | nindent 2 }}
+  - name: settings
+    expression: >-
+      { {{- range $name := list "cpu-request" "cpu-limit" "memory-limit" }}
+      '{{ $name }}': string(variables.podAnnotations[?'quorate.io/{{ $name }}'].orValue('{{ get $parameters $name }}')),
+      {{- end }}
+      }
+  {{- include "quorate.injection.class" . | nindent 2 }}
+  validations:
+  - expression: >-
+      variables.excess != '' || 'quorate.io/cpu-request' in variables.podAnnotations || !variables.isGuaranteed
+      || ['cpu', 'memory'].exists(name, variables.classLimits[name].exists(amount, !amount.matches('^[0-9.]{1,12}[A-Za-z]{0,2}$')))
+      || variables.keepsClass
+    message: >-
+      quorate.io/cpu-request stays low so that autoscalers see the application's load, which makes this Guaranteed pod
+      Burstable: to keep the class, set it and quorate.io/cpu-limit to 100m, and scale by a ContainerResource metric
+---
+{{ include "quorate.policyBinding" (list . "class-injection-warnings") | replace "[Deny]" "[Warn]" }}
 {{- end }}

@@ -40,10 +40,32 @@ webhooks:
   {{- end }}
   # Pods from `kubectl quorate inject` do not depend on the operator.
   - name: has-no-sidecar
-    expression: object.spec.?initContainers.orValue([]).all(container, container.name != 'quorate-sidecar')
+    expression: "!{{ include "quorate.injection.hasSidecar" . }}"
 {{- end }}
 {{- end }}
 {{- include "quorate.protection.webhooks" . }}
+{{- if $injects }}
+# Fits the sidecar among the containers of other injectors. An API server calls a webhook again only
+# if it has matched before they ran.
+- name: neighbours.quorate.io
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  # Pods from `kubectl quorate inject` do not depend on the operator.
+  failurePolicy: Ignore
+  reinvocationPolicy: IfNeeded
+  timeoutSeconds: {{ min 3 .Values.injection.webhook.timeoutSeconds }}
+  clientConfig:
+    service: {namespace: {{ .Release.Namespace }}, name: {{ $name }}, port: {{ .Values.injection.webhook.port }}, path: /neighbours}
+  rules:
+  - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
+  objectSelector:
+    matchLabels: {quorate.io/inject: "true"}
+  {{- with .Values.operator.namespaces }}
+  matchConditions:
+  - name: is-served
+    expression: {{ printf "request.namespace in %s" (toJson .) | quote }}
+  {{- end }}
+{{- end }}
 ---
 apiVersion: v1
 kind: Service
@@ -88,7 +110,7 @@ spec:
     resourceRules:
     - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
   validations:
-  - expression: object.spec.?initContainers.orValue([]).exists(container, container.name == 'quorate-sidecar')
+  - expression: {{ include "quorate.injection.hasSidecar" . }}
     message: >-
       the pod has the label quorate.io/inject, but no sidecar: is there the MutatingWebhookConfiguration {{ $name }}?
 ---

@@ -31,7 +31,10 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use self::{review::review_annotated, rotation::Rotation};
+use self::{
+    review::{review_annotated, review_neighbours},
+    rotation::Rotation,
+};
 use crate::{Key, Operator};
 
 pub use review::review;
@@ -123,6 +126,10 @@ fn routes(parameters: Parameters) -> Router {
         .route(
             "/inject-annotated",
             post(async |state, body| inject(review_annotated, state, body).await),
+        )
+        .route(
+            "/neighbours",
+            post(async |state, body| inject(review_neighbours, state, body).await),
         )
         // Without a certificate, no probe gets this far.
         .route("/readyz", get(async || "ok\n"))

@@ -38,6 +38,19 @@ pub fn review_annotated(body: &[u8], parameters: &Parameters) -> Result<Value, S
     review_by(quorate_injection::patch_annotated, body, parameters)
 }
 
+/// Returns the review that fits the sidecar of a pod among the containers of other injectors. It
+/// admits every pod.
+pub fn review_neighbours(body: &[u8], _: &Parameters) -> Result<Value, StatusCode> {
+    let (request, uid) = parse(body)?;
+    let operations = quorate_injection::neighbours::patch(&request["object"]);
+    let mut response = json!({"allowed": true});
+    if !operations.is_empty() {
+        response["patchType"] = "JSONPatch".into();
+        response["patch"] = STANDARD.encode(Value::from(operations).to_string()).into();
+    }
+    Ok(answer(&uid, response))
+}
+
 fn review_by(inject: Injector, body: &[u8], parameters: &Parameters) -> Result<Value, StatusCode> {
     let (request, uid) = parse(body)?;
     let response = admit(inject, &request["object"], parameters).unwrap_or_else(|message| {

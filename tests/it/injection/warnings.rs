@@ -26,10 +26,17 @@ pub fn policy_and_plugin_warn_alike(cluster: &Cluster) {
     let pinned = ("watches-files: \"true\"", "revision.web: \"7\"");
     let spared = ("group-as: fsGroup", "order: first");
     let unreplaced = ("quorate.io/volume.", "example.com/volume.");
-    let cases: [(_, _, &[&str]); 6] = [
+    let token = "can read with the pod's token";
+    let without_token = ("spec:\n", "spec:\n  automountServiceAccountToken: false\n");
+    let cases: [(_, _, &[&str]); 11] = [
         ("plain", ("", ""), &[]),
-        ("replaced", ("", ""), &[owner, sub_path]),
-        ("replaced", pinned, &["volume.tls gives"]),
+        ("guaranteed", ("", ""), &[]),
+        ("guaranteed", ("80Mi", "160Mi"), &["Burstable"]),
+        ("guaranteed-small", ("", ""), &["Burstable"]),
+        ("guaranteed-chosen", ("", ""), &[]),
+        ("replaced", ("", ""), &[owner, token, sub_path]),
+        ("replaced", without_token, &[owner, sub_path]),
+        ("replaced", pinned, &["volume.tls gives", token]),
         ("replaced", unreplaced, &["is fsGroup"]),
         ("replaced-companion", spared, &[owner, sub_path]),
         (

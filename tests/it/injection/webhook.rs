@@ -191,7 +191,11 @@ async fn the_webhook_injects_as_the_table_says() {
             )),
             Err(_) => match create(&cluster, UNSERVED, &expected.to_string()).await {
                 // The hook adds a `fileKeyRef`.
-                Err(error) if error.contains(".valueFrom") && name == "startup-hook" => continue,
+                Err(error)
+                    if error.contains(".valueFrom") && manifest.contains("startup: hook") =>
+                {
+                    continue;
+                }
                 created => Ok(created.unwrap()),
             },
         };
@@ -205,6 +209,8 @@ async fn the_webhook_injects_as_the_table_says() {
     assert!(compared > 50, "{compared}");
     let large = create(&cluster, SERVED, &large_pod().to_string()).await;
     assert!(has_sidecar(&large.unwrap()));
+    super::neighbours::no_order_of_injectors_blocks_a_pod(&cluster).await;
+    super::warnings::policy_and_plugin_warn_alike(&cluster);
 }
 
 #[tokio::test(flavor = "multi_thread")]

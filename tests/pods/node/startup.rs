@@ -1,6 +1,6 @@
 //! With `quorate.io/startup: hook`, kubelet holds the application back, whatever ends the hook.
 
-use quorate_harness::{Cluster, installation::pod};
+use quorate_harness::{Cluster, installation::pod, node::BUSYBOX, wait::wait_for};
 use serde_json::{Value, json};
 
 use super::{TestApp, cluster, config};
@@ -89,5 +89,49 @@ async fn no_application_starts_before_its_companion_accepts_the_files() {
     until(&app, &cluster, "checked", "env file").await;
     app.apply(&cluster, &config("good", "strategy: Immediate"));
     until(&app, &cluster, "checked", r#""exitCode":0,"#).await;
+    app.close(&cluster);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_check_gets_the_file_of_a_later_injector() {
+    let Some(cluster) = cluster().await else {
+        return;
+    };
+    let app = TestApp::new(&cluster);
+    app.kubectl(&cluster, &["create", "serviceaccount", "web"])
+        .unwrap();
+    app.apply(&cluster, &config("one", "strategy: Immediate"));
+    let mut web = pod(
+        &json!({"name": "web", "labels": {"quorate.io/inject": "true"},
+        "annotations": {"quorate.io/config": "web", "quorate.io/mount.web": "/conf",
+            "quorate.io/check-container": "app", "quorate.io/check-command": "cat /keys/key /conf/f.yaml"}}),
+    );
+    web["spec"]["serviceAccountName"] = json!("web");
+    let pods = format!("/api/v1/namespaces/{}/pods?dryRun=All", app.namespace);
+    web["spec"] = cluster.create(&pods, &web.to_string()).unwrap()["spec"].take();
+    let mount = json!({"name": "keys", "mountPath": "/keys"});
+    let fetch = json!({"name": "fetch", "image": BUSYBOX, "command": ["touch", "/keys/key"], "volumeMounts": [mount]});
+    for (list, item) in [
+        ("/spec/volumes", json!({"name": "keys", "emptyDir": {}})),
+        ("/spec/containers/0/volumeMounts", mount),
+        ("/spec/initContainers", fetch),
+    ] {
+        let list = web.pointer_mut(list).and_then(Value::as_array_mut);
+        list.unwrap().push(item);
+    }
+    app.apply(&cluster, &web.to_string());
+    until(&app, &cluster, "web", "running").await;
+
+    // The mount has one revision, and nothing else.
+    app.apply(&cluster, &config("two", "strategy: Immediate"));
+    let script = "find /conf -type f -exec cat {} +";
+    let exec = ["exec", "web", "-c", "app", "--", "sh", "-c", script];
+    let walked = wait_for("the second revision alone", || async {
+        match app.kubectl(&cluster, &exec) {
+            Ok(found) if found == "x: two\n" => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    });
+    walked.await.unwrap();
     app.close(&cluster);
 }
