@@ -21,6 +21,8 @@ const LONG_HEADER: &str = "has a ] in its comment, which some readers take for t
     give the comment a line of its own";
 const UNUSUAL_SPACE: &str = "has a no-break space or the like at an end of its key or value, which is \
     dropped here but not by MariaDB; remove it, or put the value in quotes";
+const UNENDED_INCLUDE: &str = "is an include without a line break, which MariaDB misreads here, but \
+    follows in the file; add the line break, or remove the line";
 const LONE_RETURN: &str = "has a carriage return without a line feed, which ends a line here and for \
     configparser, but not for MariaDB and go-ini; remove it";
 
@@ -32,6 +34,10 @@ pub fn parse(text: &str) -> Result<(Value, Doubts), ParseError> {
         (text.replace("\r\n", "\n"), Doubts::new(), Order::default());
     if let Some(at) = text.find('\r').filter(|_| text.contains('\n')) {
         note(&mut doubts, Position::of(&text, at), LONE_RETURN);
+    }
+    let last = text.rfind(['\n', '\r']).map_or(0, |at| at + 1);
+    if text[last..].trim_start().starts_with("!include") && !text.ends_with(' ') {
+        note(&mut doubts, Position::of(&text, last), UNENDED_INCLUDE);
     }
     for (position, line) in logical_lines(&text, &mut doubts) {
         if let Some(header) = line.strip_prefix('[') {

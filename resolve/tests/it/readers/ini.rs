@@ -35,7 +35,7 @@ const KEPT: &[&str] = &[
     "y=1\nx=1\ny=2",
     "x=1\n[b]\ny=1\n[a]\nz=1",
     "x=1\n[b] ; c\ny=1",
-    "x=1\ny=1\n!include INCLUDED",
+    "x=1\ny=1\n!include INCLUDED\n",
     "x=1\n!include INCLUDED\n[a]\ny=2",
     "x=1\ny=a\u{a0}b",
 ];
@@ -43,7 +43,8 @@ const KEPT: &[&str] = &[
 /// Documents that some reader would misread after a merge.
 const DOUBTFUL: &[&str] = &[
     "x=1\n[b]\n!include INCLUDED\n[a]\ny=2",
-    "x=1\n[b]\ny=1\n[a]\n!include INCLUDED",
+    "x=1\n[b]\ny=1\n[a]\n!include INCLUDED\n",
+    "x=1\ny=1\n!include INCLUDED",
     "x=1\n!include INCLUDED\ny=2\n!include INCLUDED",
     "x=1\ny=1\n!include INCLUDED\ny=2",
     "x=1\n[b]\ny=1\n[a]\ny=2",
