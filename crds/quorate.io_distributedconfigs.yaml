@@ -786,6 +786,11 @@ spec:
                           required:
                           - name
                           type: object
+                        command:
+                          description: |-
+                            The command in the annotation quorate.io/gate-command of each pod that has the revision must
+                            succeed. Such pods get this gate by default.
+                          type: object
                         failureLimit:
                           description: How many checks in a row may fail before the candidate is rolled back; 0 by default.
                           format: int32
@@ -797,15 +802,22 @@ spec:
                             maxLength: 32768
                             type: string
                           description: |-
-                            Headers for the requests of http or prometheus, such as X-Scope-OrgID. Credentials belong in
-                            secretRef, and Host requires http.port.
+                            Headers for the requests of http, prometheus or metrics, such as X-Scope-OrgID. Credentials
+                            belong in secretRef, and Host requires http.port or metrics.
                           maxProperties: 16
                           type: object
                         http:
                           description: |-
-                            A URL, or a port of each pod that has the revision, that must return a 2xx status. The
+                            A URL, or a port of each pod that has the revision, that must answer as expected. The
                             operator requests it and follows no redirects.
                           properties:
+                            contains:
+                              description: |-
+                                A text that the body must contain. With url, the chart's operator.allowedDestinations must
+                                cover the address by another entry than "*".
+                              maxLength: 1024
+                              minLength: 1
+                              type: string
                             path:
                               description: The path to request from the pods; / by default.
                               maxLength: 2048
@@ -813,11 +825,30 @@ spec:
                               pattern: ^/
                               type: string
                             port:
-                              description: The port on which each pod that has the revision is asked, by plain HTTP.
+                              description: The port on which each pod that has the revision is asked.
                               format: int32
                               maximum: 65535.0
                               minimum: 1.0
                               type: integer
+                            scheme:
+                              description: |-
+                                How pods are asked; HTTP by default. With HTTPS, any certificate is accepted unless the gate has
+                                a caRef.
+                              enum:
+                              - HTTP
+                              - HTTPS
+                              type: string
+                            status:
+                              description: The status codes that pass; by default 200 to 299.
+                              items:
+                                format: int32
+                                maximum: 599.0
+                                minimum: 200.0
+                                type: integer
+                              maxItems: 16
+                              minItems: 1
+                              type: array
+                              x-kubernetes-list-type: atomic
                             url:
                               description: An http:// or https:// URL that the operator can reach.
                               maxLength: 2048
@@ -830,11 +861,71 @@ spec:
                             rule: has(self.url) != has(self.port)
                           - message: path requires port
                             rule: '!has(self.path) || has(self.port)'
+                          - message: scheme requires port
+                            rule: '!has(self.scheme) || has(self.port)'
                         interval:
-                          description: How often http or prometheus is checked while a step bakes; 10s by default.
+                          description: |-
+                            How often the gate is checked while a step bakes; 10s by default, and at most 5s for
+                            metrics.
                           maxLength: 32
                           pattern: ^([0-9]{1,6}[hms]){1,3}$
                           type: string
+                        metrics:
+                          description: |-
+                            The pods that have the revision must not fail a larger share of their requests than the
+                            other pods, by their own metrics. Without enough data, the gate is inconclusive and passes.
+                          properties:
+                            errors:
+                              description: |-
+                                The counters of failed requests, such as `jobs_total{result="error"}`. By default, the
+                                requests whose label of the status shows an error of the server.
+                              items:
+                                maxLength: 512
+                                minLength: 1
+                                pattern: ^[a-zA-Z_:][a-zA-Z0-9_:]*([{][a-zA-Z_][a-zA-Z0-9_]*="[^"\\\n]*"(, ?[a-zA-Z_][a-zA-Z0-9_]*="[^"\\\n]*")*[}])?$
+                                type: string
+                              maxItems: 8
+                              minItems: 1
+                              type: array
+                              x-kubernetes-list-type: atomic
+                            path:
+                              description: Their path; by default that of prometheus.io/path, or /metrics.
+                              maxLength: 2048
+                              minLength: 1
+                              pattern: ^/
+                              type: string
+                            port:
+                              description: The port of the metrics; by default that of the pod's annotation prometheus.io/port.
+                              format: int32
+                              maximum: 65535.0
+                              minimum: 1.0
+                              type: integer
+                            requests:
+                              description: |-
+                                The counter of all requests, such as `jobs_total` or `jobs_total{queue="mail"}`. By default,
+                                each counter with one of the usual names for HTTP or gRPC.
+                              maxLength: 512
+                              minLength: 1
+                              pattern: ^[a-zA-Z_:][a-zA-Z0-9_:]*([{][a-zA-Z_][a-zA-Z0-9_]*="[^"\\\n]*"(, ?[a-zA-Z_][a-zA-Z0-9_]*="[^"\\\n]*")*[}])?$
+                              type: string
+                            scheme:
+                              description: |-
+                                How pods are asked; HTTP by default. With HTTPS, any certificate is accepted unless the gate has
+                                a caRef.
+                              enum:
+                              - HTTP
+                              - HTTPS
+                              type: string
+                            tolerance:
+                              description: By how many percentage points the share may exceed that of the other pods; 2 by default.
+                              format: double
+                              maximum: 100.0
+                              minimum: 0.0
+                              type: number
+                          type: object
+                          x-kubernetes-validations:
+                          - message: errors requires requests
+                            rule: '!has(self.errors) || has(self.requests)'
                         name:
                           description: The gate's name in messages; unique in the config.
                           maxLength: 63
@@ -849,7 +940,7 @@ spec:
                         prometheus:
                           description: |-
                             A Prometheus query whose values must all be within bounds. An empty or partial result is a
-                            failure, and so is NaN.
+                            failure, and so is NaN, unless the query names the pods that lack the revision.
                           properties:
                             max:
                               description: The highest allowed value.
@@ -862,7 +953,7 @@ spec:
                             query:
                               description: |-
                                 The query. It must return a scalar or a vector. The matcher `pod=~"$QUORATE_PODS"` selects
-                                the pods that have the revision.
+                                the pods that have the revision, and `$QUORATE_BASELINE_PODS` the ready ones that lack it.
                               maxLength: 4096
                               minLength: 1
                               type: string
@@ -893,14 +984,46 @@ spec:
                           required:
                           - name
                           type: object
+                        tcp:
+                          description: A port of each pod that has the revision, which must accept a connection.
+                          properties:
+                            contains:
+                              description: A text that the pod must send.
+                              maxLength: 1024
+                              minLength: 1
+                              type: string
+                            port:
+                              description: The port.
+                              format: int32
+                              maximum: 65535.0
+                              minimum: 1.0
+                              type: integer
+                            send:
+                              description: A text to send, such as "PING\r\n". It is not secret.
+                              maxLength: 1024
+                              minLength: 1
+                              type: string
+                          required:
+                          - port
+                          type: object
+                          x-kubernetes-validations:
+                          - message: send requires contains, which says what the answer must be
+                            rule: '!has(self.send) || has(self.contains)'
+                        timeout:
+                          description: |-
+                            The time limit of each answer, such as 300ms, and at most 60s. It is 5s by default, and for
+                            a command the pod's quorate.io/hook-timeout.
+                          maxLength: 32768
+                          pattern: ^([1-9][0-9]{0,3}ms|([1-9]|[1-5][0-9]|60)s)$
+                          type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-validations:
-                      - message: a gate has exactly one of podsReady, http, prometheus
-                        rule: '[has(self.podsReady), has(self.http), has(self.prometheus)].filter(x, x).size() == 1'
-                      - message: secretRef and caRef require an https:// url
-                        rule: '!has(self.secretRef) && !has(self.caRef) || has(self.http) && has(self.http.url) && self.http.url.startsWith(''https://'') || has(self.prometheus) && self.prometheus.url.startsWith(''https://'')'
+                      - message: a gate has exactly one of podsReady, http, prometheus, metrics, tcp, command
+                        rule: '[has(self.podsReady), has(self.http), has(self.prometheus), has(self.metrics), has(self.tcp), has(self.command)].filter(x, x).size() == 1'
+                      - message: secretRef and caRef require an https:// url, or the scheme HTTPS
+                        rule: '!has(self.secretRef) && !has(self.caRef) || has(self.http) && has(self.http.url) && self.http.url.startsWith(''https://'') || has(self.prometheus) && self.prometheus.url.startsWith(''https://'') || has(self.http) && has(self.http.scheme) && self.http.scheme == ''HTTPS'' || has(self.metrics) && has(self.metrics.scheme) && self.metrics.scheme == ''HTTPS'''
                     maxItems: 8
                     minItems: 1
                     type: array
@@ -1133,11 +1256,27 @@ spec:
                   Constraints that the merged value must satisfy before it is published. Every violation is
                   reported.
                 properties:
+                  accidents:
+                    description: |-
+                      What becomes of a change that breaks a file or a certificate. Hold: it waits for
+                      `kubectl quorate allow`. Warn: it is published with a warning. By default Hold with
+                      spec.workload, and otherwise Warn.
+                    enum:
+                    - Hold
+                    - Warn
+                    type: string
                   files:
                     description: Constraints on single files, such as copied ones, which are no part of the merged value.
                     items:
                       description: Constraints on one file. Without schema and rules, it only has to parse.
                       properties:
+                        document:
+                          description: |-
+                            Which of several documents is checked, also by transitions, from 0. Empty ones do not count.
+                            By default, schema and rules apply to each, and transitions see a list of them.
+                          format: int32
+                          minimum: 0.0
+                          type: integer
                         format:
                           description: |-
                             The format of a key. By default, its extension determines it: .yaml, .yml, .json, .jsonc, .toml,
@@ -1426,6 +1565,33 @@ spec:
                 x-kubernetes-validations:
                 - message: 'total is required, and replaces the deprecated asked: set only total'
                   rule: has(self.asked) != has(self.total)
+              certificates:
+                description: |-
+                  The certificates that pods have, other than those of authorities: one for each source, and
+                  at most 16, the most urgent first.
+                items:
+                  description: A certificate that pods have.
+                  properties:
+                    notAfter:
+                      description: When it expires.
+                      format: date-time
+                      pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                      type: string
+                    problem:
+                      description: What is wrong with it, or that it expires soon.
+                      maxLength: 32768
+                      type: string
+                    source:
+                      description: The object that it is copied from, or else its file.
+                      maxLength: 32768
+                      type: string
+                  required:
+                  - notAfter
+                  - source
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
               conditions:
                 description: |-
                   Ready: the latest content is published; Unknown while reconciliation fails. Reconciling: the
@@ -1433,7 +1599,8 @@ spec:
                   good revision stays. AccessGranted, with spec.access: the listed accounts may read the
                   config. Archived, only while False: the published revision could not be added to the
                   history. OutputsWritten and WorkloadsRestarted summarize status.outputs and status.restarts.
-                  `PodsHealthy`, only while False: pods crash, are not ready, or fail to reload.
+                  `PodsHealthy`, only while False: pods crash, are not ready, or fail to reload. Likewise,
+                  `SourcesPublished` and `CertificatesValid` summarize waitingSources and certificates.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -1480,8 +1647,72 @@ spec:
                   new files, with two dots between them.
                 maxLength: 32768
                 type: string
+              gateTrial:
+                description: The answers for `kubectl quorate gates`, while the annotation quorate.io/try-gates exists.
+                properties:
+                  gates:
+                    description: The answers.
+                    items:
+                      description: The last check of a gate.
+                      properties:
+                        checkedAt:
+                          description: The time of the check.
+                          format: date-time
+                          pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                          type: string
+                        failures:
+                          description: How many checks in a row have failed; 0 if this one passed.
+                          format: int32
+                          type: integer
+                        inconclusive:
+                          description: Why the check says nothing about the revision. The rollout goes on as if it had passed.
+                          maxLength: 32768
+                          type: string
+                        max:
+                          description: The highest allowed value.
+                          format: double
+                          type: number
+                        message:
+                          description: Why the check failed.
+                          maxLength: 32768
+                          type: string
+                        min:
+                          description: The lowest allowed value.
+                          format: double
+                          type: number
+                        name:
+                          description: The gate's name.
+                          maxLength: 32768
+                          type: string
+                        value:
+                          description: |-
+                            The value of the query, with the chart's operator.revealGateValues. Of several values, the
+                            one that is furthest beyond a bound, or closest to one. For metrics, the counter and its
+                            numbers.
+                          maxLength: 32768
+                          type: string
+                      required:
+                      - checkedAt
+                      - failures
+                      - name
+                      type: object
+                    maxItems: 11
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  id:
+                    description: The value of the annotation that asked for it.
+                    maxLength: 32768
+                    type: string
+                  pods:
+                    description: How many pods were ready to be asked.
+                    format: int32
+                    type: integer
+                required:
+                - id
+                - pods
+                type: object
               gates:
-                description: The last check of each http and prometheus gate. It stays after the rollout.
+                description: The last check of each gate other than podsReady. It stays after the rollout.
                 items:
                   description: The last check of a gate.
                   properties:
@@ -1494,6 +1725,10 @@ spec:
                       description: How many checks in a row have failed; 0 if this one passed.
                       format: int32
                       type: integer
+                    inconclusive:
+                      description: Why the check says nothing about the revision. The rollout goes on as if it had passed.
+                      maxLength: 32768
+                      type: string
                     max:
                       description: The highest allowed value.
                       format: double
@@ -1513,7 +1748,8 @@ spec:
                     value:
                       description: |-
                         The value of the query, with the chart's operator.revealGateValues. Of several values, the
-                        one that is furthest beyond a bound, or closest to one.
+                        one that is furthest beyond a bound, or closest to one. For metrics, the counter and its
+                        numbers.
                       maxLength: 32768
                       type: string
                   required:
@@ -1521,7 +1757,7 @@ spec:
                   - failures
                   - name
                   type: object
-                maxItems: 8
+                maxItems: 10
                 type: array
                 x-kubernetes-list-map-keys:
                 - name
@@ -1843,6 +2079,14 @@ spec:
                 description: The last candidate that newer content replaced.
                 format: int64
                 type: integer
+              waitingSources:
+                description: The sources with changes that are not published, and not on their way either.
+                items:
+                  maxLength: 32768
+                  type: string
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
               warnings:
                 description: What is valid in the layers, but probably not meant.
                 items:

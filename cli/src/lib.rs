@@ -137,6 +137,7 @@ pub async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) 
             rollout_control::retry(of_config(&options.name), options.follow).await
         }
         Command::Allow(options) => commands::allow::run(of_config(&options.name)).await,
+        Command::Gates(options) => commands::gates::run(cluster, printer, &options.name).await,
         Command::Pause(options) => rollout_control::pause(of_config(&options.name)).await,
         Command::Resume(options) => {
             rollout_control::resume(of_config(&options.name), options.follow).await

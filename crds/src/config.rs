@@ -149,6 +149,15 @@ impl DistributedConfigSpec {
         !self.files.is_empty() || !self.files_from.is_empty()
     }
 
+    /// Whether a change that looks like an accident waits for a person.
+    #[must_use]
+    pub fn holds_accidents(&self) -> bool {
+        match self.validation.as_ref().and_then(|of| of.accidents) {
+            Some(choice) => choice == crate::Accidents::Hold,
+            None => self.workload.is_some(),
+        }
+    }
+
     /// Whether the config knows its pods without their reports, by a selector or a workload.
     #[must_use]
     pub const fn selects_pods(&self) -> bool {
@@ -439,6 +448,20 @@ pub struct Validation {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), extend("x-kubernetes-list-type" = "atomic"))]
     pub transitions: Vec<crate::Transition>,
+
+    /// What becomes of a change that breaks a file or a certificate: Hold or Warn. By default Hold
+    /// with spec.workload, and otherwise Warn.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accidents: Option<crate::Accidents>,
+}
+
+impl Validation {
+    /// Whether there is a schema or a rule of any kind.
+    #[must_use]
+    pub fn has_rules(&self) -> bool {
+        self.schema.is_some()
+            || !(self.rules.is_empty() && self.files.is_empty() && self.transitions.is_empty())
+    }
 }
 
 /// One CEL rule.

@@ -5,6 +5,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::{LayerFormat, Object, ValidationRule, config::any_object};
 
+/// What becomes of a change that breaks a file or a certificate. Hold: it waits for
+/// `kubectl quorate allow`. Warn: it is published with a warning. By default Hold with
+/// spec.workload, and otherwise Warn.
+#[derive(schemars::JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Accidents {
+    /// The change waits.
+    Hold,
+    /// The change is published.
+    Warn,
+}
+
 /// Constraints on one file. Without schema and rules, it only has to parse.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -16,6 +27,12 @@ pub struct FileValidation {
     /// How the file is parsed, also for transitions. A file of unknown format is a string.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<LayerFormat>,
+
+    /// Which of several documents is checked, also by transitions, from 0. Empty ones do not count.
+    /// By default, schema and rules apply to each, and transitions see a list of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub document: Option<i32>,
 
     /// A JSON Schema for the file's value.
     #[serde(default, skip_serializing_if = "Option::is_none")]

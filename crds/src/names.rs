@@ -90,6 +90,9 @@ pub const ABORT: &str = "quorate.io/abort";
 pub const RETRY: &str = "quorate.io/retry";
 /// Annotation of a config: the change that may pass its transition rules, as in status.denied.
 pub const ALLOW: &str = "quorate.io/allow";
+/// Annotation of a config: each new value has its gates tried once, with the answers in
+/// status.gateTrial.
+pub const TRY_GATES: &str = "quorate.io/try-gates";
 
 /// Value of [`LABEL_KIND`] on the ConfigMaps and Secrets of `spec.outputs`.
 pub const KIND_OUTPUT: &str = "output";

@@ -7,7 +7,9 @@ use kube::KubeSchema;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use crate::{IntOrPercent, Span, Step, field_path, names};
+use crate::{
+    CommandGate, IntOrPercent, MetricsGate, Scheme, Span, Step, TcpGate, field_path, names,
+};
 
 /// How a new revision reaches the pods. If too many pods reject a revision, the operator rolls it
 /// back. It proposes the same content again only after the layers change or a retry is requested.
@@ -187,7 +189,7 @@ pub struct RolloutProblem {
 }
 
 impl RolloutProblem {
-    fn at<const N: usize>(below_rollout: [&str; N], reason: impl Into<String>) -> Self {
+    pub(crate) fn at<const N: usize>(below_rollout: [&str; N], reason: impl Into<String>) -> Self {
         let path = ["spec", "rollout"].into_iter().chain(below_rollout);
         Self {
             path: path.map(str::to_owned).collect(),
@@ -307,8 +309,8 @@ impl JsonSchema for Quorum {
 /// A condition for every step of a Canary, and for the bake time after a publication.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("[has(self.podsReady), has(self.http), has(self.prometheus)].filter(x, x).size() == 1").message("a gate has exactly one of podsReady, http, prometheus"))]
-#[x_kube(validation = Rule::new("!has(self.secretRef) && !has(self.caRef) || has(self.http) && has(self.http.url) && self.http.url.startsWith('https://') || has(self.prometheus) && self.prometheus.url.startsWith('https://')").message("secretRef and caRef require an https:// url"))]
+#[x_kube(validation = Rule::new("[has(self.podsReady), has(self.http), has(self.prometheus), has(self.metrics), has(self.tcp), has(self.command)].filter(x, x).size() == 1").message("a gate has exactly one of podsReady, http, prometheus, metrics, tcp, command"))]
+#[x_kube(validation = Rule::new("!has(self.secretRef) && !has(self.caRef) || has(self.http) && has(self.http.url) && self.http.url.startsWith('https://') || has(self.prometheus) && self.prometheus.url.startsWith('https://') || has(self.http) && has(self.http.scheme) && self.http.scheme == 'HTTPS' || has(self.metrics) && has(self.metrics.scheme) && self.metrics.scheme == 'HTTPS'").message("secretRef and caRef require an https:// url, or the scheme HTTPS"))]
 pub struct Gate {
     /// The gate's name in messages; unique in the config.
     #[schemars(
@@ -322,18 +324,38 @@ pub struct Gate {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods_ready: Option<PodsReady>,
 
-    /// A URL, or a port of each pod that has the revision, that must return a 2xx status. The
+    /// A URL, or a port of each pod that has the revision, that must answer as expected. The
     /// operator requests it and follows no redirects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpGate>,
 
     /// A Prometheus query whose values must all be within bounds. An empty or partial result is a
-    /// failure, and so is NaN.
+    /// failure, and so is NaN, unless the query names the pods that lack the revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prometheus: Option<PrometheusGate>,
 
-    /// Headers for the requests of http or prometheus, such as X-Scope-OrgID. Credentials belong in
-    /// secretRef, and Host requires http.port.
+    /// The pods that have the revision must not fail a larger share of their requests than the
+    /// other pods, by their own metrics. Without enough data, the gate is inconclusive and passes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metrics: Option<MetricsGate>,
+
+    /// A port of each pod that has the revision, which must accept a connection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tcp: Option<TcpGate>,
+
+    /// The command in the annotation quorate.io/gate-command of each pod that has the revision must
+    /// succeed. Such pods get this gate by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<CommandGate>,
+
+    /// The time limit of each answer, such as 300ms, and at most 60s. It is 5s by default, and for
+    /// a command the pod's quorate.io/hook-timeout.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = r"^([1-9][0-9]{0,3}ms|([1-9]|[1-5][0-9]|60)s)$"))]
+    pub timeout: Option<String>,
+
+    /// Headers for the requests of http, prometheus or metrics, such as X-Scope-OrgID. Credentials
+    /// belong in secretRef, and Host requires http.port or metrics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxProperties" = 16))]
     pub headers: Option<BTreeMap<String, String>>,
@@ -347,7 +369,8 @@ pub struct Gate {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_ref: Option<CaRef>,
 
-    /// How often http or prometheus is checked while a step bakes; 10s by default.
+    /// How often the gate is checked while a step bakes; 10s by default, and at most 5s for
+    /// metrics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interval: Option<Span>,
 
@@ -366,11 +389,14 @@ impl Gate {
             .max(Span::of_seconds(1))
     }
 
-    /// Whether a check depends on which pods have the revision.
+    /// Whether a check has to wait for a pod that has the revision.
     #[must_use]
     pub fn needs_pods(&self) -> bool {
-        let names_pods = |gate: &PrometheusGate| gate.query.contains(PrometheusGate::PODS);
-        self.has_port() || self.prometheus.as_ref().is_some_and(names_pods)
+        let names_pods = |gate: &PrometheusGate| gate.plain_query().contains(PrometheusGate::PODS);
+        self.has_port()
+            || self.tcp.is_some()
+            || self.command.is_some()
+            || self.prometheus.as_ref().is_some_and(names_pods)
     }
 
     fn has_port(&self) -> bool {
@@ -380,14 +406,16 @@ impl Gate {
     fn header_problem(&self) -> Option<String> {
         self.headers.iter().flatten().find_map(|(name, value)| {
             let problem = match name.to_ascii_lowercase().as_str() {
-                _ if self.pods_ready.is_some() => "requires http or prometheus",
+                _ if self.pods_ready.is_some() || self.tcp.is_some() || self.command.is_some() => {
+                    "requires http, prometheus or metrics"
+                }
                 _ if name.parse::<http::HeaderName>().is_err() => "is not the name of a header",
                 _ if value.len() > 1024 || value.parse::<http::HeaderValue>().is_err() => {
                     "needs one line of at most 1024 bytes"
                 }
                 "authorization" | "proxy-authorization" => "has credentials: use secretRef",
                 // A proxy would route by it, to a host that the operator may not call.
-                "host" if !self.has_port() => "requires http.port",
+                "host" if !self.has_port() && self.metrics.is_none() => "requires http.port",
                 "connection" | "content-length" | "content-type" | "expect" | "te"
                 | "transfer-encoding" | "upgrade" => "is the operator's to set: remove it",
                 _ => return None,
@@ -403,17 +431,29 @@ impl Gate {
             });
             (!good).then(|| format!("url {url:?} is not an http:// or https:// URL"))
         };
-        match (&self.pods_ready, &self.http, &self.prometheus) {
-            (Some(_), None, None) => (!knows_pods).then(|| "podsReady needs spec.selector".into()),
-            (None, Some(http), None) if http.port.is_some() => {
-                let path = http.path.as_deref()?;
-                let is_valid =
-                    path.starts_with('/') && path.parse::<http::uri::PathAndQuery>().is_ok();
-                (!is_valid).then(|| format!("path {path:?} must begin with / and be URL-encoded"))
-            }
-            (None, Some(http), None) => url(&http.url),
-            (None, None, Some(query)) => url(&query.url).or_else(|| query.problem()),
-            _ => Some("exactly one of podsReady, http, prometheus is needed".into()),
+        let path = |path: &str| {
+            let is_valid = path.starts_with('/') && path.parse::<http::uri::PathAndQuery>().is_ok();
+            (!is_valid).then(|| format!("path {path:?} must begin with / and be URL-encoded"))
+        };
+        let kinds = [
+            self.pods_ready.is_some(),
+            self.http.is_some(),
+            self.prometheus.is_some(),
+            self.metrics.is_some(),
+            self.tcp.is_some(),
+            self.command.is_some(),
+        ];
+        match (&self.http, &self.prometheus, &self.metrics) {
+            _ if kinds.iter().filter(|is_set| **is_set).count() != 1 => Some(
+                "exactly one of podsReady, http, prometheus, metrics, tcp, command is needed"
+                    .into(),
+            ),
+            (Some(http), ..) if http.port.is_some() => path(http.path.as_deref()?),
+            (Some(http), ..) => url(&http.url),
+            (_, Some(query), _) => url(&query.url).or_else(|| query.problem()),
+            (.., Some(metrics)) => path(metrics.path.as_deref()?),
+            _ => (self.pods_ready.is_some() && !knows_pods)
+                .then(|| "podsReady needs spec.selector".into()),
         }
     }
 }
@@ -454,18 +494,19 @@ fn ca_key() -> String {
 #[serde(rename_all = "camelCase")]
 pub struct PodsReady {}
 
-/// A URL, or a port of pods, that must return a 2xx status.
+/// A URL, or a port of pods, that must answer as expected.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("has(self.url) != has(self.port)").message("an http gate has either url or port"))]
 #[x_kube(validation = Rule::new("!has(self.path) || has(self.port)").message("path requires port"))]
+#[x_kube(validation = Rule::new("!has(self.scheme) || has(self.port)").message("scheme requires port"))]
 pub struct HttpGate {
     /// An http:// or https:// URL that the operator can reach.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(min = 1, max = 2048), regex(pattern = r"^https?://"))]
     pub url: String,
 
-    /// The port on which each pod that has the revision is asked, by plain HTTP.
+    /// The port on which each pod that has the revision is asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     pub port: Option<i32>,
@@ -474,6 +515,22 @@ pub struct HttpGate {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 2048), regex(pattern = r"^/"))]
     pub path: Option<String>,
+
+    /// How the pods are asked: HTTP (the default) or HTTPS. Any certificate is accepted unless the
+    /// gate has a caRef, and any name unless it also has the header Host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheme: Option<Scheme>,
+
+    /// The status codes that pass; by default 200 to 299.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(min = 1, max = 16), inner(range(min = 200, max = 599)), extend("x-kubernetes-list-type" = "atomic"))]
+    pub status: Vec<i32>,
+
+    /// A text that the body must contain. With url, the chart's operator.allowedDestinations must
+    /// cover the address by another entry than "*".
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 1024))]
+    pub contains: Option<String>,
 }
 
 /// A Prometheus query with bounds.
@@ -486,7 +543,7 @@ pub struct PrometheusGate {
     pub url: String,
 
     /// The query. It must return a scalar or a vector. The matcher `pod=~"$QUORATE_PODS"` selects
-    /// the pods that have the revision.
+    /// the pods that have the revision, and `$QUORATE_BASELINE_PODS` the ready ones that lack it.
     #[schemars(length(min = 1, max = 4096))]
     pub query: String,
 
@@ -504,10 +561,11 @@ impl PrometheusGate {
     pub const PODS: &str = "$QUORATE_PODS";
 
     fn problem(&self) -> Option<String> {
+        let (query, variables) = (self.plain_query(), [Self::PODS, Self::BASELINE_PODS]);
+        if let Some(name) = variables.iter().find(|of| query.matches(**of).count() > 8) {
+            return Some(format!("a query may have {name} at most 8 times"));
+        }
         match (self.min, self.max) {
-            _ if self.query.matches(Self::PODS).count() > 8 => {
-                Some(format!("a query may have {} at most 8 times", Self::PODS))
-            }
             (None, None) => Some("min or max is needed".into()),
             (Some(min), Some(max)) if min > max => Some(format!("min {min} is above max {max}")),
             _ => None,

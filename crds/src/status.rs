@@ -7,7 +7,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{AgreementStatus, OutputStatus, PinStatus, RestartStatus, Strategy};
+use crate::{AgreementStatus, GateTrial, OutputStatus, PinStatus, RestartStatus, Strategy};
 
 /// The last observed state. The conditions follow kstatus.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -29,7 +29,8 @@ pub struct DistributedConfigStatus {
     /// good revision stays. AccessGranted, with spec.access: the listed accounts may read the
     /// config. Archived, only while False: the published revision could not be added to the
     /// history. OutputsWritten and WorkloadsRestarted summarize status.outputs and status.restarts.
-    /// `PodsHealthy`, only while False: pods crash, are not ready, or fail to reload.
+    /// `PodsHealthy`, only while False: pods crash, are not ready, or fail to reload. Likewise,
+    /// `SourcesPublished` and `CertificatesValid` summarize waitingSources and certificates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -58,10 +59,14 @@ pub struct DistributedConfigStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub baking_since: Option<Time>,
 
-    /// The last check of each http and prometheus gate. It stays after the rollout.
+    /// The last check of each gate other than podsReady. It stays after the rollout.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    #[schemars(length(max = 10), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub gates: Vec<GateStatus>,
+
+    /// The answers for `kubectl quorate gates`, while the annotation quorate.io/try-gates exists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gate_trial: Option<GateTrial>,
 
     /// The last revision that was rolled back. Its content is not proposed again automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,6 +77,17 @@ pub struct DistributedConfigStatus {
     /// new files, with two dots between them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub denied: Option<String>,
+
+    /// The sources with changes that are not published, and not on their way either.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub waiting_sources: Vec<String>,
+
+    /// The certificates that pods have, other than those of authorities: one for each source, and
+    /// at most 16, the most urgent first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub certificates: Vec<CertificateStatus>,
 
     /// What is valid in the layers, but probably not meant.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -176,7 +192,8 @@ pub struct GateStatus {
     /// How many checks in a row have failed; 0 if this one passed.
     pub failures: i32,
     /// The value of the query, with the chart's operator.revealGateValues. Of several values, the
-    /// one that is furthest beyond a bound, or closest to one.
+    /// one that is furthest beyond a bound, or closest to one. For metrics, the counter and its
+    /// numbers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
     /// The lowest allowed value.
@@ -188,6 +205,22 @@ pub struct GateStatus {
     /// Why the check failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// Why the check says nothing about the revision. The rollout goes on as if it had passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inconclusive: Option<String>,
+}
+
+/// A certificate that pods have.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CertificateStatus {
+    /// The object that it is copied from, or else its file.
+    pub source: String,
+    /// When it expires.
+    pub not_after: Time,
+    /// What is wrong with it, or that it expires soon.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
 }
 
 /// A proposed revision.

@@ -55,6 +55,8 @@ const TABLE: &[Row] = &[
          [checks, commands and signals](hooks.md#checks-in-the-applications-image) run"),
     read(&["quorate.io/check-command"], "none",
         "Commands that must accept new files, one on each line"),
+    read(&["quorate.io/gate-command"], "none",
+        "Commands that must succeed [while a revision bakes](gates.md#a-command)"),
     read(&["quorate.io/check-writable"], "none",
         "Directories that these commands write to, separated by commas"),
     read(&["quorate.io/check-memory"], "`256Mi`",

@@ -83,6 +83,7 @@ pub fn problems(request: &Request<'_>) -> Vec<InjectionProblem> {
         let options = [
             "check-command",
             "notify-command",
+            "gate-command",
             "check-writable",
             "check-memory",
         ];
@@ -108,11 +109,16 @@ pub fn problems(request: &Request<'_>) -> Vec<InjectionProblem> {
             "must name a container that gets the files",
         ),
         problem_if(
-            !["check-command", "notify-command", "notify-signal"]
-                .iter()
-                .any(has),
+            ![
+                "check-command",
+                "notify-command",
+                "notify-signal",
+                "gate-command",
+            ]
+            .iter()
+            .any(has),
             "check-container",
-            "needs quorate.io/check-command, notify-command or notify-signal",
+            "needs quorate.io/check-command, notify-command, notify-signal or gate-command",
         ),
         problem_if(
             is_taken && !request.is_injected(),
@@ -126,6 +132,7 @@ pub fn problems(request: &Request<'_>) -> Vec<InjectionProblem> {
         ),
         command("check-command"),
         command("notify-command"),
+        command("gate-command"),
         writable_problem(request),
         problem_if(
             !matches(memory(request), MEMORY),
@@ -241,7 +248,12 @@ fn container(request: &Request<'_>, application: &Value) -> Value {
         format!("--view={}", request.setting("path")),
         "--memory=$(QUORATE_MEMORY)".to_owned(),
     ];
-    let hooks = ["check-command", "notify-signal", "notify-command"];
+    let hooks = [
+        "check-command",
+        "notify-signal",
+        "notify-command",
+        "gate-command",
+    ];
     arguments.extend(hooks.into_iter().filter_map(|name| argument(request, name)));
     let limit = json!({"resourceFieldRef": {"resource": "limits.memory", "divisor": "1"}});
     let limit = json!({"name": "QUORATE_MEMORY", "valueFrom": limit});

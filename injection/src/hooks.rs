@@ -17,7 +17,7 @@ const SIGNAL: &str = "^(SIG)?(HUP|INT|QUIT|TERM|USR1|USR2|WINCH):[!-+.-~-]+$";
 /// Returns the hooks of an annotation: patterns and action. Each line is a reload hook.
 fn hooks<'r>(request: &'r Request<'_>, name: &str) -> Vec<(&'r str, &'r str)> {
     let of_line = |line: &'r str| match line.split_once(" -> ") {
-        Some((patterns, action)) if !line.starts_with('/') && name != "check-command" => {
+        Some((patterns, action)) if !line.starts_with('/') && name.starts_with("notify") => {
             (patterns, action.trim())
         }
         _ => ("*", line),

@@ -81,6 +81,10 @@ pub enum Reason {
     RestartBlocked,
     /// Somebody holds a workload on older content.
     RestartHeld,
+    /// Sources have changes that are not published.
+    ChangesWaiting,
+    /// A certificate that pods have is invalid, or expires soon.
+    RenewalNeeded,
     /// Changes supersede each other faster than a rollout ends.
     RolloutStarved,
     /// Pods that were healthy fail with the published revision.
@@ -145,6 +149,8 @@ impl Reason {
             Self::RestartFailed => "RestartFailed",
             Self::RestartBlocked => "RestartBlocked",
             Self::RestartHeld => "RestartHeld",
+            Self::ChangesWaiting => "ChangesWaiting",
+            Self::RenewalNeeded => "RenewalNeeded",
             Self::RolloutStarved => "RolloutStarved",
             Self::PodsFailing => "PodsFailing",
             Self::PodsCrashing => "PodsCrashing",

@@ -5,7 +5,7 @@ use cel::Context;
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, DistributedConfigSpec, Transition, names};
 
-use crate::{Bundle, Notes, Problem, ProblemKind, Provenance, file_rules, rules};
+use crate::{Bundle, Notes, Problem, ProblemKind, Provenance, Tree, file_rules, rules};
 
 /// Names a change by the hashes of the published and of the new files.
 #[must_use]
@@ -66,21 +66,24 @@ pub fn vanished(
         .collect()
 }
 
+/// The problem of a change that waits for a person.
+pub(crate) fn denial(config: &DistributedConfig, reason: &str) -> Problem {
+    Problem::new(
+        ProblemKind::TransitionDenied,
+        format!(
+            "{reason:.450}; if the change is meant, run `kubectl quorate allow {}`",
+            config.name_any()
+        ),
+    )
+}
+
 /// Returns why new files may not replace the published ones.
 pub(crate) fn denials(
     config: &DistributedConfig,
     [old, new]: [&Bundle; 2],
     notes: &Notes,
 ) -> Vec<Problem> {
-    let denial = |reason: &str| {
-        Problem::new(
-            ProblemKind::TransitionDenied,
-            format!(
-                "{reason:.450}; if the change is meant, run `kubectl quorate allow {}`",
-                config.name_any()
-            ),
-        )
-    };
+    let denial = |reason: &str| denial(config, reason);
     let mut denials = Vec::new();
     let [before, now] = [old, new]
         .map(|bundle| serde_json::from_slice::<Provenance>(&bundle.provenance).unwrap_or_default());
@@ -146,9 +149,13 @@ fn check(
         };
         let after = new.files.get(path).ok_or("the file would disappear")?;
         for (name, file) in [("oldSelf", before), ("self", after)] {
-            let tree = file_rules::value(spec, path, file)
+            let documents = file_rules::documents(spec, path, file)
                 .map_err(|reason| format!("{name}: {reason}"))?;
-            context.add_variable_from_value(name, rules::cel_value(&tree.to_json()));
+            let value = match documents.as_slice() {
+                [only] => only.to_json(),
+                all => all.iter().map(Tree::to_json).collect(),
+            };
+            context.add_variable_from_value(name, rules::cel_value(&value));
             is_secret |= file.secret;
         }
     }

@@ -1,6 +1,6 @@
 //! Parses finished files again, for `validation.files` and for transitions.
 
-use quorate_crds::{DistributedConfigSpec, File, Validation, head::BundleFile};
+use quorate_crds::{DistributedConfigSpec, File, FileValidation, Validation, head::BundleFile};
 
 use crate::{
     Bundle, Location, Merged, Notes, Observer, Origin, Problem, ProblemKind, Syntax, Tree, files,
@@ -53,39 +53,56 @@ pub fn check(
         let Some(file) = bundle.files.get(&of.path) else {
             continue;
         };
-        let found = match value(spec, &of.path, file) {
+        let found = match documents(spec, &of.path, file) {
             Err(reason) => vec![Problem::new(ProblemKind::ValidationFailed, reason)],
-            Ok(tree) => {
-                let validation = Validation {
-                    schema: of.schema.clone(),
-                    rules: of.rules.clone(),
-                    ..Validation::default()
-                };
-                let merged = Merged {
-                    tree,
-                    layers: Vec::new(),
-                    hops: 0,
-                    notes: Notes::default(),
-                };
-                layers::validate_value(&validation, &merged, &|part| {
-                    observer(Location::File(of.path.clone(), Box::new(part)));
-                })
-            }
+            Ok(documents) => violations(of, documents, observer),
         };
         problems.extend(found.into_iter().map(|problem| problem.file(&of.path)));
     }
     problems
 }
 
-/// Returns the value of a file, all of which is secret if the file is.
-pub fn value(spec: &DistributedConfigSpec, path: &str, file: &BundleFile) -> Result<Tree, String> {
+/// Applies schema and rules to each document.
+fn violations(of: &FileValidation, documents: Vec<Tree>, observer: Observer<'_>) -> Vec<Problem> {
+    let validation = Validation {
+        schema: of.schema.clone(),
+        rules: of.rules.clone(),
+        ..Validation::default()
+    };
+    let has_several = documents.len() > 1;
+    for (index, tree) in documents.into_iter().enumerate() {
+        let merged = Merged {
+            tree,
+            layers: Vec::new(),
+            hops: 0,
+            notes: Notes::default(),
+        };
+        let mut found = layers::validate_value(&validation, &merged, &|part| {
+            observer(Location::File(of.path.clone(), Box::new(part)));
+        });
+        for problem in found.iter_mut().filter(|_| has_several) {
+            problem.reason += &format!(" (document {index}; `document` checks only one)");
+        }
+        if !found.is_empty() {
+            return found;
+        }
+    }
+    Vec::new()
+}
+
+/// Returns the documents of a file that are checked, all of which is secret if the file is.
+pub fn documents(
+    spec: &DistributedConfigSpec,
+    path: &str,
+    file: &BundleFile,
+) -> Result<Vec<Tree>, String> {
     let mut validations = spec
         .validation
         .iter()
         .flat_map(|validation| &validation.files);
-    let named = validations
-        .find(|of| of.path == path)
-        .and_then(|of| of.format.map(Syntax::from));
+    let validation = validations.find(|of| of.path == path);
+    let named = validation.and_then(|of| of.format.map(Syntax::from));
+    let chosen = validation.and_then(|of| of.document);
     let own = spec
         .files
         .iter()
@@ -97,10 +114,17 @@ pub fn value(spec: &DistributedConfigSpec, path: &str, file: &BundleFile) -> Res
             ..File::default()
         })
     });
-    let value = parse(&file.bytes, syntax).map_err(|mut error| {
+    let values = match parse(&file.bytes, syntax) {
+        Ok(value) if chosen.is_none() => Ok(vec![value]),
+        _ => parse::documents(&file.bytes, syntax, false).map(|(values, _)| values),
+    };
+    let mut values = values.map_err(|mut error| {
         if file.secret {
             "details are withheld because the file is secret".clone_into(&mut error.reason);
         }
+        // That is advice for layers.
+        let end = error.reason.find(", or copy it whole");
+        error.reason.truncate(end.unwrap_or(error.reason.len()));
         format!("it is not usable as {} at {error}", syntax.name())
     })?;
     // A trailing comma is the usual mistake of a template, and most readers reject it.
@@ -112,16 +136,23 @@ pub fn value(spec: &DistributedConfigSpec, path: &str, file: &BundleFile) -> Res
             error.line()
         ));
     }
-    let mut tree = Tree::patch(
-        value,
-        Origin {
-            secret: file.secret,
-            keeps_nulls: true,
-            ..Origin::default()
-        },
-    );
-    if file.secret {
-        tree.mark_secret_keys();
+    if let Some(index) = chosen {
+        let count = values.len();
+        let value = usize::try_from(index).ok().filter(|index| *index < count);
+        let missing = || format!("it has {count} documents, and `document` counts them from 0");
+        values = vec![values.swap_remove(value.ok_or_else(missing)?)];
     }
-    Ok(tree)
+    let origin = Origin {
+        secret: file.secret,
+        keeps_nulls: true,
+        ..Origin::default()
+    };
+    let tree = |value| {
+        let mut tree = Tree::patch(value, origin);
+        if file.secret {
+            tree.mark_secret_keys();
+        }
+        tree
+    };
+    Ok(values.into_iter().map(tree).collect())
 }

@@ -40,7 +40,7 @@ pub enum ProblemKind {
     TooLarge,
     /// Resolving needs more CPU time, memory or stack than a worker process has.
     LimitExceeded,
-    /// The change from the published files violates a transition rule, or empties a document.
+    /// The change from the published files violates a transition rule, or looks like an accident.
     TransitionDenied,
     /// No problem, but something that is probably not meant.
     Warning,

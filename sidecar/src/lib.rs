@@ -65,6 +65,7 @@ pub struct Shared {
     pub check: Option<hooks::Check>,
     reloads: watch::Sender<hooks::reloads::Reloads>,
     companion: Option<Companion>,
+    gate_runs: companion::gate::GateRuns,
 }
 
 impl Shared {
@@ -78,6 +79,7 @@ impl Shared {
             reload_hooks: LimitedHook::all(&options),
             reloads: watch::Sender::default(),
             companion: Companion::of(&options),
+            gate_runs: companion::gate::GateRuns::default(),
             options,
             metrics,
             health,

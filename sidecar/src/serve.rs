@@ -1,10 +1,15 @@
-//! The HTTP server of `/livez`, `/readyz` and `/metrics`.
+//! The HTTP server of `/livez`, `/readyz`, `/metrics` and `/gate`.
 
 use std::sync::Arc;
 
-use axum::{Router, extract::State, http::StatusCode, routing::get};
+use axum::{
+    Router,
+    extract::State,
+    http::StatusCode,
+    routing::{get, post},
+};
 
-use crate::Shared;
+use crate::{Shared, companion};
 
 /// The routes of the probes and metrics.
 pub fn routes(shared: Arc<Shared>) -> Router {
@@ -12,6 +17,7 @@ pub fn routes(shared: Arc<Shared>) -> Router {
         .route("/livez", get(livez))
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
+        .route("/gate", post(gate))
         .with_state(shared)
 }
 
@@ -21,6 +27,10 @@ async fn livez(State(shared): State<Arc<Shared>>) -> (StatusCode, String) {
 
 async fn readyz(State(shared): State<Arc<Shared>>) -> (StatusCode, String) {
     answer(&shared.health.unready(), "")
+}
+
+async fn gate(State(shared): State<Arc<Shared>>) -> StatusCode {
+    companion::gate::answer(shared).await
 }
 
 fn answer(problems: &[String], prefix: &str) -> (StatusCode, String) {

@@ -9,6 +9,7 @@ metadata:
     quorate.io/order: last
     quorate.io/check-container: proxy
     quorate.io/notify-command: web/*.conf -> reload now
+    quorate.io/gate-command: ask "a -> b"
     quorate.io/notify-failure: retry
     quorate.io/check-memory: 1Gi
     quorate.io/memory-request: 64Mi
@@ -50,6 +51,7 @@ spec:
     - --view=/etc/quorate
     - "--memory=$(QUORATE_MEMORY)"
     - "--notify-command=web/*.conf -> reload now"
+    - '--gate-command=ask "a -> b"'
     command: [/.quorate/bin/quorate-sidecar, companion]
     env:
     - {name: QUORATE_MEMORY, valueFrom: {resourceFieldRef: {divisor: "1", resource: limits.memory}}}

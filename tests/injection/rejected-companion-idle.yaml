@@ -11,4 +11,4 @@ spec:
   - {name: web, image: nginx}
 ---
 rejected:
-- 'quorate.io/check-container needs quorate.io/check-command, notify-command or notify-signal'
+- 'quorate.io/check-container needs quorate.io/check-command, notify-command, notify-signal or gate-command'

@@ -8,6 +8,7 @@ metadata:
     quorate.io/check-container: other
     quorate.io/check-command: sh -c 'true
     quorate.io/notify-command: db -> reload
+    quorate.io/gate-command: echo "a -> b
     quorate.io/notify-failure: ignore
     quorate.io/check-writable: /tmp,/etc/quorate/web
     quorate.io/check-memory: 8Mi
@@ -22,5 +23,6 @@ rejected:
 - 'quorate.io/check-container must name a container that gets the files'
 - 'quorate.io/check-container needs the names quorate-check and quorate-install: give containers and volumes others'
 - 'quorate.io/check-command must be a command on each line, with all quotes closed'
+- 'quorate.io/gate-command must be a command on each line, with all quotes closed'
 - 'quorate.io/check-writable must be up to 16 different directories such as /tmp,/run, and none of a config or of the system'
 - 'quorate.io/check-memory must be at least 32Mi, in Mi or Gi'

@@ -444,6 +444,18 @@ async fn impossible_rollouts_are_rejected_or_reported() {
         ),
         ("onChange: Finish", "onChange requires strategy"),
         (
+            "bakeTime: 1m, gates: [{name: a, tcp: {port: 1, send: a}}]",
+            "send requires contains",
+        ),
+        (
+            "bakeTime: 1m, gates: [{name: a, metrics: {requests: 'a{b=~c}'}}]",
+            "should match",
+        ),
+        (
+            "bakeTime: 1m, gates: [{name: a, metrics: {}, secretRef: {name: s}}]",
+            "the scheme HTTPS",
+        ),
+        (
             "strategy: Canary, gates: [{name: a, http: {}}]",
             "either url or port",
         ),

@@ -16,19 +16,19 @@
 - name: companionProblems
   expression: >-
     !variables.hasCompanion ?
-    ['check-command', 'notify-command', 'check-writable', 'check-memory'].filter(name, name in variables.annotations)
+    ['check-command', 'notify-command', 'gate-command', 'check-writable', 'check-memory'].filter(name, name in variables.annotations)
     .map(name, 'quorate.io/' + name + ' needs quorate.io/check-container, which names the container with the image') :
 
     ([variables.applications.size() == 0 ? 'quorate.io/check-container must name a container that gets the files' : '',
 
-    !['check-command', 'notify-command', 'notify-signal'].exists(name, name in variables.annotations) ?
-    'quorate.io/check-container needs quorate.io/check-command, notify-command or notify-signal' : '',
+    !['check-command', 'notify-command', 'notify-signal', 'gate-command'].exists(name, name in variables.annotations) ?
+    'quorate.io/check-container needs quorate.io/check-command, notify-command, notify-signal or gate-command' : '',
 
     variables.hasCompanionNames == variables.isInjected ? '' : variables.isInjected ?
     'quorate.io/check-container has no effect in a pod that has its sidecar already: inject the original manifest' :
     'quorate.io/check-container needs the names quorate-check and quorate-install: give containers and volumes others']
 
-    + ['check-command', 'notify-command'].filter(name, variables.hooks[name].exists(hook,
+    + ['check-command', 'notify-command', 'gate-command'].filter(name, variables.hooks[name].exists(hook,
     !hook[1].matches(r'''^([^'"\\]|\\.|'[^']*'|"([^"\\]|\\.)*")+$''') || hook[1].startsWith('#')))
     .map(name, 'quorate.io/' + name + ' must be a command on each line, with all quotes closed')
 
@@ -97,7 +97,7 @@ name: 'quorate-check',
 restartPolicy: 'Always',
 command: ['/.quorate/bin/quorate-sidecar', 'companion'],
 args: (['socket=/.quorate/socket/companion', 'files=/.quorate/files', 'view=' + variables.settings['path'], 'memory=$(QUORATE_MEMORY)']
-+ ['check-command', 'notify-signal', 'notify-command'].filter(name, name in variables.annotations)
++ ['check-command', 'notify-signal', 'notify-command', 'gate-command'].filter(name, name in variables.annotations)
 .map(name, name + '=' + variables.annotations[name])).map(option, '--' + option),
 env: [Object.spec.initContainers.env{name: 'QUORATE_MEMORY', valueFrom: Object.spec.initContainers.env.valueFrom{
 resourceFieldRef: Object.spec.initContainers.env.valueFrom.resourceFieldRef{resource: 'limits.memory', divisor: '1'}}}],

@@ -4,11 +4,11 @@
 # The hooks of each annotation: patterns and action. Each line is a reload hook.
 - name: hooks
   expression: >-
-    ['check-http', 'check-exec', 'notify-http', 'notify-signal', 'notify-exec', 'check-command', 'notify-command']
+    ['check-http', 'check-exec', 'notify-http', 'notify-signal', 'notify-exec', 'check-command', 'notify-command', 'gate-command']
     .transformMapEntry(_, name, {name:
     !(name in variables.annotations) ? [] : name in ['check-http', 'check-exec'] ? [['*', variables.annotations[name]]] :
     variables.annotations[name].trim().split('\n').transformList(index, line, index == 0 || line.trim() != '', line.trim())
-    .map(line, !line.startsWith('/') && name != 'check-command' && line.contains(' -> ') ? line.split(' -> ', 2).map(part, part.trim()) : ['*', line])})
+    .map(line, !line.startsWith('/') && name.startsWith('notify') && line.contains(' -> ') ? line.split(' -> ', 2).map(part, part.trim()) : ['*', line])})
 - name: toolsVolumes
   expression: variables.volumes.filter(volume, volume.name == variables.annotations[?'tools-volume'].orValue(''))
 - name: hookProblems

@@ -58,6 +58,22 @@ spec:
         summary: {{ `Pods of config {{ $labels.namespace }}/{{ $labels.name }} crash, are not ready, or fail to reload` }}
         description: {{ `kubectl quorate -n {{ $labels.namespace }} status {{ $labels.name }} names them in the condition PodsHealthy.` }}
         runbook_url: {{ .runbookURL }}#quoratepodsunhealthy
+    - alert: QuorateSourceWaiting
+      expr: max by (namespace, name, source) (quorate_operator_config_source_waiting) > 0
+      for: 30m
+      labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
+      annotations:
+        summary: {{ `Config {{ $labels.namespace }}/{{ $labels.name }} has not published a change of {{ $labels.source }}` }}
+        description: {{ `kubectl quorate -n {{ $labels.namespace }} status {{ $labels.name }} shows what it waits behind.` }}
+        runbook_url: {{ .runbookURL }}#quoratesourcewaiting
+    - alert: QuorateCertificateExpiring
+      expr: min by (namespace, name, source) (quorate_operator_config_certificate_expiry_timestamp_seconds{state="renew"})
+      for: 5m
+      labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
+      annotations:
+        summary: {{ `The pods of config {{ $labels.namespace }}/{{ $labels.name }} need another certificate from {{ $labels.source }}; theirs ends at {{ $value | humanizeTimestamp }}` }}
+        description: It expires soon, is out of date, or does not match its key. The conditions CertificatesValid and SourcesPublished say which, and whether a renewal waits.
+        runbook_url: {{ .runbookURL }}#quoratecertificateexpiring
     - alert: QuorateRolloutRolledBack
       expr: sum(increase(quorate_operator_rollouts_total{namespace="{{ $.Release.Namespace }}",outcome="rolled_back"}[15m])) > 0
       labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}

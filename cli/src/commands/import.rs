@@ -86,7 +86,10 @@ impl Import<'_> {
             layers.push(json!({"name": name, "at": at, field: reference}));
             files.push(json!({"path": key, "from": at}));
         }
-        let mut spec = json!({"filesFrom": [{field: {"name": self.source.name}}]});
+        let mut spec = json!({
+            "filesFrom": [{field: {"name": self.source.name}}],
+            "validation": {"accidents": "Hold"},
+        });
         if !layers.is_empty() {
             (spec["layers"], spec["files"]) = (layers.into(), files.into());
         }

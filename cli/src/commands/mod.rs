@@ -9,6 +9,7 @@ pub mod counter;
 pub mod dashboard;
 pub mod diff;
 pub mod explain;
+pub mod gates;
 pub mod history;
 pub mod import;
 pub mod inject;

@@ -558,6 +558,9 @@ fn describe_gate(style: Style, gate: &GateStatus, now: Timestamp) -> String {
             &printable(&format!("{name} failed {ago} ago: {message}")),
         );
     }
+    if let Some(reason) = &gate.inconclusive {
+        return printable(&format!("{name} was inconclusive {ago} ago: {reason}"));
+    }
     let parts = [
         Some(format!("{name} passed {ago} ago")),
         gate.value.as_ref().map(|value| format!("value {value}")),

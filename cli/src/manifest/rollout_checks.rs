@@ -1,7 +1,7 @@
 //! Warns of rollouts and restarts in which a bad change would go unnoticed, or do needless harm.
 
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, Strategy, names::RESTART_ON};
+use quorate_crds::{DistributedConfig, Gate, Strategy, names::RESTART_ON};
 
 use super::{
     objects::{Finding, Foreign, Object},
@@ -32,6 +32,20 @@ pub fn of(object: &Object, config: &DistributedConfig, beside: &[&Template<'_>])
             &["spec", "rollout", "steps"],
             "a Canary with its own steps goes on when its pods crash or lose their readiness: add the gate {name: ready, podsReady: {}}",
         );
+    }
+    if let Some(rollout) = &spec.rollout {
+        for doubt in rollout.doubts() {
+            let field: Vec<&str> = doubt.path.iter().map(String::as_str).collect();
+            warn(&field, &doubt.reason);
+        }
+        let is_at_once = rollout.strategy != Strategy::Canary && spec.workload.is_none();
+        let comparison = rollout.gates.iter().position(Gate::compares);
+        if let Some(index) = comparison.filter(|_| is_at_once && !has_restarts) {
+            warn(
+                &["spec", "rollout", "gates", &index.to_string()],
+                "all pods get a revision at once, so this gate has no baseline and never fails: use the strategy Canary",
+            );
+        }
     }
     for template in beside {
         let is_restarted = restarts(config, template.owner);

@@ -237,9 +237,10 @@ impl Command {
             Self::Rollback(options) => Some(&mut options.name),
             Self::Undo(options) => Some(&mut options.name),
             Self::Promote(options) => Some(&mut options.name),
-            Self::History(options) | Self::Allow(options) | Self::Pause(options) => {
-                Some(&mut options.name)
-            }
+            Self::History(options)
+            | Self::Allow(options)
+            | Self::Gates(options)
+            | Self::Pause(options) => Some(&mut options.name),
             Self::Unpin(options)
             | Self::Abort(options)
             | Self::Retry(options)

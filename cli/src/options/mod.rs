@@ -100,8 +100,10 @@ pub enum Command {
     Abort(ConfigFollowArgs),
     /// Retry the rollout that was last rolled back or aborted.
     Retry(ConfigFollowArgs),
-    /// Let the change pass that a transition rule, or an emptied document, holds back.
+    /// Let the change pass that a transition rule holds back, or that looks like an accident.
     Allow(ConfigArgs),
+    /// Try the gates against the running pods: exit code 3 if one fails, 4 if one is inconclusive.
+    Gates(ConfigArgs),
     /// Pause the rollouts of a config with strategy Quorum or Canary.
     Pause(ConfigArgs),
     /// Resume the rollouts of a config, or continue a Canary after its pause step.

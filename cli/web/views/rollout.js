@@ -189,12 +189,14 @@ const GATES = {
   Gate: ({ name, query, podsReady }) => html`
     ${name}
     <small class="message">
-      ${query ? html`<code>${query}</code>` : podsReady ? "pods are ready" : "HTTP status 2xx"}
+      ${query ? html`<code>${query}</code>` : podsReady ? "pods are ready" : "answers as expected"}
     </small>
   `,
   Result: ({ check, podsReady, failureLimit }) => {
     if (!check)
       return html`<${Badge}>${podsReady ? "After each bake time" : "Not checked yet"}<//>`;
+    if (check.inconclusive)
+      return html`<${Badge}>Inconclusive<//><small class="message">${check.inconclusive}</small>`;
     if (!check.failures) return html`<${Badge} tone="good">Passed<//>`;
     const text = `${check.message} (${check.failures} in a row, ${failureLimit} allowed)`;
     return html`

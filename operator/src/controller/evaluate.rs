@@ -64,8 +64,8 @@ pub(super) async fn decide_run(
             step_state.baking_since = progress.baking_since;
             store.keep_step_state(&key, step_state.clone());
             if !progress.gates_due.is_empty() {
-                let pods = gates::subjects(config, snapshot, &inputs);
-                gates::start(operator, config, (&progress.gates_due, &pods), &step_state);
+                let due = (progress.gates_due.as_slice(), &step_state);
+                gates::start(operator, config, (snapshot, &inputs), due);
             }
         }
         if matches!(decision.action, Action::Relist) && !relisted {

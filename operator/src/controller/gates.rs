@@ -1,4 +1,4 @@
-//! Starts the checks of `http` and `prometheus` gates.
+//! Starts the checks of the gates other than `podsReady`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,20 +8,23 @@ use crate::{
     Key, Operator,
     decide::{
         health::{self, Baseline},
-        rollout::RolloutInputs,
+        rollout::{
+            RolloutInputs,
+            implied_gates::{COMMAND, with_implied},
+        },
         rollout_of,
     },
-    gates::{GateError, GateResult, Subject},
+    gates::{Check, GateError, GateResult, Pods, Subject},
     observe::pods,
-    store::{HeadSnapshot, StepState},
+    store::{HeadSnapshot, Pod, StepState},
 };
 
-/// The pods that gates ask, or ask about: those that have the revision.
-pub(super) fn subjects(
-    config: &DistributedConfig,
-    snapshot: &HeadSnapshot,
-    inputs: &RolloutInputs,
-) -> Arc<[Subject]> {
+/// How long the errors of a pod that has just started do not count, and at most a third of the bake
+/// time.
+const WARM_UP: Duration = Duration::from_secs(20);
+
+/// The pods that gates ask, or ask about.
+fn subjects(config: &DistributedConfig, snapshot: &HeadSnapshot, inputs: &RolloutInputs) -> Pods {
     let mut pods = match (snapshot.active_rollout(), snapshot.head()) {
         (Some(active), _) => health::canaries(active, inputs),
         (None, Some(head)) => health::readers(head, inputs),
@@ -45,12 +48,46 @@ pub(super) fn subjects(
         0 => one.is_steady(patience.cast_signed()),
         _ => one.pod.ready,
     }));
-    pods.iter()
-        .map(|one| Subject {
-            name: one.pod.name.clone(),
-            address: one.pod.health.address,
-        })
-        .collect()
+    let has_started = pods.iter().any(|one| one.pod.health.origin.is_some());
+    let bake_time = rollout_of(&config.spec).bake_time.map(Duration::from);
+    let warm_up = bake_time.map_or(WARM_UP, |time| WARM_UP.min(time / 3));
+    Pods {
+        changed: pods.iter().map(|one| subject(one.pod)).collect(),
+        baseline: baseline(snapshot, inputs),
+        warm_up: if has_started { warm_up } else { Duration::ZERO },
+    }
+}
+
+/// The ready pods that are known to lack the revision.
+fn baseline(snapshot: &HeadSnapshot, inputs: &RolloutInputs) -> Vec<Subject> {
+    let (active, Some(head)) = (snapshot.active_rollout(), snapshot.head()) else {
+        return Vec::new();
+    };
+    let revision = active.map_or(head.revision, |active| active.proposal.revision);
+    let following = inputs.following();
+    let following = following.filter(|(_, report)| !report.has_files_of(revision));
+    let pinned = inputs.staying_pinned();
+    let pinned = pinned.filter(|pod| active.is_some() || !pod.has(head));
+    let all = following
+        .map(|(pod, _)| pod)
+        .chain(pinned.map(|of| &of.pod));
+    all.filter(|pod| pod.ready).map(subject).collect()
+}
+
+pub(super) fn subject(pod: &Pod) -> Subject {
+    Subject {
+        name: pod.name.clone(),
+        address: pod.health.address,
+        endpoints: pod.health.endpoints.as_deref().cloned().unwrap_or_default(),
+    }
+}
+
+/// The gate that a pod's command implies says nothing about pods without one.
+pub(super) fn concerned(gate: &Gate, mut pods: Pods) -> Pods {
+    if gate.name == COMMAND {
+        pods.changed.retain(|pod| pod.endpoints.command.is_some());
+    }
+    pods
 }
 
 /// Starts the checks that are due, each in its own task, so that a gate that hangs blocks nothing.
@@ -58,13 +95,13 @@ pub(super) fn subjects(
 pub(super) fn start(
     operator: &Arc<Operator>,
     config: &DistributedConfig,
-    (due, pods): (&[String], &Arc<[Subject]>),
-    step: &StepState,
+    (snapshot, inputs): (&HeadSnapshot, &RolloutInputs),
+    (due, step): (&[String], &StepState),
 ) {
-    let key = Key::of(config);
-    for gate in &rollout_of(&config.spec).gates {
+    let (key, pods) = (Key::of(config), subjects(config, snapshot, inputs));
+    for gate in with_implied(&rollout_of(&config.spec).gates, inputs).iter() {
         if !due.contains(&gate.name)
-            || gate.needs_pods() && pods.is_empty()
+            || gate.needs_pods() && pods.changed.is_empty()
             || operator
                 .store
                 .start_gates(&key, step, std::slice::from_ref(&gate.name))
@@ -72,7 +109,7 @@ pub(super) fn start(
         {
             continue;
         }
-        let (operator, pods) = (Arc::clone(operator), Arc::clone(pods));
+        let (operator, pods) = (Arc::clone(operator), concerned(gate, pods.clone()));
         let (key, gate, step) = (key.clone(), gate.clone(), step.clone());
         tokio::spawn(async move {
             let store = &operator.store;
@@ -81,7 +118,12 @@ pub(super) fn start(
             if store.step_state(&key).is_none_or(|now| now.of != step.of) {
                 return;
             }
-            match Box::pin(check(&operator, &key, &gate, &pods)).await {
+            let asked = Check {
+                gate: &gate,
+                pods: &pods,
+                readings: &step.readings,
+            };
+            match Box::pin(check(&operator, &key, asked)).await {
                 Some(result) => store.gate_checked(&key, &step, (&gate.name, result)),
                 None => store.gate_abandoned(&key, &step, &gate.name),
             }
@@ -90,17 +132,13 @@ pub(super) fn start(
 }
 
 /// Returns `None` if the check failed on a pod that has left since the last list.
-async fn check(
-    operator: &Operator,
-    key: &Key,
-    gate: &Gate,
-    pods: &[Subject],
-) -> Option<GateResult> {
-    let (client, store) = (&operator.client, &operator.store);
-    let result = operator
-        .gates
-        .check_pods(client, &key.namespace, (gate, pods))
-        .await;
+async fn check(operator: &Operator, key: &Key, check: Check<'_>) -> Option<GateResult> {
+    let (client, store, pods) = (&operator.client, &operator.store, &check.pods.changed);
+    if check.gate.name == COMMAND && pods.is_empty() {
+        let reason = "no pod that has the revision names a command";
+        return Some(Err(GateError::Inconclusive(reason.into())));
+    }
+    let result = operator.gates.check(client, &key.namespace, check).await;
     if let Err(GateError::Pod { name, .. }) = &result {
         let asked = pods.iter().find(|pod| pod.name == *name)?;
         let config = store.config(key)?;

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-use quorate_crds::{ConfigRef, DistributedConfig, head::Head, names};
+use quorate_crds::{ConfigRef, DistributedConfig, Rollout, head::Head, names};
 use quorate_resolve::{Problem, ProblemKind, Problems, SourceRef, has_same_values};
 use quorate_telemetry::Category;
 
@@ -12,7 +12,9 @@ use super::{
     RunError, compression,
     evaluate::decide_run,
     failure::Attempt,
+    gate_trial,
     hold::{self, Screening},
+    inspection::Inspection,
     protected,
     run::Run,
 };
@@ -22,7 +24,7 @@ use crate::{
     decide::{Action, ApplyOutcome, Desired, RestoreReason},
     observe::{self, ReadError, View},
     protection, revisions, status,
-    store::{HeadSnapshot, ObservedCandidate, ObservedHead, key_of},
+    store::{HeadSnapshot, ObservedCandidate, ObservedHead, SourceSnapshot, key_of},
 };
 
 /// Reads, resolves, decides and applies. Takes `triggered_at` when the written head contains the
@@ -34,8 +36,7 @@ pub(super) async fn publish(
     triggered_at: &mut Option<tokio::time::Instant>,
 ) -> Result<Option<Run>, RunError> {
     let (client, store) = (&operator.client, &operator.store);
-    let is_protected = config.spec.workload.is_some();
-    if is_protected {
+    if config.spec.workload.is_some() {
         attempt.step("reading the workload");
         Box::pin(protection::observe(operator, config))
             .await
@@ -63,29 +64,15 @@ pub(super) async fn publish(
     .await
     .map_err(RunError::Report)?;
     attempt.step(super::run_error::RESOLVING);
-    let mut findings = status::Findings::default();
-    let unread = unknown_configs(operator, config, &unknown);
-    let desired =
-        if let Some(problems) = unread.or_else(|| observe::selected::denial(operator, config)) {
-            Err(problems)
-        } else if is_protected {
-            Box::pin(protected::desired(
-                operator,
-                config,
-                (sources, &snapshot),
-                &mut findings,
-            ))
-            .await?
-        } else {
-            let screening = Screening {
-                operator,
-                config,
-                sources,
-                findings: &mut findings,
-            };
-            let desired = screening.desired(&snapshot).await?;
-            Box::pin(compression::screen(operator, config, &snapshot, desired)).await?
-        };
+    let inspection = Inspection {
+        operator,
+        config,
+        sources: sources.content.clone(),
+        view: snapshot.view.clone(),
+    };
+    let read = (sources, &unknown, &snapshot);
+    let (desired, mut findings) = desired(operator, config, read).await?;
+    let desired = Box::pin(inspection.screen(&snapshot, desired, &mut findings)).await?;
     let own = desired
         .as_ref()
         .ok()
@@ -153,14 +140,74 @@ pub(super) async fn publish(
     if config.spec.has_files() {
         store.set_verdict(&Key::of(&**config), hold::verdict(&snapshot, own.as_ref()));
     }
-    Ok(is_over.then_some(Run {
+    let run = is_over.then_some(Run {
         snapshot,
         outcome,
         progress: decision.progress,
         problems: decision.problems,
         findings,
         is_deferred,
-    }))
+    });
+    let Some(run) = run else {
+        return Ok(None);
+    };
+    Ok(Some(
+        Box::pin(annotate(
+            operator,
+            config,
+            (&inspection, desired.as_ref().ok()),
+            run,
+        ))
+        .await,
+    ))
+}
+
+/// Returns the content of the sources, or why there is none.
+async fn desired(
+    operator: &Operator,
+    config: &Arc<DistributedConfig>,
+    (sources, unknown, snapshot): (SourceSnapshot, &BTreeSet<SourceRef>, &HeadSnapshot),
+) -> Result<(Result<Desired, Problems>, status::Findings), RunError> {
+    let mut findings = status::Findings::default();
+    let unread = unknown_configs(operator, config, unknown);
+    let desired =
+        if let Some(problems) = unread.or_else(|| observe::selected::denial(operator, config)) {
+            Err(problems)
+        } else if config.spec.workload.is_some() {
+            Box::pin(protected::desired(
+                operator,
+                config,
+                (sources, snapshot),
+                &mut findings,
+            ))
+            .await?
+        } else {
+            let screening = Screening {
+                operator,
+                config,
+                sources,
+                findings: &mut findings,
+            };
+            let desired = screening.desired(snapshot).await?;
+            Box::pin(compression::screen(operator, config, snapshot, desired)).await?
+        };
+    Ok((desired, findings))
+}
+
+/// Adds the findings that are only reported.
+async fn annotate(
+    operator: &Arc<Operator>,
+    config: &Arc<DistributedConfig>,
+    (inspection, desired): (&Inspection<'_>, Option<&Desired>),
+    mut run: Run,
+) -> Run {
+    inspection.describe(&mut run, desired).await;
+    let doubts = config.spec.rollout.iter().flat_map(Rollout::doubts);
+    run.findings
+        .warnings
+        .extend(doubts.map(|doubt| doubt.to_string()));
+    run.findings.gate_trial = gate_trial::answers(operator, config, &run.snapshot);
+    run
 }
 
 /// Whether newer content has waited for this action. A status in between would pass for the result

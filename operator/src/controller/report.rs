@@ -111,7 +111,7 @@ impl Report<'_> {
         };
         let new = status::new_status(config, &inputs);
         match self.run {
-            Some(run) => run.findings.add_to(config, new),
+            Some(run) => run.findings.add_to(config, new, now),
             None => new,
         }
     }

@@ -223,8 +223,9 @@ fn decide_pinned(revision: i64, published: Option<&PublishedHead>, log: &Log) ->
 /// its inputs are the desired ones, since pods have it in the form of an earlier version.
 fn decide_without_head(context: &DecisionInput<'_>) -> Action {
     let DecisionInput { spec, desired, .. } = context;
-    // Transition rules need published files to compare with.
+    // Transition rules and accidents need published files to compare with.
     let needs_candidate = rollout_of(spec).strategy != Strategy::Immediate
+        || spec.holds_accidents()
         || !quorate_resolve::change::transitions(spec).is_empty();
     match (desired, last_running(context)) {
         (Ok(desired), Some((revision, entry)))

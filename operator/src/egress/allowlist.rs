@@ -35,7 +35,7 @@ const RESTRICTED: [&str; 12] = [
 #[derive(Clone, Debug)]
 pub struct Allowlist(Arc<[Entry]>);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Entry {
     Any,
     Host(String),
@@ -104,6 +104,13 @@ impl Allowlist {
         } else {
             networks.next().is_some() || self.allows_name(host)
         }
+    }
+
+    /// The destinations that an administrator has listed, as opposed to those that `*` covers.
+    #[must_use]
+    pub fn listed(&self) -> Self {
+        let listed = self.0.iter().filter(|entry| !matches!(entry, Entry::Any));
+        Self(listed.cloned().collect())
     }
 
     /// Whether an entry covers this name, whatever its address.

@@ -1,67 +1,69 @@
-//! Checks the external gates of a rollout: an HTTP address that must answer 2xx, or a Prometheus
-//! query.
+//! Checks the gates of a rollout that ask somebody: an address, Prometheus, or the pods.
 //!
 //! Users choose the addresses. So the operator follows no redirects, limits time and size of a
-//! response, and reveals nothing of it except the status code and, if allowed, a number.
+//! response, and reveals nothing of it except the status code, the pods' counts of requests and, if
+//! allowed, the value of a query.
 //!
 //! Calls the addresses of gates, and the API server for their credentials.
 
+mod call;
 mod credentials;
+mod metrics;
+mod pod_tls;
+mod pods;
 mod prometheus;
 
-use std::{
-    net::{IpAddr, SocketAddr},
-    path::Path,
-    sync::Arc,
-    time::Duration,
-};
+use std::{path::Path, sync::Arc, time::Duration};
 
-use futures::future::try_join_all;
 use http::{
-    HeaderMap, HeaderValue, Request, StatusCode,
-    header::{AUTHORIZATION, USER_AGENT},
+    HeaderMap, StatusCode,
+    header::{AUTHORIZATION, HOST},
+    uri::Authority,
 };
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Bytes;
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_rustls::{FixedServerNameResolver, HttpsConnectorBuilder};
 use hyper_util::{client::legacy::Client, rt::TokioExecutor};
-use quorate_crds::{Gate, HttpGate};
+use quorate_crds::Gate;
 use rustls::{
     ClientConfig, RootCertStore,
-    pki_types::{CertificateDer, pem::PemObject},
+    client::WebPkiServerVerifier,
+    pki_types::{CertificateDer, ServerName, pem::PemObject},
 };
 
-use crate::egress::{Allowlist, Connector, describe_failure};
-use credentials::Credentials;
+use self::{
+    call::Caller,
+    credentials::Credentials,
+    pod_tls::{PodVerifier, Proof},
+};
+use crate::egress::{Allowlist, Connector};
 
-/// The time limit for a response.
+pub use metrics::Readings;
+pub use pods::{Endpoints, Pods, Subject};
+
+/// The default time limit for a response.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The size limit for a response.
-const MAX_RESPONSE_BYTES: usize = 1 << 20;
-
-/// How many pods one check asks at the same time.
-const PODS_AT_ONCE: usize = 4;
+/// The same for a command, which its pod ends after 45 s at the latest.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The cluster's certificate authority, as mounted in pods. It may have signed certificates of
 /// Services.
 const CLUSTER_CA_FILE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
 
-type HttpClient = Client<HttpsConnector<Connector>, Full<Bytes>>;
-
-/// The result of a check, with the value of its query if that may be revealed.
+/// The result of a check, with what it has measured if that may be revealed.
 pub type GateResult = Result<Option<String>, GateError>;
 
-/// A pod that has the revision.
-#[derive(Clone, Debug)]
-pub struct Subject {
-    /// The pod's name.
-    pub name: String,
-    /// The pod's address.
-    pub address: Option<IpAddr>,
+/// One check of a gate.
+#[derive(Clone, Copy)]
+pub struct Check<'a> {
+    /// The gate.
+    pub gate: &'a Gate,
+    /// The pods that it may ask, or ask about.
+    pub pods: &'a Pods,
+    /// What earlier checks have read.
+    pub readings: &'a Readings,
 }
 
-/// Why a gate failed.
+/// Why a gate has not passed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GateError {
     /// The operator cannot use TLS.
@@ -90,12 +92,26 @@ pub enum GateError {
         reason: String,
     },
     /// There was no response in time.
-    #[error("{host} did not answer within {} s", TIMEOUT.as_secs())]
+    #[error("{host} did not answer within {} s", limit.as_secs_f64())]
     TimeOut {
         /// The URL without its query.
         host: String,
+        /// The time limit.
+        limit: Duration,
     },
-    /// The response is not 2xx.
+    /// The response lacks the text of `contains`.
+    #[error("{url} answered without the expected text")]
+    Text {
+        /// The URL without its query, or a port.
+        url: String,
+    },
+    /// The pods that have the revision fail more of their requests than the others.
+    #[error("{0}")]
+    Worse(String),
+    /// The check says nothing about the revision. This is no failure.
+    #[error("{0}")]
+    Inconclusive(String),
+    /// The response has another status than expected.
     #[error("{url} answered {status}{hint}")]
     Status {
         /// The gate's URL.
@@ -125,7 +141,7 @@ pub enum GateError {
     /// The gate is about pods, and there are none.
     #[error("no pod has the revision")]
     NoPods,
-    /// A pod did not answer with 2xx.
+    /// A pod did not answer as expected.
     #[error("pod {name}: {problem}")]
     Pod {
         /// The pod's name.
@@ -183,157 +199,121 @@ impl GateClient {
     /// Checks a gate of a config in `namespace`.
     ///
     /// # Errors
-    /// Why the gate fails, for people.
-    pub async fn check(&self, client: &kube::Client, namespace: &str, gate: &Gate) -> GateResult {
-        self.check_pods(client, namespace, (gate, &[])).await
-    }
-
-    /// Checks a gate that may ask these pods, or ask about them.
-    ///
-    /// # Errors
-    /// Why the gate fails, for people.
-    pub async fn check_pods(
+    /// Why the gate fails or is inconclusive, for people.
+    pub async fn check(
         &self,
         client: &kube::Client,
         namespace: &str,
-        (gate, pods): (&Gate, &[Subject]),
+        check: Check<'_>,
     ) -> GateResult {
-        if gate.needs_pods() && pods.is_empty() {
+        let Check { gate, pods, .. } = check;
+        if gate.needs_pods() && pods.changed.is_empty() {
             return Err(GateError::NoPods);
         }
-        let Credentials {
+        if let Some(tcp) = &gate.tcp {
+            let connector = Connector::new(&self.allowed, namespace);
+            let way = (&connector, gate.timeout().unwrap_or(TIMEOUT));
+            return pods::each(&pods.changed, |pod| pods::tcp(way, tcp, pod)).await;
+        }
+        let credentials = Credentials::read(client, namespace, gate).await?;
+        let caller = &self.caller(namespace, gate, credentials)?;
+        match (&gate.http, &gate.prometheus, &gate.metrics) {
+            (Some(http), ..) if http.port.is_some() => {
+                pods::each(&pods.changed, |pod| pods::http(caller, http, pod)).await
+            }
+            (Some(http), ..) => pods::expect(caller, http, &http.url).await.map(|()| None),
+            (_, Some(query), _) => prometheus::check(caller, query, pods, self.reveal_values).await,
+            (.., Some(rules)) => metrics::check(caller, (gate, rules), pods, check.readings).await,
+            _ if gate.command.is_some() => {
+                pods::each(&pods.changed, |pod| pods::command(caller, namespace, pod)).await
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// Finds what keeps a query from ever failing: a selector of the pods that matches no series.
+    pub async fn blind_spot(
+        &self,
+        client: &kube::Client,
+        namespace: &str,
+        Check { gate, pods, .. }: Check<'_>,
+    ) -> Option<String> {
+        let query = gate.prometheus.as_ref()?;
+        let credentials = Credentials::read(client, namespace, gate).await.ok()?;
+        let caller = self.caller(namespace, gate, credentials).ok()?;
+        prometheus::blind_spot(&caller, query, pods).await
+    }
+
+    /// Returns a client for one check. Gates are checked too rarely to keep connections open.
+    fn caller(
+        &self,
+        namespace: &str,
+        gate: &Gate,
+        Credentials {
             authorization,
             roots,
-        } = Credentials::read(client, namespace, gate).await?;
-        let client = self.client(namespace, roots)?;
+        }: Credentials,
+    ) -> Result<Caller, GateError> {
         // `Rollout::problems` has refused the headers that do not parse.
         let own = gate.headers.iter().flatten();
         let mut headers: HeaderMap = own
             .filter_map(|(name, value)| Some((name.parse().ok()?, value.parse().ok()?)))
             .collect();
         headers.extend(authorization.map(|value| (AUTHORIZATION, value)));
-        match (&gate.http, &gate.prometheus) {
-            (Some(gate), _) if gate.port.is_some() => {
-                for some in pods.chunks(PODS_AT_ONCE) {
-                    try_join_all(some.iter().map(|pod| ask(&client, gate, pod, &headers))).await?;
-                }
-                Ok(None)
-            }
-            (Some(gate), _) => get(client, &gate.url, "", Some(headers))
-                .await
-                .map(|_| None),
-            (None, Some(gate)) => {
-                let form = prometheus::form(gate, pods);
-                let body = get(client, &gate.url, &form, Some(headers)).await?;
-                prometheus::check_bounds(gate, &body, self.reveal_values)
-            }
-            (None, None) => Ok(None),
+        let name = headers.get(HOST).and_then(|host| {
+            let host = Authority::try_from(host.as_bytes()).ok()?;
+            ServerName::try_from(host.host().to_owned()).ok()
+        });
+        let by_url = gate.http.as_ref().filter(|http| http.port.is_none());
+        let proof = match (&roots, &name) {
+            _ if by_url.is_some() || gate.prometheus.is_some() => None,
+            (None, _) => Some(Proof::Nothing),
+            (Some(_), None) => Some(Proof::Authority),
+            (Some(_), Some(_)) => None,
+        };
+        let roots = roots.map_or_else(|| Arc::clone(&self.trusted_roots), Arc::new);
+        let mut connector = HttpsConnectorBuilder::new()
+            .with_tls_config(tls(roots, proof).map_err(|error| GateError::Tls(error.to_string()))?)
+            .https_or_http();
+        if let Some(name) = name {
+            connector = connector.with_server_name_resolver(FixedServerNameResolver::new(name));
         }
-    }
-
-    /// Returns a client for one request. Gates are checked too rarely to keep connections open.
-    fn client(
-        &self,
-        namespace: &str,
-        roots: Option<RootCertStore>,
-    ) -> Result<HttpClient, GateError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let tls = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| GateError::Tls(error.to_string()))?
-            .with_root_certificates(roots.map_or_else(|| Arc::clone(&self.trusted_roots), Arc::new))
-            .with_no_client_auth();
-        let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls)
-            .https_or_http()
-            .enable_http1()
-            .wrap_connector(Connector::new(&self.allowed, namespace));
-        Ok(Client::builder(TokioExecutor::new())
-            .pool_max_idle_per_host(0)
-            .build(connector))
+        // Guess after guess, a text would read out whatever the operator can reach.
+        let allowed = if by_url.is_some_and(|http| http.contains.is_some()) {
+            self.allowed.listed()
+        } else {
+            self.allowed.clone()
+        };
+        let connector = connector.enable_http1();
+        let connector = connector.wrap_connector(Connector::new(&allowed, namespace));
+        let usual = gate.command.as_ref().map_or(TIMEOUT, |_| COMMAND_TIMEOUT);
+        Ok(Caller {
+            client: Client::builder(TokioExecutor::new())
+                .pool_max_idle_per_host(0)
+                .build(connector),
+            headers,
+            timeout: gate.timeout().unwrap_or(usual),
+        })
     }
 }
 
-/// Asks one pod.
-async fn ask(
-    client: &HttpClient,
-    gate: &HttpGate,
-    pod: &Subject,
-    headers: &HeaderMap,
-) -> Result<(), GateError> {
-    let failed = |problem| GateError::Pod {
-        name: pod.name.clone(),
-        problem,
+/// Without `proof`, a certificate must be valid for the server's name.
+fn tls(roots: Arc<RootCertStore>, proof: Option<Proof>) -> anyhow::Result<ClientConfig> {
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let strict =
+        WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider)).build()?;
+    let config =
+        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+    let config = match proof {
+        None => config.with_webpki_verifier(strict),
+        Some(proof) => {
+            let verifier = Arc::new(PodVerifier { strict, proof });
+            config
+                .dangerous()
+                .with_custom_certificate_verifier(verifier)
+        }
     };
-    let port = gate.port.and_then(|port| u16::try_from(port).ok());
-    let address = pod.address.zip(port).map(SocketAddr::from);
-    let address = address.ok_or_else(|| failed("it has no IP address".into()))?;
-    let url = format!("http://{address}{}", gate.path.as_deref().unwrap_or("/"));
-    let response = get(client.clone(), &url, "", Some(headers.clone())).await;
-    response
-        .map(drop)
-        .map_err(|error| failed(error.to_string()))
-}
-
-/// A URL for messages. Its parameters may have credentials.
-fn without_parameters(url: &str) -> String {
-    url.split('?').next().unwrap_or_default().to_owned()
-}
-
-/// Returns the body of a successful response. With the `form` of a query, `url` is that of
-/// Prometheus.
-async fn get(
-    client: HttpClient,
-    url: &str,
-    form: &str,
-    headers: Option<HeaderMap>,
-) -> Result<Bytes, GateError> {
-    let host = || without_parameters(url);
-    let request = if form.is_empty() {
-        Request::get(url).body(Full::default())
-    } else {
-        prometheus::request(url, form)
-    };
-    let mut request = request.map_err(|_| GateError::Address { host: host() })?;
-    request
-        .headers_mut()
-        .insert(USER_AGENT, HeaderValue::from_static("quorate-operator"));
-    request.headers_mut().extend(headers.unwrap_or_default());
-    let response = async {
-        let response = client
-            .request(request)
-            .await
-            .map_err(|error| describe_failure(&error))?;
-        let status = response.status();
-        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
-            .collect()
-            .await;
-        let body = body.map_err(|_| {
-            format!("the response is interrupted or longer than {MAX_RESPONSE_BYTES} bytes")
-        })?;
-        Ok::<_, String>((status, body.to_bytes()))
-    };
-    match tokio::time::timeout(TIMEOUT, response).await {
-        Ok(Ok((status, body))) if status.is_success() => Ok(body),
-        Ok(Ok((status, _))) => Err(GateError::Status {
-            url: host(),
-            status,
-            hint: hint(status),
-        }),
-        Ok(Err(reason)) => Err(GateError::Unreachable {
-            host: host(),
-            reason,
-        }),
-        Err(_) => Err(GateError::TimeOut { host: host() }),
-    }
-}
-
-fn hint(status: StatusCode) -> &'static str {
-    if status.is_redirection() {
-        " (redirects are not followed)"
-    } else {
-        ""
-    }
+    Ok(config.with_no_client_auth())
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The request and the response of a Prometheus query. Pure.
+//! The request and the response of a Prometheus query.
 
 use http::{Request, header::CONTENT_TYPE};
 use http_body_util::Full;
@@ -7,22 +7,85 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_crds::PrometheusGate;
 use serde_json::Value;
 
-use super::{GateError, GateResult, Subject, without_parameters};
+use super::{
+    GateError, GateResult, Pods, Subject,
+    call::{Caller, unexpected, without_parameters},
+};
 
 /// The longest query in a URL, in bytes. Proxies commonly refuse request lines above 8 KiB.
 const MAX_IN_URL: usize = 6 * 1024;
 
-/// Returns the query as a form, with the names of the pods.
-pub fn form(gate: &PrometheusGate, pods: &[Subject]) -> String {
+/// Runs the query. One that compares with the baseline is inconclusive without data, and one whose
+/// variable matches no pod never passes.
+pub async fn check(
+    caller: &Caller,
+    gate: &PrometheusGate,
+    pods: &Pods,
+    reveal_value: bool,
+) -> GateResult {
+    let compares = gate.names_baseline();
+    if compares && pods.baseline.is_empty() {
+        let reason = "no ready pod lacks the revision, so the query has no baseline";
+        return Err(GateError::Inconclusive(reason.into()));
+    }
+    let body = ask(caller, &gate.url, &form(&gate.plain_query(), pods)).await;
+    let result = body.and_then(|body| check_bounds(gate, &body, reveal_value));
+    match (result, gate.doubt()) {
+        (Ok(_), Some(doubt)) => Err(GateError::Inconclusive(doubt)),
+        (Err(error), _) if compares && is_lack_of_data(&error) => {
+            Err(GateError::Inconclusive(error.to_string()))
+        }
+        (result, _) => result,
+    }
+}
+
+fn is_lack_of_data(error: &GateError) -> bool {
+    match error {
+        GateError::Unreachable { .. } | GateError::TimeOut { .. } | GateError::Result(_) => true,
+        GateError::Status { status, .. } => status.is_server_error(),
+        _ => false,
+    }
+}
+
+async fn ask(caller: &Caller, url: &str, form: &str) -> Result<Vec<u8>, GateError> {
+    match caller.fetch(url, request(url, form)).await? {
+        (status, body) if status.is_success() => Ok(body),
+        (status, _) => Err(unexpected(url, status)),
+    }
+}
+
+/// Describes a query whose selectors of the pods all match no series, which `or vector(0)` hides.
+pub async fn blind_spot(caller: &Caller, gate: &PrometheusGate, pods: &Pods) -> Option<String> {
+    let query = gate.plain_query();
+    let selectors = query.match_indices(PrometheusGate::PODS).map(|(at, _)| {
+        let (open, close) = (query[..at].rfind('{')?, at + query[at..].find('}')?);
+        let is_of_name = |c: char| c.is_ascii_alphanumeric() || "_:".contains(c);
+        let start = query[..open].trim_end().trim_end_matches(is_of_name).len();
+        query.get(start..=close)
+    });
+    let selectors = selectors.collect::<Option<Vec<_>>>()?;
+    let first = selectors.first()?;
+    let count = format!("count({})", selectors.join(" or "));
+    let body = ask(caller, &gate.url, &form(&count, pods)).await.ok()?;
+    let response: Value = serde_json::from_slice(&body).ok()?;
+    (response["data"]["result"].as_array()?.is_empty())
+        .then(|| format!("{first:.300} matches no series now, so check its name and its labels"))
+}
+
+/// Returns a query as a form, with the names of the pods.
+fn form(query: &str, pods: &Pods) -> String {
     // Without backslashes and quotes, the expression means the same in every kind of string.
     let pattern = |pod: &Subject| {
         let is_foreign = |c: char| !c.is_ascii_alphanumeric() && !"-.".contains(c);
         pod.name.replace(is_foreign, "_").replace('.', "[.]")
     };
-    let names: Vec<String> = pods.iter().map(pattern).collect();
-    let query = gate
-        .query
-        .replace(PrometheusGate::PODS, &format!("(?:{})", names.join("|")));
+    let any_of = |pods: &[Subject]| {
+        let names: Vec<String> = pods.iter().map(pattern).collect();
+        format!("(?:{})", names.join("|"))
+    };
+    let query = query
+        .replace(PrometheusGate::PODS, &any_of(&pods.changed))
+        .replace(PrometheusGate::BASELINE_PODS, &any_of(&pods.baseline));
     format!("query={}", utf8_percent_encode(&query, NON_ALPHANUMERIC))
 }
 

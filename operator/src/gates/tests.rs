@@ -1,5 +1,6 @@
 use super::prometheus::check_bounds;
 use super::*;
+use http::Request;
 use quorate_crds::PrometheusGate;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::{ServerConfig, pki_types::PrivateKeyDer};
@@ -91,9 +92,29 @@ async fn check(mut gate: Value, data: Value) -> GateResult {
     gate["name"] = "g".into();
     let gate = serde_json::from_value(gate).unwrap();
     let gates = GateClient::new("127.0.0.1".parse().unwrap(), false);
+    let check = Check {
+        gate: &gate,
+        pods: &on_this_host(&["a"]),
+        readings: &Readings::default(),
+    };
     gates
-        .check(&kube::Client::new(api_server, "shop"), "shop", &gate)
+        .check(&kube::Client::new(api_server, "shop"), "shop", check)
         .await
+}
+
+/// Pods on loopback. Those whose name begins with `old` lack the revision.
+fn on_this_host(names: &[&str]) -> Pods {
+    let pods = names.iter().map(|name| Subject {
+        name: (*name).to_owned(),
+        address: Some([127, 0, 0, 1].into()),
+        endpoints: Endpoints::default(),
+    });
+    let (baseline, changed) = pods.partition(|pod| pod.name.starts_with("old"));
+    Pods {
+        changed,
+        baseline,
+        ..Pods::default()
+    }
 }
 
 #[tokio::test]
@@ -112,9 +133,9 @@ async fn loopback_is_refused_under_every_name() {
         "a@127.0.0.1",
     ] {
         let url = format!("http://{host}:{port}");
-        let error = get(gates.client("shop", None).unwrap(), &url, "", None)
-            .await
-            .unwrap_err();
+        let caller = gates.caller("shop", &Gate::default(), Credentials::default());
+        let answer = caller.unwrap().fetch(&url, call::get(&url)).await;
+        let error = answer.unwrap_err();
         assert!(error.to_string().contains("is not allowed"), "{error}");
     }
     assert!(listener.accept().is_err());
@@ -325,16 +346,14 @@ async fn check_pods(
         }
     };
     let gate = serde_json::from_str(&gate.replace("PORT", &address.port().to_string())).unwrap();
-    let pods: Vec<_> = names
-        .iter()
-        .map(|name| Subject {
-            name: (*name).to_owned(),
-            address: Some(address.ip()),
-        })
-        .collect();
+    let check = Check {
+        gate: &gate,
+        pods: &on_this_host(names),
+        readings: &Readings::default(),
+    };
     let client = quorate_testing::api_server::ApiServer::default().client();
     let result = tokio::select! {
-        result = gates.check_pods(&client, "shop", (&gate, &pods)) => result,
+        result = gates.check(&client, "shop", check) => result,
         never = server => never,
     };
     (result, requests)
@@ -382,4 +401,150 @@ async fn a_query_has_pods_parameters_and_tenant() {
         format!("{} {}", long.method(), long.uri()),
         "POST http://p/api/v1/query?dedup=true"
     );
+}
+
+/// Asserts that a check passes, or has an error with this text.
+#[track_caller]
+fn assert_says(result: &GateResult, expected: &str) {
+    let error = result
+        .as_ref()
+        .err()
+        .map(|error| format!("{error:?} {error}"));
+    assert!(
+        error
+            .as_ref()
+            .map_or(expected.is_empty(), |error| !expected.is_empty()
+                && error.contains(expected)),
+        "{expected}: {error:?}"
+    );
+}
+
+#[tokio::test]
+async fn an_answer_is_held_to_status_text_and_time() {
+    let answer = "HTTP/1.1 404 X\r\ncontent-length: 9\r\n\r\nno basket";
+    let cut = "HTTP/1.1 200 X\r\ncontent-length: 9\r\n\r\nno";
+    for (gate, response, expected) in [
+        (
+            r#"{"http": {"port": P, "status": [404], "contains": "basket"}}"#,
+            answer,
+            "",
+        ),
+        (
+            r#"{"http": {"port": P, "status": [200, 302]}}"#,
+            answer,
+            "answered 404",
+        ),
+        (
+            r#"{"http": {"port": P, "status": [404], "contains": "cart"}}"#,
+            answer,
+            "without the",
+        ),
+        (
+            r#"{"http": {"port": P}, "timeout": "50ms"}"#,
+            cut,
+            "within 0.05 s",
+        ),
+        (r#"{"tcp": {"port": P}}"#, "", ""),
+        (
+            r#"{"tcp": {"port": P, "send": "a", "contains": "+OK"}}"#,
+            "+OK\r\n",
+            "",
+        ),
+        (
+            r#"{"tcp": {"port": P, "send": "a", "contains": "+OK"}, "timeout": "50ms"}"#,
+            "-OOM",
+            "did not send",
+        ),
+        (r#"{"command": {}}"#, "", "quorate.io/gate-command"),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let gate = gate.replace('P', &listener.local_addr().unwrap().port().to_string());
+        let server =
+            tokio::spawn(async move { serve(listener.accept().await.unwrap().0, response).await });
+        assert_says(
+            &check(serde_json::from_str(&gate).unwrap(), json!({})).await,
+            expected,
+        );
+        server.abort();
+    }
+    // A socket that is bound and does not listen refuses connections.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let port = closed.local_addr().unwrap().port();
+    assert_says(
+        &check(json!({"tcp": {"port": port}}), json!({})).await,
+        "cannot be reached",
+    );
+    assert_says(
+        &check(json!({"metrics": {"port": port}}), json!({})).await,
+        "Inconclusive(\"pod a:",
+    );
+    let gate = r#"{"name": "g", "tcp": {"port": PORT}}"#;
+    assert_says(
+        &check_pods(GateClient::default(), gate, &["a"], 1).await.0,
+        "is not allowed",
+    );
+}
+
+#[test]
+fn a_star_lets_nobody_search_an_answer() {
+    let allowed: Allowlist = "*,shop.svc".parse().unwrap();
+    let named = ["shop.svc", "vault.svc"].map(|name| allowed.listed().allows_name(name));
+    assert_eq!(named, [true, false]);
+}
+
+#[tokio::test]
+async fn a_pod_proves_as_much_as_its_gate_asks() {
+    let ((url, own), (_, other)) = (https_server("").await, https_server("").await);
+    let port = url.parse::<http::Uri>().unwrap().port_u16();
+    let data = json!({"own": {"ca.crt": own}, "other": {"ca.crt": other}});
+    for (authority, host, expected) in [
+        (None, None, ""),
+        (Some("own"), None, ""),
+        (Some("own"), Some("localhost:443"), ""),
+        (Some("own"), Some("shop.example"), "its certificate"),
+        (Some("other"), None, "its certificate"),
+    ] {
+        let gate = json!({"http": {"port": port, "scheme": "HTTPS"},
+            "caRef": authority.map(|name| json!({"name": name})),
+            "headers": host.map(|host| json!({"Host": host}))});
+        assert_says(&check(gate, data.clone()).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_comparison_without_data_is_inconclusive() {
+    let gate = |query: &str, max: i32| {
+        let query = json!({"url": "http://127.0.0.1:PORT", "query": query, "max": max});
+        json!({"name": "g", "prometheus": query}).to_string()
+    };
+    let both = "e{p=~'${QUORATE_PODS}'}-e{p=~'$QUORATE_BASELINE_PODS'}";
+    let (result, requests) = check_pods(on_loopback(), &gate(both, 0), &["a", "old"], 1).await;
+    assert_says(&result, "");
+    assert!(
+        requests[0].contains("=e{p=~'(?:a)'}-e{p=~'(?:old)'} "),
+        "{requests:?}"
+    );
+    for (gate, pods, good, expected) in [
+        (gate(both, -1), &["a", "old"][..], 1, "OutOfBounds"),
+        (
+            gate(both, 0),
+            &["a"],
+            1,
+            "Inconclusive(\"no ready pod lacks",
+        ),
+        (gate(both, 0), &["a", "old"], 0, "Inconclusive(\"http"),
+        (gate("e", 0), &["a"], 0, "Status {"),
+        (
+            gate("e{p='$QUORATE_PODS'}", 0),
+            &["a"],
+            1,
+            "Inconclusive(\"$QUORATE_PODS is",
+        ),
+    ] {
+        assert_says(
+            &check_pods(on_loopback(), &gate, pods, good).await.0,
+            expected,
+        );
+    }
 }

@@ -29,6 +29,7 @@ pub(super) struct Container {
     liveness_probe: Option<Probe>,
     startup_probe: Option<Probe>,
     volume_mounts: Vec<readers::Mount>,
+    pub(super) ports: Vec<super::endpoints::Port>,
 }
 
 impl Container {

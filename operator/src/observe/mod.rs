@@ -3,6 +3,7 @@
 //! Calls the API server.
 
 pub mod configs;
+mod endpoints;
 mod head;
 mod health;
 mod listed_heads;

@@ -362,6 +362,7 @@ pub(super) fn living_pod(pod: &PodObject, steps: &[Step], now: Timestamp) -> Opt
     let status = pod.status.clone().unwrap_or_default();
     let mut health = health::read(&pod.spec, &status, now.as_second());
     health.readers = health::readers::read(&pod.metadata, &pod.spec, &status);
+    health.endpoints = super::endpoints::read(&pod.metadata, &pod.spec);
     let has_succeeded = health.lifetime == Lifetime::Succeeded;
     let ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
     // Kubelet evicts a pod without deleting it.

@@ -12,7 +12,11 @@ use quorate_crds::{
     head::{Bundle, Head},
     names,
 };
-use quorate_resolve::workload::{MAX_SOURCES, is_name, references, uses};
+use quorate_resolve::{
+    accidents::{self, Survey},
+    change,
+    workload::{MAX_SOURCES, is_name, references, uses},
+};
 use serde_json::{Value, json};
 
 pub use super::copies::CopyError;
@@ -158,18 +162,36 @@ impl Admission<'_> {
         }
         let choices = config.and_then(|config| config.spec.workload.clone());
         let choices = choices.unwrap_or_else(|| ProtectedWorkload::from(workload));
-        let content = sources.of_workload(self.namespace, &choices, &uses);
+        let mut content = sources.of_workload(self.namespace, &choices, &uses);
         if let Some(config) = config
             && let Some(head) = self.head(config).await?
-            && gets_published(&config.spec, &head, &parse::identify(pods).code, &content)
         {
-            return Ok(head.bundle);
+            content.is_held = self.is_accident(config, &head, &content.bundle);
+            if gets_published(&config.spec, &head, &parse::identify(pods).code, &content) {
+                return Ok(head.bundle);
+            }
         }
         // On its sources, the pod starts as soon as the missing part arrives.
         match content.problems.first() {
             Some(problem) => Err(CopyError::Unfit(problem.to_string())),
             None => Ok(content.bundle),
         }
+    }
+
+    /// Whether the operator holds these files back, which it may not have seen yet.
+    fn is_accident(&self, config: &DistributedConfig, head: &Head, files: &Bundle) -> bool {
+        let hash = files.hash();
+        if !config.spec.holds_accidents()
+            || hash == head.hash
+            || change::is_allowed(config, &change::name(&head.hash, &hash))
+        {
+            return false;
+        }
+        let known = self.store.surveys.get(&head.hash);
+        let old = known.unwrap_or_else(|| Survey::of(&head.bundle, None).into());
+        let new = Survey::of(files, Some(&old));
+        let found = accidents::find([&old, &new], self.store.clock.now());
+        found.iter().any(|accident| accident.is_grave)
     }
 
     async fn head(&self, config: &DistributedConfig) -> Result<Option<Head>, ApiError> {

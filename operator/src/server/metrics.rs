@@ -9,7 +9,7 @@ use prometheus_client::{
 use quorate_telemetry::{Category, Errors};
 use tokio::sync::Notify;
 
-use super::{gauges::Gauges, readiness};
+use super::{gauges::Gauges, readiness, sources::Sources};
 
 /// The buckets for durations, in seconds: from a millisecond to a minute.
 const DURATION_BUCKETS: [f64; 14] = [
@@ -42,6 +42,8 @@ pub struct Metrics {
     pub configs: readiness::Configs,
     /// The pods of each config and of each rollout.
     pub pods: Gauges,
+    /// The sources that wait, and the certificates.
+    pub sources: Sources,
     /// The locks, counters and queues.
     pub inventory: Gauges,
     /// Notified at each scrape.
@@ -71,6 +73,7 @@ impl Default for Metrics {
             queue_depth: Gauge::default(),
             configs: readiness::Configs::default(),
             pods: Gauges::default(),
+            sources: Sources::default(),
             inventory: Gauges::default(),
             scraped: Notify::new(),
             locks_reclaimed: Counter::default(),
@@ -113,6 +116,7 @@ impl Default for Metrics {
         );
         registry.register_collector(Box::new(m.configs.clone()));
         registry.register_collector(Box::new(m.pods.clone()));
+        registry.register_collector(Box::new(m.sources.clone()));
         registry.register_collector(Box::new(m.inventory.clone()));
         registry.register(
             "locks_reclaimed",

@@ -7,6 +7,7 @@ pub mod gauges;
 pub mod health;
 pub mod metrics;
 pub mod readiness;
+pub mod sources;
 
 use std::sync::Arc;
 
@@ -54,6 +55,7 @@ async fn metrics(
         .iter()
         .map(|config| (Key::of(&**config), gauges::of_config(config)));
     operator.metrics.pods.set(pods.collect());
+    operator.metrics.sources.set(&configs);
     operator.metrics.scraped.notify_one();
     operator.metrics.configs.set(
         configs

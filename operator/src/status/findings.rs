@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use quorate_crds::{DistributedConfig, DistributedConfigStatus};
+use jiff::Timestamp;
+use quorate_crds::{CertificateStatus, DistributedConfig, DistributedConfigStatus, GateTrial};
 use quorate_resolve::workload::{Content, MAX_SOURCES};
 
 /// The findings of one reconcile.
@@ -16,6 +17,12 @@ pub struct Findings {
     pub recheck_after: Option<Duration>,
     /// What the sources of a protected workload amount to.
     pub sources: Option<Content>,
+    /// The sources whose changes are not published.
+    pub waiting: Vec<String>,
+    /// The certificates that pods have.
+    pub certificates: Vec<CertificateStatus>,
+    /// The answers of the gates, if somebody has asked for them.
+    pub gate_trial: Option<GateTrial>,
 }
 
 impl Findings {
@@ -25,6 +32,7 @@ impl Findings {
         &self,
         config: &DistributedConfig,
         new: Option<DistributedConfigStatus>,
+        now: Timestamp,
     ) -> Option<DistributedConfigStatus> {
         let live = self
             .sources
@@ -34,16 +42,16 @@ impl Findings {
         let live_sources: BTreeMap<_, _> = live
             .map(|(source, reason)| (source.to_string(), reason.to_string()))
             .collect();
-        let outdated = config.status.as_ref().filter(|old| {
-            old.warnings != self.warnings
-                || old.denied != self.denied
-                || old.live_sources != live_sources
-        });
-        Some(DistributedConfigStatus {
+        let mut status = DistributedConfigStatus {
             warnings: self.warnings.clone(),
             denied: self.denied.clone(),
             live_sources,
-            ..new.or_else(|| outdated.cloned())?
-        })
+            waiting_sources: self.waiting.clone(),
+            certificates: self.certificates.clone(),
+            gate_trial: self.gate_trial.clone(),
+            ..new.or_else(|| config.status.clone())?
+        };
+        super::waiting::update(&mut status, config.metadata.generation, now);
+        (Some(&status) != config.status.as_ref()).then_some(status)
     }
 }

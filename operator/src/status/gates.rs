@@ -5,7 +5,10 @@ use quorate_crds::{DistributedConfig, Gate, GateStatus};
 
 use super::{MAX_NOTE_BYTES, truncated, whole_seconds};
 use crate::{
-    decide::{rollout::RolloutInputs, rollout_of},
+    decide::{
+        rollout::{RolloutInputs, implied_gates::with_implied},
+        rollout_of,
+    },
     gates::GateError,
     store::GateState,
 };
@@ -19,23 +22,30 @@ pub(super) fn statuses(
 ) -> Vec<GateStatus> {
     let status = |gate: &Gate| {
         let old = shown.iter().find(|old| old.name == gate.name);
-        let new = inputs.and_then(|inputs| last_check(gate, inputs.gates.get(&gate.name)?));
+        let new = inputs.and_then(|inputs| gate_status(gate, inputs.gates.get(&gate.name)?));
         let is_shown = |new: &GateStatus| {
             old.is_some_and(|old| {
-                (&old.checked_at, old.failures) == (&new.checked_at, new.failures)
+                (&old.checked_at, old.failures, &old.inconclusive)
+                    == (&new.checked_at, new.failures, &new.inconclusive)
             })
         };
         new.filter(|new| !is_shown(new)).or_else(|| old.cloned())
     };
-    rollout_of(&config.spec)
-        .gates
-        .iter()
-        .filter_map(status)
-        .collect()
+    let own = &rollout_of(&config.spec).gates;
+    let all = inputs.map_or(own.into(), |inputs| with_implied(own, inputs));
+    all.iter().filter_map(status).collect()
 }
 
-fn last_check(gate: &Gate, state: &GateState) -> Option<GateStatus> {
+/// Describes the last check of a gate.
+#[must_use]
+pub fn gate_status(gate: &Gate, state: &GateState) -> Option<GateStatus> {
     let ((at, result), query) = (state.last.as_ref()?, gate.prometheus.as_ref());
+    let error = result.as_ref().err();
+    let text = error.map(|error| truncated(&error.to_string(), MAX_NOTE_BYTES));
+    let (inconclusive, message) = match error {
+        Some(GateError::Inconclusive(_)) => (text, None),
+        _ => (None, text),
+    };
     Some(GateStatus {
         name: gate.name.clone(),
         checked_at: Time(whole_seconds(*at)),
@@ -46,9 +56,7 @@ fn last_check(gate: &Gate, state: &GateState) -> Option<GateStatus> {
         },
         min: query.and_then(|query| query.min),
         max: query.and_then(|query| query.max),
-        message: result
-            .as_ref()
-            .err()
-            .map(|error| truncated(&error.to_string(), MAX_NOTE_BYTES)),
+        message,
+        inconclusive,
     })
 }

@@ -12,6 +12,7 @@ mod pods;
 mod protection;
 mod restart_limits;
 mod unstarted;
+mod waiting;
 mod withheld;
 
 use jiff::Timestamp;
@@ -41,6 +42,7 @@ pub use events::{
     restart_events, rollout_events, volume_refresh_warning,
 };
 pub use findings::Findings;
+pub use gates::gate_status;
 pub use health::with_health;
 pub use protection::{on_workload, refusal_event, with_restart, workload_event};
 pub use restart_limits::restart_limits;
@@ -312,6 +314,12 @@ fn condition_list(config: &DistributedConfig, inputs: &StatusInputs<'_>) -> Vec<
         .chain(of_archive)
         .chain(of_delivery)
         .chain(of_health)
+        .chain(
+            old.into_iter()
+                .flatten()
+                .filter(|one| waiting::is_own(one))
+                .cloned(),
+        )
         .collect()
 }
 

@@ -44,6 +44,8 @@ pub struct PodHealth {
     pub lifetime: Lifetime,
     /// The address at which gates ask the pod.
     pub address: Option<IpAddr>,
+    /// What the pod offers to gates.
+    pub endpoints: Option<Box<crate::gates::Endpoints>>,
     /// The containers that nothing tells of new files.
     pub readers: Option<Box<Readers>>,
     /// Those of them that started on older content. Only the inputs of a reconcile have them.

@@ -19,6 +19,7 @@ mod failures;
 mod heads;
 pub mod health;
 mod holds;
+mod inspections;
 mod milestone;
 mod pods;
 pub mod protections;
@@ -61,6 +62,7 @@ pub use budget::{DEFAULT_BUDGET_MIB, Withheld, WithheldReason};
 pub use delivery::{Checks, Delivery, OUTPUT_INTERVAL, OutputPass, SteadyClock};
 pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
 pub use holds::Verdict;
+pub use inspections::Surveys;
 pub use pods::{Pod, Reload, ReplicaReport};
 pub use protections::{ObservedWorkload, Protections, TemplateId, TemplateVersion, Wait};
 pub use replicas::ReplicaListing;
@@ -91,6 +93,8 @@ pub struct Store {
     pub assessments: Assessments,
     /// The turns to check gates, whose responses may take a megabyte each.
     pub gate_checks: NamespaceLimit<4>,
+    /// What the files of revisions are like.
+    pub surveys: Surveys,
     /// The protected workloads.
     pub protections: Protections,
     /// The clock of restarts.
@@ -142,6 +146,10 @@ struct ConfigEntry {
     listings: ActiveListings,
     pods: PodListing,
     step_state: Option<StepState>,
+    /// The last trial of the gates, and whether another is running.
+    gate_trial: (Option<Box<quorate_crds::GateTrial>>, bool),
+    /// The versions of the sources behind some content, by its hash.
+    views: Vec<(String, quorate_crds::Cause)>,
     /// The hashes of the names of the last events, newest first.
     emitted_events: VecDeque<u64>,
     access: Option<CachedAccess>,
@@ -483,7 +491,9 @@ pub(crate) fn has_same_intent(a: &DistributedConfig, b: &DistributedConfig) -> b
         |config: &DistributedConfig| RolloutControl::from_annotations(config.annotations());
     has_same_spec(a, b)
         && control(a) == control(b)
-        && a.annotations().get(names::ALLOW) == b.annotations().get(names::ALLOW)
+        && [names::ALLOW, names::TRY_GATES]
+            .iter()
+            .all(|name| a.annotations().get(*name) == b.annotations().get(*name))
 }
 
 /// Whether `config` has a higher resourceVersion than `than`.

@@ -3,9 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
+use quorate_crds::GateTrial;
 
 use super::{Inner, Store};
-use crate::{Key, gates::GateResult};
+use crate::{
+    Key,
+    gates::{GateError, GateResult, Readings},
+};
 
 /// The state of a rollout step. Another step, another candidate and a resumed step begin with a new
 /// one.
@@ -19,6 +23,8 @@ pub struct StepState {
     pub gates: BTreeMap<String, GateState>,
     /// The gates with a check in progress.
     pub checking: BTreeSet<String>,
+    /// What gates have read of the pods' metrics. All clones share it.
+    pub readings: Readings,
 }
 
 /// The results of a gate in the current step.
@@ -77,13 +83,41 @@ impl Store {
         };
         known.checking.remove(gate);
         let gate = known.gates.entry(gate.to_owned()).or_default();
-        gate.failures = if result.is_ok() {
+        gate.failures = if matches!(result, Ok(_) | Err(GateError::Inconclusive(_))) {
             0
         } else {
             gate.failures.saturating_add(1)
         };
         gate.last = Some((Timestamp::now(), result));
         self.queue.add(key.clone());
+    }
+
+    /// The last trial of the config's gates.
+    #[must_use]
+    pub fn gate_trial(&self, key: &Key) -> Option<GateTrial> {
+        self.lock()
+            .entries
+            .get(key)?
+            .gate_trial
+            .0
+            .as_deref()
+            .cloned()
+    }
+
+    /// Returns whether a trial may begin, because none is running.
+    #[must_use]
+    pub fn begin_gate_trial(&self, key: &Key) -> bool {
+        let mut inner = self.lock();
+        let entry = inner.live_entry(key);
+        entry.is_some_and(|entry| !std::mem::replace(&mut entry.gate_trial.1, true))
+    }
+
+    /// Records the answers of a trial, and triggers a run.
+    pub fn end_gate_trial(&self, key: &Key, trial: GateTrial) {
+        if let Some(entry) = self.lock().live_entry(key) {
+            entry.gate_trial = (Some(Box::new(trial)), false);
+            self.queue.add(key.clone());
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The integration tests of this crate, in one program that is linked once.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
+mod accidents;
 mod agreement;
 mod applications;
 mod archive;

@@ -84,6 +84,9 @@ pub struct Content {
     pub live: BTreeMap<Source, Live>,
     /// The missing sources and keys without which no pod can start.
     pub problems: Vec<Problem>,
+    /// Whether the change from the published files waits for a person. Those who compare them set
+    /// it.
+    pub is_held: bool,
 }
 
 impl Content {

@@ -8,6 +8,7 @@
     missing_docs
 )]
 
+mod accidents;
 mod bad_input;
 mod changes;
 mod depth;

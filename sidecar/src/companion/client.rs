@@ -77,7 +77,7 @@ impl Companion {
         let _ = timeout(PATIENCE, sets.wait_for(|sets| missing(sets).is_none())).await;
         let missing = missing(&sets.borrow());
         match missing {
-            None => self.call("the check command", None, payload).await,
+            None => self.call("the check command", None, Some(payload)).await,
             Some(config) => Err(HookError::Unavailable(format!(
                 "the check command waits for the first files of config {config}"
             ))),
@@ -86,14 +86,20 @@ impl Companion {
 
     /// Runs the companion's reload hook with this index.
     pub async fn reload(&self, hook: usize, payload: &HookPayload<'_>) -> Result<(), HookError> {
-        self.call("the reload hook", Some(hook), payload).await
+        self.call("the reload hook", Some(hook), Some(payload))
+            .await
+    }
+
+    /// Runs the gate command, which sees the active sets.
+    pub async fn gate(&self) -> Result<(), HookError> {
+        self.call("the gate command", None, None).await
     }
 
     async fn call(
         &self,
         what: &str,
         hook: Option<usize>,
-        payload: &HookPayload<'_>,
+        payload: Option<&HookPayload<'_>>,
     ) -> Result<(), HookError> {
         use HookError::{NoAnswer, Rejected, Unavailable};
         let says = |how: &str| format!("{what} {how}, see `{}`", self.log);
@@ -105,7 +111,7 @@ impl Companion {
         let mut stream =
             connected.map_err(|error| Unavailable(says(&format!("cannot be reached: {error}"))))?;
         let mut sets = self.sets.borrow().clone();
-        sets.extend(staged(payload));
+        sets.extend(payload.and_then(staged));
         for volume in &self.volumes {
             if let Some(set) = sets.get(&volume.config) {
                 let shown = volume.show_to_checks(&self.directory.join(&volume.config).join(set));
@@ -116,8 +122,9 @@ impl Companion {
         }
         let request = Request {
             hook,
-            config: payload.config.to_owned(),
-            revision: payload.revision,
+            is_gate: payload.is_none(),
+            config: payload.map_or("", |of| of.config).to_owned(),
+            revision: payload.map_or(0, |of| of.revision),
             sets,
             time_limit: self.time_limit,
         };

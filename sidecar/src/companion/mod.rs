@@ -6,6 +6,7 @@
 //! text that could carry a secret into a report.
 
 pub(crate) mod client;
+pub(crate) mod gate;
 pub(crate) mod install;
 mod process;
 pub(crate) mod server;
@@ -28,6 +29,9 @@ const MAX_MESSAGE: u64 = 1 << 17;
 struct Request {
     /// The index of a reload hook among the companion's; `None` runs the checks.
     hook: Option<usize>,
+    /// Whether the gate command runs instead, which is about no single config.
+    #[serde(default)]
+    is_gate: bool,
     config: String,
     revision: i64,
     /// For each config, the name of the folder with the set that the command sees.

@@ -40,6 +40,9 @@ pub struct Server {
     /// Commands that must exit with 0 for new files, one on each line.
     #[arg(long)]
     check_command: Option<String>,
+    /// Commands that must exit with 0 while a revision bakes, one on each line.
+    #[arg(long)]
+    gate_command: Option<String>,
     /// The same as the sidecar's option.
     #[arg(long, value_parser = ReloadHooks::parser(Action::Signal))]
     notify_signal: Vec<ReloadHooks>,
@@ -85,10 +88,14 @@ impl Server {
                 continue;
             };
             let what = request.hook.map_or("check", |_| "reload");
-            let what = format!(
-                "{what} of {}, revision {}",
-                request.config, request.revision
-            );
+            let what = if request.is_gate {
+                "gate".to_owned()
+            } else {
+                format!(
+                    "{what} of {}, revision {}",
+                    request.config, request.revision
+                )
+            };
             eprintln!("--- {what}");
             let reply = self.answer(&request).await.unwrap_or_else(|error| {
                 eprintln!("{error:#}");
@@ -101,6 +108,12 @@ impl Server {
     }
 
     async fn answer(&self, request: &Request) -> Result<Reply> {
+        if request.is_gate {
+            let commands = self.gate_command.as_ref();
+            return self
+                .execute(commands.context("--gate-command is missing")?, request)
+                .await;
+        }
         let Some(index) = request.hook else {
             let commands = self
                 .check_command
@@ -129,10 +142,8 @@ impl Server {
                 .with_context(|| format!("the files of {config} cannot be linked"))?;
         }
         let deadline = Instant::now() + request.time_limit.min(MAX_TIME);
-        let staged = request
-            .hook
-            .is_none()
-            .then(|| self.view.join(&request.config));
+        let is_check = request.hook.is_none() && !request.is_gate;
+        let staged = is_check.then(|| self.view.join(&request.config));
         for line in commands.lines() {
             let words = shlex::split(line).context("a quote of the command is not closed")?;
             let Some(name) = words.first() else { continue };

@@ -52,8 +52,21 @@ impl<'a> Authority<'a> {
     /// # Errors
     /// When a file cannot be written.
     pub fn issue(&self, file: &str, user: &str, group: Option<&str>) -> Result<()> {
+        self.sign(file, named(user, group))
+    }
+
+    /// Issues a certificate that has expired.
+    ///
+    /// # Errors
+    /// When a file cannot be written.
+    pub fn issue_expired(&self, file: &str) -> Result<()> {
+        let mut params = named(file, None);
+        params.not_after = rcgen::date_time_ymd(2001, 1, 1);
+        self.sign(file, params)
+    }
+
+    fn sign(&self, file: &str, mut params: CertificateParams) -> Result<()> {
         let key = KeyPair::generate()?;
-        let mut params = named(user, group);
         params.subject_alt_names = CertificateParams::new(self.servers.clone())?.subject_alt_names;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![

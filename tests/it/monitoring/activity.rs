@@ -1,12 +1,16 @@
 //! What the programs do while they are monitored.
 
-use std::process::Stdio;
+use std::{
+    fs,
+    process::{Output, Stdio},
+};
 
 use quorate_harness::{
+    certificates::Authority,
     programs::{Program, path_of},
     test_env::TestEnv,
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 
 /// What the metrics say at the end.
@@ -26,6 +30,7 @@ pub const FACTS: &[&str] = &[
     "quorate_config_condition{name='web',type='Reconciling'} == 1",
     "quorate_config_revision{name='web'} == 2",
     "quorate_clusterquorum_condition{name='world'}",
+    "quorate_operator_config_certificate_expiry_timestamp_seconds{name='tls'} == 978307200",
 ];
 
 const OBJECTS: &str = "
@@ -98,13 +103,17 @@ pub async fn coordinate(api: &str) -> Child {
 }
 
 async fn plugin(env: &TestEnv<'_>, arguments: &str) {
+    let output = output_of(env, arguments).await;
+    assert!(output.status.success(), "{output:?}");
+}
+
+async fn output_of(env: &TestEnv<'_>, arguments: &str) -> Output {
     let mut plugin = Command::new(path_of("kubectl-quorate").unwrap());
     plugin.env("KUBECONFIG", env.cluster.kubeconfig(0));
     plugin
         .args(["-n", &env.namespace])
         .args(arguments.split(' '));
-    let output = plugin.output().await.unwrap();
-    assert!(output.status.success(), "{output:?}");
+    plugin.output().await.unwrap()
 }
 
 /// Takes a lock from the pod by force, and leaves the queue no room.
@@ -122,4 +131,59 @@ pub async fn roll_out(env: &TestEnv<'_>) {
     env.reason("web", "RolloutProgressing").await;
     plugin(env, "abort web --wait").await;
     change(env, 4, "Quorum");
+}
+
+/// Publishes an expired certificate, and leaves its renewal waiting.
+pub async fn withhold_renewal(env: &TestEnv<'_>) {
+    let folder = tempfile::tempdir().unwrap();
+    let authority = Authority::new(folder.path(), &[]).unwrap();
+    authority.issue_expired("old").unwrap();
+    authority.issue("new", "new", None).unwrap();
+    let read = |name| fs::read_to_string(folder.path().join(name)).unwrap();
+    env.map("tls", "tls.crt", &read("old.crt"));
+    for (suspend, reason) in [(false, "Published"), (true, "Suspended")] {
+        let spec = format!("{{filesFrom: [{{configMapRef: {{name: tls}}}}], suspend: {suspend}}}");
+        env.apply(&env.config("tls", &spec));
+        env.reason("tls", reason).await;
+    }
+    env.map("tls", "tls.crt", &read("new.crt"));
+}
+
+/// Tries queries about the pod `a` against Prometheus. One has a label that no series has.
+pub async fn try_gates(env: &TestEnv<'_>, prometheus: &str) {
+    let count = |label: &str, pods: &str| {
+        format!("(count(quorate_build_info{{{label}=~'${{QUORATE_{pods}}}'}}) or vector(0))")
+    };
+    let difference = format!(
+        "{} - {}",
+        count("pod", "PODS"),
+        count("pod", "BASELINE_PODS")
+    );
+    let gates = [
+        ("right", count("pod", "PODS"), 9),
+        ("blind", count("pod_name", "PODS"), 9),
+        ("compared", difference, 1),
+    ];
+    let gates = gates.map(|(name, query, max)| {
+        let url = format!("http://{prometheus}");
+        json!({"name": name, "prometheus": {"url": url, "query": query, "max": max}})
+    });
+    let spec = json!({
+        "layers": [{"name": "a", "inline": {}}], "files": [{"path": "a.yaml"}],
+        "selector": {"matchLabels": {"app": "web"}}, "rollout": {"strategy": "Canary", "gates": gates},
+    });
+    env.apply(&env.config("asked", &spec.to_string()));
+    let output = output_of(env, "gates asked").await;
+    let text = String::from_utf8_lossy(&output.stdout);
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    for expected in [
+        "right Passed blind Inconclusive quorate_build_info{pod_name=~'$QUORATE_PODS'} matches no",
+        "compared Failed the query returns a value above max 1",
+        "podsReady Passed Tried with 2 ready pods",
+    ] {
+        assert!(text.contains(expected), "{output:?}");
+    }
+    assert_eq!(output.status.code(), Some(3));
+    let is_clean = |config: &Value| config["status"]["gateTrial"].is_null();
+    env.until("asked", "the end of the trial", is_clean).await;
 }

@@ -18,6 +18,29 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations: {summary: "No operator of Quorate is the leader, or none provides metrics"}
+# A source may wait for a short pause, and a certificate may be far from its end.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_config_source_waiting{namespace="shop",name="web",source="Secret shop/tls"}
+    values: 1x40
+  - series: quorate_operator_config_certificate_expiry_timestamp_seconds{namespace="shop",name="web",source="Secret shop/tls",state="valid"}
+    values: 86400x10 stale
+  - series: quorate_operator_config_certificate_expiry_timestamp_seconds{namespace="shop",name="web",source="Secret shop/tls",state="renew"}
+    values: _x11 86400x10
+  alert_rule_test:
+  - {alertname: QuorateSourceWaiting, eval_time: 29m}
+  - alertname: QuorateSourceWaiting
+    eval_time: 31m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: web, source: Secret shop/tls}
+      exp_annotations: {summary: Config shop/web has not published a change of Secret shop/tls}
+  - {alertname: QuorateCertificateExpiring, eval_time: 10m}
+  - alertname: QuorateCertificateExpiring
+    eval_time: 17m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: web, source: Secret shop/tls}
+      exp_annotations:
+        summary: The pods of config shop/web need another certificate from Secret shop/tls; theirs ends at 1970-01-02 00:00:00 +0000 UTC
 # One rejection is enough. Conflicts are normal.
 - interval: 1m
   input_series:

@@ -184,11 +184,15 @@ async fn every_query_has_data_in_a_real_run() {
     prometheus.until("count(quorate_build_info) == 2").await;
     activity::cause_trouble(&env, &api).await;
     activity::roll_out(&env).await;
+    activity::withhold_renewal(&env).await;
+    activity::try_gates(&env, prometheus.address()).await;
 
     check_dashboard(&prometheus, &env.namespace).await;
     let firing = [
         "QuorateConfigNotReady",
         "QuorateRolloutRolledBack",
+        "QuorateSourceWaiting",
+        "QuorateCertificateExpiring",
         "QuorateLockLost",
         "QuorateQueueAlmostFull",
         "QuorateDeadLetters",

@@ -37,6 +37,10 @@ impl Prometheus {
         })
     }
 
+    pub fn address(&self) -> &str {
+        &self.0.address
+    }
+
     /// Returns the labels of the first series whose value is a finite number.
     pub async fn query(&self, query: &str) -> Result<Value, String> {
         let start = "/api/v1/query?query=".to_owned();

@@ -10,7 +10,7 @@ async fn an_imported_config_gets_later_keys() {
     let env = namespace(&fixture.cluster);
     env.map("demo", "state", "good");
     let manifest = plugin(&env, "import configmap/demo").ok();
-    assert!(manifest.lines().count() < 10, "{manifest}");
+    assert!(manifest.lines().count() < 12, "{manifest}");
     env.apply(&manifest);
     env.reason("demo", "Published").await;
     kubectl(&env, r#"patch cm demo -p {"binaryData":{"second":"AP8A"}}"#).ok();

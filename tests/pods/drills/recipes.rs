@@ -38,6 +38,8 @@ struct Drill {
     during: Option<String>,
     /// What must stop a bad change.
     stopped_by: Option<Mechanism>,
+    /// Words in the reason for that.
+    because: Option<String>,
     /// What the application answers after a good change.
     shows: Option<String>,
     /// Whether `make test` runs it. Such drills share the pods of the first one of their recipe.
@@ -47,10 +49,12 @@ struct Drill {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 enum Mechanism {
+    Hold,
     Check,
     Reload,
     Health,
     Gate,
+    Command,
 }
 
 impl Drill {
@@ -78,6 +82,8 @@ impl Drill {
             return site.until_it_shows(self.shows.as_ref().unwrap());
         };
         let (words, exposed) = match mechanism {
+            Mechanism::Hold => ("kubectl quorate allow", 0),
+            Mechanism::Command => ("gate gateCommand: pod", 1),
             Mechanism::Check => ("the check command exited with", 0),
             Mechanism::Reload => ("rejected by a reload hook", 1),
             Mechanism::Health => ("gate podsReady", 1),
@@ -85,7 +91,7 @@ impl Drill {
         };
         let reason = rollback.unwrap_or_else(|| "it was published".into());
         ensure!(
-            reason.contains(words),
+            reason.contains(words) && reason.contains(self.because.as_deref().unwrap_or_default()),
             "not stopped by {mechanism:?}: {reason}"
         );
         ensure!(

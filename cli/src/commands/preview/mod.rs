@@ -234,6 +234,7 @@ async fn preview(
         {
             let sources = sources::complete(cluster, config, sources.clone()).await?;
             denial = resolve_change(config, &sources, Some(&head.bundle)).err();
+            denial = denial.or_else(|| accidents(config, &sources, [&head.bundle, &bundle]));
         }
     }
     if let Some(problems) = denial {
@@ -265,6 +266,22 @@ async fn preview(
         Err(error) => note(&format!("pods are not shown: {error}")),
     }
     Ok(preview)
+}
+
+/// Notes the warnings about a change, and returns why it would be held as an accident.
+fn accidents(
+    config: &DistributedConfig,
+    sources: &Sources,
+    bundles: [&quorate_resolve::Bundle; 2],
+) -> Option<quorate_resolve::Problems> {
+    use quorate_resolve::accidents::{Survey, Verdict, find};
+    let [old, new] = bundles.map(|bundle| Survey::of(bundle, None));
+    let found = find([&old, &new], jiff::Timestamp::now());
+    let Verdict { denials, warnings } = Verdict::of(config, sources, &found, true);
+    for warning in warnings {
+        note(&crate::format::printable(&format!("warning: {warning}")));
+    }
+    (!denials.is_empty()).then_some(quorate_resolve::Problems(denials))
 }
 
 /// The first existing output that would get other files or keys, which restarts workloads.

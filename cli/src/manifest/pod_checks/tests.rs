@@ -245,6 +245,29 @@ fn own_steps_need_the_gate_for_health() {
 }
 
 #[test]
+fn gates_that_cannot_fail_get_a_warning() {
+    let query = |matcher| {
+        format!(
+            "prometheus: {{url: 'http://p', max: 1, query: 'e{{pod{matcher}\"$QUORATE_PODS\"}}'}}"
+        )
+    };
+    for (gate, expected) in [(query("=~"), &[][..]), (query("="), &["write pod=~"])] {
+        let rollout =
+            format!("  rollout: {{strategy: Canary, gates: [{{name: a, {gate}}}]}}\n  restart:");
+        finds(&[("  restart:", &rollout)], "", expected);
+    }
+    let at_once = (
+        "  selector:",
+        "  rollout: {bakeTime: 1m, gates: [{name: a, metrics: {}}]}\n  selector:",
+    );
+    finds(
+        &[at_once, NO_RESTART, NO_RESTART_ON],
+        "",
+        &["has no baseline"],
+    );
+}
+
+#[test]
 fn a_checksum_is_a_case_for_protection() {
     let checksum = ("config: web", "config: web\n        checksum/config: abc");
     let twice = "f:25:9: warning: Deployment front: the annotation checksum/config replaces the pods for a change, and web restarts them again: for one rollout with the new content, annotate the workload with quorate.io/protect";

@@ -6,7 +6,7 @@
 
 mod restart;
 
-use quorate_crds::{DistributedConfigSpec, Proof, Rollout, RolloutState, head::Head};
+use quorate_crds::{DistributedConfigSpec, Proof, Rollout, RolloutState, Validation, head::Head};
 use quorate_resolve::workload::Content;
 
 use super::{Action, health, rollout::RolloutInputs};
@@ -31,7 +31,8 @@ fn knows_code(head: &Head, code: &str) -> bool {
 /// Whether a new version of the template gets the published content in place of its sources.
 ///
 /// New code gets the sources as they are, as it would without Quorate, unless a person holds the
-/// config. Known code is spared what was rejected, lacks a key, or has yet to pass the rules.
+/// config. Known code is spared what was rejected, lacks a key, is held as an accident, or
+/// has yet to pass the rules.
 #[must_use]
 pub fn gets_published(
     spec: &DistributedConfigSpec,
@@ -40,7 +41,8 @@ pub fn gets_published(
     sources: &Content,
 ) -> bool {
     let mut rejected = head.rollout_state.rolled_back.iter();
-    let is_doubtful = spec.validation.is_some()
+    let is_doubtful = spec.validation.as_ref().is_some_and(Validation::has_rules)
+        || sources.is_held
         || !sources.problems.is_empty()
         || rejected.any(|rejected| rejected.hash == sources.bundle.hash());
     spec.pin.is_some() || spec.suspend || is_doubtful && knows_code(head, code)

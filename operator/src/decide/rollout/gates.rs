@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 use quorate_crds::Gate;
 
-use super::{RolloutInputs, inputs::name_list};
-use crate::store::Pod;
+use super::{RolloutInputs, implied_gates::with_implied, inputs::name_list};
+use crate::{gates::GateError, store::Pod};
 
 /// A bake time.
 pub struct Bake<'a> {
@@ -45,7 +45,7 @@ impl Bake<'_> {
             recheck_after: remaining.max(1),
             ..GateResults::default()
         };
-        for gate in gates {
+        for gate in with_implied(gates, inputs).iter() {
             let unmet = if gate.pods_ready.is_some() {
                 let unready = self.pods.iter().filter(|pod| !pod.ready);
                 let unready = name_list(unready.map(|pod| pod.name.as_str()));
@@ -54,7 +54,7 @@ impl Bake<'_> {
                     .has_unready_pods
                     .then(|| format!("not ready: {unready}"))
             } else {
-                results.recheck_after = results.recheck_after.min(gate.interval().seconds());
+                results.recheck_after = results.recheck_after.min(self.interval(gate));
                 self.evaluate_external(gate, inputs, &mut results)
             };
             results
@@ -62,6 +62,14 @@ impl Bake<'_> {
                 .extend(unmet.map(|reason| format!("gate {}: {reason}", gate.name)));
         }
         results
+    }
+
+    /// The seconds between two checks. A verdict on metrics needs several, even in a short time.
+    fn interval(&self, gate: &Gate) -> u64 {
+        match (&gate.metrics, gate.interval) {
+            (Some(_), None) => (self.seconds / 10).clamp(1, 5),
+            _ => gate.interval().seconds(),
+        }
     }
 
     /// Returns why a gate has not passed, and records whether it has failed or is due.
@@ -72,17 +80,19 @@ impl Bake<'_> {
         results: &mut GateResults,
     ) -> Option<String> {
         let state = inputs.gates.get(&gate.name).cloned().unwrap_or_default();
-        let is_old = |at| inputs.seconds_since(at) >= gate.interval().seconds();
+        let is_old = |at| inputs.seconds_since(at) >= self.interval(gate);
         let is_over = results.remaining == 0;
         let end = self.since.as_second().saturating_add_unsigned(self.seconds);
         let (reason, is_due) = match state.last.filter(|(at, _)| *at >= self.since) {
             None => ("no result yet".into(), true),
-            Some((at, Ok(_))) if is_over && at.as_second() >= end => return None,
-            // A result from within the bake time is not final.
-            Some((at, Ok(_))) => (
-                "will be checked again after the bake time".into(),
-                is_over || is_old(at),
-            ),
+            Some((at, Ok(_) | Err(GateError::Inconclusive(_)))) => {
+                if is_over && at.as_second() >= end {
+                    return None;
+                }
+                // A result from within the bake time is not final.
+                let reason = "will be checked again after the bake time";
+                (reason.into(), is_over || is_old(at))
+            }
             Some((at, Err(error))) => {
                 if i64::from(state.failures) > gate.failure_limit.map_or(0, i64::from) {
                     results

@@ -7,6 +7,7 @@
 mod canary;
 pub mod gates;
 pub mod immediate;
+pub mod implied_gates;
 pub mod inputs;
 mod quorum;
 mod selection;

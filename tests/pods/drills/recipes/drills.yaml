@@ -2,6 +2,11 @@
 
 - name: syntax error
   recipe: nginx
+  before: &command
+    "listen 8080;": "listen 8080; location /cart { return 204; }"
+    "quorate.io/check-command:": |-
+      quorate.io/gate-command: busybox wget -q -O /dev/null http://127.0.0.1:8080/cart
+              quorate.io/check-command:
   change: {'return 200 "one"': 'retrun 200 "one"'}
   stoppedBy: Check
   quick: true
@@ -11,12 +16,49 @@
   stoppedBy: Check
 - name: key of another certificate
   recipe: nginx
-  before:
+  before: &tls
     "\ndata:\n": "\ndata:\n  crt: $OWN_CRT\n  key: $OWN_KEY\n"
     "listen 8080;": >-
       listen 8080; listen 8443 ssl; ssl_certificate conf.d/crt; ssl_certificate_key conf.d/key;
+    "{port: 8080, path: /}": "{port: 8443, scheme: HTTPS, contains: o}, timeout: 2s"
   change: {$OWN_KEY: $OTHER_KEY}
-  stoppedBy: Check
+  stoppedBy: Hold
+  because: does not match its key
+- name: expired certificate
+  recipe: nginx
+  before: *tls
+  change: {$OWN_CRT: $EXPIRED_CRT, $OWN_KEY: $EXPIRED_KEY}
+  stoppedBy: Hold
+  because: expired at 2001
+- name: slow answers over HTTPS
+  recipe: nginx
+  before: *tls
+  change: {'return 200 "one"': 'limit_rate 30; return 200 "one"'}
+  stoppedBy: Gate
+  because: did not answer within 2 s
+- name: wrong answers over HTTPS
+  recipe: nginx
+  before: *tls
+  change: {'"one"': '"null"'}
+  stoppedBy: Gate
+  because: without the expected text
+- name: a path that only a command asks
+  recipe: nginx
+  before: *command
+  change: {return 204: return 503}
+  stoppedBy: Command
+  quick: true
+- name: 500s that only the metrics show
+  recipe: haproxy
+  before: &metrics
+    "http: {port: 8080, path: /}, interval: 1s": "metrics: {port: 8080, path: /metrics}"
+    "monitor-uri /healthz": |-
+      monitor-uri /healthz
+            http-request use-service prometheus-exporter if { path /metrics }
+            http-request return status 500 if { rand(100) lt 1 }
+  change: {lt 1: lt 50}
+  stoppedBy: Gate
+  because: haproxy_frontend_http_responses_total
 - name: 500s beside the probe's path
   recipe: nginx
   change: {'return 200 "one"': return 500}
@@ -84,6 +126,17 @@
 - {name: good change, recipe: prometheus, change: {30s: 45s}, shows: 45s, quick: true}
 - {name: good change, recipe: haproxy, change: {string one: string two}, shows: two, quick: true}
 - {name: good change, recipe: pgbouncer, change: {md5: scram-sha-256}, shows: SCRAM, quick: true}
+- {name: good change with a command, recipe: nginx, before: *command, change: *two, shows: two}
+- name: good change with metrics
+  recipe: haproxy
+  before: *metrics
+  change: {string one: string two}
+  shows: two
+- name: good change with a renewed certificate
+  recipe: nginx
+  before: *tls
+  change: {'"one"': '"two"', $OWN_CRT: $OTHER_CRT, $OWN_KEY: $OTHER_KEY}
+  shows: two
 - name: good change beside an unready pod
   recipe: nginx
   before: {"return 200;": "if (-f /tmp/sick) { return 503; } return 200;"}

@@ -77,6 +77,7 @@ impl<'a> Site<'a> {
         let authority = Authority::new(&folder, &[])?;
         authority.issue("own", "own", None)?;
         authority.issue("other", "other", None)?;
+        authority.issue_expired("expired")?;
         Ok(Self {
             way,
             shell: Shell::new(cluster, &namespace)?,
@@ -145,7 +146,10 @@ impl<'a> Site<'a> {
         for (variable, file) in [
             ("$OWN_CRT", "own.crt"),
             ("$OWN_KEY", "own.key"),
+            ("$OTHER_CRT", "other.crt"),
             ("$OTHER_KEY", "other.key"),
+            ("$EXPIRED_CRT", "expired.crt"),
+            ("$EXPIRED_KEY", "expired.key"),
         ] {
             let text = json!(fs::read_to_string(self.folder.join(file))?);
             manifest = manifest.replace(variable, &text.to_string());
@@ -251,7 +255,8 @@ impl<'a> Site<'a> {
         }
         let rollback = until("the end of the rollout", || {
             let config = self.config();
-            if config["status"]["rolledBack"] == revision {
+            let is_held = config["status"]["denied"].is_string();
+            if config["status"]["rolledBack"] == revision || is_held {
                 return Some(Some(
                     condition(&config, "Ready")["message"].as_str()?.to_owned(),
                 ));

@@ -18,8 +18,8 @@ const PERIOD: Duration = Duration::from_millis(100);
 const TIME_LIMIT: Duration = Duration::from_secs(5);
 const REDIS_PORT: u16 = 6379;
 /// The client knows both passwords, as during a rotation.
-const REDIS_REQUEST: &str =
-    "AUTH made-up-one\r\nAUTH made-up-two\r\nCONFIG GET requirepass maxmemory-policy\r\nQUIT\r\n";
+const REDIS_REQUEST: &str = "AUTH made-up-one\r\nAUTH made-up-two\r\nSET client 1\r\n\
+    CONFIG GET requirepass maxmemory-policy\r\nQUIT\r\n";
 
 /// Sends requests to the ready pods in turn, as a Service would, until `end` is closed. No request
 /// waits for another. Returns the outage.
@@ -56,7 +56,7 @@ pub async fn ask(address: SocketAddr) -> Option<String> {
         let (mut stream, mut answer) = (TcpStream::connect(address).await.ok()?, String::new());
         stream.write_all(request.as_bytes()).await.ok()?;
         stream.read_to_string(&mut answer).await.ok()?;
-        answer.contains(success).then_some(answer)
+        (answer.contains(success) && !answer.contains("-OOM")).then_some(answer)
     };
     timeout(TIME_LIMIT, exchange).await.ok()?
 }

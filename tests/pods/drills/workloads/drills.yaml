@@ -105,6 +105,63 @@
   quick: true
   steps:
   - {change: {allkeys-lru: all-keys}, ends: RolledBack, serves: allkeys-lru}
+- name: refused writes, with a gate
+  application: redis
+  config: &writes
+    rollout:
+      gates:
+      - name: writes
+        tcp:
+          port: 6379
+          send: "AUTH made-up-one\r\nSET gate 1\r\nQUIT\r\n"
+          contains: "+OK\r\n+OK\r\n+OK"
+  steps:
+  - change: {allkeys-lru: "noeviction\n    maxmemory 1kb"}
+    ends: RolledBack
+    because: gate writes
+    serves: allkeys-lru
+- name: higher limit, with a gate
+  application: redis
+  config: *writes
+  steps:
+  - {change: {allkeys-lru: "noeviction\n    maxmemory 64mb"}, ends: Published, serves: noeviction}
+
+- name: cut-off file, then 30 % errors
+  application: haproxy
+  quick: true
+  # A busy machine must not end the bake time before the gate has had its intervals.
+  quickConfig: {rollout: {bakeTime: 5m}, restart: {settleTime: 15s}}
+  steps:
+  - change: {'"cart"}': '"cut', greeting one: greeting two, "config: first": "config: second"}
+    ends: Denied
+    because: it was valid JSON
+    serves: greeting one
+  - change: {'"cut': '"cart"}', lt 1: lt 31}
+    ends: RolledBack
+    because: "gate errorRate: haproxy_frontend_http_responses_total"
+    serves: greeting one
+- name: good change
+  application: haproxy
+  steps:
+  - {change: {greeting one: greeting two}, ends: Published, serves: greeting two}
+- name: five changes with 5 % errors, with a gate
+  application: haproxy
+  config: &metrics {rollout: {gates: [{name: errors, metrics: {}}]}}
+  steps:
+  - {change: {lt 1: lt 6, greeting one: greeting 1}, ends: RolledBack, because: gate errors}
+  - {change: {greeting 1: greeting 2}, ends: RolledBack, because: gate errors}
+  - {change: {greeting 2: greeting 3}, ends: RolledBack, because: gate errors}
+  - {change: {greeting 3: greeting 4}, ends: RolledBack, because: gate errors}
+  - {change: {greeting 4: greeting 5}, ends: RolledBack, because: gate errors, serves: greeting one}
+- name: five good changes, with a gate
+  application: haproxy
+  config: *metrics
+  steps:
+  - {change: {greeting one: greeting 1}, ends: Published}
+  - {change: {greeting 1: greeting 2}, ends: Published}
+  - {change: {greeting 2: greeting 3}, ends: Published}
+  - {change: {greeting 3: greeting 4}, ends: Published}
+  - {change: {greeting 4: greeting 5}, ends: Published, serves: greeting 5}
 
 - name: good change
   application: nginx

@@ -41,6 +41,8 @@ pub enum End {
     Published,
     /// A newer revision was taken back.
     RolledBack,
+    /// The change waits for a person.
+    Denied,
     /// The config reports a failing release.
     PodsFailing,
     /// The config leaves the workload at the version that a person chose.
@@ -64,6 +66,8 @@ impl End {
             Some(Self::Left)
         } else if status["phase"] == "RolledBack" && has_risen("rolledBack") {
             Some(Self::RolledBack)
+        } else if status["denied"].is_string() && status["denied"] != before["status"]["denied"] {
+            Some(Self::Denied)
         } else if status["restarts"][0]["state"] == "Held" {
             Some(Self::Held)
         } else if is_failing(config) && !is_failing(before) {
@@ -142,7 +146,8 @@ impl Step {
             ensure!(!view.pods().any(has_copies), "a pod uses copies");
         }
         // Plain Kubernetes takes nothing back.
-        for plain in sites[1..].iter().filter(|_| self.ends != End::RolledBack) {
+        let is_kept = !matches!(self.ends, End::RolledBack | End::Denied);
+        for plain in sites[1..].iter().filter(|_| is_kept) {
             plain.until_all_serve(replicas, text)?;
         }
         Ok(())

@@ -1,0 +1,52 @@
+//! The gates that pods bring along. They are no part of a rollout's plan, so pods that begin or
+//! cease to imply one do not restart it.
+
+use std::borrow::Cow;
+
+use quorate_crds::{CommandGate, Gate, MetricsGate};
+
+use super::RolloutInputs;
+
+/// The name of the gate for `quorate.io/gate-command`. The schema denies both names to users.
+pub const COMMAND: &str = "gateCommand";
+
+/// The name of the gate for the metrics of a protected workload.
+const ERROR_RATE: &str = "errorRate";
+
+/// The tolerance of that gate, in percentage points. Nobody has asked for it, so it acts only on a
+/// gross difference.
+const GROSS: f64 = 10.0;
+
+/// Adds to a config's gates those that its pods imply, unless it has one of the same kind.
+#[must_use]
+pub fn with_implied<'g>(own: &'g [Gate], inputs: &RolloutInputs) -> Cow<'g, [Gate]> {
+    let pinned = inputs.staying_pinned().filter(|pod| pod.is_current);
+    let pods = inputs.pods.iter().chain(pinned.map(|of| &of.pod));
+    let offers: Vec<_> = pods
+        .filter_map(|pod| pod.health.endpoints.as_deref())
+        .collect();
+    let mut all = Cow::Borrowed(own);
+    if own.iter().all(|gate| gate.command.is_none())
+        && offers.iter().any(|offer| offer.command.is_some())
+    {
+        all.to_mut().push(Gate {
+            name: COMMAND.to_owned(),
+            command: Some(CommandGate {}),
+            ..Gate::default()
+        });
+    }
+    if inputs.workload.is_some()
+        && own.iter().all(|gate| gate.metrics.is_none())
+        && offers.iter().any(|offer| offer.metrics.is_some())
+    {
+        all.to_mut().push(Gate {
+            name: ERROR_RATE.to_owned(),
+            metrics: Some(MetricsGate {
+                tolerance: Some(GROSS),
+                ..MetricsGate::default()
+            }),
+            ..Gate::default()
+        });
+    }
+    all
+}

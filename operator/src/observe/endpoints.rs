@@ -1,0 +1,89 @@
+//! Reads what a pod offers to gates: its metrics, and a command. Pure.
+
+use kube::api::ObjectMeta;
+use quorate_crds::Scheme;
+use serde::Deserialize;
+
+use super::volumes::PodSpec;
+use crate::gates::Endpoints;
+
+/// The annotation with the command, and the name that injection gives to the sidecar's port.
+const COMMAND: &str = "quorate.io/gate-command";
+const SIDECAR_PORT: &str = "quorate";
+
+/// The longest path of metrics, in bytes.
+const MAX_PATH: usize = 256;
+
+/// The part of a container's port that is read.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Port {
+    name: String,
+    container_port: u16,
+}
+
+/// Returns `None` for a pod that offers nothing.
+pub(super) fn read(metadata: &ObjectMeta, spec: &PodSpec) -> Option<Box<Endpoints>> {
+    let annotations = metadata.annotations.as_ref()?;
+    let text = |name: &str| annotations.get(name).map(|text| text.trim());
+    let containers = || spec.containers.iter().chain(&spec.init_containers);
+    let ports = || containers().flat_map(|container| &container.ports);
+    let named = |name: &str| Some(ports().find(|port| port.name == name)?.container_port);
+    let metrics = || {
+        let port = match (text("prometheus.io/scrape"), text("prometheus.io/port")) {
+            (Some(scrape), _) if !scrape.eq_ignore_ascii_case("true") => None,
+            (_, Some(port)) => port.parse().ok().or_else(|| named(port)),
+            (Some(_), None) => {
+                let own = ports().filter(|port| port.name != SIDECAR_PORT);
+                let likely = own.min_by_key(|port| !port.name.contains("metrics"));
+                likely.map(|port| port.container_port)
+            }
+            (None, None) => None,
+        };
+        let scheme = match text("prometheus.io/scheme") {
+            Some(scheme) if scheme.eq_ignore_ascii_case("https") => Scheme::Https,
+            _ => Scheme::Http,
+        };
+        let path = text("prometheus.io/path").filter(|path| !path.is_empty());
+        let path = path.unwrap_or("metrics").trim_start_matches('/');
+        Some((scheme, port?, format!("/{path:.MAX_PATH$}")))
+    };
+    let endpoints = Endpoints {
+        metrics: metrics(),
+        command: text(COMMAND).and_then(|_| named(SIDECAR_PORT)),
+    };
+    (endpoints != Endpoints::default()).then(|| Box::new(endpoints))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn annotations_and_ports_give_the_endpoints() {
+        let ports = json!([{"name": "web", "containerPort": 80}, {"name": "http-metrics", "containerPort": 90}]);
+        let sidecar = json!({"ports": [{"name": "quorate", "containerPort": 8281}]});
+        let spec = json!({"containers": [{"ports": ports}], "initContainers": [sidecar]});
+        let spec = from_value(spec).unwrap();
+        let with = |annotations: Value| {
+            let metadata = from_value(json!({"annotations": annotations})).unwrap();
+            read(&metadata, &spec).unwrap_or_default()
+        };
+        let http = |port| Some((Scheme::Http, port, "/metrics".to_owned()));
+        assert_eq!(
+            with(json!({"prometheus.io/scrape": "true"})).metrics,
+            http(90)
+        );
+        assert_eq!(with(json!({"prometheus.io/port": "web"})).metrics, http(80));
+        let off = json!({"prometheus.io/scrape": "false", "prometheus.io/port": "1"});
+        assert_eq!(*with(off), Endpoints::default());
+        let own = json!({"prometheus.io/port": "1", "prometheus.io/scheme": "https", "prometheus.io/path": "@a/b"});
+        assert_eq!(
+            with(own).metrics,
+            Some((Scheme::Https, 1, "/@a/b".to_owned()))
+        );
+        assert_eq!(with(json!({COMMAND: "true"})).command, Some(8281));
+    }
+}
