@@ -100,7 +100,7 @@ impl Notifier {
 
 /// Repeats a request only if it is known to have had no effect.
 async fn deliver(gates: &GateClient, url: &Uri, notice: &Notice) -> Result<(), String> {
-    let client = gates.client("", None).map_err(|error| error.to_string())?;
+    let client = gates.plain_client().map_err(|error| error.to_string())?;
     // Strings: serializing them cannot fail.
     let body = serde_json::to_vec(notice).unwrap_or_default();
     let mut problem = String::new();

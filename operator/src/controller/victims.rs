@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
-use futures::future::{join_all, try_join_all};
+use futures::future::join_all;
 use http::{Method, Request};
 use quorate_crds::{DistributedConfig, Gate};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
+use super::gates::{concerned, subject};
 use crate::{
     Key, Operator,
     api::{ApiError, call},
-    decide::{health::Victims, rollout_of},
-    gates::Subject,
+    decide::{health::Victims, rollout::implied_gates::with_implied, rollout_of},
+    gates::{Check, GateError, Pods, Readings},
     observe::pods,
     store::{HeadSnapshot, Pod, WorkloadsUnknown, health::Recheck},
 };
@@ -47,11 +48,8 @@ pub(super) async fn mend(
         }
     }
     let rollout = rollout_of(&config.spec);
-    let gates: Vec<_> = rollout
-        .gates
-        .iter()
-        .filter(|gate| asks_pods(gate))
-        .collect();
+    let gates = with_implied(&rollout.gates, &inputs);
+    let gates: Vec<_> = gates.iter().filter(|gate| asks_pods(gate)).collect();
     let last = |pod: &Pod| pod.health.recheck.map(|recheck| recheck.at);
     let latest = inputs.now.as_second() - RECHECK_TIME.as_secs().cast_signed();
     let unchecked = victims.unchecked().filter(|_| !gates.is_empty());
@@ -70,22 +68,34 @@ pub(super) async fn mend(
 
 /// Whether a gate has an answer for each pod.
 fn asks_pods(gate: &Gate) -> bool {
-    gate.http.as_ref().is_some_and(|http| http.port.is_some())
+    gate.needs_pods() && gate.prometheus.is_none()
 }
 
 async fn recheck(operator: &Operator, key: &Key, gates: &[&Gate], pod: &Pod) {
-    let subjects = [Subject {
-        name: pod.name.clone(),
-        address: pod.health.address,
-    }];
-    let ask =
-        |gate| (operator.gates).check_pods(&operator.client, &key.namespace, (gate, &subjects));
-    let answers = timeout(RECHECK_TIME, try_join_all(gates.iter().copied().map(ask))).await;
+    let ask = async |gate: &Gate| {
+        let pods = Pods {
+            changed: vec![subject(pod)],
+            ..Pods::default()
+        };
+        let check = Check {
+            gate,
+            pods: &concerned(gate, pods),
+            readings: &Readings::default(),
+        };
+        let answer = (operator.gates).check(&operator.client, &key.namespace, check);
+        match timeout(RECHECK_TIME, answer).await {
+            Ok(Ok(_) | Err(GateError::NoPods | GateError::Inconclusive(_))) => true,
+            Ok(Err(_)) => false,
+            // Some gates are slow on a healthy pod too.
+            Err(_) => gate.command.is_some() || gate.timeout() > Some(RECHECK_TIME),
+        }
+    };
+    let passes = join_all(gates.iter().map(|gate| ask(gate))).await;
     let at = jiff::Timestamp::now().as_second();
     let before = pod.health.recheck.and_then(|last| last.failing_since);
     let recheck = Recheck {
         at,
-        failing_since: (!matches!(answers, Ok(Ok(_)))).then(|| before.unwrap_or(at)),
+        failing_since: passes.contains(&false).then(|| before.unwrap_or(at)),
     };
     operator.store.pod_rechecked(key, &pod.uid, recheck);
 }

@@ -13,6 +13,7 @@ mod pods;
 mod protection;
 mod restart_limits;
 mod unstarted;
+mod waiting;
 mod withheld;
 
 use jiff::Timestamp;
@@ -42,6 +43,7 @@ pub use events::{
     restart_events, rollout_events, volume_refresh_warning,
 };
 pub use findings::Findings;
+pub use gates::gate_status;
 pub use health::{with_health, with_untried};
 pub use notices::Notice;
 pub use protection::{on_workload, refusal_event, with_restart, workload_event};
@@ -314,6 +316,12 @@ fn condition_list(config: &DistributedConfig, inputs: &StatusInputs<'_>) -> Vec<
         .chain(of_archive)
         .chain(of_delivery)
         .chain(of_health)
+        .chain(
+            old.into_iter()
+                .flatten()
+                .filter(|one| waiting::is_own(one))
+                .cloned(),
+        )
         .collect()
 }
 
