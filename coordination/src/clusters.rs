@@ -9,7 +9,11 @@ use kube::{Api, Client, Config, ResourceExt, client::Body, config::Kubeconfig};
 use quorate_client::{ConnectError, config_of, read_patiently, timed};
 use quorate_crds::{ClusterQuorum, KubeconfigRef};
 
-use crate::{RegisterError, compat::MIGRATE, register::kube_register::classify};
+use crate::{
+    RegisterError,
+    compat::MIGRATE,
+    register::kube_register::{FORBIDDEN, classify},
+};
 
 pub use crate::compat::clusters::*;
 
@@ -60,6 +64,23 @@ pub enum ClusterQuorumError {
         /// The two members.
         same: SameCluster,
     },
+}
+
+/// How the reason for a missing ClusterQuorum begins.
+const MISSING: &str = "it does not exist";
+
+impl ClusterQuorumError {
+    /// Returns whether the ClusterQuorum does not exist.
+    #[must_use]
+    pub fn is_missing(&self) -> bool {
+        matches!(self, Self::Unread { why, .. } if why.starts_with(MISSING))
+    }
+
+    /// Returns whether the cluster is out of reach, so that a later attempt may succeed.
+    #[must_use]
+    pub fn is_outage(&self) -> bool {
+        !self.is_missing() && matches!(self, Self::Unread { why, .. } if !why.contains(FORBIDDEN))
+    }
 }
 
 /// What a read does when an API server asks to wait (`Retry-After`).
@@ -123,7 +144,7 @@ async fn read_members(
         .map_err(|failure| unread(failure.to_string()))?;
     let found = found.ok_or_else(|| {
         unread(format!(
-            "it does not exist: create it (docs/coordination/multi-cluster.md), {MIGRATE}"
+            "{MISSING}: create it (docs/coordination/multi-cluster.md), {MIGRATE}"
         ))
     })?;
     let secrets = Api::namespaced(own.clone(), namespace);

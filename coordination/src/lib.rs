@@ -18,7 +18,6 @@ pub mod redlock;
 mod register;
 pub mod restore;
 mod session;
-#[cfg(feature = "simulation")]
 mod sim_register;
 #[cfg(feature = "simulation")]
 mod sim_system;
@@ -40,7 +39,6 @@ pub use register::kube_register::{KubeRegister, KubeState, ObjectVersion};
 pub use register::retry::RetryPolicy;
 pub use register::{Register, RegisterError, Version, Versioned};
 pub use session::Session;
-#[cfg(feature = "simulation")]
 pub use sim_register::{Fault, SimRegister};
 #[cfg(feature = "simulation")]
 pub use sim_system::{SIM_SYSTEM, SimSystem};

@@ -337,7 +337,7 @@ pub enum QueueItemState {
     validation = Rule::new("self.attempts == oldSelf.attempts || (self.state == 'Claimed' && self.attempts == oldSelf.attempts + 1)").message("each claim adds one attempt, and nothing else does"),
     validation = Rule::new("oldSelf.state != 'Acknowledged' || self == oldSelf").message("an acknowledged message cannot be changed"),
     validation = Rule::new("oldSelf.state != 'Dead' || self == oldSelf || (self.state == 'Ready' && self.attemptsBeforeRedrive == oldSelf.attempts)").message("a dead letter can only be redriven: set status.state to Ready, and status.attemptsBeforeRedrive to status.attempts"),
-    validation = Rule::new("self.attemptsBeforeRedrive == oldSelf.attemptsBeforeRedrive || oldSelf.state == 'Dead'").message("status.attemptsBeforeRedrive changes only when a dead letter is redriven"),
+    validation = Rule::new("self.attemptsBeforeRedrive == oldSelf.attemptsBeforeRedrive || oldSelf.state == 'Dead' || (oldSelf.state == 'Claimed' && self.state == 'Ready' && self.attemptsBeforeRedrive == oldSelf.attemptsBeforeRedrive + 1)").message("status.attemptsBeforeRedrive changes only when a dead letter is redriven, or by one when a consumer gives its message back"),
     validation = Rule::new("self.state != 'Claimed' || self.attempts > oldSelf.attempts || self == oldSelf || (oldSelf.state == 'Claimed' && self.receipt == oldSelf.receipt && self.extensions > oldSelf.extensions)").message("a claim needs a receipt with a new attempt number, and an extension must raise status.extensions"),
     validation = Rule::new("self.state != 'Acknowledged' || self == oldSelf || (oldSelf.state == 'Claimed' && self.receipt == oldSelf.receipt)").message("only the latest receipt can acknowledge a message: this one is outdated")
 )]
@@ -350,7 +350,8 @@ pub struct QueueItemStatus {
     #[schemars(range(min = 0))]
     pub attempts: i64,
 
-    /// The attempts before the last redrive, which do not count any more.
+    /// The deliveries that do not count: those before the last redrive, and those that a consumer
+    /// gave back because it was ending.
     #[serde(flatten, with = "crate::compat::redriven")]
     #[schemars(!flatten, with = "Option<i64>", range(min = 0), extend("default" = 0))]
     pub attempts_before_redrive: i64,

@@ -250,6 +250,10 @@ async fn invalid_queue_item_changes_are_rejected() {
     let got = queue.receive(None, LIMIT).await.unwrap().unwrap();
     let mine = got.receipt().to_owned();
     assert_invalid(
+        status(&api, name, json!({"attemptsBeforeRedrive": 1})).await,
+        "when a consumer gives its message back",
+    );
+    assert_invalid(
         status(&api, name, json!({"attempts": 0})).await,
         "status.attempts, status.lamport and status.hlc never fall",
     );

@@ -16,6 +16,10 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, list, watch, create, update]
+# A RedLock has a Lease in each member.
+- apiGroups: [quorate.io]
+  resources: [clusterquorums]
+  verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -85,6 +89,10 @@ rules:
 - apiGroups: [quorate.io]
   resources: [acceptors]
   verbs: [get, list, watch, create, update]
+# They name the members, and the bounds of a counter.
+- apiGroups: [quorate.io]
+  resources: [clusterquorums, distributedcounters]
+  verbs: [get]
 ---
 # For the people who create counters and queues.
 apiVersion: rbac.authorization.k8s.io/v1

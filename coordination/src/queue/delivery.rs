@@ -64,8 +64,8 @@ impl<S: Store> Delivery<S> {
         &self.item.spec.sent_by
     }
 
-    /// Returns the delivery count since it was sent or redriven, from 1. From 2 on, another
-    /// consumer may have worked on it before.
+    /// Returns the number of this attempt since it was sent or redriven, from 1. Deliveries that
+    /// were given back do not count, so another consumer may have worked on it before in any case.
     #[must_use]
     pub const fn attempts(&self) -> i64 {
         self.item.status.attempts - self.item.status.attempts_before_redrive
@@ -135,6 +135,14 @@ impl<S: Store> Delivery<S> {
     /// [`QueueError::Stale`] if the message was redelivered; see [`QueueError`] for the rest.
     pub async fn release(self, why: Option<&str>) -> Result<(), QueueError> {
         self.queue.release(&self.id, &self.receipt, why).await
+    }
+
+    /// Gives the message back without spending an attempt: see [`Queue::give_back`].
+    ///
+    /// # Errors
+    /// [`QueueError::Stale`] if the message was redelivered; see [`QueueError`] for the rest.
+    pub async fn give_back(self) -> Result<(), QueueError> {
+        self.queue.give_back(&self.id, &self.receipt).await
     }
 
     /// Releases the message like [`Delivery::release`], with this delay instead of the back-off.

@@ -161,7 +161,7 @@ impl Item {
         (self.spec.sequence, self.status.attempts)
     }
 
-    /// Returns the delivery count since the item was sent or redriven.
+    /// Returns the deliveries that count as attempts.
     pub(super) const fn counted_attempts(&self) -> i64 {
         (self.status.attempts).saturating_sub(self.status.attempts_before_redrive)
     }
@@ -286,6 +286,17 @@ impl Item {
             Ok(()) => Step::Write(self.returned(max_attempts, why), Ok(())),
             Err(now) => Step::Answer(Err(now)),
         }
+    }
+
+    /// Makes the item ready again, and does not count its delivery as an attempt.
+    #[must_use]
+    pub fn give_back(&self, receipt: &str) -> Step<Self, Result<(), StaleReason>> {
+        if let Err(now) = self.held_by(receipt) {
+            return Step::Answer(Err(now));
+        }
+        let mut next = self.returned(u32::MAX, None);
+        next.status.attempts_before_redrive += 1;
+        Step::Write(next, Ok(()))
     }
 
     /// Releases the item of an expired claim. Returns whether the claim was still the same.

@@ -47,7 +47,6 @@ mod payload;
 mod receive;
 mod send;
 mod sequencer;
-#[cfg(feature = "simulation")]
 mod sim_store;
 mod state;
 mod store;
@@ -72,7 +71,6 @@ pub use limits::{Invalid, LONGEST_VISIBILITY, SHORTEST_VISIBILITY};
 pub use object::InvalidQueue;
 pub use payload::Payload;
 pub use send::Sent;
-#[cfg(feature = "simulation")]
 pub use sim_store::{SimItem, SimQueue, SimStore, Written};
 pub use state::{QueueState, SequenceRange};
 pub use store::{Event, MessageFilter, Store, VersionOf};

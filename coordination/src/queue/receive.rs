@@ -1,6 +1,6 @@
 //! Receives messages, and extends, acknowledges and releases them.
 
-use std::time::Duration;
+use std::{future::pending, pin::pin, time::Duration};
 
 use quorate_crds::DistributedQueueSpec;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -15,7 +15,7 @@ use super::{
     name::check_id,
     store::{Store, VersionOf},
 };
-use crate::{Completed, Register, Step, Version, Versioned, lock::holder_ttl};
+use crate::{Completed, OperationError, Register, Step, Version, Versioned, lock::holder_ttl};
 
 /// The longest wait of one call.
 const LONGEST_WAIT: Duration = Duration::from_secs(24 * 3600);
@@ -43,10 +43,29 @@ impl<S: Store> Queue<S> {
         visibility: Option<Duration>,
         wait: Duration,
     ) -> Result<Option<Delivery<S>>, QueueError> {
+        self.receive_until(visibility, wait, pending()).await
+    }
+
+    /// Receives like [`Queue::receive`], but stops waiting at `stop`. Unlike dropping the future,
+    /// that never leaves a message claimed.
+    ///
+    /// # Errors
+    /// See [`QueueError`].
+    pub async fn receive_until(
+        &self,
+        visibility: Option<Duration>,
+        wait: Duration,
+        stop: impl Future<Output = ()>,
+    ) -> Result<Option<Delivery<S>>, QueueError> {
+        let mut stop = pin!(stop);
         let seconds = visibility.map(limits::visibility).transpose()?;
         let (informer, until) = (&self.0.informer, Instant::now() + wait.min(LONGEST_WAIT));
         let _subscription = informer.subscribe();
-        informer.synced(self.0.limit).await?;
+        tokio::select! {
+            biased;
+            synced = informer.synced(self.0.limit) => drop(synced?),
+            () = &mut stop => return Ok(None),
+        }
         let mut caller = informer.caller();
         loop {
             let changed = informer.changed();
@@ -76,8 +95,12 @@ impl<S: Store> Queue<S> {
                 Choice::Nothing(expiry) => {
                     let expiry =
                         expiry.map(|due| Instant::now() + due.saturating_sub(self.clock().now()));
-                    let _ =
-                        timeout_at(expiry.map_or(until, |expiry| expiry.min(until)), changed).await;
+                    let end = expiry.map_or(until, |expiry| expiry.min(until));
+                    tokio::select! {
+                        biased;
+                        () = &mut stop => return Ok(None),
+                        _ = timeout_at(end, changed) => {}
+                    }
                 }
             }
         }
@@ -230,6 +253,32 @@ impl<S: Store> Queue<S> {
         delay: Delay,
     ) -> Result<(), QueueError> {
         self.release_with((id, receipt), why, Some(delay)).await
+    }
+
+    /// Gives a message back, because its consumer is ending and not because the work has failed. It
+    /// is redelivered at once, and this delivery does not count as an attempt.
+    ///
+    /// # Errors
+    /// [`QueueError::Stale`] if the message was redelivered; see [`QueueError`] for the rest.
+    pub async fn give_back(&self, id: &str, receipt: &str) -> Result<(), QueueError> {
+        let known = self.cached_claim(id, receipt);
+        let done = self.run_on_item(id, known, |item| item.give_back(receipt));
+        let done = match done.await {
+            // The rules of an older CRD count every delivery.
+            Err(QueueError::Operation(OperationError::Refused { why, .. }))
+                if why.contains("changes only when a dead letter is redriven") =>
+            {
+                return self.release_after((id, receipt), None, Delay::NONE).await;
+            }
+            done => done?,
+        };
+        let is_settled = done.at.state.status.receipt.as_deref() != Some(receipt);
+        match done.outcome {
+            Err(now) if !(done.had_unknown_write && is_settled) => {
+                Err(self.stale((id, receipt), now))
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn release_with(

@@ -1,4 +1,4 @@
-//! A queue in memory with the faults of a real one, for property tests.
+//! A queue in memory with the faults of a real one, for tests and development.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -15,11 +15,13 @@ use tokio::{
 };
 
 use super::{
+    gc::{self, CleanupTask, ItemSummary},
     item::Item,
+    payload::Payload,
     state::QueueState,
     store::{Event, MessageFilter, Store},
 };
-use crate::{Fault, Random, Register, RegisterError, Versioned};
+use crate::{Fault, Random, Register, RegisterError, Step, Versioned};
 
 /// A queue in memory. Clones are the same queue.
 #[derive(Clone)]
@@ -71,8 +73,9 @@ struct Simulation {
     compacted: u64,
     /// The time between two items of a list.
     page_time: Duration,
-    /// When the store's clock showed the beginning of 1970.
+    /// When the store's clock showed `epoch`.
     began: Instant,
+    epoch: Timestamp,
 }
 
 #[derive(Clone)]
@@ -101,6 +104,7 @@ impl SimStore {
             compacted: 0,
             page_time: Duration::ZERO,
             began: Instant::now(),
+            epoch: Timestamp::UNIX_EPOCH,
         };
         let (simulation, revisions) = (
             Arc::new(Mutex::new(simulation)),
@@ -111,6 +115,14 @@ impl SimStore {
             revisions,
             lag: None,
         }))
+    }
+
+    /// Lets the clock of a new store begin at this time, and not in 1970.
+    #[must_use]
+    pub fn starting_at(self, time: Timestamp) -> Self {
+        // The API server tells whole seconds.
+        self.simulation().epoch = Timestamp::from_second(time.as_second()).unwrap_or(time);
+        self
     }
 
     /// Adds latency: each request, reply and event takes a random time up to `longest`.
@@ -190,6 +202,49 @@ impl SimStore {
         let version = simulation.revision;
         simulation.queue = queue.map(|state| Versioned { state, version });
         self.0.0.revisions.send_replace(version);
+    }
+
+    /// Does what the operator's garbage collection does to keep a queue small, and keeps only the
+    /// last write of each item in the log. A store that runs for long needs this regularly.
+    pub fn collect_garbage(&self) {
+        let simulation = &mut *self.simulation();
+        let Some(queue) = simulation.queue.clone() else {
+            return;
+        };
+        let (items, began, epoch) = (&simulation.items, simulation.began, simulation.epoch);
+        let mut summaries = BTreeMap::new();
+        simulation.log.retain(|written| {
+            let last = items.get(&written.name);
+            let Some(at) = last.filter(|at| at.version == written.revision) else {
+                // A watch that has not come this far lists the items again.
+                simulation.compacted = simulation.compacted.max(written.revision);
+                return false;
+            };
+            let summary = ItemSummary {
+                named: at.state.spec.name.is_some(),
+                sequence: at.state.spec.sequence,
+                bytes: Payload::of(&at.state.spec).stored_bytes(),
+                status: at.state.status.clone(),
+                changed: epoch + (written.at - began),
+                since: written.at - began,
+            };
+            summaries.insert(written.name.clone(), summary);
+            true
+        });
+        let (now, QueueState { spec, status, .. }) = (began.elapsed(), &queue.state);
+        for (name, task) in gc::cleanup_tasks(spec, &summaries, epoch + now, now) {
+            if task == CleanupTask::Delete {
+                simulation.delete(&name);
+                summaries.remove(&name);
+            }
+        }
+        let mut counts = gc::counts(summaries.values(), status.sequence);
+        counts.sent_bytes = status.sent_bytes;
+        if let Step::Write(next, _) = queue.state.with_counts(&queue.state.uid, counts) {
+            // The version was read under the same mutex.
+            let _ = simulation.write(Write::Queue(queue.version, next));
+        }
+        self.0.0.revisions.send_replace(simulation.revision);
     }
 
     fn simulation(&self) -> MutexGuard<'_, Simulation> {
@@ -476,10 +531,11 @@ impl Store for SimStore {
 
     async fn time(&self) -> Result<Option<Timestamp>, RegisterError> {
         let link = &self.0.0;
-        let seconds = link.call(|simulation| Ok(simulation.began.elapsed().as_secs()));
-        Ok(Some(
-            Timestamp::UNIX_EPOCH + Duration::from_secs(seconds.await?),
-        ))
+        let time = link.call(|simulation| {
+            let seconds = simulation.began.elapsed().as_secs();
+            Ok(simulation.epoch + Duration::from_secs(seconds))
+        });
+        Ok(Some(time.await?))
     }
 }
 

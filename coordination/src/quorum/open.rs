@@ -87,6 +87,23 @@ impl QuorumClient<'_> {
         opener.opened(&register, initial)
     }
 
+    /// Opens a register like [`QuorumClient::open_existing`], but returns `None` if a majority of
+    /// the clusters does not know it.
+    pub(crate) async fn find<S: Value + Serialize + DeserializeOwned>(
+        &self,
+        name: &str,
+        initial: S,
+    ) -> Result<Option<KubeQuorum<S>>, OpenError> {
+        let opener = Opener::new(self, name, false);
+        opener.check_names()?;
+        let survey = opener.survey(opener.transport.get_all().await);
+        match survey.existing()? {
+            Some(register) => opener.opened(&register, initial).map(Some),
+            None if survey.is_new() => Ok(None),
+            None => Err(survey.unknown(None)),
+        }
+    }
+
     /// Opens a registry, and creates it if it does not exist.
     pub(super) fn open_registry<'a>(
         &'a self,

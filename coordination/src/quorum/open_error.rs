@@ -1,6 +1,6 @@
 //! Why a register cannot be opened, and what to do about it.
 
-use crate::lock::Invalid;
+use crate::{lock::Invalid, register::kube_register::FORBIDDEN};
 
 /// Reasons why a register cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -128,4 +128,17 @@ pub enum OpenError {
         /// The problem in each cluster.
         why: String,
     },
+}
+
+impl OpenError {
+    /// Returns whether clusters are out of reach, so that a later attempt may succeed.
+    #[must_use]
+    pub fn is_outage(&self) -> bool {
+        match self {
+            Self::Unknown { why, .. }
+            | Self::NotCreated { why, .. }
+            | Self::Registry { why, .. } => !why.contains(FORBIDDEN),
+            _ => false,
+        }
+    }
 }

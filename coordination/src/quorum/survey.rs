@@ -82,8 +82,17 @@ impl Survey<'_> {
     /// Checks that every cluster replies, and that no acceptor is or was part of a register with
     /// other acceptors than these.
     pub fn check_creatable(&self) -> Result<(), OpenError> {
-        if self.found.iter().any(|(_, found)| found.is_err()) {
-            return Err(self.unknown(None));
+        let mut all = self.found.iter();
+        if let Some((cluster, Err(why))) = all.find(|(_, found)| found.is_err()) {
+            return Err(if self.is_new() {
+                OpenError::NotCreated {
+                    register: self.register(),
+                    cluster: cluster.clone(),
+                    why: why.to_string(),
+                }
+            } else {
+                self.unknown(None)
+            });
         }
         let uids = self.uids();
         for (_, acceptor) in self.acceptors() {
@@ -107,6 +116,13 @@ impl Survey<'_> {
             });
         }
         Ok(())
+    }
+
+    /// Returns whether a majority replies, and none of those clusters has joined the register.
+    pub fn is_new(&self) -> bool {
+        let replies = self.found.iter().filter(|(_, found)| found.is_ok());
+        let is_unjoined = |(_, one)| membership_of(one).is_ok_and(|own| own.epoch == 0);
+        replies.count() >= majority_of(self.found.len()) && self.acceptors().all(is_unjoined)
     }
 
     /// Checks that no two clusters have the same acceptor.

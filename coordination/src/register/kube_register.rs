@@ -367,6 +367,9 @@ pub(crate) async fn timed_call<T>(
     answer.map_err(|cause| classify(verb, &cause))
 }
 
+/// How the reason for a missing right begins. Errors of several clusters quote such reasons.
+pub(crate) const FORBIDDEN: &str = "forbidden: the service account needs permission";
+
 /// Classifies an error by what it says about the request's effect.
 pub(crate) fn classify(verb: &str, cause: &Cause) -> RegisterError {
     let message = || cause.to_string();
@@ -384,10 +387,7 @@ pub(crate) fn classify(verb: &str, cause: &Cause) -> RegisterError {
         404 if verb == "update" => RegisterError::Conflict,
         // An admission policy gives its own advice.
         403 if !status.message.contains("ValidatingAdmissionPolicy") => {
-            RegisterError::Refused(format!(
-                "forbidden: the service account needs permission to {verb} it: {}",
-                message()
-            ))
+            RegisterError::Refused(format!("{FORBIDDEN} to {verb} it: {}", message()))
         }
         400 | 401 | 403 | 404 | 405 | 406 | 410 | 413 | 415 | 422 => {
             RegisterError::Refused(message())

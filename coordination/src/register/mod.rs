@@ -3,7 +3,7 @@
 //!
 //! All primitives of this crate are built on registers. [`crate::KubeRegister`] is one Kubernetes
 //! object, [`crate::QuorumRegister`] spans several clusters, and `SimRegister` is in memory,
-//! for models and tests (feature `simulation`).
+//! for models, tests and development.
 
 pub(crate) mod call_limit;
 pub(crate) mod congestion;

@@ -318,6 +318,12 @@ async fn a_creation_names_the_cluster_that_it_lacks() {
     let clusters = Clusters::new();
     clusters.servers[&'c'].inject_faults(|_| Some(Fault::Refused));
     let message = clusters.open("abc").await.err().unwrap().to_string();
-    let parts = ["and all to create it", "c: the API server cannot be"];
+    let parts = ["needs every cluster", "c: the API server cannot be"];
     assert!(parts.iter().all(|part| message.contains(part)), "{message}");
+    // Without a majority, nobody can tell whether the name is new.
+    clusters.servers[&'b'].inject_faults(|_| Some(Fault::Refused));
+    let error = clusters.open("abc").await.err().unwrap();
+    assert!(error.is_outage() && error.to_string().contains("2 are needed to open it"));
+    clusters.servers[&'b'].inject_faults(|_| Some(Fault::Status(403)));
+    assert!(!clusters.open("abc").await.err().unwrap().is_outage());
 }

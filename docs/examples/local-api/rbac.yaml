@@ -29,6 +29,13 @@ rules:
 - apiGroups: [quorate.io]
   resources: [distributedqueues/status, queueitems/status]
   verbs: [update]
+# Locks and counters of a ClusterQuorum. The pods must also be allowed to get its kubeconfigs.
+- apiGroups: [quorate.io]
+  resources: [clusterquorums]
+  verbs: [get]
+- apiGroups: [quorate.io]
+  resources: [acceptors]
+  verbs: [get, list, watch, create, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -377,8 +377,10 @@ pub fn step(before: Option<&Item>, after: &Item) -> bool {
     let same_receipt = old.receipt == new.receipt;
     let redrives =
         old.state == Dead && new.state == Ready && new.attempts_before_redrive == old.attempts;
+    let gives_back = (old.state, new.state) == (Claimed, Ready)
+        && new.attempts_before_redrive == old.attempts_before_redrive + 1;
     before.spec == after.spec
-        && (new.attempts_before_redrive == old.attempts_before_redrive || redrives)
+        && (new.attempts_before_redrive == old.attempts_before_redrive || redrives || gives_back)
         && match (old.state, new.state) {
             (Claimed, Claimed) if same_receipt => {
                 new.attempts == old.attempts && new.extensions > old.extensions

@@ -173,6 +173,7 @@ fn only_the_operator_may_access_secrets() {
 fn coordination_roles_have_exactly_their_rights() {
     let expected = [
         "quorate-locks leases: get list watch create update",
+        "quorate-locks clusterquorums: get",
         "quorate-counters distributedcounters: get list watch",
         "quorate-counters distributedcounters/status: get update",
         "quorate-counters counterkeybuckets: get create update",
@@ -181,6 +182,7 @@ fn coordination_roles_have_exactly_their_rights() {
         "quorate-queues queueitems: get list watch create",
         "quorate-queues queueitems/status: get update",
         "quorate-registers acceptors: get list watch create update",
+        "quorate-registers clusterquorums distributedcounters: get",
         "quorate-coordination-admin distributedcounters distributedqueues: \
          get list watch create update patch delete deletecollection",
     ];

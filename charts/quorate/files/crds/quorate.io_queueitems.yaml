@@ -147,7 +147,9 @@ spec:
                 type: integer
               attemptsBeforeRedrive:
                 default: 0
-                description: The attempts before the last redrive, which do not count any more.
+                description: |-
+                  The deliveries that do not count: those before the last redrive, and those that a consumer
+                  gave back because it was ending.
                 format: int64
                 minimum: 0.0
                 type: integer
@@ -246,8 +248,8 @@ spec:
               rule: oldSelf.state != 'Acknowledged' || self == oldSelf
             - message: 'a dead letter can only be redriven: set status.state to Ready, and status.attemptsBeforeRedrive to status.attempts'
               rule: 'oldSelf.state != ''Dead'' || self == oldSelf || (self.state == ''Ready'' && (has(self.forgiven) && self.forgiven > self.attemptsBeforeRedrive ? self.forgiven : self.attemptsBeforeRedrive) == oldSelf.attempts)'
-            - message: status.attemptsBeforeRedrive changes only when a dead letter is redriven
-              rule: '(has(self.forgiven) && self.forgiven > self.attemptsBeforeRedrive ? self.forgiven : self.attemptsBeforeRedrive) == (has(oldSelf.forgiven) && oldSelf.forgiven > oldSelf.attemptsBeforeRedrive ? oldSelf.forgiven : oldSelf.attemptsBeforeRedrive) || oldSelf.state == ''Dead'''
+            - message: status.attemptsBeforeRedrive changes only when a dead letter is redriven, or by one when a consumer gives its message back
+              rule: '(has(self.forgiven) && self.forgiven > self.attemptsBeforeRedrive ? self.forgiven : self.attemptsBeforeRedrive) == (has(oldSelf.forgiven) && oldSelf.forgiven > oldSelf.attemptsBeforeRedrive ? oldSelf.forgiven : oldSelf.attemptsBeforeRedrive) || oldSelf.state == ''Dead'' || (oldSelf.state == ''Claimed'' && self.state == ''Ready'' && (has(self.forgiven) && self.forgiven > self.attemptsBeforeRedrive ? self.forgiven : self.attemptsBeforeRedrive) == (has(oldSelf.forgiven) && oldSelf.forgiven > oldSelf.attemptsBeforeRedrive ? oldSelf.forgiven : oldSelf.attemptsBeforeRedrive) + 1)'
             - message: a claim needs a receipt with a new attempt number, and an extension must raise status.extensions
               rule: self.state != 'Claimed' || self.attempts > oldSelf.attempts || self == oldSelf || (oldSelf.state == 'Claimed' && self.receipt == oldSelf.receipt && self.extensions > oldSelf.extensions)
             - message: 'only the latest receipt can acknowledge a message: this one is outdated'
