@@ -45,6 +45,9 @@ pub fn resolve_observed(
     published: Option<&Bundle>,
     observer: Observer<'_>,
 ) -> Result<Resolution, Problems> {
+    if let Some(agreed) = &sources.agreed {
+        return crate::agreed::check(root, sources, (agreed, published), observer);
+    }
     let mut problems = paths::check(root.spec.files.iter().map(|file| file.path.as_str()));
     let merged = match layers::merge_observed(root, sources, observer) {
         Ok(merged) => Some(merged),

@@ -8,6 +8,7 @@
 //! No problem shows text from a Secret. Input is checked against [`limits`], but a schema or a rule
 //! can still take hours, so programs resolve what others wrote through `quorate-resolver`.
 
+mod agreed;
 mod bundle;
 pub mod change;
 mod document;

@@ -111,6 +111,8 @@ pub struct Sources {
     pub labelled: BTreeMap<SourceRef, Labelled>,
     /// The published files, which a selected ConfigMap keeps while it is held back.
     pub published: Option<Arc<Bundle>>,
+    /// Files that another cluster has made. They are only validated, and no others are rendered.
+    pub agreed: Option<Arc<Bundle>>,
 }
 
 impl Sources {

@@ -27,6 +27,8 @@ enum Source {
     Labelled(SourceRef, Labels, Result<Vec<String>, String>),
     /// The published files, for the ConfigMaps that are held back.
     Kept,
+    /// The files of another cluster.
+    Agreed,
     /// The published files, from which the change is checked.
     Published,
     End,
@@ -85,6 +87,10 @@ impl Job {
             write(&mut job, &Source::Kept)?;
             write_bundle(&mut job, bundle)?;
         }
+        if let Some(bundle) = &sources.agreed {
+            write(&mut job, &Source::Agreed)?;
+            write_bundle(&mut job, bundle)?;
+        }
         if let Some(bundle) = published {
             write(&mut job, &Source::Published)?;
             write_bundle(&mut job, bundle)?;
@@ -124,6 +130,7 @@ impl Job {
                         .insert(reference, Labelled { labels, keys });
                 }
                 Source::Kept => sources.published = Some(Arc::new(read_bundle(from)?)),
+                Source::Agreed => sources.agreed = Some(Arc::new(read_bundle(from)?)),
                 Source::Published => return Ok((root, sources, Some(read_bundle(from)?))),
                 Source::End => return Ok((root, sources, None)),
             }

@@ -7,11 +7,13 @@
 //! Calls the API servers of all members.
 
 pub mod archive;
+mod checks;
 mod verify;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use archive::{Archive, ArchiveError, UNREFERENCED_GRACE};
+pub use checks::Checks;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_coordination::{
     Register as _, RegisterError, Session, Version as _, Versioned,
@@ -109,6 +111,8 @@ struct OpenRegister {
     register: Arc<Register>,
     /// The last decision, and the ballot that it was read in.
     decided: Option<(AgreedEntry, i64)>,
+    /// The checks that the last decision has passed where it was proposed.
+    checks: Option<Checks>,
     /// The epoch of the membership in which a majority stores the content. New members, and those
     /// with a recreated config, may not have it.
     replicated_in: u64,
@@ -142,6 +146,12 @@ impl Agreements {
             ballot,
             lamport,
         })
+    }
+
+    /// The checks that the last decision has passed, if its proposer has recorded them.
+    #[must_use]
+    pub fn checks(&self, key: &Key) -> Option<Checks> {
+        self.lock().get(key)?.checks.clone()
     }
 
     /// Closes a config's register. The last one that is closed lets go of the members' clients.
@@ -187,6 +197,7 @@ impl Agreements {
             clients,
             register: Arc::clone(&register),
             decided: None,
+            checks: None,
             replicated_in: 0,
             caught_up: (0, Instant::now()),
         };
@@ -236,10 +247,11 @@ pub async fn agree(
         .await?;
     clients.watch_members(operator, &key.namespace);
     let changed_by = operator.store.changed_by(&key);
+    let checks = Checks::of(&config.spec, published.is_some());
     let decided = propose(
         &register,
         &archive,
-        desired.as_ref().ok(),
+        desired.as_ref().ok().map(|desired| (desired, &checks)),
         changed_by.as_deref(),
     );
     let decided = timeout(TIMEOUT, decided).await;
@@ -374,19 +386,22 @@ impl Replication<'_> {
 async fn propose(
     register: &Register,
     archive: &Archive<'_>,
-    desired: Option<&Desired>,
+    desired: Option<(&Desired, &Checks)>,
     changed_by: Option<&str>,
 ) -> Result<Versioned<Agreed, Ballot>, NoDecision> {
     let mut at = register.read().await?;
     for _ in 0..ATTEMPTS {
-        let proposal = desired.and_then(|desired| {
-            let next = at.state.proposal(&Proposal {
+        let proposal = desired.and_then(|(desired, checks)| {
+            let mut next = at.state.proposal(&Proposal {
                 member: archive.own,
                 hash: &desired.hash,
                 layers: desired.inputs.as_deref(),
                 after: at.version.token(),
                 changed_by,
             })?;
+            if next.entry != at.state.entry {
+                checks.record(&mut next);
+            }
             Some((desired, next))
         });
         let Some((desired, next)) = proposal else {
@@ -423,6 +438,7 @@ fn record_decision(operator: &Operator, key: &Key, at: &Versioned<Agreed, Ballot
     let ballot = i64::try_from(at.version.token()).unwrap_or(i64::MAX);
     if let Some(open_register) = operator.agreements.lock().get_mut(key) {
         open_register.decided = Some((at.state.entry.clone(), ballot));
+        open_register.checks = Checks::recorded(&at.state);
     }
 }
 

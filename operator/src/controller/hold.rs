@@ -93,7 +93,7 @@ impl Screening<'_> {
         Ok(entry.map_err(ReadError::Head)?.map(|entry| entry.bundle))
     }
 
-    async fn published_files(&self, published: &PublishedHead) -> Result<Bundle, RunError> {
+    pub async fn published_files(&self, published: &PublishedHead) -> Result<Bundle, RunError> {
         // The next write of the head names this version, so it replaces exactly these files.
         match revisions::head::observe(&self.operator.client, self.config)
             .await

@@ -2,6 +2,7 @@
 //!
 //! Calls the API server, mostly through the other modules.
 
+mod agreed;
 mod compression;
 mod deliver;
 mod evaluate;

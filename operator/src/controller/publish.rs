@@ -64,6 +64,7 @@ pub(super) async fn publish(
     .map_err(RunError::Report)?;
     attempt.step(super::run_error::RESOLVING);
     let mut findings = status::Findings::default();
+    let for_agreed = config.spec.agreement.as_ref().map(|_| sources.clone());
     let unread = unknown_configs(operator, config, &unknown);
     let desired =
         if let Some(problems) = unread.or_else(|| observe::selected::denial(operator, config)) {
@@ -109,6 +110,18 @@ pub(super) async fn publish(
             Err(Problems(Vec::new()))
         }
         agreed => agreed?,
+    };
+    let desired = match (desired, for_agreed) {
+        (Ok(desired), Some(sources)) => {
+            let screening = Screening {
+                operator,
+                config,
+                sources,
+                findings: &mut findings,
+            };
+            Box::pin(screening.agreed(&snapshot, desired)).await?
+        }
+        (desired, _) => desired,
     };
     attempt.step("listing pods and their reports");
     let (decision, inputs) = decide_run(operator, config, &mut snapshot, &desired).await?;

@@ -8,6 +8,7 @@
     missing_docs
 )]
 
+mod agreed;
 mod bad_input;
 mod changes;
 mod depth;
