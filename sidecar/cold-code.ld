@@ -8,7 +8,7 @@ SECTIONS {
     *(.text.*jsonpath_rust* .text.*4pest* .text.*annotate_snippets*)
     *(.text.*5gimli* .text.*addr2line* .text.*rustc_demangle* .text.*backtrace_rs*)
     /* The local API. */
-    *(.text.*quorate_coordination*)
+    *(.text.*quorate_coordination* .text.*quorate_local_api*)
     *(.text.*quorate_sidecar3api* .text.*quorate_sidecar..api* .text.*schemars*)
     *(.text.*core..fmt..Debug*)
     *(.text.unlikely.*)

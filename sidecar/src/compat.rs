@@ -1,4 +1,4 @@
-//! What the oldest release offered under other names: a flag, a metric, and a field of messages.
+//! What the oldest release offered under other names: a flag and a metric.
 
 use std::{
     io::{Write, stderr},
@@ -7,8 +7,6 @@ use std::{
 
 use clap::{Arg, ArgMatches, Command, parser::ValueSource, value_parser};
 use prometheus_client::{metrics::counter::Counter, registry::Registry};
-use schemars::JsonSchema;
-use serde::{Serialize, Serializer};
 
 use crate::options::Options;
 
@@ -49,21 +47,6 @@ pub fn register(registry: &mut Registry, applied: &Counter) {
         "Deprecated: use quorate_sidecar_revisions_applied_total",
         applied.clone(),
     );
-}
-
-// The fields that take the place of a message's id. A doc comment would describe the message.
-#[derive(Serialize, JsonSchema)]
-pub struct MessageId<'a> {
-    /// The message's id, which is the name of its QueueItem.
-    id: &'a str,
-    /// Deprecated: use id.
-    #[schemars(extend("deprecated" = true))]
-    item: &'a str,
-}
-
-/// Writes a flattened id under both names.
-pub fn message_id<S: Serializer>(id: &str, to: S) -> Result<S::Ok, S::Error> {
-    MessageId { id, item: id }.serialize(to)
 }
 
 #[cfg(test)]

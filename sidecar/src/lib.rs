@@ -5,7 +5,6 @@ pub mod api;
 pub mod commands;
 pub mod companion;
 mod compat;
-pub mod events;
 pub mod files;
 pub mod head;
 pub mod health;
@@ -25,6 +24,7 @@ use anyhow::Context;
 use kube::Client;
 use quorate_coordination::{Boottime, Clock, Hlc, KubeNamespace, Lamport};
 use quorate_http_server::Server;
+pub use quorate_local_api::events;
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
 use api::{
@@ -98,12 +98,13 @@ impl Shared {
             || options.check_http.is_some()
     }
 
-    /// The indexes of the reload hooks that can refuse files.
-    fn judges(&self) -> BTreeSet<usize> {
+    /// The indexes of the reload hooks that can refuse files of this config.
+    fn judges(&self, config: &str) -> BTreeSet<usize> {
         let may_refuse = self.options.notify_failure == NotifyFailure::Reject && !self.options.once;
+        let is_followed = self.events.subscribers().is_followed(config);
         let hooks = self.reload_hooks.iter().enumerate();
         hooks
-            .filter_map(|(index, hook)| (may_refuse && hook.answers()).then_some(index))
+            .filter_map(|(index, hook)| (may_refuse && hook.answers(is_followed)).then_some(index))
             .collect()
     }
 
@@ -257,6 +258,9 @@ pub fn start<D: Disk + Send + Sync + 'static>(
         active: active.clone(),
     };
     tasks.spawn(notifier.run());
+    if shared.options.serves_api() {
+        tasks.spawn(hooks::subscribers::remember(&context, Arc::clone(&writer)));
+    }
     let (report_sender, reports) = watch::channel(None);
     let (created_at_sender, created_at) = watch::channel(None);
     if shared.reports() && !shared.options.pins.contains_key(config) {

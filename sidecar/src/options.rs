@@ -203,6 +203,11 @@ impl Options {
         options
     }
 
+    /// Whether the sidecar serves the local API.
+    pub(crate) const fn serves_api(&self) -> bool {
+        self.api.is_some() && !self.once
+    }
+
     /// Returns all reload hooks.
     pub fn reload_hooks(&self) -> impl Iterator<Item = &ReloadHook> {
         let lists = [

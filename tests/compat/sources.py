@@ -8,7 +8,16 @@ import schemas
 import yaml
 from facts import Facts
 
-CRATES = ("cli", "coordination", "crds", "injection", "operator", "sidecar", "telemetry")
+CRATES = (
+    "cli",
+    "coordination",
+    "crds",
+    "injection",
+    "local_api",
+    "operator",
+    "sidecar",
+    "telemetry",
+)
 
 
 def of_checkout(root: Path) -> Facts:

@@ -8,14 +8,9 @@ use std::{
 };
 
 use anyhow::Context;
-use axum::{Extension, Router};
-use quorate_http_server::{Listener, Server};
+use quorate_http_server::Listener;
+pub use quorate_local_api::server;
 use tokio::net::{TcpListener, UnixListener, UnixStream};
-
-use super::{
-    guard::OnSocket,
-    problem::{PROBLEM, Problem},
-};
 
 /// An address of the local API: `127.0.0.1:8082`, or `unix:/run/quorate/api.sock`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,22 +77,6 @@ pub async fn bind(address: &Address) -> anyhow::Result<Listener> {
             Ok(Listener::Unix(listener))
         }
     }
-}
-
-/// Creates the server of the local API.
-#[must_use]
-pub fn server(listener: Listener, routes: Router, max_connections: u16) -> Server {
-    let refusal = Problem::unavailable(format!(
-        "the pod has {max_connections} connections to the local API, the maximum: close some, or \
-         raise --api-max-connections"
-    ));
-    let routes = match listener {
-        Listener::Unix(_) => routes.layer(Extension(OnSocket)),
-        Listener::Tcp(_) => routes,
-    };
-    Server::new(listener, routes)
-        .with_max_connections(max_connections)
-        .with_refusal(PROBLEM, refusal.text())
 }
 
 #[cfg(test)]

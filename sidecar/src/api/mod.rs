@@ -1,114 +1,61 @@
-//! The local API: HTTP endpoints under `/v1`, by which the containers of a pod use their sidecar in
-//! any language.
-//!
-//! A request passes `listen -> guard -> clock::stamp -> routes`. Each kind of resource has a
-//! module.
+//! The sidecar's side of the local API, whose requests `quorate_local_api` serves.
 
-pub mod backend;
-mod clock;
 mod configs;
-mod counters;
-mod event_stream;
-mod extract;
-mod guard;
-mod handle_cache;
-mod json;
 pub mod listen;
-mod lock_manager;
-mod locks;
-mod openapi;
-mod operation;
-mod parameters;
-mod problem;
-mod queues;
-mod routes;
 
 use std::{sync::Arc, time::Duration};
 
-use axum::Router;
-use futures::{StreamExt, future::join, stream};
-use quorate_coordination::{Counter, Lock, Process, Queue, Session};
-use tokio::time::timeout;
+use futures::{FutureExt, future::BoxFuture};
+use quorate_coordination::{Process, Session};
+pub use quorate_local_api::{Api, MAX_BODY_BYTES, MAX_LOCKS, backend, is_label};
+use quorate_local_api::{ConfigStatus, File, Freshness, Pod, Problem, events::Events};
 
 use crate::Shared;
-use backend::Backend;
-use extract::Container;
-pub use extract::{MAX_BODY_BYTES, is_label};
-use handle_cache::HandleCache;
-use lock_manager::LockManager;
-pub use lock_manager::MAX_LOCKS;
 
-/// How long locks and counters may delay the sidecar's end. What is left by then expires.
-const SHUTDOWN_LIMIT: Duration = Duration::from_secs(2);
-/// The most counters whose handles are kept. An idle one takes some kilobytes and no connection,
-/// whereas a new one costs a read and two more writes.
-const MAX_COUNTERS: usize = 1024;
-/// The most counters that are left at a time, since each of them needs a connection for it.
-const CLOSED_AT_A_TIME: usize = 32;
-
-/// The state of the local API.
-pub struct Api<B: Backend> {
-    shared: Arc<Shared>,
-    backend: B,
-    session: Session,
-    locks: LockManager,
-    lock_handles: HandleCache<Lock<B::Lock>>,
-    counters: HandleCache<Counter>,
-    queues: HandleCache<Queue<B::Queue>>,
-}
-
-impl<B: Backend> Api<B> {
-    /// Creates the API of a sidecar. `session` identifies the sidecar as a user of locks, counters
-    /// and queues.
-    #[must_use]
-    pub fn new(shared: Arc<Shared>, backend: B, session: Session) -> Arc<Self> {
-        let locks = LockManager::new(Arc::clone(&shared));
-        Arc::new(Self {
-            shared,
-            backend,
-            session,
-            locks,
-            lock_handles: HandleCache::default(),
-            counters: HandleCache::with_room(MAX_COUNTERS),
-            queues: HandleCache::default(),
-        })
+impl Pod for Shared {
+    fn events(&self) -> &Events {
+        &self.events
     }
 
-    /// Returns the router of all endpoints.
-    pub fn router(self: &Arc<Self>) -> Router {
-        routes::router(self)
+    fn max_connections(&self) -> u16 {
+        self.options.api_max_connections
     }
 
-    /// Lets all locks expire, withdraws waiting claims and leaves all counters, before the sidecar
-    /// ends.
-    pub async fn close(&self) {
-        let locks = async {
-            self.locks.close().await;
-            for lock in self.lock_handles.drain() {
-                lock.drained().await;
-            }
-        };
-        let counters = stream::iter(self.counters.drain())
-            .for_each_concurrent(CLOSED_AT_A_TIME, Counter::close);
-        let _ = timeout(SHUTDOWN_LIMIT, join(locks, counters)).await;
+    fn configs(&self) -> Vec<String> {
+        self.options.config.clone()
     }
 
-    /// Returns the session that identifies the container, if that is known.
-    ///
+    fn status(&self, config: String) -> BoxFuture<'_, ConfigStatus> {
+        configs::status(self, config).boxed()
+    }
+
+    fn read<'a>(
+        &'a self,
+        config: &'a str,
+        path: &'a str,
+        freshness: Freshness,
+    ) -> BoxFuture<'a, Result<File, Problem>> {
+        configs::read(self, config, path, freshness).boxed()
+    }
+
     /// The sidecar never names its own instance: the application may still use a lock after the
     /// sidecar has ended.
-    fn session_of(&self, container: Container) -> Session {
-        let options = &self.shared.options;
-        let session = self.session.clone();
-        if options.pod_name.is_empty() || options.pod_uid.is_empty() {
-            return session;
-        }
-        session.with_process(Process {
+    fn process(&self, container: Option<String>, instance: Option<String>) -> Option<Process> {
+        let options = &self.options;
+        (!options.pod_name.is_empty() && !options.pod_uid.is_empty()).then(|| Process {
             pod: options.pod_name.clone(),
             uid: options.pod_uid.clone(),
-            container: container.name.or_else(|| options.container.clone()),
-            instance: container.instance,
+            container: container.or_else(|| options.container.clone()),
+            instance,
         })
+    }
+
+    fn responded(&self, operation: &'static str, code: u16, after: Duration) {
+        self.metrics.responded(operation, code, after);
+    }
+
+    fn lost_lock(&self) {
+        self.metrics.locks_lost.inc();
     }
 }
 

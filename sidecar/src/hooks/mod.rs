@@ -7,6 +7,7 @@ mod post;
 pub(crate) mod program;
 pub mod reload_hook;
 pub(crate) mod reloads;
+pub(crate) mod subscribers;
 mod tls;
 pub(crate) mod trial;
 

@@ -48,6 +48,8 @@ enum Hook {
     /// With its index among the companion's hooks.
     OfCompanion(ReloadHook, usize),
     Function(Check),
+    /// The programs that follow the config through the local API.
+    Subscribers,
 }
 
 impl LimitedHook {
@@ -82,6 +84,7 @@ impl LimitedHook {
                 }
             }
         }
+        all.extend(options.serves_api().then(|| Self::wrap(Hook::Subscribers)));
         all
     }
 
@@ -95,18 +98,24 @@ impl LimitedHook {
     const fn written(&self) -> Option<&ReloadHook> {
         match &self.hook {
             Hook::Own(hook) | Hook::OfCompanion(hook, _) => Some(hook),
-            Hook::Function(_) => None,
+            Hook::Function(_) | Hook::Subscribers => None,
         }
     }
 
     /// Whether the hook says what the application made of the files, which a signal does not.
-    pub(crate) fn answers(&self) -> bool {
+    pub(crate) fn answers(&self, has_subscribers: bool) -> bool {
+        if matches!(self.hook, Hook::Subscribers) {
+            return has_subscribers;
+        }
         self.written()
             .is_none_or(|hook| !matches!(hook.action, Action::Signal(_)))
     }
 
     /// Waits until the hook may be called. The mutex is fair, so no config starves.
     async fn turn(&self, interval: Duration) {
+        if matches!(self.hook, Hook::Subscribers) {
+            return;
+        }
         let mut next_call = self.next_call.lock().await;
         wait_until(*next_call).await;
         *next_call = Instant::now() + interval;
@@ -288,6 +297,10 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
         let action = match hook {
             Hook::Own(hook) => &hook.action,
             Hook::Function(function) => return function(&payload).await,
+            Hook::Subscribers => {
+                let verdict = self.shared.events.subscribers().verdict(&self.config);
+                return verdict.await.map_err(HookError::Rejected);
+            }
             Hook::OfCompanion(hook, index) => {
                 let missing = || HookError::Unavailable("--companion is missing".into());
                 let companion = self.shared.companion.as_ref().ok_or_else(missing)?;

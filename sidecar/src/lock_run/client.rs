@@ -63,11 +63,17 @@ impl Lock {
     /// Waits for the lock, through outages too. Fails if the request can never succeed.
     pub async fn acquire(&self) -> Result<Lease> {
         // The first answer comes at once, and tells the log who holds the lock.
-        let mut wait = 0;
+        let (mut wait, mut has_rights) = (0, false);
         loop {
             let reason = match self.call(Call::Acquire { wait }).await {
                 Ok((201, lease)) => return Ok(serde_json::from_value(lease)?),
-                Ok((409 | 410 | 429 | 503 | 504, problem)) => detail(&problem),
+                Ok((409, problem)) => {
+                    has_rights = true;
+                    detail(&problem)
+                }
+                Ok((410 | 429 | 503 | 504, problem)) => detail(&problem),
+                // An API server that is starting rejects every request for a moment.
+                Ok((502, problem)) if has_rights => detail(&problem),
                 Ok((_, problem)) => bail!("lock {}: {}", self.name, detail(&problem)),
                 Err(error) => format!("the sidecar does not answer: {error}"),
             };

@@ -95,3 +95,46 @@ async fn the_name_of_a_lock_may_be_any_text() {
         local.put(held.header("location")).await.is(200);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_unread_stream_keeps_its_lease() {
+    let local = LocalApi::new(&[]).await;
+    let held = local.post("/v1/locks/job", &json!({})).await.is(201);
+    let path = format!("{}/hold", held.header("location"));
+    let mut stream = local.stream(&path, &json!({})).await;
+    local
+        .post("/v1/locks/job", &json!({"wait": 100}))
+        .await
+        .is(409);
+    let beat = stream.line().await.unwrap();
+    assert!(beat["elapsed"].as_f64() >= Some(100.0), "{beat}");
+    drop(stream);
+    // The last promise still holds.
+    local
+        .post("/v1/locks/job", &json!({"wait": 14}))
+        .await
+        .is(409);
+    local
+        .post("/v1/locks/job", &json!({"wait": 2}))
+        .await
+        .is(201);
+    local.post(&path, &json!({})).await.is(410);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lock_of_a_cluster_quorum_is_another_lock() {
+    const LOCK: &str = "/v1/clusterquorums/world/locks/job";
+    let local = LocalApi::new(&[]).await;
+    assert_eq!(local.get(LOCK).await.is(200).json["holders"], json!([]));
+    let held = local.post(LOCK, &json!({})).await.is(201);
+    local.post("/v1/locks/job", &json!({})).await.is(201);
+    local.post(LOCK, &json!({})).await.is(409);
+    local
+        .post(&LOCK.replace("world", "World"), &json!({}))
+        .await
+        .is(400);
+    let local = local.restarted().await;
+    local.put(held.header("location")).await.is(200);
+    local.delete(held.header("location")).await.is(204);
+    local.post(LOCK, &json!({})).await.is(201);
+}

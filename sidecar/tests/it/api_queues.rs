@@ -1,7 +1,9 @@
 //! Large and delayed messages in the local API.
 
+use std::time::Duration;
+
 use serde_json::json;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::support::local_api::LocalApi;
 
@@ -56,4 +58,34 @@ async fn sends_and_releases_can_be_delayed() {
         let receipt = received["messages"][0]["receipt"].as_str().unwrap();
         (path, body) = (format!("/v1/queues/q/{receipt}/release"), json!({}));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_receiver_that_hangs_up_spends_no_attempt() {
+    let local = LocalApi::new(&[]).await;
+    let (receive, wait) = ("/v1/queues/far/receive", json!({"wait": 300}));
+    local
+        .post("/v1/queues/far/messages", &json!({"payload": "x"}))
+        .await
+        .is(201);
+    // Each call to this queue's store takes up to a second, so some of these end within a claim.
+    for tenths in 1..30 {
+        let patience = Duration::from_millis(100 * tenths);
+        if let Ok(received) = timeout(patience, local.post(receive, &wait)).await {
+            let message = &received.json["messages"][0];
+            assert_eq!(message["attempts"], 1, "{}", received.text);
+            let path = format!(
+                "/v1/queues/far/{}/release",
+                message["receipt"].as_str().unwrap()
+            );
+            local
+                .post(&path, &json!({"keepAttempt": true}))
+                .await
+                .is(204);
+        }
+    }
+    assert_eq!(
+        local.post(receive, &wait).await.json["messages"][0]["attempts"],
+        1
+    );
 }

@@ -1,7 +1,17 @@
 //! The program that runs the command of a container under a lock.
 
-use std::{fs, process::Stdio};
+use std::{
+    fs,
+    process::Stdio,
+    sync::{Arc, Mutex},
+};
 
+use axum::{
+    extract::Request,
+    middleware::{Next, from_fn},
+    response::IntoResponse,
+};
+use http::StatusCode;
 use quorate_sidecar::api::listen::{self, Address};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::{
@@ -102,4 +112,29 @@ async fn an_invalid_request_runs_nothing() {
     let output = command.output().await.unwrap();
     assert_eq!((output.status.code(), output.stdout.len()), (Some(1), 0));
     assert!(String::from_utf8_lossy(&output.stderr).contains("lock job: "));
+}
+
+#[tokio::test]
+async fn a_rejection_ends_only_the_first_attempt() {
+    for (statuses, runs) in [(&[502_u16][..], false), (&[409, 502], true)] {
+        let mut sidecar = Sidecar::new().await;
+        sidecar.server.abort();
+        let _ = (&mut sidecar.server).await;
+        let script = Arc::new(Mutex::new(statuses.iter()));
+        let play = move |request: Request, next: Next| {
+            let status = script.lock().unwrap().next();
+            async move {
+                match status {
+                    Some(&status) => (StatusCode::from_u16(status).unwrap(), "{}").into_response(),
+                    None => next.run(request).await,
+                }
+            }
+        };
+        let router = sidecar.local.router.clone().layer(from_fn(play));
+        let listener = listen::bind(&Address::Unix(sidecar.home.path().join("api"))).await;
+        let server = listen::server(listener.unwrap(), router, 20);
+        sidecar.server = tokio::spawn(async move { server.run().await });
+        let (mut child, _output) = sidecar.run("--ttl=600", "true");
+        assert_eq!(child.wait().await.unwrap().success(), runs, "{statuses:?}");
+    }
 }

@@ -23,5 +23,6 @@ mod refused_reloads;
 mod reporter;
 mod rollout;
 mod startup;
+mod subscribers;
 mod support;
 mod volumes;

@@ -139,7 +139,7 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
     /// Keeps the active set for the trial of the next one, unless it is on trial itself.
     pub(super) async fn keep_fallback(&mut self) {
         let is_undecided = self.record.fallback.is_some() && !self.record.is_counted;
-        if is_undecided || self.shared.judges().is_empty() {
+        if is_undecided || self.shared.judges(&self.config).is_empty() {
             return;
         }
         if let Some((folder, set)) = self.writer.active_folder().zip(self.active.clone()) {
@@ -152,7 +152,7 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
     pub(super) fn begin_trial(&mut self, set: &FileSet) {
         self.record.fallback.take_if(|old| old.set == *set);
         self.trial = self.record.fallback.as_ref().and_then(|_| {
-            let (phase, judges) = (Phase::First, self.shared.judges());
+            let (phase, judges) = (Phase::First, self.shared.judges(&self.config));
             let (folder, set) = (self.writer.active_folder()?, set.clone());
             Some((Trial { phase, judges }, Stored { folder, set }))
         });

@@ -18,6 +18,7 @@ use quorate_coordination::{
     queue::{QueueState, SimStore},
 };
 use quorate_crds::{DistributedCounterSpec, DistributedQueueSpec};
+use quorate_local_api::{Problem, backend::QuorumLockRequest};
 use quorate_sidecar::{
     Shared,
     api::{Api, backend::Backend},
@@ -81,7 +82,19 @@ impl Memory {
 
 impl Backend for Memory {
     type Lock = SimRegister<LockState>;
+    type QuorumLock = SimRegister<LockState>;
     type Queue = SimStore;
+
+    fn quorum_lock(
+        &self,
+        request: QuorumLockRequest<'_>,
+        session: Session,
+    ) -> impl Future<Output = Result<Option<Lock<Self::Lock>>, Problem>> + Send {
+        let name = format!("{}/{}", request.cluster_quorum, request.name);
+        let exists = request.may_create || self.locks.lock().unwrap().contains_key(&name);
+        let lock = exists.then(|| self.lock(&name, session, request.ttl));
+        std::future::ready(lock.transpose().map_err(Problem::from))
+    }
 
     fn lock(
         &self,

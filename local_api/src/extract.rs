@@ -152,7 +152,7 @@ impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for PathPar
 }
 
 /// The container that sends a request, as far as its headers say.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Container {
     /// The value of `Quorate-Container`.
     pub name: Option<String>,
@@ -206,6 +206,7 @@ pub fn seconds(what: &str, value: f64, max: Duration) -> Result<Duration, Proble
 }
 
 /// Converts a duration to seconds for JSON.
+#[must_use]
 #[expect(
     clippy::cast_precision_loss,
     reason = "milliseconds of less than a century are exact"

@@ -8,15 +8,16 @@ use axum::{
 };
 use http::{StatusCode, request::Parts};
 use quorate_coordination::{
-    Counter, CounterError, CounterReply,
+    Counter, CounterError, CounterReply, OperationError,
     counter::{CounterRefusal, IdempotencyKey as Key, Operation},
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
 
 use super::{
     Api,
-    backend::Backend,
+    backend::{Backend, OPEN_LIMIT},
     extract::{Container, JsonBody, PathParams, valid_name},
     json::{Json, integer},
     operation::Route,
@@ -238,12 +239,50 @@ async fn perform<B: Backend>(
     key: Option<Key>,
 ) -> Result<Json<CounterValue>, Problem> {
     let name = valid_name(name)?;
-    let counter: Counter = api.counters.get(name, || {
-        api.backend
-            .counter(name, api.session_of(Container::default()))
+    let session = || api.session_of(Container::default());
+    let own = || api.backend.counter(name, session());
+    let (counter, mut is_of_quorum) = api
+        .counters
+        .get(name, || own().map(|counter| (counter, false)))?;
+    let mut answer = counter.perform(operation, key.clone()).await;
+    // The object of a counter over a ClusterQuorum refuses every operation.
+    if !is_of_quorum
+        && matches!(
+            answer,
+            Err(CounterError::Operation(OperationError::Refused { .. }))
+        )
+        && let Some(opened) = by_spec(api, name).await?
+    {
+        answer = opened.perform(operation, key).await;
+        is_of_quorum = true;
+    }
+    // The kubeconfigs of the members may have changed.
+    if is_of_quorum && matches!(answer, Err(CounterError::Operation(_))) {
+        api.counters.remove(name);
+    }
+    Ok(Json(answer?.into()))
+}
+
+/// Replaces the handle of a counter by the one that its spec calls for.
+async fn by_spec<B: Backend>(api: &Api<B>, name: &str) -> Result<Option<Counter>, Problem> {
+    let session = api.session_of(Container::default());
+    let opening = Box::pin(api.backend.counter_by_spec(name, session));
+    let opened = timeout(OPEN_LIMIT, opening).await.map_err(|_| {
+        Problem::unavailable(format!(
+            "counter {name}: its clusters gave no answer in time"
+        ))
     })?;
-    let answer = counter.perform(operation, key).await?;
-    Ok(Json(answer.into()))
+    let Some(opened) = opened? else {
+        return Ok(None);
+    };
+    // A request that came at the same time may have replaced it already.
+    if !matches!(api.counters.find(name), Some((_, true))) {
+        api.counters.remove(name);
+    }
+    let kept = api
+        .counters
+        .get(name, || Ok::<_, Problem>((opened, true)))?;
+    Ok(Some(kept.0))
 }
 
 impl From<CounterError> for Problem {

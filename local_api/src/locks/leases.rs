@@ -4,39 +4,37 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_coordination::{
-    Lock, LockError,
+    Lock, LockError, LockState, Register,
     lock::{Ticket, operation_limit},
 };
 use tokio::time::timeout;
 
-use crate::api::{Api, backend::Backend, extract::Container, problem::Problem};
+use super::handles::{Handle, LockPath, Opener};
+use crate::{
+    Api, Problem,
+    backend::Backend,
+    extract::Container,
+    lock_manager::{LockManager, Slot},
+};
 
 /// How long the API server may take, beside the time spent waiting for other holders.
 pub const API_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Returns the handle that the requests of a container for a lock share.
-pub fn handle<B: Backend>(
-    api: &Api<B>,
-    name: &str,
-    container: Container,
-    ttl: Duration,
-) -> Result<Lock<B::Lock>, LockError> {
-    let key = format!("{:?}", (name, ttl, &container.name, &container.instance));
-    let open = || api.backend.lock(name, api.session_of(container), ttl);
-    api.lock_handles.get(&key, open)
-}
 
 /// Holds the lock of a lease again, if the lease is unknown but its claim still holds the lock.
 ///
 /// # Errors
 /// When the API server gives no answer, or the pod has no room for the lock.
-pub async fn recover<B: Backend>(
-    api: &Arc<Api<B>>,
-    name: &str,
-    lease: &str,
-) -> Result<(), Problem> {
+pub async fn recover<B: Backend>(api: &Arc<Api<B>>, path: &LockPath) -> Result<(), Problem> {
+    path.check()?;
+    let (name, lease) = (&path.name, &path.lease);
     let Some(ticket) = Ticket::parse(lease) else {
         return Ok(());
+    };
+    let opener = Opener {
+        api,
+        path,
+        container: Container::default(),
+        ttl: ticket.ttl(),
     };
     let limit = operation_limit(ticket.ttl(), API_TIMEOUT);
     let recovered = async {
@@ -45,22 +43,36 @@ pub async fn recover<B: Backend>(
             return Ok(());
         }
         let slot = api.locks.slot(name)?;
-        let lock = handle(api, name, Container::default(), ticket.ttl())?;
+        let Some(handle) = opener.shared(false).await? else {
+            return Ok(());
+        };
         let api = Arc::clone(api);
         // A claim is resumed only once, so a client that hangs up must not interrupt that.
         let task = tokio::spawn(async move {
-            let _recovering = recovering;
-            match lock.resume(&ticket).await {
-                Ok(held) => api.locks.hold_again(slot, held),
-                Err(LockError::NoSuchClaim { .. }) => {}
-                Err(error) => return Err(Problem::from(error)),
+            let (_recovering, locks) = (recovering, &api.locks);
+            match handle {
+                Handle::Own(lock) => resume(locks, &lock, &ticket, slot).await,
+                Handle::OfQuorum(lock) => resume(locks, &lock, &ticket, slot).await,
             }
-            Ok(())
         });
-        task.await.map_err(|_| no_answer(name, "try again"))?
+        opener.check(task.await.map_err(|_| no_answer(name, "try again"))?)
     };
     let recovered = timeout(limit, recovered).await;
     recovered.map_err(|_| no_answer(name, "try again"))?
+}
+
+async fn resume<R: Register<State = LockState>>(
+    locks: &LockManager,
+    lock: &Lock<R>,
+    ticket: &Ticket,
+    slot: Slot,
+) -> Result<(), Problem> {
+    match Box::pin(lock.resume(ticket)).await {
+        Ok(held) => locks.hold_again(slot, held),
+        Err(LockError::NoSuchClaim { .. }) => {}
+        Err(error) => return Err(error.into()),
+    }
+    Ok(())
 }
 
 /// The answer when the API server is silent.

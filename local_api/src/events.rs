@@ -12,6 +12,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use tokio::sync::watch;
 
+use crate::subscribers::Subscribers;
+
 /// The number of events that are kept.
 pub const CAPACITY: usize = 256;
 
@@ -75,6 +77,7 @@ pub struct Events {
     epoch: String,
     ring: Mutex<Ring>,
     next: watch::Sender<u64>,
+    subscribers: Subscribers,
 }
 
 impl Default for Events {
@@ -91,6 +94,7 @@ impl Default for Events {
             epoch,
             ring: Mutex::new(ring),
             next: watch::Sender::new(0),
+            subscribers: Subscribers::default(),
         }
     }
 }
@@ -99,6 +103,9 @@ impl Events {
     /// Publishes an event to all subscribers. A config's event that repeats its last one is
     /// dropped.
     pub fn publish(&self, event: Event) {
+        if let Event::Config(ConfigChanged { config, hash, .. }) = &event {
+            self.subscribers.switched(config, hash);
+        }
         let mut ring = self.ring.lock();
         if let Event::Config(config) = &event
             && ring
@@ -119,6 +126,12 @@ impl Events {
         let next = ring.next;
         drop(ring);
         self.next.send_replace(next);
+    }
+
+    /// Returns the subscribers that answer the events of configs.
+    #[must_use]
+    pub const fn subscribers(&self) -> &Subscribers {
+        &self.subscribers
     }
 
     /// Returns the current state of every config, and the position of the events that follow.

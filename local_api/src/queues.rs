@@ -8,16 +8,18 @@ use axum::{
     extract::State,
     routing::{get, post},
 };
+use futures::future::OptionFuture;
 use http::StatusCode;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use quorate_coordination::{
     Delivery, Payload, Queue, QueueError, Sent,
-    queue::{Delay, Invalid, LONGEST_DELAY, LONGEST_VISIBILITY, MessageFilter, Peeked},
+    queue::{Delay, Invalid, LONGEST_DELAY, LONGEST_VISIBILITY, MessageFilter, Peeked, Store},
 };
 use quorate_crds::{MAX_DELAY_SECONDS, MAX_QUEUE_PAYLOAD, MAX_VISIBILITY_SECONDS};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
 
 use super::{
     Api,
@@ -145,7 +147,7 @@ pub struct Content {
     name: Option<String>,
     /// The position in the queue.
     sequence: i64,
-    /// The delivery count, from 1. From 2 on, an earlier receiver may have worked on the message.
+    /// The number of the attempt, from 1. Deliveries that were given back do not count.
     attempts: i64,
     /// The sender's name.
     sent_by: String,
@@ -231,6 +233,14 @@ pub struct Release {
     /// back-off, or to 0 if it has none.
     #[schemars(range(min = 0, max = MAX_DELAY_SECONDS))]
     delay: Option<f64>,
+    /// Whether the receiver is ending, and the work has not failed. Then the delivery does not
+    /// count as an attempt, the message is ready at once, and the other fields have no effect.
+    #[serde(
+        default,
+        rename = "keepAttempt",
+        skip_serializing_if = "Option::is_none"
+    )]
+    keep_attempt: Option<bool>,
 }
 
 /// The routes of queues.
@@ -262,7 +272,7 @@ pub fn routes<B: Backend>() -> [Route<B>; 6] {
         )
         .body::<Receive>()
         .returns::<Received>(200, "The messages; an empty list if there are none")
-        .problems(PROBLEMS),
+        .problems(&[404, 409, 410, 429, 502, 503, 504]),
         Route::new(
             ("post", "/v1/queues/{name}/{receipt}/ack"),
             "acknowledgeMessage",
@@ -338,25 +348,59 @@ async fn receive<B: Backend>(
     let visibility = visibility(request.visibility)?;
     let wait = seconds("wait", request.wait, LONGEST_WAIT)?;
     let queue = queue(&api, &name)?;
-    let Some(first) = queue.receive(visibility, wait).await? else {
-        return Ok(Json(Received {
-            messages: Vec::new(),
-        }));
-    };
+    let displaced = (!wait.is_zero()).then(|| api.long_requests.receiver(&name));
+    let (mut answer, answered) = oneshot::channel();
+    // A client may hang up while a message is claimed for it, which must cost no attempt.
+    tokio::spawn(async move {
+        let mut is_displaced = false;
+        let stop = async {
+            let displaced = OptionFuture::from(displaced);
+            tokio::select! {
+                () = answer.closed() => {}
+                Some(_) = displaced => is_displaced = true,
+            }
+        };
+        let received = match Box::pin(queue.receive_until(visibility, wait, stop)).await {
+            Ok(Some(first)) => {
+                Ok(Box::pin(with_more(&queue, first, visibility, request.max)).await)
+            }
+            Ok(None) if is_displaced => Err(Problem::too_many(
+                "so many requests wait for messages that others would find no connection: try \
+                 again, use fewer receivers, or raise --api-max-connections",
+            )),
+            Ok(None) => Ok(Vec::new()),
+            Err(error) => Err(error.into()),
+        };
+        if let Err(Ok(unwanted)) = answer.send(received) {
+            for delivery in unwanted {
+                // Otherwise it comes again after its visibility timeout.
+                let _ = Box::pin(delivery.give_back()).await;
+            }
+        }
+    });
+    let deliveries = answered.await.map_err(|_| QueueError::Ended)??;
+    let messages = deliveries.iter().map(received_message).collect();
+    Ok(Json(Received { messages }))
+}
+
+/// Adds messages that are ready now to the first one.
+async fn with_more<S: Store>(
+    queue: &Queue<S>,
+    first: Delivery<S>,
+    visibility: Option<Duration>,
+    max: usize,
+) -> Vec<Delivery<S>> {
     // The time of the first message runs while further ones are claimed.
     let least_time = first.valid_for() * 3 / 4;
     let mut deliveries = vec![first];
-    while deliveries.len() < request.max
-        && deliveries.iter().all(|one| one.valid_for() > least_time)
-    {
+    while deliveries.len() < max && deliveries.iter().all(|one| one.valid_for() > least_time) {
         match queue.receive(visibility, Duration::ZERO).await {
             Ok(Some(delivery)) => deliveries.push(delivery),
             // An error must not lose the messages that were received before it.
             Ok(None) | Err(_) => break,
         }
     }
-    let messages = deliveries.iter().map(received_message).collect();
-    Ok(Json(Received { messages }))
+    deliveries
 }
 
 /// `GET /v1/queues/{name}/messages`
@@ -430,6 +474,7 @@ async fn release<B: Backend>(
     }
     let (queue, why) = (queue(&api, &name)?, request.message.as_deref());
     match delay(request.delay)? {
+        _ if request.keep_attempt == Some(true) => queue.give_back(id, receipt).await?,
         Some(delay) => queue.release_after((id, receipt), why, delay).await?,
         None => queue.release(id, receipt, why).await?,
     }
@@ -464,7 +509,7 @@ fn delay(request: Option<f64>) -> Result<Option<Delay>, Problem> {
     request.map(checked).transpose()
 }
 
-fn received_message<B: quorate_coordination::queue::Store>(delivery: &Delivery<B>) -> Message {
+fn received_message<S: Store>(delivery: &Delivery<S>) -> Message {
     let (payload, binary_payload) = split_payload(delivery.payload());
     Message {
         receipt: format!("{}:{}", delivery.id(), delivery.receipt()),

@@ -2,7 +2,8 @@
 //! releases it at once when the application no longer does.
 //!
 //! The application wants a lock with a **lease** id until the lease was not renewed for its `ttl`,
-//! and a lock of a **stream** as long as the stream is open. A lingering stream renews a lease.
+//! and a lock of a **stream** as long as the stream is open. A lingering stream renews a lease,
+//! and a stream that is attached to a lease keeps it even if nobody reads its lines.
 
 use std::{
     collections::HashMap,
@@ -19,7 +20,7 @@ use tokio::{
 
 use super::problem::Problem;
 use crate::{
-    Shared,
+    Pod,
     events::{Event, LockLost},
 };
 
@@ -56,12 +57,32 @@ pub struct HeldLock {
     pub lock: String,
     /// The fencing token.
     pub token: u64,
-    release_limit: Duration,
+    /// The lock's TTL.
+    pub ttl: Duration,
+    streams: Streams,
     commands: mpsc::Sender<Command>,
     ended: watch::Receiver<Option<String>>,
 }
 
+/// The number of streams that are attached to a lease.
+type Streams = Arc<watch::Sender<usize>>;
+
+/// Keeps a lease from expiring.
+pub struct Attached(Streams);
+
+impl Drop for Attached {
+    fn drop(&mut self) {
+        self.0.send_modify(|streams| *streams -= 1);
+    }
+}
+
 impl HeldLock {
+    /// Keeps the lease until its `ttl` has passed after the result is dropped.
+    pub fn attach(&self) -> Attached {
+        self.streams.send_modify(|streams| *streams += 1);
+        Attached(Arc::clone(&self.streams))
+    }
+
     /// Keeps the lock, and returns for how long it is certainly held.
     ///
     /// # Errors
@@ -83,14 +104,15 @@ impl HeldLock {
     pub async fn release(self) -> Result<(), Problem> {
         let (reply, answer) = oneshot::channel();
         let _ = self.commands.send(Command::Release(reply)).await;
-        match timeout(self.release_limit, answer).await {
+        let limit = operation_limit(self.ttl, RELEASE_LIMIT);
+        match timeout(limit, answer).await {
             Ok(Ok(released)) => Ok(released?),
             Ok(Err(_)) => Err(self.lost()),
             Err(_) => Err(Problem::uncertain(format!(
                 "lock {}: no answer within {} s; the release is retried, and the lock expires at \
                  the latest after its ttl",
                 self.lock,
-                self.release_limit.as_secs()
+                limit.as_secs()
             ))),
         }
     }
@@ -120,7 +142,7 @@ impl HeldLock {
 
 /// Manages all locks that this pod holds.
 pub struct LockManager {
-    shared: Arc<Shared>,
+    pod: Arc<dyn Pod>,
     slots: Arc<Semaphore>,
     closing: watch::Sender<bool>,
     leases: Mutex<HashMap<String, HeldLock>>,
@@ -128,14 +150,14 @@ pub struct LockManager {
 }
 
 impl LockManager {
-    /// Starts without locks. Lost locks are published to the events of `shared`.
-    pub fn new(shared: Arc<Shared>) -> Self {
+    /// Starts without locks. Lost locks are published to the events of `pod`.
+    pub fn new(pod: Arc<dyn Pod>) -> Self {
         let (slots, closing) = (
             Arc::new(Semaphore::new(MAX_LOCKS)),
             watch::Sender::new(false),
         );
         Self {
-            shared,
+            pod,
             slots,
             closing,
             leases: Mutex::default(),
@@ -172,22 +194,23 @@ impl LockManager {
         lease_ttl: Option<Duration>,
     ) -> HeldLock {
         let (token, lock) = (held.token(), slot.lock.clone());
-        let release_limit = operation_limit(held.ticket().ttl(), RELEASE_LIMIT);
+        let (ttl, streams) = (held.ticket().ttl(), Streams::default());
         let (commands, received) = mpsc::channel(MAX_COMMANDS);
         let (end, ended) = watch::channel(None);
         let task = HoldTask {
             lease_ttl,
             is_promised: slot.is_promised,
             commands: received,
+            streams: Arc::clone(&streams),
             closing: self.closing.subscribe(),
             end,
         };
-        let shared = Arc::clone(&self.shared);
+        let pod = Arc::clone(&self.pod);
         tokio::spawn(async move {
             let report_loss = |reason: String| {
                 tracing::warn!(lock = slot.lock, token, "a lock is lost: {reason}");
-                shared.metrics.locks_lost.inc();
-                shared.events.publish(Event::LockLost(LockLost {
+                pod.lost_lock();
+                pod.events().publish(Event::LockLost(LockLost {
                     lock: slot.lock.clone(),
                     token,
                     reason,
@@ -199,7 +222,8 @@ impl LockManager {
         HeldLock {
             lock,
             token,
-            release_limit,
+            ttl,
+            streams,
             commands,
             ended,
         }
@@ -246,22 +270,20 @@ impl LockManager {
         leases.insert(lease, held);
     }
 
-    /// Renews a lease. Returns the fencing token, and for how long the lock is certainly held.
+    /// Returns the lock that is or was held under a lease.
     ///
     /// # Errors
-    /// When the lock has no such lease, or is no longer held.
-    pub async fn renew(&self, lock: &str, lease: &str) -> Result<(u64, Duration), Problem> {
+    /// When the lock has no such lease.
+    pub fn lease(&self, lock: &str, lease: &str) -> Result<HeldLock, Problem> {
         let held = self.leases.lock().get(lease).cloned();
-        let held = held
-            .filter(|held| held.lock == lock)
-            .ok_or_else(|| no_lease(lock))?;
-        Ok((held.token, held.renew().await?))
+        held.filter(|held| held.lock == lock)
+            .ok_or_else(|| no_lease(lock))
     }
 
     /// Releases the lock of a lease.
     ///
     /// # Errors
-    /// As for [`Self::renew`]. The lease is removed in any case.
+    /// When the lock has no such lease, or is no longer held. The lease is removed in any case.
     pub async fn release(&self, lock: &str, lease: &str) -> Result<(), Problem> {
         let held = {
             let mut leases = self.leases.lock();
@@ -303,6 +325,7 @@ struct HoldTask {
     /// Whether the application relies on the lock from the start.
     is_promised: bool,
     commands: mpsc::Receiver<Command>,
+    streams: Streams,
     /// Whether the sidecar is ending.
     closing: watch::Receiver<bool>,
     /// Gets the reason why the lock is no longer held.
@@ -321,6 +344,7 @@ impl HoldTask {
             lease_ttl,
             is_promised,
             mut commands,
+            streams,
             mut closing,
             end,
         } = self;
@@ -330,10 +354,12 @@ impl HoldTask {
         if is_promised {
             promised_until += held.valid_for();
         }
+        let mut attached = streams.subscribe();
         let unwanted = loop {
+            let is_attached = *attached.borrow_and_update() > 0;
             let closed = async { drop(closing.wait_for(|closing| *closing).await) };
             let expired = async {
-                match expires_at {
+                match expires_at.filter(|_| !is_attached) {
                     Some(expires_at) => sleep_until(expires_at).await,
                     None => std::future::pending().await,
                 }
@@ -342,13 +368,17 @@ impl HoldTask {
                 biased;
                 reason = held.lost() => {
                     end.send_replace(Some(reason.clone()));
-                    if Instant::now() < promised_until {
+                    if is_attached || Instant::now() < promised_until {
                         held.abandon();
                     }
                     report_loss(reason);
                     return;
                 }
                 command = commands.recv() => command,
+                _ = attached.changed() => {
+                    expires_at = lease_ttl.map(|ttl| Instant::now() + ttl);
+                    continue;
+                }
                 () = expired => {
                     let ttl = lease_ttl.unwrap_or_default().as_secs_f64();
                     let reason = format!("it was released after {ttl} s without a renewal");
@@ -356,7 +386,7 @@ impl HoldTask {
                     break reason;
                 }
                 () = closed => {
-                    if Instant::now() >= promised_until {
+                    if !is_attached && Instant::now() >= promised_until {
                         break "it was released, as the sidecar is ending".to_owned();
                     }
                     end.send_replace(Some("it expires, as the sidecar is ending".to_owned()));

@@ -40,6 +40,16 @@ impl<H: Clone> HandleCache<H> {
         Ok(handle)
     }
 
+    /// Returns the handle of this name, if there is one.
+    pub fn find(&self, name: &str) -> Option<H> {
+        self.get(name, || Err(())).ok()
+    }
+
+    /// Removes the handle of this name.
+    pub fn remove(&self, name: &str) {
+        self.0.lock().retain(|(known, _)| known != name);
+    }
+
     /// Removes all handles, and returns them.
     pub fn drain(&self) -> impl Iterator<Item = H> + use<H> {
         let handles = std::mem::take(&mut *self.0.lock());

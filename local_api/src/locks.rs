@@ -1,28 +1,24 @@
-//! Locks under `/v1/locks`.
+//! Locks under `/v1/locks`, and those of a ClusterQuorum under `/v1/clusterquorums`.
 
+pub mod handles;
 mod leases;
+mod streams;
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use axum::{
-    body::Body,
     extract::State,
     response::{IntoResponse, Response},
     routing::{delete, get, post, put},
 };
-use futures::stream;
-use http::{HeaderValue, StatusCode, header};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use http::{StatusCode, header};
 use quorate_coordination::{
-    Held, LockError, LockState, Mode, Version, Versioned,
-    lock::{
-        DEFAULT_TTL, LONGEST_MIN_HOLD, LONGEST_TTL, MOST_PERMITS, MinHold, lease_name,
-        operation_limit,
-    },
+    Lock, LockState, Mode, Register, Version,
+    lock::{DEFAULT_TTL, LONGEST_MIN_HOLD, LONGEST_TTL, MOST_PERMITS, MinHold, operation_limit},
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::{
     Api,
@@ -31,18 +27,52 @@ use super::{
         CONTAINER, Container, INSTANCE, JsonBody, LONGEST_WAIT, PathParams, as_seconds, seconds,
     },
     json::{Json, integer},
-    lock_manager::{HeldLock, Slot},
+    lock_manager::{HeldLock, LockManager, Slot},
     operation::Route,
     problem::Problem,
 };
+use handles::{Handle, LockPath, Opener};
 use leases::{API_TIMEOUT, no_answer};
+use streams::NDJSON;
 
-/// What is escaped in a segment of a path.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.');
-const LOCK: &str = "/v1/locks/{name}";
-const LEASE: &str = "/v1/locks/{name}/{lease}";
-/// The media type of JSON lines.
-const NDJSON: &str = "application/x-ndjson";
+/// The paths and the operations' ids of one kind of locks.
+struct Names {
+    lock: &'static str,
+    lease: &'static str,
+    hold: &'static str,
+    hold_lease: &'static str,
+    ids: [&'static str; 6],
+}
+
+const OWN: Names = Names {
+    lock: "/v1/locks/{name}",
+    lease: "/v1/locks/{name}/{lease}",
+    hold: "/v1/locks/{name}/hold",
+    hold_lease: "/v1/locks/{name}/{lease}/hold",
+    ids: [
+        "getLock",
+        "acquireLock",
+        "renewLock",
+        "releaseLock",
+        "holdLock",
+        "holdLease",
+    ],
+};
+// A parameter in the query would let an older sidecar grant the lock of its own cluster.
+const OF_QUORUM: Names = Names {
+    lock: "/v1/clusterquorums/{quorum}/locks/{name}",
+    lease: "/v1/clusterquorums/{quorum}/locks/{name}/{lease}",
+    hold: "/v1/clusterquorums/{quorum}/locks/{name}/hold",
+    hold_lease: "/v1/clusterquorums/{quorum}/locks/{name}/{lease}/hold",
+    ids: [
+        "getQuorumLock",
+        "acquireQuorumLock",
+        "renewQuorumLock",
+        "releaseQuorumLock",
+        "holdQuorumLock",
+        "holdQuorumLease",
+    ],
+};
 
 /// A request for a lock.
 #[derive(Deserialize, JsonSchema)]
@@ -168,6 +198,10 @@ pub enum HoldEvent {
         /// The seconds for which the lock is held from now on. Without linger, closing the stream
         /// ends them at once.
         valid_for: f64,
+        /// The seconds since the request arrived, on the stream of a lease. With them, a client
+        /// that reads the line late knows from when validFor counts.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        elapsed: Option<f64>,
     },
     /// The last line: the lock is no longer held. Stop using what it protects.
     Lost {
@@ -214,19 +248,31 @@ pub struct LockHolder {
 }
 
 /// The routes of locks.
-pub fn routes<B: Backend>() -> [Route<B>; 5] {
+pub fn routes<B: Backend>() -> impl Iterator<Item = Route<B>> {
+    routes_of(&OWN).into_iter().chain(routes_of(&OF_QUORUM))
+}
+
+fn routes_of<B: Backend>(names: &Names) -> [Route<B>; 6] {
+    let [
+        get_id,
+        acquire_id,
+        renew_id,
+        release_id,
+        hold_id,
+        hold_lease_id,
+    ] = names.ids;
     [
         Route::new(
-            ("get", LOCK),
-            "getLock",
+            ("get", names.lock),
+            get_id,
             "Get the holders of a lock, by a quorum read",
             get(get_lock::<B>),
         )
         .returns::<LockStatus>(200, "The lock; a lock that was never held is free")
         .problems(&[502, 503]),
         Route::new(
-            ("post", LOCK),
-            "acquireLock",
+            ("post", names.lock),
+            acquire_id,
             "Acquire a lock with a lease, which must be renewed within its ttl",
             post(acquire::<B>),
         )
@@ -235,25 +281,25 @@ pub fn routes<B: Backend>() -> [Route<B>; 5] {
         .returns::<Lease>(201, "The lease")
         .problems(&[409, 410, 429, 502, 503, 504]),
         Route::new(
-            ("put", LEASE),
-            "renewLock",
+            ("put", names.lease),
+            renew_id,
             "Renew the lease of a lock",
             put(renew::<B>),
         )
         .returns::<Renewed>(200, "The lock is still held")
         .problems(&[404, 410, 429, 502, 503, 504]),
         Route::new(
-            ("delete", LEASE),
-            "releaseLock",
+            ("delete", names.lease),
+            release_id,
             "Release a lock",
             delete(release::<B>),
         )
         .problems(&[404, 410, 429, 502, 503, 504]),
         Route::new(
-            ("post", "/v1/locks/{name}/hold"),
-            "holdLock",
+            ("post", names.hold),
+            hold_id,
             "Acquire a lock, and hold it for as long as the response stays open",
-            post(hold::<B>),
+            post(streams::hold::<B>),
         )
         .headers(&[CONTAINER, INSTANCE])
         .body::<Acquire>()
@@ -262,6 +308,17 @@ pub fn routes<B: Backend>() -> [Route<B>; 5] {
             "JSON lines: granted, then held as a heartbeat, and lost at the end",
         )
         .problems(&[409, 410, 429, 502, 503, 504]),
+        Route::new(
+            ("post", names.hold_lease),
+            hold_lease_id,
+            "Keep a lease without renewals, for as long as the response stays open",
+            post(streams::hold_lease::<B>),
+        )
+        .returns_stream::<HoldEvent>(
+            NDJSON,
+            "JSON lines: held as a heartbeat, and lost at the end",
+        )
+        .problems(&[404, 410, 429, 502, 503, 504]),
     ]
 }
 
@@ -303,32 +360,22 @@ impl Acquire {
     }
 }
 
-/// Checks the name of a lock.
-fn valid_name(name: &str) -> Result<&str, LockError> {
-    lease_name(name)?;
-    Ok(name)
-}
-
 /// `POST /v1/locks/{name}`
 async fn acquire<B: Backend>(
     State(api): State<Arc<Api<B>>>,
-    PathParams(name): PathParams<String>,
+    PathParams(path): PathParams<LockPath>,
     container: Container,
     JsonBody(request): JsonBody<Acquire>,
 ) -> Result<Response, Problem> {
-    let ttl = request.ttl()?;
-    let (slot, held) = acquire_lock(&api, &name, container, &request).await?;
-    let (slots, lease) = (held.slots().to_vec(), held.ticket().to_string());
-    let held = api.locks.hold(slot, held, Some(ttl));
-    let (token, valid_for) = (held.token, as_seconds(held.renew().await?));
-    api.locks.add_lease(lease.clone(), held);
-    let location = format!("/v1/locks/{}/{lease}", utf8_percent_encode(&name, ESCAPED));
+    let _kept = (request.wait > 0.0).then(|| api.long_requests.keep());
+    let granted = acquire_lock(&api, (&path, container), &request, true).await?;
+    let location = path.of_lease(&granted.lease);
     let body = Json(Lease {
-        name,
-        id: lease,
-        token,
-        slots,
-        valid_for,
+        name: path.name,
+        id: granted.lease,
+        token: granted.held.token,
+        slots: granted.slots,
+        valid_for: as_seconds(granted.valid_for),
         ttl: request.ttl,
     });
     Ok((StatusCode::CREATED, [(header::LOCATION, location)], body).into_response())
@@ -337,133 +384,148 @@ async fn acquire<B: Backend>(
 /// `PUT /v1/locks/{name}/{lease}`
 async fn renew<B: Backend>(
     State(api): State<Arc<Api<B>>>,
-    PathParams((name, lease)): PathParams<(String, String)>,
+    PathParams(path): PathParams<LockPath>,
 ) -> Result<Json<Renewed>, Problem> {
-    leases::recover(&api, valid_name(&name)?, &lease).await?;
-    let (token, valid_for) = api.locks.renew(&name, &lease).await?;
+    leases::recover(&api, &path).await?;
+    let held = api.locks.lease(&path.name, &path.lease)?;
     Ok(Json(Renewed {
-        token,
-        valid_for: as_seconds(valid_for),
+        token: held.token,
+        valid_for: as_seconds(held.renew().await?),
     }))
 }
 
 /// `DELETE /v1/locks/{name}/{lease}`
 async fn release<B: Backend>(
     State(api): State<Arc<Api<B>>>,
-    PathParams((name, lease)): PathParams<(String, String)>,
+    PathParams(path): PathParams<LockPath>,
 ) -> Result<StatusCode, Problem> {
-    leases::recover(&api, valid_name(&name)?, &lease).await?;
-    api.locks.release(&name, &lease).await?;
+    leases::recover(&api, &path).await?;
+    api.locks.release(&path.name, &path.lease).await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-/// `POST /v1/locks/{name}/hold`
-async fn hold<B: Backend>(
-    State(api): State<Arc<Api<B>>>,
-    PathParams(name): PathParams<String>,
-    container: Container,
-    JsonBody(request): JsonBody<Acquire>,
-) -> Result<Response, Problem> {
-    let (slot, held) = acquire_lock(&api, &name, container, &request).await?;
-    let slots = held.slots().to_vec();
-    let lease_ttl = (request.linger == Some(true)).then_some(request.ttl()?);
-    let lease = lease_ttl.map(|_| held.ticket().to_string());
-    let held = api.locks.hold(slot, held, lease_ttl);
-    let (token, valid_for) = (held.token, as_seconds(held.renew().await?));
-    if let Some(lease) = &lease {
-        api.locks.add_lease(lease.clone(), held.clone());
-    }
-    let (interval, first) = (
-        Duration::from_secs_f64(request.ttl / 3.0),
-        HoldEvent::Granted {
-            token,
-            slots,
-            valid_for,
-            lease,
-        },
-    );
-    let lines = stream::unfold((Some(held), Some(first)), move |(held, first)| async move {
-        let held = held?;
-        let event = match first {
-            Some(first) => first,
-            None => next_event(&held, interval).await,
-        };
-        let is_held = !matches!(event, HoldEvent::Lost { .. });
-        // Strings and numbers always serialize.
-        let line = serde_json::to_string(&event).unwrap_or_default() + "\n";
-        Some((Ok::<_, Infallible>(line), (is_held.then_some(held), None)))
-    });
-    Ok((
-        [(header::CONTENT_TYPE, HeaderValue::from_static(NDJSON))],
-        Body::from_stream(lines),
-    )
-        .into_response())
 }
 
 /// `GET /v1/locks/{name}`
 async fn get_lock<B: Backend>(
     State(api): State<Arc<Api<B>>>,
-    PathParams(name): PathParams<String>,
+    PathParams(path): PathParams<LockPath>,
 ) -> Result<Json<LockStatus>, Problem> {
-    let lock = api
-        .backend
-        .lock(valid_name(&name)?, api.session.clone(), DEFAULT_TTL)?;
-    let read = timeout(API_TIMEOUT, lock.state())
-        .await
-        .map_err(|_| no_answer(&name, "try again"))??;
-    Ok(Json(lock_status(name, &read)))
+    path.check()?;
+    let opener = Opener {
+        api: &api,
+        path: &path,
+        container: Container::default(),
+        ttl: DEFAULT_TTL,
+    };
+    let (state, version) = match opener.open(false).await? {
+        Some(Handle::Own(lock)) => read(&lock, &path.name).await?,
+        Some(Handle::OfQuorum(lock)) => read(&lock, &path.name).await?,
+        None => (LockState::default(), 0),
+    };
+    Ok(Json(lock_status(path.name, &state, version)))
 }
 
-/// Acquires a lock, with a slot for the task that will hold it.
+/// Returns the state of a lock, and its version.
+async fn read<R: Register<State = LockState>>(
+    lock: &Lock<R>,
+    name: &str,
+) -> Result<(LockState, u64), Problem> {
+    let read = timeout(API_TIMEOUT, Box::pin(lock.state())).await;
+    let read = read.map_err(|_| no_answer(name, "try again"))??;
+    Ok((read.state, read.version.token()))
+}
+
+/// A lock that was just granted.
+struct Granted {
+    held: HeldLock,
+    slots: Vec<u32>,
+    lease: String,
+    valid_for: Duration,
+}
+
+/// A valid request for a lock.
+struct Claim<'a> {
+    name: &'a str,
+    mode: Mode,
+    ttl: Duration,
+    wait: Duration,
+    min_hold: MinHold,
+    has_lease: bool,
+}
+
+/// Acquires a lock, and starts the task that holds it.
 async fn acquire_lock<B: Backend>(
     api: &Api<B>,
-    name: &str,
-    container: Container,
+    (path, container): (&LockPath, Container),
     request: &Acquire,
-) -> Result<(Slot, Held<B::Lock>), Problem> {
-    let (name, mode, ttl) = (valid_name(name)?, request.mode()?, request.ttl()?);
-    let wait = seconds("wait", request.wait, LONGEST_WAIT)?;
-    let min_hold = request.min_hold()?;
-    let slot = api.locks.slot(name)?;
-    let lock = leases::handle(api, name, container, ttl)?;
-    let acquired = async {
-        match mode {
-            Mode::Exclusive => lock.acquire_with_min_hold(min_hold, Some(wait)).await,
-            Mode::Shared | Mode::Permits { .. } => lock.acquire(mode, Some(wait)).await,
-        }
+    has_lease: bool,
+) -> Result<Granted, Problem> {
+    path.check()?;
+    let claim = Claim {
+        name: &path.name,
+        mode: request.mode()?,
+        ttl: request.ttl()?,
+        wait: seconds("wait", request.wait, LONGEST_WAIT)?,
+        min_hold: request.min_hold()?,
+        has_lease,
     };
-    // Dropping the future withdraws the claim, also when the client hangs up.
-    let held = tokio::select! {
-        biased;
-        problem = api.locks.closing() => {
-            // The sidecar waits for the slot, and its cache may no longer have this handle.
-            lock.drained().await;
-            return Err(problem);
-        }
-        held = timeout(wait + operation_limit(ttl, API_TIMEOUT), acquired) => held,
+    let slot = api.locks.slot(claim.name)?;
+    let opener = Opener {
+        api,
+        path,
+        container,
+        ttl: claim.ttl,
     };
-    let held = held.map_err(|_| no_answer(name, "the claim is withdrawn: try again"))??;
-    Ok((slot, held))
+    let granted = match opener.shared(true).await? {
+        Some(Handle::Own(lock)) => Box::pin(claim.make(&api.locks, &lock, slot)).await,
+        Some(Handle::OfQuorum(lock)) => Box::pin(claim.make(&api.locks, &lock, slot)).await,
+        None => Err(no_answer(claim.name, "try again")),
+    };
+    opener.check(granted)
 }
 
-/// Waits for the next line of a stream that holds a lock.
-async fn next_event(held: &HeldLock, interval: Duration) -> HoldEvent {
-    let token = held.token;
-    let lost = tokio::select! {
-        reason = held.ended() => reason,
-        () = sleep(interval) => match held.renew().await {
-            Ok(valid_for) => return HoldEvent::Held { token, valid_for: as_seconds(valid_for) },
-            Err(_) => held.ended().await,
-        },
-    };
-    HoldEvent::Lost {
-        token,
-        reason: lost,
+impl Claim<'_> {
+    async fn make<R: Register<State = LockState>>(
+        &self,
+        locks: &LockManager,
+        lock: &Lock<R>,
+        slot: Slot,
+    ) -> Result<Granted, Problem> {
+        let (mode, wait) = (self.mode, self.wait);
+        let acquired = async {
+            match mode {
+                Mode::Exclusive => lock.acquire_with_min_hold(self.min_hold, Some(wait)).await,
+                Mode::Shared | Mode::Permits { .. } => lock.acquire(mode, Some(wait)).await,
+            }
+        };
+        // Dropping the future withdraws the claim, also when the client hangs up.
+        let held = tokio::select! {
+            biased;
+            problem = locks.closing() => {
+                // The sidecar waits for the slot, and its cache may no longer have this handle.
+                lock.drained().await;
+                return Err(problem);
+            }
+            held = timeout(wait + operation_limit(self.ttl, API_TIMEOUT), acquired) => held,
+        };
+        let held =
+            held.map_err(|_| no_answer(self.name, "the claim is withdrawn: try again"))??;
+        let (slots, lease) = (held.slots().to_vec(), held.ticket().to_string());
+        let held = locks.hold(slot, held, self.has_lease.then_some(self.ttl));
+        let valid_for = held.renew().await?;
+        if self.has_lease {
+            locks.add_lease(lease.clone(), held.clone());
+        }
+        Ok(Granted {
+            held,
+            slots,
+            lease,
+            valid_for,
+        })
     }
 }
 
-fn lock_status<V: Version>(name: String, read: &Versioned<LockState, V>) -> LockStatus {
-    let own = read.state.holders.iter().map(|holder| {
+fn lock_status(name: String, state: &LockState, version: u64) -> LockStatus {
+    let own = state.holders.iter().map(|holder| {
         let (mode, take) = match holder.claim.mode {
             Mode::Exclusive => (LockMode::Exclusive, None),
             Mode::Shared => (LockMode::Shared, None),
@@ -481,7 +543,7 @@ fn lock_status<V: Version>(name: String, read: &Versioned<LockState, V>) -> Lock
             ttl: as_seconds(holder.claim.ttl()),
         }
     });
-    let foreign = read.state.foreign.iter().map(|foreign| LockHolder {
+    let foreign = state.foreign.iter().map(|foreign| LockHolder {
         identity: foreign.identity.clone(),
         mode: None,
         take: None,
@@ -490,10 +552,10 @@ fn lock_status<V: Version>(name: String, read: &Versioned<LockState, V>) -> Lock
     });
     LockStatus {
         name,
-        version: read.version.token(),
+        version,
         holders: own.chain(foreign).collect(),
-        waiting: read.state.waiters.len(),
-        lamport: read.state.lamport,
-        hlc: read.state.hlc.to_string(),
+        waiting: state.waiters.len(),
+        lamport: state.lamport,
+        hlc: state.hlc.to_string(),
     }
 }

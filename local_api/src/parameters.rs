@@ -14,15 +14,19 @@ const LABEL: &str = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
 pub fn in_path(path: &str, name: &str) -> Value {
     let (description, schema) = match name {
         "name" if path.starts_with("/v1/queues/") => ("A DNS label", text(LABEL, 63)),
-        "name" if path.starts_with("/v1/locks/") => {
+        "name" if path.contains("/locks/") => {
             ("Any text", json!({"type": "string", "minLength": 1}))
         }
-        "name" => (
+        "name" | "quorum" => (
             "A DNS subdomain",
             text(&format!(r"{LABEL}(\.{LABEL})*"), 253),
         ),
         "lease" => (
             "The id of a lease",
+            json!({"type": "string", "minLength": 1}),
+        ),
+        "subscriber" => (
+            "The id that an open stream of events was requested with",
             json!({"type": "string", "minLength": 1}),
         ),
         "receipt" => (

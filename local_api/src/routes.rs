@@ -22,7 +22,7 @@ use super::{
     problem::Problem,
     queues,
 };
-use crate::Shared;
+use crate::Pod;
 
 /// All operations.
 fn table<B: Backend>() -> Vec<Route<B>> {
@@ -47,7 +47,7 @@ pub fn router<B: Backend>(api: &Arc<Api<B>>) -> Router {
     let routes = table::<B>().into_iter();
     routes
         .fold(Router::new(), |router, route| {
-            let timer = from_fn_with_state((Arc::clone(&api.shared), route.operation.id), measure);
+            let timer = from_fn_with_state((Arc::clone(&api.pod), route.operation.id), measure);
             router.route(route.operation.path, route.handler.route_layer(timer))
         })
         // Tools look for the document here.
@@ -60,14 +60,14 @@ pub fn router<B: Backend>(api: &Arc<Api<B>>) -> Router {
 }
 
 async fn measure(
-    State((shared, operation)): State<(Arc<Shared>, &'static str)>,
+    State((pod, operation)): State<(Arc<dyn Pod>, &'static str)>,
     request: Request,
     next: Next,
 ) -> Response {
     let start = Instant::now();
     let response = next.run(request).await;
     let code = response.status().as_u16();
-    shared.metrics.responded(operation, code, start.elapsed());
+    pod.responded(operation, code, start.elapsed());
     response
 }
 

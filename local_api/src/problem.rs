@@ -6,7 +6,9 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use http::{HeaderValue, StatusCode, header};
-use quorate_coordination::{LockError, OperationError};
+use quorate_coordination::{
+    LockError, OperationError, clusters::ClusterQuorumError, lock::LockOpenError, quorum::OpenError,
+};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -17,6 +19,7 @@ const TYPE: &str = "tag:quorate.io,2026:";
 
 /// A problem. Its detail never holds the content of a file or a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use]
 pub struct Problem {
     status: StatusCode,
     kind: &'static str,
@@ -86,6 +89,17 @@ impl Problem {
         )
     }
 
+    /// The API server has rejected the operation.
+    pub fn rejected(detail: impl Into<String>) -> Self {
+        let title = "The API server rejected the operation";
+        Self::new(StatusCode::BAD_GATEWAY, "rejected", title, detail)
+    }
+
+    /// Whether the fault is not the request's.
+    pub(crate) fn is_of_server(&self) -> bool {
+        self.status.is_server_error()
+    }
+
     /// The pod has reached a limit.
     pub fn too_many(detail: impl Into<String>) -> Self {
         Self::new(
@@ -138,12 +152,7 @@ impl From<OperationError> for Problem {
     fn from(error: OperationError) -> Self {
         let detail = error.to_string();
         match error {
-            OperationError::Refused { .. } => Self::new(
-                StatusCode::BAD_GATEWAY,
-                "rejected",
-                "The API server rejected the operation",
-                detail,
-            ),
+            OperationError::Refused { .. } => Self::rejected(detail),
             OperationError::Missing { .. } => Self::not_found(detail),
             OperationError::TimedOut { .. } => Self::unavailable(detail),
             OperationError::Unknown { .. } => Self::uncertain(detail),
@@ -182,6 +191,40 @@ impl From<LockError> for Problem {
             ),
             LockError::NoSuchClaim { .. } | LockError::Lost { .. } => Self::gone(detail),
             LockError::Operation(error) => error.into(),
+        }
+    }
+}
+
+impl From<ClusterQuorumError> for Problem {
+    fn from(error: ClusterQuorumError) -> Self {
+        let detail = error.to_string();
+        if error.is_missing() {
+            Self::not_found(detail)
+        } else if error.is_outage() {
+            Self::unavailable(detail)
+        } else {
+            Self::rejected(detail)
+        }
+    }
+}
+
+impl From<OpenError> for Problem {
+    fn from(error: OpenError) -> Self {
+        if error.is_outage() {
+            Self::unavailable(error.to_string())
+        } else {
+            Self::rejected(error.to_string())
+        }
+    }
+}
+
+impl From<LockOpenError> for Problem {
+    fn from(error: LockOpenError) -> Self {
+        match error {
+            LockOpenError::Lock(error) => error.into(),
+            LockOpenError::ClusterQuorum(error) => error.into(),
+            LockOpenError::Open(error) => error.into(),
+            other => Self::rejected(other.to_string()),
         }
     }
 }
