@@ -67,6 +67,7 @@ async fn dispatch(options: &Options, printer: Printer) -> Result {
     match &options.command {
         Command::Render(options) => return render::run(printer, &offline, options),
         Command::Lint(options) => return lint::run(printer, &offline, options),
+        Command::Dev(options) => return Box::pin(commands::dev::run(offline, options)).await,
         Command::Inject(options) => return inject::run(printer, options),
         Command::Version { client } => return version::run(target, printer, *client).await,
         Command::Completion { shell } => return completion::script(*shell),
@@ -153,6 +154,7 @@ pub async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) 
         Command::Render(_)
         | Command::Version { .. }
         | Command::Lint(_)
+        | Command::Dev(_)
         | Command::Inject(_)
         | Command::Completion { .. }
         | Command::Complete { .. }

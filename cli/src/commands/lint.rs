@@ -175,7 +175,7 @@ pub fn check_forms(manifests: &Manifests, texts: &[ManifestText]) -> Vec<Diagnos
         .collect()
 }
 
-fn line(finding: &Finding, texts: &[ManifestText]) -> Diagnostic {
+pub(super) fn line(finding: &Finding, texts: &[ManifestText]) -> Diagnostic {
     Diagnostic {
         file: texts
             .get(finding.file)

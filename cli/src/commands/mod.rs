@@ -7,6 +7,7 @@ pub mod cluster_quorum;
 pub mod completion;
 pub mod counter;
 pub mod dashboard;
+pub mod dev;
 pub mod diff;
 pub mod explain;
 pub mod history;

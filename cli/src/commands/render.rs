@@ -105,14 +105,14 @@ pub fn run(printer: Printer, namespace: &str, options: &options::RenderArgs) -> 
     Ok(exit)
 }
 
-struct ResolvedConfig {
+pub(super) struct ResolvedConfig {
     namespace: String,
-    name: String,
-    bundle: Bundle,
+    pub name: String,
+    pub bundle: Bundle,
 }
 
 /// Resolves the configs that have no problem. One without an object may concern any of them.
-fn resolve_configs(
+pub(super) fn resolve_configs(
     texts: &[ManifestText],
     namespace: &str,
     problems: &[Diagnostic],
@@ -187,7 +187,8 @@ fn text(style: Style, rendering: &Rendering) -> String {
     text
 }
 
-fn write(directory: &Path, configs: &[ResolvedConfig], show_secrets: bool) -> Result {
+/// Checks that the files of these configs can be written below one folder.
+pub(super) fn check_paths(configs: &[ResolvedConfig]) -> Result<()> {
     let mut names = BTreeSet::new();
     if let Some(twice) = configs.iter().find(|config| !names.insert(&config.name)) {
         return Err(CliError::new(format!(
@@ -195,19 +196,28 @@ fn write(directory: &Path, configs: &[ResolvedConfig], show_secrets: bool) -> Re
             twice.name
         )));
     }
-    let (mut written, mut left_out) = (0, 0);
     for config in configs {
-        for (path, file) in &config.bundle.files {
-            if file.secret && !show_secrets {
-                left_out += 1;
-                continue;
-            }
+        for path in config.bundle.files.keys() {
             // `C:/a` would leave the folder, and `a:b` is a hidden stream of the file `a`.
             if cfg!(windows) && path.contains(':') {
                 return Err(CliError::new(format!(
                     "file {path} of config {} has a colon, which Windows does not allow: leave out --directory",
                     config.name
                 )));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn write(directory: &Path, configs: &[ResolvedConfig], show_secrets: bool) -> Result {
+    check_paths(configs)?;
+    let (mut written, mut left_out) = (0, 0);
+    for config in configs {
+        for (path, file) in &config.bundle.files {
+            if file.secret && !show_secrets {
+                left_out += 1;
+                continue;
             }
             let to = directory.join(&config.name).join(path);
             write_file(&to, file)
@@ -229,7 +239,7 @@ fn write(directory: &Path, configs: &[ResolvedConfig], show_secrets: bool) -> Re
     Ok(Exit::Ok)
 }
 
-fn write_file(to: &Path, file: &BundleFile) -> io::Result<()> {
+pub(super) fn write_file(to: &Path, file: &BundleFile) -> io::Result<()> {
     if let Some(folder) = to.parent() {
         fs::create_dir_all(folder)?;
     }

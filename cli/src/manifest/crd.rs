@@ -1,7 +1,11 @@
 //! Validates configs offline by the CRD: its schema and its CEL rules, like the API server, and
 //! unknown fields, which the API server drops silently.
 
-use std::{cmp::Ordering, collections::BTreeSet, sync::Arc};
+use std::{
+    cmp::Ordering,
+    collections::BTreeSet,
+    sync::{Arc, LazyLock},
+};
 
 use cel::{Context, Env, Value as Cel, extensions};
 use serde_json::{Map, Value, json};
@@ -23,10 +27,17 @@ const MAX_REASON_CHARS: usize = 300;
 /// Returns all violations of a config.
 #[must_use]
 pub fn check(manifest: &Node) -> Vec<Violation> {
-    let mut crds = quorate_crds::crds().into_iter();
-    let crd = crds.find(|crd| crd.spec.names.kind == "DistributedConfig");
-    let crd = serde_json::to_value(crd).unwrap_or_default();
-    let Some(schema) = crd.pointer("/spec/versions/0/schema/openAPIV3Schema") else {
+    check_as("DistributedConfig", manifest)
+}
+
+/// Returns all violations of an object of one of Quorate's kinds.
+#[must_use]
+pub fn check_as(kind: &str, manifest: &Node) -> Vec<Violation> {
+    static CRDS: LazyLock<Value> = LazyLock::new(|| json!(quorate_crds::crds()));
+    let mut crds = CRDS.as_array().into_iter().flatten();
+    let crd = crds.find(|crd| crd["spec"]["names"]["kind"] == kind);
+    let schema = crd.and_then(|crd| crd.pointer("/spec/versions/0/schema/openAPIV3Schema"));
+    let Some(schema) = schema else {
         return Vec::new();
     };
     let mut value = manifest.value();
@@ -194,8 +205,8 @@ impl Checker {
             .flatten()
         {
             let text = rule["rule"].as_str().unwrap_or_default();
-            // A transition rule needs an old object.
-            if text.contains("oldSelf") {
+            // A transition rule needs an old object, and the interpreter is built without times.
+            if text.contains("oldSelf") || text.contains("duration(") {
                 continue;
             }
             let message = rule["message"].as_str().unwrap_or(text);

@@ -28,6 +28,8 @@ pub enum LockCommand {
     /// the holder, and the lock is released as soon as the kubelet reports the end of the
     /// container.
     Run(LockRunArgs),
+    /// Create a lock of a ClusterQuorum ahead of its use. This needs all members.
+    Create(LockCreateArgs),
     /// List locks, their holders and the number of waiters.
     List(LockListArgs),
     /// Show the holders of a lock, and its waiters in their order.
@@ -43,12 +45,55 @@ pub enum LockCommand {
     Prune(LockPruneArgs),
 }
 
+impl LockCommand {
+    /// Whether the command names a ClusterQuorum.
+    #[must_use]
+    pub const fn is_of_quorum(&self) -> bool {
+        match self {
+            Self::Create(_) => true,
+            Self::Run(LockRunArgs { cluster_quorum, .. })
+            | Self::Show(LockArgs { cluster_quorum, .. })
+            | Self::Release(LockReleaseArgs { cluster_quorum, .. }) => cluster_quorum.is_some(),
+            Self::List(_) | Self::Prune(_) => false,
+        }
+    }
+}
+
+/// Arguments of lock create.
+#[derive(Args, Clone, Debug)]
+pub struct LockCreateArgs {
+    /// Name of the lock.
+    #[arg(value_name = "NAME")]
+    pub lock: String,
+
+    /// Name of the ClusterQuorum whose clusters hold the lock.
+    #[arg(long, value_name = "CLUSTERQUORUM")]
+    pub cluster_quorum: String,
+
+    /// Create a RedLock. Do so once, and not at each start: only you can know that it is new.
+    #[arg(long)]
+    pub redlock: bool,
+
+    /// Continue a RedLock that most clusters have lost. Give the highest token that your resources
+    /// have seen.
+    #[arg(long, value_name = "TOKEN", requires = "redlock")]
+    pub above_token: Option<u64>,
+
+    /// With --above-token: the longest --ttl of the lock's users, for which the command waits.
+    #[arg(long, default_value = "15s", requires = "above_token")]
+    pub ttl: Span,
+}
+
 /// Arguments of commands that take only a lock.
 #[derive(Args, Clone, Debug)]
 pub struct LockArgs {
     /// Name of the lock.
     #[arg(value_name = "NAME")]
     pub lock: String,
+
+    /// Name of the ClusterQuorum whose clusters hold the lock.
+    #[arg(long, value_name = "CLUSTERQUORUM")]
+    pub cluster_quorum: Option<String>,
 }
 
 /// Arguments of lock run.
@@ -90,6 +135,10 @@ pub struct LockRunArgs {
     /// in this cluster. All users must give the same one.
     #[arg(long, value_name = "CLUSTERQUORUM")]
     pub cluster_quorum: Option<String>,
+
+    /// Take the RedLock of this name, which is a Lease in each cluster. "lock create" makes it.
+    #[arg(long, requires = "cluster_quorum", conflicts_with_all = ["shared", "permits", "min_hold"])]
+    pub redlock: bool,
 
     /// Command and its arguments, after --.
     #[arg(last = true, required = true, value_name = "COMMAND")]
@@ -156,6 +205,10 @@ pub struct LockReleaseArgs {
     /// ID of the claim, from "lock show". By default the claim of the only holder.
     #[arg(long, value_name = "ID")]
     pub claim: Option<String>,
+
+    /// Name of the ClusterQuorum whose clusters hold the lock.
+    #[arg(long, value_name = "CLUSTERQUORUM")]
+    pub cluster_quorum: Option<String>,
 }
 
 /// Arguments of lock prune.

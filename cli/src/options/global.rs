@@ -98,7 +98,7 @@ pub enum DryRun {
 }
 
 /// The objects to list.
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, Debug, Default)]
 pub struct ListArgs {
     /// List objects in all namespaces.
     #[arg(short = 'A', long)]
@@ -195,6 +195,7 @@ impl Command {
     pub const fn resource(&self) -> Option<&'static str> {
         match self {
             Self::Lock(LockCommand::Run(_)) => None,
+            Self::Lock(command) if command.is_of_quorum() => None,
             Self::Lock(_) => Some("lease.coordination.k8s.io"),
             Self::Counter(_) => Some("distributedcounter.quorate.io"),
             Self::Adopt(options) => Some(options.workload.kind.resource),
@@ -213,6 +214,8 @@ impl Command {
     #[must_use]
     pub const fn has_dry_run(&self) -> bool {
         match self {
+            // The other clusters would store the writes.
+            Self::Lock(command) if command.is_of_quorum() => false,
             Self::Counter(CounterCommand::Get(_))
             | Self::Queue(
                 QueueCommand::Peek(_) | QueueCommand::Dead(_) | QueueCommand::Length(_),

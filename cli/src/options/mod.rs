@@ -4,6 +4,7 @@
 
 mod cluster_quorum;
 mod coordination;
+mod dev;
 mod global;
 mod migration;
 mod queue;
@@ -19,8 +20,9 @@ use crate::exit::Exit;
 pub use cluster_quorum::{ClusterQuorumCommand, Members, MembersChange, MembersForget, MembersOf};
 pub use coordination::{
     CounterAddArgs, CounterArgs, CounterCommand, CounterSetArgs, LockArgs, LockCommand,
-    LockListArgs, LockPruneArgs, LockReleaseArgs, LockRunArgs, Permits,
+    LockCreateArgs, LockListArgs, LockPruneArgs, LockReleaseArgs, LockRunArgs, Permits,
 };
+pub use dev::DevArgs;
 pub use global::{DryRun, ListArgs, Output, Target};
 pub(crate) use migration::workload_ref;
 pub use migration::{AdoptArgs, ImportArgs, ProtectArgs, Source, Workload, WorkloadKind};
@@ -127,9 +129,11 @@ pub enum Command {
     Render(RenderArgs),
     /// Offline: report mistakes in manifests, with file and line.
     Lint(LintArgs),
+    /// Offline: stand in for the sidecar, with the configs, counters and queues in manifests.
+    Dev(DevArgs),
     /// Offline: add the sidecar to labelled pods in manifests, like the chart's admission policy.
     Inject(InjectArgs),
-    /// Run a command under a lock, and inspect locks. Locks are Leases.
+    /// Run a command under a lock, and inspect locks.
     #[command(subcommand)]
     Lock(LockCommand),
     /// Read and change counters, each operation exactly once.

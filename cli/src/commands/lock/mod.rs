@@ -5,14 +5,17 @@ pub mod child;
 #[cfg(unix)]
 pub mod guardian;
 #[cfg(unix)]
+mod holding;
+#[cfg(unix)]
 mod platform;
 mod prune;
+mod quorum;
 mod release;
 #[cfg(unix)]
 pub mod run;
 pub(super) mod show;
 #[cfg(unix)]
-mod signals;
+pub(super) mod signals;
 #[cfg(unix)]
 pub mod terminal;
 #[cfg(unix)]
@@ -21,7 +24,7 @@ mod termination;
 pub mod windows;
 
 use k8s_openapi::api::coordination::v1::Lease;
-use kube::Api;
+use kube::{Api, ResourceExt};
 use quorate_coordination::{KubeState, LockError, LockState, lock::lease_name};
 
 use crate::{
@@ -42,7 +45,10 @@ pub async fn run_command(
 ) -> Result {
     match command {
         options::LockCommand::List(options) => show::list(cluster, printer, options).await,
-        options::LockCommand::Show(options) => show::show(cluster, printer, &options.lock).await,
+        options::LockCommand::Show(options) => show::show(cluster, printer, options).await,
+        options::LockCommand::Create(options) => {
+            Box::pin(quorum::create(cluster, printer, options)).await
+        }
         options::LockCommand::Release(options) => release::run(cluster, printer, options).await,
         options::LockCommand::Prune(options) => prune::run(cluster, printer, options).await,
         // `run` connects by itself, with its own exit codes.
@@ -56,17 +62,27 @@ fn leases(cluster: &Cluster) -> Api<Lease> {
 
 /// Reads the Lease of a lock, and decodes its state.
 async fn read(cluster: &Cluster, name: &str) -> Result<(Lease, LockState)> {
+    let lease = read_lease(cluster, name).await?;
+    let state = decode(&lease)?;
+    Ok((lease, state))
+}
+
+fn decode(lease: &Lease) -> Result<LockState> {
+    LockState::from_object(lease).map_err(|why| {
+        let namespace = lease.namespace().unwrap_or_default();
+        CliError::new(format!("Lease {namespace}/{}: {why}", lease.name_any()))
+    })
+}
+
+async fn read_lease(cluster: &Cluster, name: &str) -> Result<Lease> {
     let name = &lease_name(name).map_err(|error| CliError::new(error.to_string()))?;
     let what = format!("Lease {}/{name}", cluster.namespace);
     let lease = call(&format!("get {what}"), leases(cluster).get_opt(name)).await?;
-    let Some(lease) = lease else {
-        return Err(CliError::not_found(format!(
+    lease.ok_or_else(|| {
+        CliError::not_found(format!(
             "{what} does not exist: this lock was never used, or not lately"
-        )));
-    };
-    let state =
-        LockState::from_object(&lease).map_err(|why| CliError::new(format!("{what}: {why}")))?;
-    Ok((lease, state))
+        ))
+    })
 }
 
 fn failure(error: &LockError) -> CliError {

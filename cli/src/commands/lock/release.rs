@@ -1,12 +1,11 @@
 //! `lock release`: takes a lock from its holder by force.
 
-use kube::ResourceExt;
 use quorate_coordination::{
-    KubeNamespace, Lock, LockState,
-    lock::{DEFAULT_TTL, Foreign, Heartbeat},
+    KubeNamespace, Lock, LockState, Register,
+    lock::{DEFAULT_TTL, Foreign, Heartbeat, lease_name},
 };
 
-use super::{failure, read};
+use super::{failure, quorum, read};
 use crate::{
     cluster::Cluster,
     exit::{CliError, Exit, Result},
@@ -34,9 +33,30 @@ enum ReleaseTarget {
 /// # Errors
 /// Fails when nobody holds the lock, when there are several holders, or when `--force` is missing.
 pub async fn run(cluster: &Cluster, printer: Printer, options: &LockReleaseArgs) -> Result {
-    let (lease, state) = read(cluster, &options.lock).await?;
+    if let Some(set) = &options.cluster_quorum {
+        let (lock, read) = quorum::read(cluster, set, &options.lock).await?;
+        return Box::pin(release(cluster, printer, options, (&lock, &read.state))).await;
+    }
+    let (_, state) = read(cluster, &options.lock).await?;
+    let namespace = KubeNamespace::new(cluster.client.clone(), &cluster.namespace);
+    let lock = Lock::on_lease(
+        &namespace,
+        &options.lock,
+        identity::session(cluster)?,
+        DEFAULT_TTL,
+    )
+    .map_err(|error| failure(&error))?;
+    release(cluster, printer, options, (&lock, &state)).await
+}
+
+async fn release<R: Register<State = LockState>>(
+    cluster: &Cluster,
+    printer: Printer,
+    options: &LockReleaseArgs,
+    (lock, state): (&Lock<R>, &LockState),
+) -> Result {
     let name = format!("{}/{}", cluster.namespace, printable(&options.lock));
-    let target = target(&name, &state, options.claim.as_deref())?;
+    let target = target(&name, state, options.claim.as_deref())?;
     if !options.force && state.min_hold_end().is_some() && options.claim.is_none() {
         let by = printable(&state.held_by());
         return Err(CliError::new(format!(
@@ -46,14 +66,6 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &LockReleaseArgs)
     if !options.force {
         return Err(CliError::new(force_required(&name, &target)));
     }
-    let namespace = KubeNamespace::new(cluster.client.clone(), &cluster.namespace);
-    let lock = Lock::on_lease(
-        &namespace,
-        &options.lock,
-        identity::session(cluster)?,
-        DEFAULT_TTL,
-    )
-    .map_err(|error| failure(&error))?;
     let identity = match &target {
         ReleaseTarget::Claim { id, identity, .. } => {
             lock.force_release(id)
@@ -83,7 +95,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &LockReleaseArgs)
     let message = format!("lock {name}: {} {result}", printable(identity));
     printer.print_action(&ActionResult {
         namespace: &cluster.namespace,
-        name: &lease.name_any(),
+        name: &lease_name(&options.lock).unwrap_or_default(),
         changed: true,
         revision: None,
         message,

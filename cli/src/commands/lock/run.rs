@@ -3,17 +3,20 @@
 use std::{convert::Infallible, time::Duration};
 
 use quorate_coordination::{
-    Held, KubeNamespace, Lock, LockError, LockState, Register, Session, clusters,
-    lock::{Invalid, LONGEST_TTL, MinHold, SHORTEST_TTL, lease_name, operation_limit},
-    quorum::QuorumClient,
+    Held, KubeNamespace, Lock, LockError, LockState, RedLockError, Register, Session,
+    lock::{
+        Invalid, LONGEST_TTL, LockOpenError, MinHold, QuorumLock, SHORTEST_TTL, lease_name,
+        operation_limit,
+    },
+    quorum::KubeQuorum,
 };
-use quorate_crds::names;
 use rustix::process::Signal;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     child::{Child, exit_code},
-    leases,
+    holding::Holding,
+    leases, quorum,
     signals::{self, Signals},
     terminal::ForegroundTerminal,
     termination::TerminationSchedule,
@@ -67,41 +70,30 @@ pub async fn run(target: &Target, options: &LockRunArgs) -> Result {
         schedule,
         signals,
     };
-    let (client, namespace) = (cluster.client.clone(), &cluster.namespace);
-    match &options.cluster_quorum {
-        None => {
-            let leases = KubeNamespace::new(client, namespace);
-            let lock = Lock::on_lease(&leases, &options.lock, session.clone(), ttl);
-            if options.wait.is_none() {
-                check_server(&cluster, &lease).await?;
-            }
-            run.holding(&lock.map_err(|error| lock_error(&error))?)
-                .await
+    let namespace = KubeNamespace::new(cluster.client.clone(), &cluster.namespace);
+    let Some(set) = &options.cluster_quorum else {
+        let lock = Lock::on_lease(&namespace, &options.lock, session.clone(), ttl);
+        if options.wait.is_none() {
+            check_server(&cluster, &lease).await?;
         }
-        Some(set) => {
-            let no_server = |message: String| CliError {
-                exit: Exit::ServerUnavailable,
-                message,
-            };
-            let members = clusters::members(&client, namespace, set)
-                .await
-                .map_err(|e| no_server(e.to_string()))?;
-            let name = names::lock_register(&lease);
-            let quorum = QuorumClient {
-                clusters: &members,
-                namespace,
-                cluster_quorum: set,
-                session: &session,
-                limit: clusters::CALL_TIMEOUT,
-            };
-            let opened = quorum.open(&name, LockState::default()).await;
-            let register = opened.map_err(|error| no_server(error.to_string()))?;
-            let lock = Lock::new(register, session.clone(), &options.lock, ttl)
-                .map_err(|error| lock_error(&error))?;
-            let local = KubeNamespace::new(client.clone(), namespace);
-            run.holding(&lock.with_clock_of(&local)).await
-        }
+        let lock = lock.map_err(|error| lock_error(&error))?;
+        let held = run.acquire(&lock, options.wait.map(Duration::from)).await?;
+        return run.holding(held).await;
+    };
+    if options.redlock {
+        let held = Box::pin(run.acquire_redlock(set)).await?;
+        return Box::pin(run.holding(held)).await;
     }
+    let lock = QuorumLock {
+        namespace: &namespace,
+        cluster_quorum: set,
+        name: &options.lock,
+    };
+    let began = Instant::now();
+    let lock = Box::pin(run.open(lock)).await?;
+    let left = |wait| Duration::from(wait).saturating_sub(began.elapsed());
+    let held = Box::pin(run.acquire(&lock, options.wait.map(left))).await?;
+    Box::pin(run.holding(held)).await
 }
 
 /// Checks the connection before a wait without timeout, which would hide a wrong address: it
@@ -126,10 +118,9 @@ struct LockRun<'a> {
 }
 
 impl LockRun<'_> {
-    /// Acquires the lock, runs the command, and releases the lock.
-    async fn holding<R: Register<State = LockState>>(&mut self, lock: &Lock<R>) -> Result {
+    /// Runs the command, and releases the lock.
+    async fn holding(&mut self, held: impl Holding) -> Result {
         let (namespace, options) = (&self.cluster.namespace, self.options);
-        let held = self.acquire(lock).await?;
         let slots: Vec<_> = held.slots().iter().map(u32::to_string).collect();
         let environment = [
             ("QUORATE_TOKEN", held.token().to_string()),
@@ -143,7 +134,7 @@ impl LockRun<'_> {
         let mut child = match started {
             Ok(child) => child,
             Err(error) => {
-                release(held).await;
+                self.release(held).await;
                 return Err(usage_error(&format!(
                     "the command cannot be started: {error}"
                 )));
@@ -168,7 +159,7 @@ impl LockRun<'_> {
         let grace = async { drop(timeout(grace, self.signals.next()).await) };
         let status = child.reap(grace).await;
         let status = status.map_err(|error| usage_error(&error))?;
-        let lost = match (release(held).await, lost) {
+        let lost = match (self.release(held).await, lost) {
             (_, Some(lost)) => Some(lost),
             (ReleaseOutcome::Gone, None) => {
                 Some("it was revoked before the command ended".to_owned())
@@ -191,10 +182,12 @@ impl LockRun<'_> {
     }
 
     /// Waits until the lock is acquired, or a signal arrives.
-    async fn acquire<R: Register<State = LockState>>(&mut self, lock: &Lock<R>) -> Result<Held<R>> {
-        let options = self.options;
-        let name = format!("{}/{}", self.cluster.namespace, printable(&options.lock));
-        let (min_hold, wait) = (self.min_hold, options.wait.map(Duration::from));
+    async fn acquire<R: Register<State = LockState>>(
+        &mut self,
+        lock: &Lock<R>,
+        wait: Option<Duration>,
+    ) -> Result<Held<R>> {
+        let (options, name, min_hold) = (self.options, self.name(), self.min_hold);
         let acquired = async {
             if min_hold.is_zero() {
                 lock.acquire(options.mode(), wait).await
@@ -208,20 +201,88 @@ impl LockRun<'_> {
             never = report_waiting(lock, &name) => match never {},
         };
         let _ = timeout(RELEASE_LIMIT, lock.drained()).await;
-        let message = format!("{} while waiting for lock {name}", signals::name(signal));
-        let code = u8::try_from(128 + signal.as_raw()).unwrap_or(u8::MAX);
-        Err(CliError {
-            exit: Exit::Command(code),
-            message,
+        Err(self.interrupted(signal))
+    }
+
+    /// Opens the lock of a ClusterQuorum. Within `--wait`, it waits for members that are away.
+    async fn open(&mut self, lock: QuorumLock<'_>) -> Result<Lock<KubeQuorum<LockState>>> {
+        let (name, options, session) = (self.name(), self.options, self.session);
+        let opened = async {
+            let (began, mut reported) = (Instant::now(), false);
+            loop {
+                let error = match lock.open(session.clone(), options.ttl.into()).await {
+                    Ok(lock) => return Ok(lock),
+                    Err(LockOpenError::Lock(error)) => return Err(lock_error(&error)),
+                    Err(error) => error,
+                };
+                let may_wait = match options.wait {
+                    Some(wait) => began.elapsed() + TICK < wait.into(),
+                    // As in `check_server`.
+                    None => reported || matches!(error, LockOpenError::Open(_)),
+                };
+                if !may_wait || !error.is_outage() {
+                    return Err(unavailable(&error));
+                }
+                if !std::mem::replace(&mut reported, true) {
+                    note(&printable(&format!("waiting for lock {name}: {error}")));
+                }
+                sleep(TICK).await;
+            }
+        };
+        tokio::select! {
+            opened = opened => opened,
+            signal = self.signals.next() => Err(self.interrupted(signal)),
+        }
+    }
+
+    /// Waits until the RedLock is acquired, or a signal arrives.
+    async fn acquire_redlock(&mut self, set: &str) -> Result<impl Holding + use<>> {
+        let (options, session) = (self.options, self.session.clone());
+        let names = (set, options.lock.as_str());
+        let lock = quorum::redlock(self.cluster, names, session, options.ttl.into()).await;
+        let lock = lock.map_err(|error| unavailable(&error))?;
+        let acquired = tokio::select! {
+            acquired = lock.acquire(options.wait.map(Duration::from)) => acquired,
+            signal = self.signals.next() => return Err(self.interrupted(signal)),
+        };
+        acquired.map_err(|error| CliError {
+            exit: match error {
+                RedLockError::Busy { .. } => Exit::LockTimeout,
+                _ => Exit::ServerUnavailable,
+            },
+            message: quorum::redlock_message(&error),
         })
     }
 
+    fn name(&self) -> String {
+        let (namespace, lock) = (&self.cluster.namespace, &self.options.lock);
+        format!("{namespace}/{}", printable(lock))
+    }
+
+    fn interrupted(&self, signal: Signal) -> CliError {
+        let (signal_name, name) = (signals::name(signal), self.name());
+        CliError {
+            exit: Exit::Command(u8::try_from(128 + signal.as_raw()).unwrap_or(u8::MAX)),
+            message: format!("{signal_name} while waiting for lock {name}"),
+        }
+    }
+
+    async fn release(&self, held: impl Holding) -> ReleaseOutcome {
+        let limit = operation_limit(self.options.ttl.into(), RELEASE_LIMIT);
+        let reason = match timeout(limit, held.release()).await {
+            Ok(Ok(true)) => return ReleaseOutcome::Released,
+            Ok(Ok(false)) => return ReleaseOutcome::Gone,
+            Ok(Err(reason)) => reason,
+            Err(_) => format!("no response within {} s", limit.as_secs()),
+        };
+        note(&format!(
+            "the lock could not be released, so others wait until it expires: {reason}"
+        ));
+        ReleaseOutcome::Unknown
+    }
+
     /// Waits for the end of the command. Ends it when the lock is lost, and returns the reason.
-    async fn supervise<R: Register<State = LockState>>(
-        &mut self,
-        held: &Held<R>,
-        child: &mut Child,
-    ) -> Option<String> {
+    async fn supervise(&mut self, held: &impl Holding, child: &mut Child) -> Option<String> {
         let (clock, schedule) = (&self.session.clock, self.schedule);
         let mut expiry = Duration::ZERO;
         let reason = loop {
@@ -284,18 +345,11 @@ enum ReleaseOutcome {
     Unknown,
 }
 
-async fn release<R: Register<State = LockState>>(held: Held<R>) -> ReleaseOutcome {
-    let limit = operation_limit(held.ticket().ttl(), RELEASE_LIMIT);
-    let reason = match timeout(limit, held.release()).await {
-        Ok(Ok(())) => return ReleaseOutcome::Released,
-        Ok(Err(LockError::NoSuchClaim { .. })) => return ReleaseOutcome::Gone,
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("no response within {} s", limit.as_secs()),
-    };
-    note(&format!(
-        "the lock could not be released, so others wait until it expires: {reason}"
-    ));
-    ReleaseOutcome::Unknown
+fn unavailable(reason: &dyn std::fmt::Display) -> CliError {
+    CliError {
+        exit: Exit::ServerUnavailable,
+        message: reason.to_string(),
+    }
 }
 
 fn usage_error(reason: &dyn std::fmt::Display) -> CliError {

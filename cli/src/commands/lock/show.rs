@@ -10,13 +10,13 @@ use quorate_coordination::{
 use quorate_crds::names;
 use serde::Serialize;
 
-use super::read;
+use super::{decode, quorum, read_lease};
 use crate::{
     cluster::Cluster,
-    exit::{Exit, Result},
+    exit::{CliError, Exit, Result},
     format::{Cell, Fields, Style, Tone, age, count, printable, table},
     listing::Listing,
-    options::LockListArgs,
+    options::{LockArgs, LockListArgs, Output},
     printer::{Printer, note},
 };
 
@@ -31,6 +31,12 @@ pub struct LockView {
     /// Name of the lock, if a Lease cannot have it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock: Option<String>,
+    /// The ClusterQuorum whose clusters hold the lock, which then has no Lease.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster_quorum: Option<String>,
+    /// Whether the Lease is this cluster's part of a RedLock.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub redlock: bool,
     /// The resource version of the Lease. No fencing token issued so far is higher.
     pub token: Option<u64>,
     /// The holders, in the order in which they acquired the lock.
@@ -100,12 +106,31 @@ struct List<'a> {
 ///
 /// # Errors
 /// Fails when the lock does not exist, or the API server fails.
-pub async fn show(cluster: &Cluster, printer: Printer, name: &str) -> Result {
-    let (lease, state) = read(cluster, name).await?;
+pub async fn show(cluster: &Cluster, printer: Printer, options: &LockArgs) -> Result {
+    let lock = match &options.cluster_quorum {
+        Some(set) => quorum::view(cluster, set, &options.lock).await?,
+        None => own_view(cluster, printer, &options.lock).await?,
+    };
     let now = Timestamp::now();
-    let lock = LockView::of(&lease, &state, now);
     printer.print(&lock, |style| detail(style, &lock, now))?;
     Ok(Exit::Ok)
+}
+
+/// Returns what this cluster knows of a lock.
+async fn own_view(cluster: &Cluster, printer: Printer, name: &str) -> Result<LockView> {
+    match read_lease(cluster, name).await {
+        Ok(lease) => match quorum::redlock_view(&lease, Timestamp::now()) {
+            Some(view) => Ok(view),
+            None => Ok(LockView::of(&lease, &decode(&lease)?, Timestamp::now())),
+        },
+        Err(
+            missing @ CliError {
+                exit: Exit::NotFound,
+                ..
+            },
+        ) if printer.output != Output::Name => quorum::own_view(cluster, name).await.ok_or(missing),
+        Err(error) => Err(error),
+    }
 }
 
 /// Runs `lock list`.
@@ -114,7 +139,12 @@ pub async fn show(cluster: &Cluster, printer: Printer, name: &str) -> Result {
 /// Fails when the API server fails.
 pub async fn list(cluster: &Cluster, printer: Printer, options: &LockListArgs) -> Result {
     let listing = Listing::<Lease>::of(cluster, &options.list, None);
+    // Scripts pass names on to `kubectl delete`, which only suits the locks of one cluster.
+    let has_others = printer.output != Output::Name;
     let view = |lease: &Lease| {
+        if has_others && let Some(view) = quorum::redlock_view(lease, Timestamp::now()) {
+            return Some(view);
+        }
         let is_selected = options.all || lease.annotations().contains_key(names::LOCK);
         is_selected.then(|| read_lock(lease, Timestamp::now()))?
     };
@@ -124,7 +154,10 @@ pub async fn list(cluster: &Cluster, printer: Printer, options: &LockListArgs) -
     if options.list.watch {
         return listing.watch(printer, view, text).await;
     }
-    let locks: Vec<LockView> = listing.list(view).await?.readable;
+    let mut locks: Vec<LockView> = listing.list(view).await?.readable;
+    if has_others {
+        locks.extend(quorum::own_views(cluster, &options.list).await);
+    }
     printer.print(&List { locks: &locks }, |style| text(style, &locks))?;
     Ok(Exit::Ok)
 }
@@ -168,6 +201,8 @@ impl LockView {
             namespace: lease.namespace().unwrap_or_default(),
             name: lease.name_any(),
             lock: recorded_name(lease).map(str::to_owned),
+            cluster_quorum: None,
+            redlock: false,
             token: lease
                 .resource_version()
                 .and_then(|version| version.parse().ok()),
@@ -198,6 +233,12 @@ impl LockView {
 
     fn lock_name(&self) -> &str {
         self.lock.as_ref().unwrap_or(&self.name)
+    }
+
+    /// Names the clusters that hold the lock, if those are several.
+    fn clusters(&self) -> Option<&str> {
+        let redlock = self.redlock.then_some("RedLock");
+        self.cluster_quorum.as_deref().or(redlock)
     }
 
     fn held_by(&self) -> String {
@@ -239,6 +280,7 @@ fn rows(style: Style, locks: &[LockView], namespaces: bool, now: Timestamp) -> S
         return "no locks\n".to_owned();
     }
     let since = |time: Option<Timestamp>| time.map(|time| age(time, now)).unwrap_or_default();
+    let has_clusters = locks.iter().any(|lock| lock.clusters().is_some());
     let row = |lock: &LockView| -> Vec<Cell> {
         let how = match (&lock.foreign, lock.holders.first()) {
             _ if lock.min_hold_until.is_some() => mode(Mode::Exclusive),
@@ -247,7 +289,7 @@ fn rows(style: Style, locks: &[LockView], namespaces: bool, now: Timestamp) -> S
             (None, None) => String::new(),
         };
         let held = !(lock.holders.is_empty() && lock.foreign.is_none());
-        let cells = [
+        let mut cells = vec![
             lock.lock_name().into(),
             Cell::toned(lock.held_by(), lock.tone()),
             how.into(),
@@ -263,13 +305,16 @@ fn rows(style: Style, locks: &[LockView], namespaces: bool, now: Timestamp) -> S
                 .into(),
             lock.transitions.to_string().into(),
         ];
+        if has_clusters {
+            cells.insert(1, lock.clusters().unwrap_or_default().into());
+        }
         namespaces
             .then(|| lock.namespace.as_str().into())
             .into_iter()
             .chain(cells)
             .collect()
     };
-    let head = [
+    let mut head = vec![
         "NAMESPACE",
         "NAME",
         "HELD BY",
@@ -280,6 +325,9 @@ fn rows(style: Style, locks: &[LockView], namespaces: bool, now: Timestamp) -> S
         "TOKEN",
         "TRANSITIONS",
     ];
+    if has_clusters {
+        head.insert(2, "CLUSTERS");
+    }
     table(
         style,
         style.columns(&head[usize::from(!namespaces)..], 2),
@@ -299,6 +347,9 @@ fn detail(style: Style, lock: &LockView, now: Timestamp) -> String {
     );
     if lock.lock.is_some() {
         fields.add("Lease", lock.name.clone());
+    }
+    if let Some(clusters) = lock.clusters() {
+        fields.add("Clusters", printable(clusters));
     }
     fields.add(
         "Held by",
