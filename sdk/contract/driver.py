@@ -1,6 +1,7 @@
 """Does the tasks of the contract test with the client for Python: MODEL TASK NAME [VALUE]."""
 
 import asyncio
+import ctypes
 import multiprocessing
 import os
 import signal
@@ -10,11 +11,13 @@ import time
 from contextlib import suppress
 
 import quorate
-import quorate.aio
 
 WORKERS, ROUNDS = 3, 2
+STALL = 20
 MODEL, TASK, NAME, VALUE = [*sys.argv[1:], ""][:4]
 PERMITS = 2 if VALUE == "permits" else None
+QUORUM = "world" if VALUE == "world" else None
+SHARED = VALUE == "shared"
 client, aio, stop = quorate.Client(), quorate.aio.Client(), threading.Event()
 
 
@@ -34,10 +37,21 @@ def show(config: quorate.Config) -> None:
     say("config", config.files["a.yaml"].hex(), config.files["b/c.yaml"].hex())
 
 
+def take(config: quorate.Config) -> None:
+    if b"bad" in config.files["a.yaml"]:
+        raise ValueError(config.files["a.yaml"])
+    show(config)
+
+
 def toil(grant: quorate.Grant) -> None:
     """Only in a thread does this work look at its grant."""
     try:
         say("began", grant.token)
+        if VALUE == "stalled":
+            # Unlike CDLL, this keeps the interpreter's lock during the call.
+            ctypes.PyDLL(None).sleep(STALL)
+        if VALUE == "forking" and os.fork():
+            os.wait()
         while not stop.is_set():
             if MODEL == "thread":
                 grant.sleep(0.2)
@@ -63,7 +77,9 @@ def perform() -> None:
         case "lead":
             client.lead(NAME, toil, stop=stop, interrupt=VALUE != "heedless")
         case "hold":
-            with client.lock(NAME, wait=0, shared=VALUE == "shared", permits=PERMITS) as lock:
+            with client.lock(
+                NAME, wait=0, shared=SHARED, permits=PERMITS, cluster_quorum=QUORUM
+            ) as lock:
                 toil(lock)
         case "once":
             with client.lock(NAME, wait=0, min_hold=3600):
@@ -83,8 +99,10 @@ def perform() -> None:
             say("result", client.queue(NAME).send("scheduled", delay=3600))
         case "consume":
             client.queue(NAME).work(toil if VALUE == "slow" else handle, stop=stop)
-        case "watch":
-            with client.watch(NAME, show):
+        case "limited":
+            client.queue(NAME).work(toil, stop=stop, timeout=1)
+        case "watch" | "follow":
+            with client.watch(NAME, take):
                 stop.wait()
 
 
@@ -120,7 +138,9 @@ async def perform_async() -> None:
         case "lead":
             await aio.lead(NAME, toil_async)
         case "hold":
-            async with aio.lock(NAME, wait=0, shared=VALUE == "shared", permits=PERMITS) as lock:
+            async with aio.lock(
+                NAME, wait=0, shared=SHARED, permits=PERMITS, cluster_quorum=QUORUM
+            ) as lock:
                 await toil_async(lock)
         case "once":
             async with aio.lock(NAME, wait=0, min_hold=3600):
@@ -136,6 +156,10 @@ async def perform_async() -> None:
             say("result", await aio.queue(NAME).send("scheduled", delay=3600))
         case "consume":
             await aio.queue(NAME).work(toil_async if VALUE == "slow" else handle_async)
+        case "limited":
+            await aio.queue(NAME).work(toil_async, timeout=1)
+        case "follow":
+            await aio.follow(NAME, take)
         case "watch":
             async for config in aio.watch(NAME):
                 show(config)

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from examples import endless
-from world import LONGEST_WAIT, MODELS, Case, Program, Sidecar, apply
+from world import LONGEST_WAIT, MODELS, Case, Program, Sidecar, apply, driver, needs_cluster
 
 WORK = "work|step"
 RENEWING = ("lock.sh", "lock.py", "lock.mjs", "Lock.java", "queue.py")
@@ -42,6 +42,7 @@ class Holder:
         return self.steps()
 
 
+@needs_cluster
 class Faults(Case):
     def hold(self, sidecar: Sidecar, kind: str, fault: str, *task: str) -> Holder:
         name, (what, _, model) = name_of(kind, fault), kind.partition("-")
@@ -74,8 +75,14 @@ class Faults(Case):
 
         losing = [contested(sidecars[fault], kind, fault) for fault in sidecars for kind in KINDS]
         control = contested(sidecars["stopped"], "lock-main", "control", "lead", "heedless")
-        suspended = [contested(healthy, f"lock-{model}", "suspended", "hold") for model in MODELS]
+        suspended = contested(healthy, "lock-go", "suspended", "hold")
+        parent = contested(healthy, "lock-main", "killed-parent", "hold", "forking")
         lasting = [self.hold(healthy, kind, "none") for kind in KINDS]
+        # Python keeps its lock while none of its threads can run.
+        frozen = [self.hold(healthy, f"lock-{model}", "frozen", "hold") for model in MODELS[:3]]
+        stalled = self.start(healthy.url, *driver("main"), "hold", "lock-stalled", "stalled")
+        stalled.expect("began")
+        lasting += [*frozen, Holder("lock-stalled", stalled)]
         lasting.append(self.hold(healthy, "lock-asyncio", "blocked", "lead", "blocking"))
         lasting.append(self.hold(healthy, "lock-go", "cancelled", "wind-down"))
         lasting[-1].program.process.terminate()
@@ -86,7 +93,9 @@ class Faults(Case):
         self.addCleanup(os.kill, second, signal.SIGCONT)
         os.kill(second, signal.SIGSTOP)
         sidecars["killed"].kill()
-        for program in (sidecars["stopped"], *(holder.program for holder in suspended)):
+        parent.program.process.kill()
+        losing.append(parent)
+        for program in (sidecars["stopped"], *(one.program for one in (suspended, *frozen))):
             program.process.send_signal(signal.SIGSTOP)
         refusals = pool.map(lambda holder: holder.succeed(other, 17), lasting)
         pool.shutdown()
@@ -103,11 +112,13 @@ class Faults(Case):
             with self.subTest(holder.name):
                 self.assertIsNone(refusal, holder)
                 self.assertIsNone(holder.program.process.poll(), holder)
-        for holder in suspended:
-            with self.subTest(holder.name):
-                holder.program.process.send_signal(signal.SIGCONT)
-                self.assertEqual(holder.program.expect("error"), ["gone"])
-                self.assertRegex(healthy.log.read_text(), f"WARN.*without a renewal.*{holder.name}")
+        self.assertTrue(parent.program.said("stopped"), parent)
+        for holder in (suspended, *frozen):
+            holder.program.process.send_signal(signal.SIGCONT)
+        self.assertEqual(suspended.program.expect("error"), ["gone"])
+        self.assertRegex(healthy.log.read_text(), f"WARN.*without a renewal.*{suspended.name}")
+        for program in (stalled, *(holder.program for holder in frozen)):
+            program.expect(WORK, len(program.said(WORK)) + 3)
 
         os.kill(second, signal.SIGCONT)
         sidecars["stopped"].process.send_signal(signal.SIGCONT)

@@ -1,6 +1,6 @@
 """Locks with any name, with a minimum hold time, and across a restart of the sidecar."""
 
-from world import FOLDER, MODELS, Case
+from world import FOLDER, MODELS, Case, needs_cluster
 
 
 class Locks(Case):
@@ -12,6 +12,7 @@ class Locks(Case):
             for program in self.drive_all(url, "once", name):
                 self.assertEqual(program.expect("result|error"), ["lock-busy"], program)
 
+    @needs_cluster
     def test_a_lock_outlasts_a_restart_of_the_sidecar(self) -> None:
         pod, other = self.sidecar(f"unix:{FOLDER}/restarted.sock"), self.sidecar()
         holders = self.drive_all(pod.url, "hold", "restarted", "shared")

@@ -5,7 +5,19 @@ import sys
 import time
 from datetime import datetime
 
-from world import FOLDER, MODELS, ROOT, Case, apply, go_build, kubectl, publish, until
+from world import (
+    DEADLINE,
+    FOLDER,
+    MODELS,
+    ROOT,
+    Case,
+    apply,
+    go_build,
+    kubectl,
+    needs_cluster,
+    publish,
+    until,
+)
 
 
 class Operations(Case):
@@ -28,6 +40,7 @@ class Operations(Case):
             self.assertEqual(sum(result.isdigit() for result in results), holders, programs)
             self.assertEqual(results.count("lock-busy"), 4 - holders, programs)
 
+    @needs_cluster
     def test_a_revoked_lock_ends_its_work(self) -> None:
         programs = self.drive_all(self.url, "hold", "revoked", "shared")
         for program in programs:
@@ -37,7 +50,7 @@ class Operations(Case):
             self.assertEqual(program.expect("error"), ["gone"])
 
     def test_shutdown_gives_everything_back(self) -> None:
-        apply("Queue", "shutdown", visibilityTimeout="1h", backoff={"initial": "1h"})
+        apply("Queue", "shutdown", visibilityTimeout="1h", backoff={"initial": "1h"}, maxAttempts=1)
         for model in MODELS:
             self.pod.call("POST", "queues/shutdown/messages", payload=model)
         holders = self.drive_all(self.url, "hold", "shutdown", "shared")
@@ -54,6 +67,8 @@ class Operations(Case):
         self.assertNotIn("a lock is lost", self.pod.log.read_text())
         until(lambda: self.states("shutdown") == ["Ready"] * 4, "released messages")
         self.assertEqual(self.delays("shutdown"), {})
+        again = self.pod.call("POST", "queues/shutdown/receive", wait=DEADLINE)["messages"]
+        self.assertEqual(again[0]["attempts"], 1)
 
     def delays(self, queue: str) -> dict[str, int]:
         """Returns the hours for which each payload is delayed."""
@@ -109,6 +124,7 @@ class Operations(Case):
             )
         until(lambda: not any(map(self.states, MODELS)), "acknowledgements")
 
+    @needs_cluster
     def test_loops_outlast_a_restart_on_the_socket(self) -> None:
         apply("Queue", "restart")
         socket = f"unix:{FOLDER}/api.sock"

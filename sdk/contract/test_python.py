@@ -2,14 +2,52 @@
 
 import asyncio
 import os
+import re
 import subprocess
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from http.client import HTTPConnection
 
 import quorate
 import quorate.aio
-from world import DEADLINE, Case, kubectl, publish, until
+from world import DEADLINE, FOLDER, Case, kubectl, needs_cluster, publish, until
+
+WEB_APP = """
+import time, quorate
+client, inside = quorate.Client(), []
+def app(environ, start):
+    with client.lock("order:7"):
+        inside.append(1)
+        time.sleep(0.2)
+        start("200 OK" if len(inside) == 1 else "500 Overlap", [])
+        inside.clear()
+    return []
+"""
+FORKING = """
+import multiprocessing, os, time, quorate
+def say(word): os.write(1, f"{word}\\n".encode())
+try:
+    with quorate.Client().lock("forking"):
+        pool = multiprocessing.get_context("fork").Pool(1)
+        if not (child := os.fork()):
+            time.sleep(600)
+except quorate.Lost:
+    say("stopped")
+    os._exit(0)
+os.waitpid(child, 0)
+say(f"result {pool.apply(os.getpid) == pool._pool[0].pid and pool._pool[0].name}")
+"""
+WINDOWS = """
+import asyncio, os, signal, socket
+loop = asyncio.new_event_loop()
+del os.fork, os.register_at_fork, signal.SIGURG, signal.pthread_kill, socket.AF_UNIX
+import quorate
+with quorate.Client().lock("windows"):
+    print("result", loop.run_until_complete(quorate.aio.Client().config("web")).name)
+quorate.Client("unix:/none").config("web")
+"""
 
 
 def shown(config: quorate.Config) -> str:
@@ -34,6 +72,30 @@ class Python(Case):
             if child == 0:
                 os._exit(held)
 
+    def test_a_child_stops_when_its_parent_releases(self) -> None:
+        program = self.start(self.pod.url, sys.executable, "-SBc", FORKING)
+        program.expect("stopped")
+        # A pool may serve later blocks, so its worker is only told.
+        self.assertEqual(program.expect("result"), ["ForkPoolWorker-1"], program)
+
+    def test_it_needs_nothing_that_windows_lacks(self) -> None:
+        program = self.start(self.pod.url, sys.executable, "-SBc", WINDOWS)
+        self.assertEqual(program.expect("result"), ["web"])
+        self.assertIn("no Unix sockets: set QUORATE_URL", program.expect("quorate._errors")[0])
+
+    @needs_cluster
+    def test_gunicorn_with_gevent_may_preload_it(self) -> None:
+        (FOLDER / "web_app.py").write_text(WEB_APP)
+        options = ["--bind=127.0.0.1:0", "--worker-class=gevent", "--preload", f"--chdir={FOLDER}"]
+        command = [sys.executable, "-m", "gunicorn", "--no-control-socket", *options, "web_app:app"]
+        server = self.start(self.pod.url, *command)
+        address = until(lambda: re.search(r"at: http://(\S+)", server.log.read_text()), server)[1]
+        links = [HTTPConnection(address, timeout=DEADLINE) for _ in range(3)]
+        for link in links:
+            self.addCleanup(link.close)
+            link.request("GET", "/")
+        self.assertEqual([link.getresponse().status for link in links], [200] * 3, server)
+
     def test_a_watch_goes_on_in_a_child(self) -> None:
         with self.client.watch("web", lambda _: None) as watch:
             if not (child := os.fork()):
@@ -46,21 +108,18 @@ class Python(Case):
             self.assertEqual(os.waitpid(child, 0)[1], 0)
 
     def test_a_watch_outlasts_a_failing_callback(self) -> None:
-        failing = threading.Event()
-
         def parse(config: quorate.Config) -> None:
-            if failing.is_set():
+            if b"bad" in config.files["a.yaml"]:
                 raise ValueError(config.files)
 
         with self.client.watch("web", parse) as watch, self.assertLogs("quorate", "ERROR") as logs:
-            failing.set()
-            bad = publish()
+            bad = publish("bad")
             self.assertNotIn("x: ", until(lambda: logs.output, "the failure")[0])
             self.assertNotEqual(shown(watch.current), bad)
-            failing.clear()
             good = publish()
             until(lambda: shown(watch.current) == good, "the next revision")
 
+    @needs_cluster
     def test_a_loss_unwinds_to_its_own_block(self) -> None:
         called = threading.Event()
         with self.assertRaisesRegex(quorate.Lost, "lock outer"), self.client.lock("outer") as outer:

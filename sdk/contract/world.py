@@ -29,6 +29,10 @@ LONGEST_WAIT = 300
 # Python's main thread (which forks in order to contend), another thread, a task, and goroutines.
 MODELS = ("main", "thread", "asyncio", "go")
 NUMBERS = itertools.count()
+# Without a cluster, one process of `kubectl quorate dev` stands for all sidecars.
+IN_MEMORY = "SIDECAR" not in os.environ
+MANIFESTS = FOLDER / "manifests"
+needs_cluster = unittest.skipIf(IN_MEMORY, "it needs a cluster")
 
 
 def until(probe: Callable[[], T | None], what: object) -> T:
@@ -47,20 +51,31 @@ def kubectl(*arguments: str, text: str = "") -> None:
 
 def apply(kind: str, *names: str, **spec: object) -> None:
     common = {"apiVersion": "quorate.io/v1alpha1", "kind": f"Distributed{kind}", "spec": spec}
-    text = "".join(json.dumps({**common, "metadata": {"name": name}}) for name in names)
-    kubectl("apply", "--server-side", "--validate=false", "-f", "-", text=text)
+    texts = {name: json.dumps({**common, "metadata": {"name": name}}) for name in names}
+    if not IN_MEMORY:
+        text = "".join(texts.values())
+        kubectl("apply", "--server-side", "--validate=false", "-f", "-", text=text)
+        return
+    MANIFESTS.mkdir(exist_ok=True)
+    for name, text in texts.items():
+        (MANIFESTS / f"{kind}-{name}.json").write_text(text)
+    paths = {"Counter": "counters/{}", "Queue": "queues/{}/messages"}
+    if path := paths.get(kind):
+        until(lambda: all("status" not in dev().call("GET", path.format(n)) for n in names), dev())
 
 
-def publish() -> str:
+def publish(prefix: str = "") -> str:
     """Changes the config `web`, and returns what a driver prints for it."""
     number, files = next(NUMBERS), [{"path": "a.yaml"}, {"path": "b/c.yaml"}]
-    apply("Config", "web", layers=[{"name": "a", "inline": {"x": number}}], files=files)
-    return " ".join([f"x: {number}\n".encode().hex()] * 2)
+    value = f"{prefix}{number}" if prefix else number
+    apply("Config", "web", layers=[{"name": "a", "inline": {"x": value}}], files=files)
+    return " ".join([f"x: {value}\n".encode().hex()] * 2)
 
 
 @cache
 def prepare() -> None:
-    kubectl("create", "namespace", NAMESPACE)
+    if not IN_MEMORY:
+        kubectl("create", "namespace", NAMESPACE)
     publish()
 
 
@@ -70,6 +85,12 @@ def go_build(folder: Path) -> Path:
     command = ["go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", f"-o={program}"]
     subprocess.run(command, cwd=folder, env={**os.environ, "CGO_ENABLED": "0"}, check=True)
     return program
+
+
+def driver(model: str) -> list[str | Path]:
+    if model == "go":
+        return [go_build(ROOT / "sdk/go/internal/driver")]
+    return [sys.executable, "-SB", ROOT / "sdk/contract/driver.py", model]
 
 
 class Program:
@@ -114,7 +135,9 @@ class Sidecar(Program):
         prepare()
         options = [f"--namespace={NAMESPACE}", f"--directory={tempfile.mkdtemp(dir=FOLDER)}"]
         options += ["--config=web", "--listen=127.0.0.1:0", f"--api={api}"]
-        super().__init__(os.environ["SIDECAR"], *options, KUBECONFIG=os.environ[kubeconfig])
+        super().__init__(
+            os.environ["SIDECAR"], *options, KUBECONFIG=os.environ.get(kubeconfig, kubeconfig)
+        )
         self.api = until(lambda: re.search(r" api=(\S+)\n", self.log.read_text()), self)[1]
         self.url = self.api if self.api.startswith("unix:") else f"http://{self.api}"
 
@@ -133,10 +156,25 @@ class Sidecar(Program):
         until(matches, f"{holding} holders and {waiting} waiters of {lock}")
 
 
+class Dev(Sidecar):
+    def __init__(self, *options: str | Path) -> None:
+        Program.__init__(self, os.environ["PLUGIN"], "dev", "--port=0", *options)
+        self.url = self.expect("QUORATE_URL")[0].removeprefix("=")
+        self.api = self.url.removeprefix("http://")
+
+
+@cache
+def dev() -> Dev:
+    prepare()
+    return Dev("-f", MANIFESTS)
+
+
 class Case(unittest.TestCase):
     """Kills the processes that a test has started."""
 
     def sidecar(self, api: str = "127.0.0.1:0", kubeconfig: str = "KUBECONFIG") -> Sidecar:
+        if IN_MEMORY:
+            return dev()
         sidecar = Sidecar(api, kubeconfig)
         self.addCleanup(sidecar.kill)
         return sidecar
@@ -147,9 +185,7 @@ class Case(unittest.TestCase):
         return program
 
     def drive(self, url: str, model: str, *task: str) -> Program:
-        if model == "go":
-            return self.start(url, go_build(ROOT / "sdk/go/internal/driver"), *task)
-        return self.start(url, sys.executable, "-SB", ROOT / "sdk/contract/driver.py", model, *task)
+        return self.start(url, *driver(model), *task)
 
     def drive_all(self, url: str, *task: str) -> list[Program]:
         return [self.drive(url, model, *task) for model in MODELS]

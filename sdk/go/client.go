@@ -31,6 +31,7 @@ type Client struct {
 	address    string
 	transport  *http.Transport
 	operations chan struct{}
+	served     subjects
 }
 
 // New returns the client of the sidecar at QUORATE_URL, or else at an injected sidecar's socket.
@@ -60,7 +61,8 @@ func (c *Client) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	link, err := (&net.Dialer{Timeout: callLimit}).DialContext(ctx, network, target)
 	if err != nil {
 		return nil, &Error{"unavailable", fmt.Sprintf("the sidecar cannot be reached (%v): "+
-			"check the pod's annotation quorate.io/api, and QUORATE_URL", err)}
+			"check the pod's annotation quorate.io/api, and QUORATE_URL; "+
+			"without a cluster, use kubectl quorate dev", err)}
 	}
 	return link, nil
 }
@@ -70,6 +72,7 @@ type object = map[string]any
 type request struct {
 	method string
 	path   []string
+	query  url.Values
 	body   object
 	key    string
 	// How long the sidecar may take beyond callLimit.
@@ -87,6 +90,9 @@ func (r request) encode(ctx context.Context) (*http.Request, error) {
 			return nil, &Error{"invalid", "a name must not be empty"}
 		}
 		target += "/" + url.PathEscape(segment)
+	}
+	if len(r.query) > 0 {
+		target += "?" + r.query.Encode()
 	}
 	if strings.ContainsFunc(r.key, func(c rune) bool { return c < ' ' || c > '~' }) {
 		return nil, &Error{"invalid", "a key must be printable ASCII text"}
@@ -120,10 +126,15 @@ func (c *Client) send(ctx context.Context, r request, read func(*http.Response) 
 	response, err := c.transport.RoundTrip(encoded)
 	if err == nil {
 		defer response.Body.Close()
-		if response.StatusCode >= http.StatusMultipleChoices {
-			read = c.readProblem
+		status := response.StatusCode
+		if status < http.StatusMultipleChoices || status == http.StatusConflict {
+			c.served.add(r)
 		}
-		err = read(response)
+		if status < http.StatusMultipleChoices {
+			err = read(response)
+		} else {
+			err = c.served.excuse(r, c.readProblem(response))
+		}
 	}
 	if problem := (*Error)(nil); err == nil || errors.As(err, &problem) {
 		return err

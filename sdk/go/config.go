@@ -1,18 +1,13 @@
 package quorate
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
 	"strings"
-	"time"
 )
-
-// A stream of events is replaced after this time, in case it has silently died.
-const streamLifetime = time.Minute
 
 // Config is one revision of a config.
 type Config struct {
@@ -39,39 +34,34 @@ func (c *Client) Config(ctx context.Context, name string) (Config, error) {
 	return config, err
 }
 
-// Watch calls changed with the current revision and after each change, until ctx ends. It fails
-// earlier only if the first read does.
+// Watch is like [Client.Follow], for a program that takes every revision.
 func (c *Client) Watch(ctx context.Context, name string, changed func(Config)) error {
+	return c.Follow(ctx, name, func(config Config) error {
+		changed(config)
+		return nil
+	})
+}
+
+// Follow calls take with the current revision and after each change, until ctx ends. The pod counts
+// as having a revision when take returns nil. After an error the pod rejects the revision, and take
+// gets the previous one again. Follow fails earlier only if the first read or call does.
+func (c *Client) Follow(ctx context.Context, name string, take func(Config) error) error {
 	config, err := c.Config(ctx, name)
 	if err != nil {
 		return err
 	}
-	changed(config)
-	events := newRequest(http.MethodGet, "events")
-	events.wait = streamLifetime
-	var pauses backoff
-	for {
-		// Each stream begins with an event for every config, so no change is missed.
-		err := c.send(ctx, events, func(response *http.Response) error {
-			lines := bufio.NewScanner(response.Body)
-			for lines.Scan() {
-				if lines.Text() != "event: config" {
-					continue
-				}
-				isNew, err := c.refresh(ctx, &config)
-				if err != nil {
-					return err
-				}
-				if pauses = (backoff{}); isNew {
-					changed(config)
-				}
-			}
-			return lines.Err()
-		})
-		if !Sleep(ctx, pauses.after(err)) {
-			return ctx.Err()
+	s := &subscriber{client: c, config: config}
+	s.connect(ctx)
+	defer s.leave()
+	if err := s.offer(take); err != nil {
+		return err
+	}
+	for s.next(ctx) {
+		if err := s.offer(take); err != nil {
+			slog.Error("quorate: the callback refused", "config", s.config, "error", typeOf(err))
 		}
 	}
+	return ctx.Err()
 }
 
 // refresh replaces config if the pod has another revision, and reports whether it has.

@@ -12,7 +12,10 @@ import (
 // What is not released by then expires.
 const releaseLimit = 5 * time.Second
 
-var errLate = errors.New("it was not renewed in time")
+var (
+	errLate     = errors.New("it was not renewed in time")
+	errOvertime = errors.New("its work has taken longer than the limit")
+)
 
 // grant is what locks and messages have in common: a promise that is renewed until it ends.
 type grant struct {
@@ -20,7 +23,12 @@ type grant struct {
 	what              string
 	ttl, longestPause time.Duration
 	renewal, release  request
-	deadline          atomic.Pointer[time.Time]
+	// The release for an older sidecar, if that differs.
+	oldRelease *request
+	// How long work may take, if above zero.
+	limit                time.Duration
+	deadline             atomic.Pointer[time.Time]
+	isCutOff, isOvertime atomic.Bool
 }
 
 func seconds(count float64) time.Duration { return time.Duration(count * float64(time.Second)) }
@@ -41,7 +49,7 @@ func (g *grant) renew(ctx context.Context) error {
 	var renewed struct{ ValidFor float64 }
 	asked := time.Now()
 	err := g.client.call(ctx, g.renewal, &renewed)
-	if isKind(err, "unknown") {
+	if isKind(err, "unknown") && !isTransient(err) {
 		return &Error{"gone", err.Error()}
 	}
 	if err == nil {
@@ -73,6 +81,7 @@ func (g *grant) keep(ctx context.Context) error {
 		limited, cancel := context.WithTimeout(ctx, g.left())
 		err := g.renew(limited)
 		cancel()
+		g.isCutOff.Store(isTransient(err))
 		if g.left() <= 0 {
 			break
 		}
@@ -99,6 +108,12 @@ func (g *grant) run(ctx context.Context, work func(context.Context) error) (loss
 			lose(errLate)
 		}
 	}
+	if g.limit > 0 {
+		defer time.AfterFunc(g.limit, func() {
+			g.isOvertime.Store(true)
+			lose(errOvertime)
+		}).Stop()
+	}
 	go func() { lose(g.keep(renewing)) }()
 	err = work(&checkedContext{working, check})
 	check()
@@ -109,6 +124,9 @@ func (g *grant) giveBack() {
 	ctx, cancel := context.WithTimeout(context.Background(), releaseLimit)
 	defer cancel()
 	err := g.client.call(ctx, g.release, nil)
+	if isKind(err, "invalid") && g.oldRelease != nil {
+		err = g.client.call(ctx, *g.oldRelease, nil)
+	}
 	if err != nil && !isKind(err, "gone") && !isKind(err, "unknown") {
 		slog.Warn("quorate: left to expire", "what", g.what, "error", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math"
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -48,6 +49,11 @@ func MinHold(hold time.Duration) LockOption {
 	return func(c *claim) { c.request.body["minHold"] = hold.Seconds() }
 }
 
+// ClusterQuorum takes the lock of all clusters of this ClusterQuorum, and not that of the pod's.
+func ClusterQuorum(name string) LockOption {
+	return func(c *claim) { c.request.path = []string{"clusterquorums", name, "locks", c.name} }
+}
+
 // WithLock waits for a lock, runs work, and releases the lock when work has returned. It returns
 // the error of work, joined with [ErrLost] if the lock ended first.
 func (c *Client) WithLock(ctx context.Context, name string, work Work, options ...LockOption) error {
@@ -61,8 +67,10 @@ func (c *Client) WithLock(ctx context.Context, name string, work Work, options .
 // Lead runs work whenever this process is the leader, and campaigns again after a loss. It returns
 // when ctx ends, or when work returns as the leader.
 func (c *Client) Lead(ctx context.Context, name string, work Work, options ...LockOption) error {
+	campaign := c.claim(name, options)
+	campaign.isCampaign = true
 	for {
-		loss, err := c.claim(name, options).run(ctx, work)
+		loss, err := campaign.run(ctx, work)
 		if loss == nil {
 			return err
 		}
@@ -71,14 +79,16 @@ func (c *Client) Lead(ctx context.Context, name string, work Work, options ...Lo
 }
 
 type claim struct {
-	client    *Client
-	name      string
-	ttl, wait time.Duration
-	request   request
+	client     *Client
+	name       string
+	ttl, wait  time.Duration
+	request    request
+	isCampaign bool
 }
 
 func (c *Client) claim(name string, options []LockOption) *claim {
-	made := &claim{c, name, defaultTTL, math.MaxInt64, newRequest(http.MethodPost, "locks", name)}
+	made := &claim{client: c, name: name, ttl: defaultTTL, wait: math.MaxInt64}
+	made.request = newRequest(http.MethodPost, "locks", name)
 	for _, option := range options {
 		option(made)
 	}
@@ -91,13 +101,20 @@ func (c *claim) run(ctx context.Context, work Work) (loss, err error) {
 	var pauses backoff
 	for ctx.Err() == nil {
 		wait := min(left(), longestWait)
-		held, lock, err := c.attempt(ctx, wait)
+		// A first answer that comes at once tells missing rights from a later outage.
+		asked := wait
+		if !c.client.served.has(c.request) {
+			asked = 0
+		}
+		held, lock, err := c.attempt(ctx, asked)
 		switch {
 		case err == nil:
 			defer held.giveBack()
 			return held.run(ctx, func(ctx context.Context) error { return work(ctx, lock) })
 		case ctx.Err() != nil, errors.Is(err, ErrBusy) && left() > 0:
-		case wait > 0 && (isTransient(err) || errors.Is(err, ErrLost)):
+		case asked < wait && isKind(err, "other-permits"):
+		case wait > 0 && (isTransient(err) || errors.Is(err, ErrLost)),
+			wait > 0 && c.isCampaign && pauses.isStarting(err):
 			Sleep(ctx, min(pauses.after(err), left()))
 		default:
 			return nil, err
@@ -118,14 +135,15 @@ func (c *claim) attempt(ctx context.Context, wait time.Duration) (*grant, Lock, 
 	if err := c.client.call(ctx, c.request, &granted); err != nil {
 		return nil, Lock{}, err
 	}
+	lease := slices.Concat(c.request.path, []string{granted.Lease})
 	held := &grant{
 		client: c.client,
 		what:   "lock " + c.name,
 		ttl:    c.ttl,
 		// A renewal does not reach the API server, and frequent ones notice a revoked lock early.
 		longestPause: time.Second,
-		renewal:      newRequest(http.MethodPut, "locks", c.name, granted.Lease),
-		release:      newRequest(http.MethodDelete, "locks", c.name, granted.Lease),
+		renewal:      newRequest(http.MethodPut, lease...),
+		release:      newRequest(http.MethodDelete, lease...),
 	}
 	held.promise(asked, granted.ValidFor)
 	return held, granted.Lock, held.confirm(ctx)

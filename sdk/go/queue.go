@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math"
 	"net/http"
+	"runtime/debug"
 	"time"
 	"unicode/utf8"
 )
@@ -20,9 +21,9 @@ const (
 
 // Queue is a DistributedQueue.
 type Queue struct {
-	client *Client
-	name   string
-	delay  time.Duration
+	client       *Client
+	name         string
+	delay, limit time.Duration
 }
 
 // Message is a received message.
@@ -31,7 +32,7 @@ type Message struct {
 	ID, Name string
 	// Payload is what was sent.
 	Payload []byte
-	// Attempts counts the deliveries from 1.
+	// Attempts counts from 1, without deliveries that were given back.
 	Attempts int
 	// Token is the fencing token, which rises with each delivery.
 	Token uint64
@@ -45,7 +46,17 @@ type Handler func(ctx context.Context, message Message) error
 func (c *Client) Queue(name string) Queue { return Queue{client: c, name: name} }
 
 // After returns the same queue, whose sends are not delivered until delay has passed.
-func (q Queue) After(delay time.Duration) Queue { return Queue{q.client, q.name, delay} }
+func (q Queue) After(delay time.Duration) Queue {
+	q.delay = delay
+	return q
+}
+
+// Limit returns the same queue, whose handlers have failed when they take longer than limit. Their
+// context ends, and the message is no longer kept from other workers.
+func (q Queue) Limit(limit time.Duration) Queue {
+	q.limit = limit
+	return q
+}
 
 // RetryAfter returns an error with which a handler gets its message again after delay, as the next
 // attempt. The cause may be nil.
@@ -90,13 +101,17 @@ func (q Queue) SendOnce(ctx context.Context, name string, payload []byte) (strin
 }
 
 // Work handles one message after the other, until ctx ends. A message is acknowledged when handle
-// returns nil. An error is logged, and the message is redelivered after a growing delay, or after
-// that of [RetryAfter].
+// returns nil. An error or a panic is logged, and the message is redelivered after a growing delay,
+// or after that of [RetryAfter]. An error after the end of ctx costs the message no attempt.
 func (q Queue) Work(ctx context.Context, handle Handler) error {
 	r := q.post("receive")
-	r.body["wait"], r.wait = receiveWait.Seconds(), receiveWait
 	var pauses backoff
 	for ctx.Err() == nil {
+		// A first answer that comes at once tells missing rights from a later outage.
+		if r.wait = 0; q.client.served.has(r) {
+			r.wait = receiveWait
+		}
+		r.body["wait"] = r.wait.Seconds()
 		var received struct{ Messages []delivery }
 		asked := time.Now()
 		err := q.client.call(ctx, r, &received)
@@ -106,7 +121,7 @@ func (q Queue) Work(ctx context.Context, handle Handler) error {
 		switch {
 		case err == nil:
 			pauses = backoff{}
-		case isTransient(err) || errors.Is(err, ErrLost):
+		case isTransient(err) || errors.Is(err, ErrLost) || pauses.isStarting(err):
 			Sleep(ctx, pauses.after(err))
 		default:
 			return err
@@ -137,6 +152,7 @@ func (q Queue) post(path ...string) request {
 
 func (q Queue) process(ctx context.Context, d delivery, asked time.Time, handle Handler) error {
 	ttl := max(seconds(math.Ceil(d.ValidFor)), time.Second)
+	counted := q.post(d.Receipt, "release")
 	held := &grant{
 		client:       q.client,
 		what:         "message " + d.ID,
@@ -144,24 +160,44 @@ func (q Queue) process(ctx context.Context, d delivery, asked time.Time, handle 
 		longestPause: ttl,
 		renewal:      q.post(d.Receipt, "extend"),
 		release:      q.post(d.Receipt, "release"),
+		oldRelease:   &counted,
+		limit:        q.limit,
 	}
+	held.release.body["keepAttempt"] = true
 	// Renewals name their timeout, so that a change of the queue cannot cut a promise short.
 	held.renewal.body["visibility"] = ttl.Seconds()
 	if d.Backoff > 0 {
 		// Unfinished work has not failed, so the queue's back-off does not apply.
-		held.release.body["delay"] = 0
+		counted.body["delay"] = 0
 	}
 	held.promise(asked, d.ValidFor)
 	if err := held.confirm(ctx); err != nil {
 		return err
 	}
 	message := Message{d.ID, d.Name, append(d.BinaryPayload, d.Payload...), d.Attempts, d.Token}
-	loss, err := held.run(ctx, func(ctx context.Context) error { return handle(ctx, message) })
+	hasPanicked := false
+	loss, err := held.run(ctx, func(ctx context.Context) (err error) {
+		// The end of the process would cost the messages of all its workers an attempt.
+		defer func() {
+			if value := recover(); value != nil {
+				hasPanicked, err = true, fmt.Errorf("panic: %v\n%s", value, debug.Stack())
+			}
+		}()
+		return handle(ctx, message)
+	})
 	lasting := context.WithoutCancel(ctx)
+	hasFailed := hasPanicked || loss != nil && held.isOvertime.Load()
 	switch {
-	case loss != nil || err != nil && ctx.Err() != nil:
+	case !hasFailed && loss != nil:
+		// Only an outage is certainly not the fault of the message.
+		if !held.isCutOff.Load() {
+			held.release = counted
+		}
 		held.giveBack()
-	case err != nil:
+	case !hasFailed && err != nil && ctx.Err() != nil:
+		held.giveBack()
+		return nil
+	case hasFailed || err != nil:
 		release := q.post(d.Receipt, "release")
 		release.body["delay"] = d.delayAfter(err)
 		err = errors.Join(err, q.client.call(lasting, release, nil))

@@ -10,7 +10,9 @@ import (
 )
 
 const (
-	retryLimit    = 30 * time.Second
+	retryLimit = 30 * time.Second
+	// How long a loop that has just begun takes a rejection for that of a starting API server.
+	startLimit    = 12 * time.Second
 	shortestPause = 50 * time.Millisecond
 	longestPause  = 2 * time.Second
 )
@@ -26,7 +28,21 @@ func Sleep(ctx context.Context, duration time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-type backoff struct{ last time.Duration }
+type backoff struct {
+	last       time.Duration
+	rejectedAt time.Time
+}
+
+// isStarting reports whether the error may still be that of an API server that is starting.
+func (b *backoff) isStarting(err error) bool {
+	if !isKind(err, "rejected") {
+		return false
+	}
+	if b.rejectedAt.IsZero() {
+		b.rejectedAt = time.Now()
+	}
+	return time.Since(b.rejectedAt) < startLimit
+}
 
 // after returns the pause after a failure, and logs the failure once it has lasted.
 func (b *backoff) after(err error) time.Duration {

@@ -1,6 +1,8 @@
 //! Configs, counters and locks of a ClusterQuorum: three real control planes. Operators have the
 //! chart's permissions, and members connect as docs/coordination/multi-cluster.md describes.
 
+mod users;
+
 use std::{collections::BTreeMap, fs, process::Command};
 
 use futures::future::{join_all, try_join_all};

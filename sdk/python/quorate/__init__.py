@@ -3,6 +3,7 @@
 `Client` is for threads and processes, and `quorate.aio.Client` for asyncio. Times are in seconds.
 """
 
+from . import aio
 from ._client import Client
 from ._config import Config, Watch
 from ._counter import Counter
@@ -26,4 +27,5 @@ __all__ = [
     "Unavailable",
     "Uncertain",
     "Watch",
+    "aio",
 ]

@@ -33,14 +33,16 @@ class Client:
         permits: int | None = None,
         min_hold: float = 0,
         interrupt: bool = True,
+        cluster_quorum: str | None = None,
     ) -> AbstractContextManager[Lock]:
         """Holds a lock, or one of a semaphore's `permits`, during a `with` block.
 
         Raises `Busy` after `wait`, and `Lost` if the lock ends before the block does. A loss
         interrupts the main thread. Other threads must use `check`, `sleep` or `on_lost`.
         The lock stays taken for `min_hold` seconds after its grant, even if the block ends sooner.
+        With `cluster_quorum`, it is the lock of all clusters of that ClusterQuorum.
         """
-        claim = Claim(self._sidecar, name, ttl, wait, shared, permits, min_hold)
+        claim = Claim(self._sidecar, name, ttl, wait, shared, permits, min_hold, cluster_quorum)
         return Block(lambda: claim.acquire(Event()), interrupt)
 
     def lead(
@@ -51,13 +53,14 @@ class Client:
         ttl: float = DEFAULT_TTL,
         stop: Event | None = None,
         interrupt: bool = True,
+        cluster_quorum: str | None = None,
     ) -> None:
         """Runs `work` whenever this process is the leader, and campaigns again after a loss.
 
         Ends when `work` returns or raises as the leader, or when `stop` is set during a campaign.
         """
         require_plain(work)
-        claim = Claim(self._sidecar, name, ttl)
+        claim = Claim(self._sidecar, name, ttl, cluster_quorum=cluster_quorum, is_campaign=True)
         while True:
             block = Block(lambda: claim.acquire(stop or Event()), interrupt)
             try:
@@ -84,5 +87,9 @@ class Client:
         return read(self._sidecar, name, Event())
 
     def watch(self, name: str, callback: Callable[[Config], object]) -> Watch:
-        """Calls `callback` with the current revision, and then from a thread after each change."""
+        """Calls `callback` with the current revision, and then from a thread after each change.
+
+        The pod counts as having a revision when `callback` returns. If it raises, the pod rejects
+        the revision, and `callback` gets the previous one again.
+        """
         return Watch(self._sidecar, name, callback)

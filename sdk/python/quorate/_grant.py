@@ -4,6 +4,7 @@ import os
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from math import inf
 from time import monotonic
 
 from ._errors import Error, Lost, Stopped, Unavailable, Uncertain
@@ -14,6 +15,7 @@ GRACE = 0.2
 SHORTEST_PAUSE = 0.05
 # What is not released by then expires.
 RELEASE_LIMIT = 5.0
+OVERTIME = "its work has taken longer than the timeout"
 
 
 @dataclass(frozen=True)
@@ -36,7 +38,9 @@ class Grant:
         self._terms, self._pid = terms, os.getpid()
         self._deadline = valid_until - terms.ttl * GRACE
         self._ended, self._guard = threading.Event(), threading.RLock()
-        self._reason = ""
+        self._reason, self._is_cut_off = "", False
+        # When work must stop, however well the renewals go.
+        self._time_limit = inf
         self._callbacks: list[Callable[[], object]] = []
 
     @property
@@ -45,8 +49,11 @@ class Grant:
         if self._is_inherited:
             return False
         # The clock decides, since the renewing thread may not have run after a suspension.
-        if not self._reason and monotonic() >= self._deadline:
-            self._reason = "it was not renewed in time"
+        now = monotonic()
+        if not self._reason and now >= self._deadline:
+            self._catch_up()
+        if not self._reason and now >= min(self._deadline, self._time_limit):
+            self._reason = OVERTIME if now >= self._time_limit else "it was not renewed in time"
         return not self._reason
 
     def check(self) -> None:
@@ -88,6 +95,7 @@ class Grant:
                     raise Stopped
                 self._renew(replace(self._terms.renewal, stop=stop))
                 pause = SHORTEST_PAUSE
+            self._attend(self._left())
         except BaseException:
             self._release()
             raise
@@ -97,25 +105,39 @@ class Grant:
         try:
             valid_for = self._terms.sidecar.call(request)["validFor"]
         except Error as error:
-            if error.kind == "unknown":
+            if error.kind == "unknown" and not isinstance(error, Unavailable):
                 raise Lost(str(error), "gone") from None
             raise
-        self._deadline = asked + valid_for - self._terms.ttl * GRACE
+        self._promise(asked + valid_for)
+
+    def _promise(self, valid_until: float) -> None:
+        self._deadline = max(self._deadline, valid_until - self._terms.ttl * GRACE)
+
+    def _catch_up(self) -> None:
+        """Learns of promises that were made while this process was stalled."""
+
+    def _attend(self, limit: float) -> None:
+        """Does what else is due before work begins, and after each renewal."""
 
     def _start(self) -> None:
         threading.Thread(target=self._keep, name=self._terms.what, daemon=True).start()
+
+    def _left(self) -> float:
+        return max(min(self._deadline, self._time_limit) - monotonic(), 0.001)
 
     def _keep(self) -> None:
         reason = "it was not renewed in time"
         try:
             while self.held:
                 pause = max((self._deadline - monotonic()) / 3, SHORTEST_PAUSE)
-                self._ended.wait(min(pause, self._terms.longest_pause))
-                left = self._deadline - monotonic()
+                self._ended.wait(min(pause, self._terms.longest_pause, self._left()))
                 try:
                     if self.held:
-                        self._renew(replace(self._terms.renewal, limit=left))
+                        self._renew(replace(self._terms.renewal, limit=self._left()))
+                        self._is_cut_off = False
+                        self._attend(self._left())
                 except (Unavailable, Uncertain, OSError) as error:
+                    self._is_cut_off = True
                     log.info("%s was not renewed: %s", self._terms.what, error)
         except Error as error:
             reason = str(error)
@@ -146,9 +168,12 @@ class Grant:
         """Gives the grant back after work that ended with this error."""
         self._release()
 
+    def _send_release(self, request: Request) -> None:
+        self._terms.sidecar.call(request)
+
     def _release(self) -> None:
         try:
-            self._terms.sidecar.call(replace(self._terms.release, limit=RELEASE_LIMIT))
+            self._send_release(replace(self._terms.release, limit=RELEASE_LIMIT))
         except Error as error:
             if error.kind not in ("gone", "unknown"):
                 log.warning("%s is left to expire: %s", self._terms.what, error)

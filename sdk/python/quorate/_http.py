@@ -1,5 +1,6 @@
 """Requests to the sidecar. Each has its own connection, so threads and forks share nothing."""
 
+import io
 import json
 import logging
 import os
@@ -8,6 +9,7 @@ import socket
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from threading import Event
 from time import monotonic
@@ -15,6 +17,7 @@ from typing import Any, TypeVar
 from urllib.parse import quote, urlsplit
 
 from ._errors import Error, Stopped, Unavailable, Uncertain, of_problem
+from ._fork import private
 
 T = TypeVar("T")
 log = logging.getLogger("quorate")
@@ -24,6 +27,9 @@ DEFAULT_ADDRESS = "unix:/etc/quorate/.api.sock"
 CALL_LIMIT = 15.0
 RETRY_LIMIT = 30.0
 STOP_INTERVAL = 0.2
+# How long a loop that has just begun takes a rejection for that of a starting API server.
+START_LIMIT = 12.0
+MOST_SUBJECTS = 4096
 
 
 def path_of(*segments: str) -> str:
@@ -45,26 +51,53 @@ class Request:
     stop: Event = field(default_factory=Event)
 
 
-class _Socket(socket.socket):
-    """A socket whose reads heed the limit and the stop of a request."""
+class _Reader(io.RawIOBase):
+    """Reads a response, and heeds the limit and the stop of its request."""
 
-    request: Request
+    def __init__(self, link: socket.socket, request: Request) -> None:
+        self._link, self._request = link, request
 
-    def recv_into(self, buffer: Any, nbytes: int = 0, flags: int = 0) -> int:
-        end = monotonic() + self.request.limit
-        while (left := end - monotonic()) > 0:
-            self.settimeout(min(left, STOP_INTERVAL))
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        end = monotonic() + self._request.limit
+        while True:
+            # After a stall of this thread, the answer may be there, so the last look comes late.
+            left = end - monotonic()
+            self._link.settimeout(min(max(left, 0.001), STOP_INTERVAL))
             try:
-                return super().recv_into(buffer, nbytes, flags)
+                return self._link.recv_into(buffer)
             except TimeoutError:
-                if self.request.stop.is_set():
+                if self._request.stop.is_set():
                     raise Stopped from None
-        raise TimeoutError("timed out")
+                if left <= 0:
+                    raise
 
 
-def _parse(address: str) -> tuple[int, str | tuple[str, int]]:
+class _Socket:
+    """What `http.client` needs. A subclass would miss the patches that gevent makes later."""
+
+    def __init__(self, link: socket.socket, request: Request) -> None:
+        self.sendall, self._reader = link.sendall, _Reader(link, request)
+
+    def makefile(self, _mode: str) -> io.BufferedReader:
+        return io.BufferedReader(self._reader)
+
+    def close(self) -> None:
+        """The response is still to be read."""
+
+
+def _subject(path: str) -> str:
+    """Returns the part of a path that names a lock, counter or queue, or else an empty text."""
+    segments = path.split("/")[2:]
+    length = {"locks": 2, "counters": 2, "queues": 2, "clusterquorums": 4}.get(segments[0], 0)
+    return "/".join(segments[:length])
+
+
+def _parse(address: str) -> tuple[int | None, str | tuple[str, int]]:
     if address.startswith("unix:/"):
-        return socket.AF_UNIX, address.removeprefix("unix:")
+        return getattr(socket, "AF_UNIX", None), address.removeprefix("unix:")
     url = urlsplit(address if "://" in address else f"http://{address}")
     if url.scheme != "http" or not url.hostname or not url.port or url.path.strip("/"):
         raise ValueError
@@ -83,6 +116,30 @@ class Sidecar:
                 f"{self._address!r} is not the address of a sidecar: "
                 f"write {DEFAULT_ADDRESS} or http://127.0.0.1:8082"
             ) from None
+        # What has worked before, oldest first.
+        self._subjects: dict[str, None] = {}
+
+    def has_served(self, path: str) -> bool:
+        """Whether the pod was seen to have the rights for this lock, counter or queue."""
+        return _subject(path) in self._subjects
+
+    def connect(self, limit: float) -> socket.socket:
+        """Returns a new connection."""
+        advice = "without a cluster, use kubectl quorate dev"
+        if self._family is None:
+            raise Error(f"this system has no Unix sockets: set QUORATE_URL; {advice}", "invalid")
+        link = private(socket.socket(self._family))
+        try:
+            link.settimeout(limit)
+            link.connect(self._target)
+        except OSError as error:
+            link.close()
+            raise Unavailable(
+                f"the sidecar at {self._address} cannot be reached ({error}): "
+                f"check the pod's annotation quorate.io/api, and QUORATE_URL; {advice}",
+                "unavailable",
+            ) from error
+        return link
 
     @contextmanager
     def open(self, request: Request) -> Iterator[HTTPResponse]:
@@ -92,22 +149,15 @@ class Sidecar:
             headers["Idempotency-Key"] = request.key
         body = None if request.body is None else json.dumps(request.body, ensure_ascii=False)
         connection = HTTPConnection("localhost")
-        with _Socket(self._family) as link:
-            link.request, connection.sock = request, link
-            link.settimeout(request.limit)
-            try:
-                link.connect(self._target)
-            except OSError as error:
-                raise Unavailable(
-                    f"the sidecar at {self._address} cannot be reached ({error}): "
-                    "check the pod's annotation quorate.io/api, and QUORATE_URL",
-                    "unavailable",
-                ) from error
+        with self.connect(request.limit) as link:
+            connection.sock = _Socket(link, request)
             try:
                 connection.request(request.method, request.path, body and body.encode(), headers)
                 with connection.getresponse() as response:
+                    if response.status < 300 or response.status == HTTPStatus.CONFLICT:
+                        self._remember(_subject(request.path))
                     if response.status >= 300:
-                        raise self._problem(response)
+                        raise self._problem(request, response)
                     yield response
             except (OSError, HTTPException) as error:
                 detail = f"the sidecar at {self._address} gave no answer ({error})"
@@ -118,11 +168,23 @@ class Sidecar:
         with self.open(request) as response:
             return json.loads(response.read() or b"null")
 
-    def _problem(self, response: HTTPResponse) -> Error:
+    def _remember(self, subject: str) -> None:
+        if subject:
+            self._subjects[subject] = None
+        if len(self._subjects) > 2 * MOST_SUBJECTS:
+            self._subjects = dict.fromkeys(list(self._subjects)[-MOST_SUBJECTS:])
+
+    def _problem(self, request: Request, response: HTTPResponse) -> Error:
         if response.getheader("Content-Type") != "application/problem+json":
             return Error(f"{self._address} responds with {response.status}: is it the local API?")
         problem = json.load(response)
-        return of_problem(problem["type"].rpartition(":")[2], problem["detail"])
+        kind, detail = problem["type"].rpartition(":")[2], problem["detail"]
+        # An API server that is starting answers 401, 403 and 404. Leases are the sidecar's own.
+        is_of_lease = request.method in ("PUT", "DELETE")
+        may_pass = kind == "rejected" or (kind == "unknown" and not is_of_lease)
+        if may_pass and self.has_served(request.path):
+            return Unavailable(detail, kind)
+        return of_problem(kind, detail)
 
 
 class Backoff:
@@ -130,6 +192,14 @@ class Backoff:
 
     def __init__(self, stop: Event | None = None) -> None:
         self._stop, self._next = stop or Event(), 0.05
+        self._rejected_at: float | None = None
+
+    def is_starting(self, error: Error) -> bool:
+        """Whether the error may still be that of an API server that is starting."""
+        if error.kind != "rejected":
+            return False
+        self._rejected_at = self._rejected_at or monotonic()
+        return monotonic() - self._rejected_at < START_LIMIT
 
     def pause(self, error: Error, longest: float = 2.0) -> None:
         """Waits after a failure, and logs it once it has lasted."""

@@ -1,13 +1,15 @@
 """Claims of locks."""
 
+from contextlib import suppress
 from dataclasses import dataclass
 from math import inf
 from threading import Event
 from time import monotonic
 from typing import Any
 
-from ._errors import Busy, Lost, Stopped, Unavailable, Uncertain
+from ._errors import Busy, Error, Lost, Stopped, Unavailable, Uncertain
 from ._grant import Grant, Terms
+from ._heartbeats import Heartbeats
 from ._http import CALL_LIMIT, Backoff, Request, Sidecar, path_of
 
 DEFAULT_TTL = 15.0
@@ -20,6 +22,33 @@ class Lock(Grant):
     """A held lock. For a semaphore, `slots` has the number of its permit."""
 
     slots: tuple[int, ...] = ()
+    _beats: Heartbeats | None = None
+
+    def _catch_up(self) -> None:
+        with self._guard:
+            if self._beats:
+                self._beats.read()
+                self._promise(self._beats.valid_until)
+
+    def _attend(self, limit: float) -> None:
+        self._catch_up()
+        # An older sidecar has no such streams.
+        if self._beats and (self._beats.is_open or self._beats.status in (404, 405)):
+            return
+        with suppress(Unavailable):
+            beats = Heartbeats(self._terms.sidecar, f"{self._terms.renewal.path}/hold", limit)
+            with self._guard:
+                self._beats = beats
+                if self._ended.is_set():
+                    beats.close()
+
+    def _release(self) -> None:
+        try:
+            super()._release()
+        finally:
+            with self._guard:
+                if self._beats:
+                    self._beats.close()
 
 
 @dataclass(frozen=True)
@@ -33,6 +62,8 @@ class Claim:
     shared: bool = False
     permits: int | None = None
     min_hold: float = 0
+    cluster_quorum: str | None = None
+    is_campaign: bool = False
 
     def __post_init__(self) -> None:
         if self.shared and self.permits is not None:
@@ -47,8 +78,10 @@ class Claim:
         end, backoff = monotonic() + (inf if self.wait is None else self.wait), Backoff(stop)
         while not stop.is_set():
             wait = min(max(end - monotonic(), 0), LONGEST_WAIT)
+            # A first answer that comes at once tells missing rights from a later outage.
+            is_probe = wait > 0 and not self.sidecar.has_served(self._path())
             try:
-                return self._attempt(wait, stop)
+                return self._attempt(0 if is_probe else wait, stop)
             except Busy:
                 if monotonic() >= end:
                     raise
@@ -56,7 +89,16 @@ class Claim:
                 if wait == 0:
                     raise
                 backoff.pause(error, end - monotonic())
+            except Error as error:
+                if self.is_campaign and backoff.is_starting(error):
+                    backoff.pause(error)
+                elif not (is_probe and error.kind == "other-permits"):
+                    raise
         raise Stopped
+
+    def _path(self, *more: str) -> str:
+        place = () if self.cluster_quorum is None else ("clusterquorums", self.cluster_quorum)
+        return path_of(*place, "locks", self.name, *more)
 
     def _attempt(self, wait: float, stop: Event) -> Lock:
         body: dict[str, Any] = {"ttl": self.ttl, "wait": wait}
@@ -66,9 +108,9 @@ class Claim:
             body.update(mode="permits", of=self.permits)
         if self.min_hold:
             body.update(minHold=self.min_hold)
-        asked, path = monotonic(), path_of("locks", self.name)
+        asked, path = monotonic(), self._path()
         granted = self.sidecar.call(Request("POST", path, body, limit=wait + CALL_LIMIT, stop=stop))
-        lease = path_of("locks", self.name, granted["lease"])
+        lease = self._path(granted["lease"])
         terms = Terms(
             self.sidecar,
             what=f"lock {self.name}",

@@ -7,6 +7,7 @@ from threading import Event, Thread
 from typing import Generic, TypeVar
 
 from ._grant import Grant
+from ._tie import Tie
 
 T = TypeVar("T")
 G = TypeVar("G", bound=Grant)
@@ -49,6 +50,10 @@ async def in_thread(call: Callable[[Event], T], undo: Callable[[T], None] | None
         raise
 
 
+def _release(grant: Grant) -> None:
+    grant._release()
+
+
 class TaskBlock(Generic[G]):
     """An `async with` block under a grant. A loss cancels the block, as `asyncio.timeout` does."""
 
@@ -62,13 +67,14 @@ class TaskBlock(Generic[G]):
         if self._is_used or task is None:
             raise RuntimeError("call client.lock() anew for each async with statement, in a task")
         self._is_used, self._task = True, task
-        grant = await in_thread(self._acquire, Grant._release)
+        grant = await in_thread(self._acquire, _release)
         # The loop may have been blocked since the grant.
         while not grant.held:
             Thread(target=grant._release).start()
-            grant = await in_thread(self._acquire, Grant._release)
+            grant = await in_thread(self._acquire, _release)
         self.grant, self._is_open = grant, True
         grant.on_lost(lambda: self._is_open and loop.call_soon_threadsafe(self._cancel))
+        self._tie = Tie(grant, interrupts=True)
         grant._start()
         return grant
 
@@ -79,12 +85,14 @@ class TaskBlock(Generic[G]):
     async def __aexit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
         grant, self._is_open = self.grant, False
         if grant is None or grant._is_inherited:
+            self._tie.close(False)
             return
         is_own = self._has_cancelled
         if hasattr(self._task, "uncancel"):  # since Python 3.11
             is_own = is_own and self._task.uncancel() == 0
         is_own = is_own and isinstance(error, asyncio.CancelledError)
         loss = grant._finish()
+        self._tie.close(loss is not None)
         await in_thread(lambda _: grant._settle(loss or error))
         if loss and (error is None or is_own or isinstance(error, Exception)):
             self.was_lost = True

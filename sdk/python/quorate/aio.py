@@ -3,15 +3,20 @@
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from functools import partial
+from inspect import isawaitable
+from threading import Lock as Mutex
+from threading import Thread
+from typing import TypeVar
 
 from . import _counter, _queue
-from ._config import Config, read, read_next
+from ._config import Config, Subscriber, read, read_next
 from ._errors import Lost
 from ._http import Sidecar, log
 from ._lock import DEFAULT_TTL, Claim, Lock
 from ._task import TaskBlock, in_pool, in_thread
 
 __all__ = ["Client", "Counter", "Queue"]
+T = TypeVar("T")
 
 
 class Counter:
@@ -45,10 +50,12 @@ class Queue:
         """Sends a message like `quorate.Queue.send`, and returns its id."""
         return await in_pool(lambda stop: self._queue(stop).send(payload, name=name, delay=delay))
 
-    async def work(self, handle: Callable[[_queue.Message], Awaitable[object]]) -> None:
+    async def work(
+        self, handle: Callable[[_queue.Message], Awaitable[object]], *, timeout: float | None = None
+    ) -> None:
         """Handles messages like `quorate.Queue.work`, until the task is cancelled."""
         while True:
-            block = TaskBlock(self._queue()._receive)
+            block = TaskBlock(partial(self._queue()._receive, timeout=timeout))
             try:
                 await block.run(handle)
             except Exception:
@@ -72,20 +79,29 @@ class Client:
         shared: bool = False,
         permits: int | None = None,
         min_hold: float = 0,
+        cluster_quorum: str | None = None,
     ) -> AbstractAsyncContextManager[Lock]:
         """Holds a lock, or one of a semaphore's `permits`, during an `async with` block.
 
         Raises `Busy` after `wait`. A loss cancels the block, which then raises `Lost`.
         The lock stays taken for `min_hold` seconds after its grant, even if the block ends sooner.
+        With `cluster_quorum`, it is the lock of all clusters of that ClusterQuorum.
         """
-        return TaskBlock(Claim(self._sidecar, name, ttl, wait, shared, permits, min_hold).acquire)
+        claim = Claim(self._sidecar, name, ttl, wait, shared, permits, min_hold, cluster_quorum)
+        return TaskBlock(claim.acquire)
 
     async def lead(
-        self, name: str, work: Callable[[Lock], Awaitable[object]], *, ttl: float = DEFAULT_TTL
+        self,
+        name: str,
+        work: Callable[[Lock], Awaitable[object]],
+        *,
+        ttl: float = DEFAULT_TTL,
+        cluster_quorum: str | None = None,
     ) -> None:
         """Runs `work` whenever this process is the leader, until it ends as the leader."""
+        claim = Claim(self._sidecar, name, ttl, cluster_quorum=cluster_quorum, is_campaign=True)
         while True:
-            block = TaskBlock(Claim(self._sidecar, name, ttl).acquire)
+            block = TaskBlock(claim.acquire)
             try:
                 return await block.run(work)
             except Lost as loss:
@@ -106,8 +122,44 @@ class Client:
         return await in_pool(partial(read, self._sidecar, name))
 
     async def watch(self, name: str) -> AsyncIterator[Config]:
-        """Yields the current revision, and another one after each change."""
+        """Yields the current revision, and another one after each change. It refuses none."""
         config = await self.config(name)
         while True:
             yield config
             config = await in_thread(partial(read_next, self._sidecar, config))
+
+    async def follow(self, name: str, callback: Callable[[Config], object]) -> None:
+        """Calls and awaits `callback` like `quorate.Client.watch`, until the task is cancelled."""
+        subscriber = Subscriber(self._sidecar, await self.config(name), None)
+        # After a cancellation, a thread may still be using the stream.
+        in_use = Mutex()
+
+        def use(step: Callable[[], T]) -> Awaitable[T]:
+            def alone(_: object) -> T:
+                with in_use:
+                    return step()
+
+            return in_thread(alone)
+
+        def end() -> None:
+            subscriber.leave()
+            with in_use:
+                subscriber.disconnect()
+
+        try:
+            await use(subscriber.begin)
+            first = config = subscriber.seen
+            while True:
+                try:
+                    if isawaitable(result := callback(config)):
+                        await result
+                except Exception as error:
+                    await use(partial(subscriber.answer, error))
+                    if config is first:
+                        raise
+                    subscriber.log_refusal(error)
+                else:
+                    await use(partial(subscriber.answer, None))
+                config = await use(subscriber.next)
+        finally:
+            Thread(target=end).start()

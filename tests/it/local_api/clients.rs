@@ -1,5 +1,7 @@
 //! The contract of the clients in `sdk/` and of the examples. Its cases are in `sdk/contract`.
 
+use std::env::join_paths;
+
 use quorate_harness::{
     Cluster,
     cluster::{Options, root},
@@ -25,19 +27,51 @@ async fn clients_and_examples_keep_their_contract() {
     let (kubeconfig, log) = (cluster.kubeconfig(0), cluster.folder().join("operator.log"));
     let operator = programs::operator(&kubeconfig, &[], &log).await.unwrap();
     operator.ready().await.unwrap();
-    let output = Command::new("python3")
-        .args(["-B", "-m", "unittest", "--verbose"])
-        .current_dir(root().join("sdk/contract"))
-        .env("PYTHONPATH", root().join("sdk/python"))
+    let packages = tools::built("sdk/contract/build.sh", &[]).unwrap();
+    let mut command = contract(&[
+        "faults",
+        "locks",
+        "operations",
+        "python",
+        "races",
+        "services",
+    ]);
+    command
+        .env(
+            "PYTHONPATH",
+            join_paths([root().join("sdk/python"), packages]).unwrap(),
+        )
         .env("KUBECTL", cluster.kubectl_path())
         .env("KUBECONFIG", kubeconfig)
         .env("SECOND_KUBECONFIG", cluster.kubeconfig(1))
         .env("SECOND_PID", cluster.api_servers[1].pid().to_string())
-        .env("SIDECAR", programs::path_of("quorate-sidecar").unwrap())
-        .kill_on_drop(true)
-        .output()
-        .await
-        .unwrap();
+        .env("SIDECAR", programs::path_of("quorate-sidecar").unwrap());
+    passes(command).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_contract_holds_without_a_cluster() {
+    let mut command = contract(&["dev", "locks", "operations", "python", "services"]);
+    command
+        .env("PYTHONPATH", root().join("sdk/python"))
+        .env("PLUGIN", programs::path_of("kubectl-quorate").unwrap())
+        .env_remove("KUBECTL")
+        .env_remove("SIDECAR");
+    passes(command).await;
+}
+
+fn contract(modules: &[&str]) -> Command {
+    let mut command = Command::new("python3");
+    command
+        .args(["-B", "-m", "unittest", "--verbose"])
+        .args(modules.iter().map(|name| format!("test_{name}")))
+        .current_dir(root().join("sdk/contract"))
+        .kill_on_drop(true);
+    command
+}
+
+async fn passes(mut command: Command) {
+    let output = command.output().await.unwrap();
     let report = String::from_utf8_lossy(&output.stderr);
     println!("{report}");
     assert!(output.status.success() && !report.contains("Ran 0 tests"));

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -52,6 +53,7 @@ func perform(ctx context.Context, task, name, value string) error {
 	case "hold":
 		options := map[string][]quorate.LockOption{
 			"shared": {quorate.Shared()}, "permits": {quorate.Permits(2)},
+			"world": {quorate.ClusterQuorum("world")},
 		}
 		return client.WithLock(ctx, name, work, append(options[value], quorate.Wait(0))...)
 	case "once":
@@ -69,6 +71,9 @@ func perform(ctx context.Context, task, name, value string) error {
 		return show(client.Queue(name).SendOnce(ctx, value, []byte{0xff, 0}))
 	case "schedule":
 		return show(client.Queue(name).After(time.Hour).Send(ctx, []byte("scheduled")))
+	case "limited":
+		hang := func(ctx context.Context, m quorate.Message) error { return toil(ctx, m.Token) }
+		return client.Queue(name).Limit(time.Second).Work(ctx, hang)
 	case "consume":
 		return client.Queue(name).Work(ctx, func(ctx context.Context, m quorate.Message) error {
 			if value == "slow" {
@@ -78,9 +83,20 @@ func perform(ctx context.Context, task, name, value string) error {
 			if string(m.Payload) == "flaky" && m.Attempts == 1 {
 				return errors.New("the database is down")
 			}
+			if string(m.Payload) == "poison" {
+				panic("a bug")
+			}
 			if string(m.Payload) == "early" {
 				return fmt.Errorf("not yet: %w", quorate.RetryAfter(2*time.Hour, nil))
 			}
+			return nil
+		})
+	case "follow":
+		return client.Follow(ctx, name, func(config quorate.Config) error {
+			if text := string(config.Files["a.yaml"]); strings.Contains(text, "bad") {
+				return errors.New(text)
+			}
+			fmt.Printf("config %x %x\n", config.Files["a.yaml"], config.Files["b/c.yaml"])
 			return nil
 		})
 	case "watch":
