@@ -9,6 +9,7 @@
 //! can still take hours, so programs resolve what others wrote through `quorate-resolver`.
 
 pub mod accidents;
+mod agreed;
 mod bundle;
 pub mod change;
 mod conversions;

@@ -9,6 +9,7 @@
 )]
 
 mod accidents;
+mod agreed;
 mod bad_input;
 mod changes;
 mod depth;
