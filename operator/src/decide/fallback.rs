@@ -219,6 +219,6 @@ pub(super) fn suspicion(head: &Head, inputs: &RolloutInputs) -> Option<String> {
     let mates = staying().filter(|pod| pod.health.workload == first.health.workload);
     (all.started > 1 || mates.count() == 1).then(|| {
         let names = name_list(staying().filter(has_started).map(|pod| pod.name.as_str()));
-        format!("pods cannot start on it, but have on older content: {names}")
+        format!("pods that cannot start on it have started on older content: {names}")
     })
 }

@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_crds::names::{self, CANDIDATE_TYPE, HEAD_TYPE, REVISION_TYPE};
+use quorate_crds::{
+    HealthState,
+    names::{self, CANDIDATE_TYPE, HEAD_TYPE, REVISION_TYPE},
+};
 
 use super::{Entry, Event, Files, annotation, stored};
 use crate::require;
@@ -89,8 +92,23 @@ pub fn whole_files(history: &[Entry]) -> Result<(), String> {
     Ok(())
 }
 
-/// A pod returns to an older revision only from a candidate, or from one that a reload hook
-/// refuses.
+/// The fallbacks that heads have ordered: the config, the revision left, and the older one.
+fn fallbacks(history: &[Entry]) -> BTreeSet<(&str, i64, i64)> {
+    let of_head = |secret| {
+        let health = annotation(secret, names::HEALTH_STATE)?;
+        let all = serde_json::from_str::<HealthState>(health)
+            .ok()?
+            .fallbacks?;
+        let config = secret["metadata"]["labels"][names::LABEL_CONFIG].as_str()?;
+        let older = all.pods.into_values();
+        Some(older.map(move |older| (config, all.revision, older.revision)))
+    };
+    let secrets = stored(history, "Secret").map(|(secret, _)| secret);
+    secrets.filter_map(of_head).flatten().collect()
+}
+
+/// A pod returns to an older revision only from a candidate, from one that a reload hook refuses,
+/// or by a fallback.
 pub fn files_forward(history: &[Entry]) -> Result<(), String> {
     let refused = stored(history, "ConfigReplica").filter_map(|(report, _)| {
         let report = &report["spec"];
@@ -103,13 +121,15 @@ pub fn files_forward(history: &[Entry]) -> Result<(), String> {
         .map(|one| (one.config, one.number))
         .chain(refused)
         .collect();
-    let mut highest = BTreeMap::new();
+    let (mut highest, fallbacks) = (BTreeMap::new(), fallbacks(history));
     for seen in files(history) {
         let Some((number, _)) = seen.set else {
             continue;
         };
         let highest = highest.entry((&seen.pod, &seen.config)).or_insert(0);
-        require!(number >= *highest, "after revision {highest}: {seen:?}");
+        let may_follow =
+            number >= *highest || fallbacks.contains(&(seen.config.as_str(), *highest, number));
+        require!(may_follow, "after revision {highest}: {seen:?}");
         if !candidates.contains(&(seen.config.as_str(), number)) {
             *highest = number;
         }
