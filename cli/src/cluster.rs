@@ -153,7 +153,7 @@ pub async fn call<T>(
     name: &str,
     request: impl Future<Output = kube::Result<T>>,
 ) -> std::result::Result<T, ApiError> {
-    let request = overload::repeating(request_timeout(), request);
+    let request = overload::repeating(request_timeout(), Box::pin(request));
     quorate_client::call(request_timeout(), || name.to_owned(), request).await
 }
 

@@ -19,6 +19,7 @@ const AFTERMATH: i64 = 5;
 
 /// The health of a pod's application. The default is a pod of which nothing is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct PodHealth {
     /// The time of the last list, by the operator's clock.
     pub listed_at: i64,

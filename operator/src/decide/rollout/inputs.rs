@@ -59,6 +59,7 @@ pub struct EvictedPod {
 
 /// Everything that a rollout decision depends on, except the spec and the stored objects.
 #[derive(Clone, Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct RolloutInputs {
     /// The living pods that match the selector. Without a selector: those that report.
     pub pods: Vec<Pod>,
