@@ -51,12 +51,12 @@ impl Container {
         self.is_hung |= behaviour == "hang" && age >= NOTICE;
         let crashes = now > self.start
             && match behaviour {
+                _ if self.started_on == "bad start" => true,
                 "crash" => true,
                 "late crash" => age == 7,
                 "leak" => age.min(now - self.start) >= LATE,
                 _ => false,
-            }
-            || now > self.start && self.started_on == "bad start";
+            };
         if crashes {
             // The first restart is immediate, and later ones outlast a step's deadline.
             let back_off = if self.last_run.is_some_and(|(_, end)| now - end < 50) {
