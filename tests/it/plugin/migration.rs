@@ -96,6 +96,12 @@ async fn adoption_survives_the_original_manifest() {
         json!({"quorate.io/config": "web", "quorate.io/volume.web": "config"})
     );
     assert_eq!(accounts(&env), json!(["default"]));
+    let canary =
+        "get dcfg/web -o jsonpath={.spec.rollout.strategy}{.spec.selector.matchLabels.app}";
+    plugin(&env, adopt).says(0, "add --canary");
+    assert_eq!(kubectl(&env, canary).out, "");
+    plugin(&env, &format!("{adopt} --canary --apply")).ok();
+    assert_eq!(kubectl(&env, canary).out, "Canaryweb");
     env.apply(&example());
     plugin(&env, &format!("{adopt} --apply")).ok();
     assert_eq!(template(&env), adopted);

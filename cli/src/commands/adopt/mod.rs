@@ -2,6 +2,7 @@
 
 mod account;
 mod advice;
+mod canary;
 mod manager;
 mod release;
 mod source;
@@ -135,6 +136,9 @@ async fn plan(cluster: &Cluster, options: &AdoptArgs) -> Result<Plan> {
         return Ok(plan);
     }
     access(cluster, &plan, options, has_secrets).await?;
+    if let Some(text) = canary::note(&plan.config, &plan.workload.data, options.canary) {
+        note(&text);
+    }
     let lost = lost_tokens(&plan.before, &plan.after);
     plan.objections.extend(lost.filter(|_| !options.hide_token));
     for warning in advice::warnings(&plan.config, what, &plan.workload) {
@@ -235,7 +239,12 @@ async fn apply(cluster: &Cluster, plan: &Plan, options: &AdoptArgs) -> Result<Dy
         let grant = |config: &DistributedConfig| Ok(account::grant(config, account));
         patch_config(cluster, &options.config, grant).await?;
     }
-    Ok(update(false).await?)
+    let updated = update(false).await?;
+    if options.canary {
+        let add = |config: &DistributedConfig| Ok(canary::add(config, &plan.workload.data));
+        patch_config(cluster, &options.config, add).await?;
+    }
+    Ok(updated)
 }
 
 /// Adds the volumes that a `StatefulSet` gives to each pod of its template.

@@ -6,6 +6,9 @@ use quorate_crds::Gate;
 use super::{RolloutInputs, implied_gates::with_implied, inputs::name_list};
 use crate::{gates::GateError, store::Pod};
 
+const WITHOUT_PODS: &str =
+    "no result yet; it asks the pods that have the revision, as soon as one is running and ready";
+
 /// A bake time.
 pub struct Bake<'a> {
     /// The start.
@@ -84,6 +87,7 @@ impl Bake<'_> {
         let is_over = results.remaining == 0;
         let end = self.since.as_second().saturating_add_unsigned(self.seconds);
         let (reason, is_due) = match state.last.filter(|(at, _)| *at >= self.since) {
+            None if gate.needs_pods() => (WITHOUT_PODS.into(), true),
             None => ("no result yet".into(), true),
             Some((at, Ok(_) | Err(GateError::Inconclusive(_)))) => {
                 if is_over && at.as_second() >= end {
