@@ -94,7 +94,15 @@ async fn both_injectors_choose_the_hook_alike() {
             assert_eq!(first["name"], "QUORATE_STARTED", "{name}");
         }
     }
-    assert_eq!(with_probe, ["replaced-companion", "replaced", "by-probe"]);
+    assert_eq!(
+        with_probe,
+        [
+            "replaced-apart",
+            "replaced-companion",
+            "replaced",
+            "by-probe"
+        ]
+    );
 
     let plain = pod("plain", &[("config", "web")]);
     let other_image = plugin(&plain, &[&parameters, "--image=old"]).unwrap();
