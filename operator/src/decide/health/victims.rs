@@ -18,6 +18,9 @@ const PATIENCE: i64 = 20;
 /// How long after a rollback trouble may begin, and still be the work of its content, in seconds.
 const AFTERMATH: i64 = 60;
 
+/// How long after a rollback a pod may be reported as having gone down before it, in seconds.
+const LAG: i64 = 5;
+
 /// How long the answer of a gate about a pod counts, in seconds.
 const RECHECK_AGE: i64 = 90;
 
@@ -69,9 +72,14 @@ impl<'a> Victims<'a> {
 
     /// How a pod is broken, and since when by the operator's clock.
     fn damage(self, pod: &Pod) -> Option<(Damage, i64)> {
+        self.damage_until(pod, i64::MAX)
+    }
+
+    /// The same, without readiness that was lost after `latest`.
+    fn damage_until(self, pod: &Pod, latest: i64) -> Option<(Damage, i64)> {
         let (health, report) = (&pod.health, self.inputs.replicas.get(&pod.uid));
         let counts = |began: i64| self.is_recent() || began <= self.at + AFTERMATH;
-        let unready = health.lasting().filter(|down| counts(down.from));
+        let unready = (health.lasting()).filter(|down| counts(down.from) && down.from <= latest);
         let reload = report.filter(|of| of.reload.error.is_some());
         let reload = reload.filter(|of| of.switched_at().is_some_and(counts));
         let oldest = (self.inputs.now.as_second() - RECHECK_AGE).max(self.at);
@@ -99,10 +107,11 @@ impl<'a> Victims<'a> {
         (self.inputs.now.as_second() >= due + PATIENCE + health.probes.recovery).then_some(damage)
     }
 
-    /// The pods that had the content, and are broken now.
+    /// The pods that had the content, and are still broken. One that has gone down since may have
+    /// another trouble, which must not hold a correction back.
     pub fn down(self) -> impl Iterator<Item = &'a Pod> {
         self.staying()
-            .filter(move |pod| self.damage(pod).is_some() && self.has(pod))
+            .filter(move |pod| self.damage_until(pod, self.at + LAG).is_some() && self.has(pod))
     }
 
     /// Why no healthy pod may try a candidate now.
