@@ -167,6 +167,9 @@ impl<'a> Trial<'a> {
         } else {
             match one.baseline() {
                 Baseline::Healthy => {}
+                Baseline::Unhealthy if outage_end == Some(i64::MAX) && one.has_relapsed() => {
+                    return Verdict::Shared;
+                }
                 Baseline::Unhealthy if !is_steady => return Verdict::Excused,
                 Baseline::Unhealthy | Baseline::Unknown => return unproven,
             }
