@@ -256,12 +256,13 @@ impl<'a> Site<'a> {
         let rollback = until("the end of the rollout", || {
             let config = self.config();
             let is_held = config["status"]["denied"].is_string();
-            if config["status"]["rolledBack"] == revision || is_held {
-                return Some(Some(
-                    condition(&config, "Ready")["message"].as_str()?.to_owned(),
-                ));
+            // The second try of a withdrawn change has a higher number.
+            let is_ours = |field| config["status"][field].as_i64() >= Some(revision);
+            if is_ours("rolledBack") || is_held {
+                let message = condition(&config, "Ready")["message"].as_str()?.to_owned();
+                return (!message.contains("tried once more")).then_some(Some(message));
             }
-            (config["status"]["revision"] == revision).then_some(None)
+            is_ours("revision").then_some(None)
         })?;
         if rollback.is_some() && drill.stopped_by.is_some() {
             let is_well = |pod: &Value| {
