@@ -354,8 +354,8 @@ async fn policy_and_plugin_inject_identically() {
     }
     assert_eq!(sidecars[0], sidecars[1]);
 
-    warnings::policy_and_plugin_warn_alike(&cluster);
-    warnings::risky_takeovers_get_warnings(&cluster);
+    warnings::admission_and_plugin_warn_alike(&cluster, warnings::Source::Policy);
+    warnings::risky_takeovers_get_warnings(&cluster, warnings::Source::Policy);
     neighbours::no_order_of_injectors_blocks_a_pod(&cluster).await;
     limits::large_pods_meet_a_stated_limit(&cluster);
     limits::a_limit_range_has_an_answer(&cluster).await;

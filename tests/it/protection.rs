@@ -548,9 +548,16 @@ async fn an_annotation_without_effect_gets_a_warning() {
         (&misspelt, "unless it is"),
         (&namespace, "a label of a namespace"),
     ] {
-        let printed = warnings(object);
+        // The webhook fails open until the API server has its certificate.
+        let printed = wait_for("a warning", || async {
+            Some(warnings(object))
+                .filter(|text| !text.is_empty())
+                .ok_or_else(|| "none".to_owned())
+        });
+        let printed = printed.await.unwrap();
         assert!(
-            printed.contains("has no effect") && printed.contains(text),
+            printed.starts_with("Warning: quorate.io/protect has no effect")
+                && printed.contains(text),
             "{printed}"
         );
     }

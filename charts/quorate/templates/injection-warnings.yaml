@@ -1,6 +1,7 @@
-{{- if ne .Values.injection.mode "none" }}
+{{- if and (ne .Values.injection.mode "none") (not (include "quorate.webhook" .)) }}
 # Tells whoever applies a workload what injection changes for its application. Warnings about pods
-# would reach only their controller. In Rust: injection/src/warnings.rs.
+# would reach only their controller. Where the operator serves a webhook, that tells them instead:
+# operator/src/webhook/warnings.rs.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -103,7 +104,7 @@ spec:
 ---
 {{ include "quorate.policyBinding" (list . "injection-warnings") | replace "[Deny]" "[Warn]" }}
 ---
-# Says when a Guaranteed pod becomes Burstable. The webhook tells pods itself.
+# Says when a Guaranteed pod becomes Burstable.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -117,9 +118,7 @@ spec:
     resourceRules:
     - {apiGroups: [apps], apiVersions: [v1], resources: [deployments, statefulsets, daemonsets], operations: [CREATE, UPDATE]}
     - {apiGroups: [batch], apiVersions: [v1], resources: [jobs, cronjobs], operations: [CREATE, UPDATE]}
-    {{- if eq (include "quorate.injection.mode" .) "policy" }}
     - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
-    {{- end }}
   {{- $template := "(request.kind.kind == 'Pod' ? dyn(object) : dyn(object.spec).?jobTemplate.?spec.orValue(dyn(object.spec)).template)" }}
   matchConditions:
   - name: asks-for-a-sidecar

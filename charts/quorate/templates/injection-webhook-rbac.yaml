@@ -36,7 +36,7 @@ metadata:
 rules:
 # Writes the caBundle. A policy restricts the patch to this field.
 - apiGroups: [admissionregistration.k8s.io]
-  resources: [mutatingwebhookconfigurations]
+  resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
   resourceNames: [{{ $name }}]
   verbs: [get, patch]
 ---

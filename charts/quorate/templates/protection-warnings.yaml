@@ -1,7 +1,8 @@
-{{- if or .Values.protection.enabled .Values.policies.operator.enabled }}
-{{- $kinds := include "quorate.protection.kinds" . | splitList "," | compact }}
-# Tells whoever applies the annotation quorate.io/protect if it has no effect. `kubectl quorate check`
-# of every release knows by the end of the name that this policy only warns.
+{{- $hasWebhook := include "quorate.webhook" . }}
+{{- if and (or .Values.protection.enabled .Values.policies.operator.enabled) (or (not $hasWebhook) .Values.operator.namespaces) }}
+# Tells whoever applies the annotation quorate.io/protect that it has no effect, where the operator's
+# webhook cannot. `kubectl quorate check` of every release knows by the end of the name that this
+# policy only warns.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -21,6 +22,10 @@ spec:
     - {apiGroups: [""], apiVersions: [v1], resources: [namespaces], operations: [CREATE, UPDATE]}
     {{- end }}
   matchConditions:
+  {{- if $hasWebhook }}
+  - name: is-not-served
+    expression: {{ printf "!(request.namespace in %s)" (toJson .Values.operator.namespaces) | quote }}
+  {{- end }}
   # Controllers hand the annotations of a workload down.
   - name: is-not-handed-down
     expression: request.resource.resource.matches('^(deployment|statefulset|daemonset)s$') || !has(object.metadata.ownerReferences)
@@ -38,10 +43,7 @@ spec:
   - name: asks
     expression: "variables.isNamespace ? variables.isLabelled : variables.values.size() > 0 && variables.values[0] == 'true'"
   validations:
-  {{- if $kinds }}
-  - expression: '!variables.asks || variables.isNamespace || request.kind.kind in {{ toJson $kinds }}'
-    message: quorate.io/protect has no effect on this kind. It protects {{ join ", " $kinds }}
-  {{- else }}
+  {{- if not .Values.protection.enabled }}
   - expression: '!variables.asks'
     message: quorate.io/protect has no effect until Quorate's chart has the value protection.enabled=true
   {{- end }}

@@ -139,6 +139,12 @@ pub async fn run(
     let mut store = namespace_budget_mib.map_or_else(Store::default, Store::with_budget);
     store.collectors = collectors;
     store.protections.is_enabled = protect_workloads;
+    let is_protected = |kind: &WorkloadKind| protect_workloads && *kind != WorkloadKind::Rollout;
+    store.protections.kinds = workload_kinds
+        .iter()
+        .copied()
+        .filter(is_protected)
+        .collect();
     let client = bounded(client, MAX_RESPONSE_MIB);
     let leader = Arc::new(leader::Leader::default());
     let operator = Arc::new(Operator {

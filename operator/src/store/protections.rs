@@ -163,6 +163,8 @@ struct Inner {
 pub struct Protections {
     /// Whether the operator protects workloads.
     pub is_enabled: bool,
+    /// The kinds that it protects.
+    pub kinds: Vec<WorkloadKind>,
     inner: Mutex<Inner>,
     has_changed: Notify,
 }

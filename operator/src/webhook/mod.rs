@@ -1,5 +1,6 @@
 //! The admission webhooks: one injects sidecars, for clusters without mutating admission policies,
-//! and one leads the pods of protected workloads to their copies. Every replica serves them.
+//! one leads the pods of protected workloads to their copies, and one warns. Every replica serves
+//! them.
 //!
 //! `rotation` and `protection` call the API server. An injection depends only on its request.
 
@@ -7,6 +8,7 @@ mod certificates;
 mod protection;
 mod review;
 mod rotation;
+mod warnings;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -20,6 +22,7 @@ use axum::{
 };
 use http::StatusCode;
 use kube::Client;
+use quorate_crds::WorkloadKind;
 use quorate_http_server::{MAX_BODY_BYTES, Server, Socket};
 use quorate_injection::Parameters;
 use rustls::{ServerConfig, crypto::ring};
@@ -87,7 +90,7 @@ impl Webhook {
             .with_no_client_auth()
             .with_cert_resolver(rotation.clone());
         let tls = TlsAcceptor::from(Arc::new(tls));
-        let mut routes = routes(parameters);
+        let mut routes = routes(parameters, &operator.store.protections.kinds);
         if operator.store.protections.is_enabled {
             routes = routes.merge(protection::routes(Arc::clone(operator), client.clone()));
         }
@@ -117,8 +120,19 @@ struct Reviewer {
     waiting_bytes: Semaphore,
 }
 
-fn routes(parameters: Parameters) -> Router {
+fn routes(parameters: Parameters, protected: &[WorkloadKind]) -> Router {
+    let protected = Arc::<[WorkloadKind]>::from(protected);
+    let warn =
+        move |body: &[u8], parameters: &Parameters| warnings::review(body, parameters, &protected);
     Router::new()
+        .route(
+            "/warn",
+            post(async move |state, body| inject(warn, state, body).await),
+        )
+        .route(
+            "/warn-unlabelled",
+            post(async |state, body| inject(warnings::review_unlabelled, state, body).await),
+        )
         .route(
             "/inject",
             post(async |state, body| inject(review, state, body).await),
@@ -140,7 +154,7 @@ fn routes(parameters: Parameters) -> Router {
 }
 
 async fn inject(
-    review: fn(&[u8], &Parameters) -> Result<serde_json::Value, StatusCode>,
+    review: impl FnOnce(&[u8], &Parameters) -> Result<serde_json::Value, StatusCode> + Send + 'static,
     State(reviewer): State<Arc<Reviewer>>,
     body: Body,
 ) -> Result<impl IntoResponse, StatusCode> {
@@ -193,7 +207,7 @@ mod tests {
             (Body::from(r#"{"request": {"uid": "1"}}"#), 200),
         ] {
             let request = http::Request::post("/inject").body(body).unwrap();
-            let response = routes(Parameters::default()).oneshot(request).await;
+            let response = routes(Parameters::default(), &[]).oneshot(request).await;
             assert_eq!(response.unwrap().status(), status);
         }
     }

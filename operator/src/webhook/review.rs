@@ -114,7 +114,7 @@ fn admit(inject: Injector, pod: &Value, parameters: &Parameters) -> Result<Value
     }))
 }
 
-fn check_size(pod: &Value) -> Result<(), String> {
+pub(super) fn check_size(pod: &Value) -> Result<(), String> {
     let containers = ["containers", "initContainers"].map(|key| list(&pod["spec"][key]).len());
     at_most(containers.iter().sum(), MAX_CONTAINERS, "containers")?;
     let annotations = pod["metadata"]["annotations"].as_object();

@@ -7,11 +7,16 @@ use std::{sync::Arc, time::Duration};
 use jiff::Timestamp;
 use k8s_openapi::{
     ByteString,
-    api::{admissionregistration::v1::MutatingWebhookConfiguration, core::v1::Secret},
+    api::{
+        admissionregistration::v1::{
+            MutatingWebhookConfiguration, ValidatingWebhookConfiguration, WebhookClientConfig,
+        },
+        core::v1::Secret,
+    },
 };
 use kube::{
     Api, Client,
-    api::{Patch, PatchParams, PostParams},
+    api::{ObjectMeta, Patch, PatchParams, PostParams},
 };
 use parking_lot::Mutex;
 use quorate_client::{Backoff, random_seed};
@@ -112,7 +117,9 @@ impl Rotation {
         let usable = stored(&secret).and_then(|stored| Some((stored.serving(&host, now)?, stored)));
         let next = if let Some((served, stored)) = usable {
             // A certificate is served, and the next one gets its turn, only once both are trusted.
-            if let Some(patch) = bundle_patch(&configuration, stored.bundle()) {
+            let webhooks = configuration.webhooks.iter().flatten();
+            let webhooks = webhooks.map(|webhook| (&webhook.name, &webhook.client_config));
+            if let Some(patch) = bundle_patch(&configuration.metadata, webhooks, stored.bundle()) {
                 let params = PatchParams::default();
                 call(
                     of_configuration("patch"),
@@ -122,6 +129,10 @@ impl Rotation {
                 return Ok(Progress::Changed);
             }
             *self.served.lock() = Some(Arc::new(served));
+            // Only warnings depend on it, so an installation may lack the object or the right.
+            if let Err(error) = self.enable_warnings(client, stored.bundle()).await {
+                tracing::debug!(%error, "the webhook gives no warnings");
+            }
             match stored.rotated(now)? {
                 Some(rotated) => rotated,
                 None => return Ok(Progress::Settled),
@@ -135,6 +146,20 @@ impl Rotation {
         tracing::info!("issued a certificate for the webhook");
         Ok(Progress::Changed)
     }
+
+    async fn enable_warnings(&self, client: &Client, bundle: String) -> Result<(), ApiError> {
+        let name = &self.objects.name;
+        let configurations: Api<ValidatingWebhookConfiguration> = Api::all(client.clone());
+        let what = |verb| move || format!("{verb} ValidatingWebhookConfiguration {name}");
+        let configuration = call(what("get"), configurations.get(name)).await?;
+        let webhooks = configuration.webhooks.iter().flatten();
+        let webhooks = webhooks.map(|webhook| (&webhook.name, &webhook.client_config));
+        if let Some(patch) = bundle_patch(&configuration.metadata, webhooks, bundle) {
+            let params = PatchParams::default();
+            call(what("patch"), configurations.patch(name, &params, &patch)).await?;
+        }
+        Ok(())
+    }
 }
 
 fn stored(secret: &Secret) -> Option<Certificates> {
@@ -143,19 +168,19 @@ fn stored(secret: &Secret) -> Option<Certificates> {
 
 /// Returns the patch that sets the bundle, if it differs. An update would drop the fields of newer
 /// versions of Kubernetes.
-fn bundle_patch(
-    configuration: &MutatingWebhookConfiguration,
+fn bundle_patch<'w>(
+    metadata: &ObjectMeta,
+    webhooks: impl Iterator<Item = (&'w String, &'w WebhookClientConfig)>,
     bundle: String,
 ) -> Option<Patch<serde_json::Value>> {
     let bundle = Some(ByteString(bundle.into()));
-    let webhooks = configuration.webhooks.iter().flatten();
     let outdated: Vec<_> = webhooks
-        .filter(|webhook| webhook.client_config.ca_bundle != bundle)
-        .map(|webhook| json!({"name": webhook.name, "clientConfig": {"caBundle": bundle}}))
+        .filter(|(_, client)| client.ca_bundle != bundle)
+        .map(|(name, _)| json!({"name": name, "clientConfig": {"caBundle": bundle}}))
         .collect();
     (!outdated.is_empty()).then(|| {
         Patch::Strategic(json!({
-            "metadata": {"resourceVersion": configuration.metadata.resource_version},
+            "metadata": {"resourceVersion": metadata.resource_version},
             "webhooks": outdated,
         }))
     })

@@ -1,17 +1,29 @@
-//! The policy that warns of a workload, and the plugin, say the same.
+//! The policy or webhook that warns of a workload, and the plugin, say the same.
 
 use std::process::Command;
 
-use quorate_harness::{Cluster, process::output_for, programs::path_of};
+use quorate_harness::{Cluster, process::output_for, programs::path_of, wait::wait_for};
 use serde_json::{Value, json};
 
 use super::{SERVED, table, text};
 
+/// What gives the warnings of an installation.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Source {
+    Policy,
+    Webhook,
+}
+
 /// Returns the warnings that a program prints for a manifest.
-fn warnings(command: &mut Command, manifest: &str) -> Vec<String> {
+fn warnings(command: &mut Command, manifest: &str, source: Source) -> Vec<String> {
     let output = output_for(command, manifest).unwrap();
     let errors = text(&output.stderr);
     assert!(output.status.success(), "{errors}");
+    // The API server adds these words to the warnings of a policy.
+    assert!(
+        source == Source::Policy || !errors.contains("Validation failed"),
+        "{errors}"
+    );
     let mut warnings: Vec<_> = errors
         .lines()
         .flat_map(|line| line.split("; "))
@@ -21,7 +33,7 @@ fn warnings(command: &mut Command, manifest: &str) -> Vec<String> {
     warnings
 }
 
-pub fn policy_and_plugin_warn_alike(cluster: &Cluster) {
+pub fn admission_and_plugin_warn_alike(cluster: &Cluster, source: Source) {
     let (sub_path, owner) = ("volume.web is mounted by subPath", "gives files of");
     let pinned = ("watches-files: \"true\"", "revision.web: \"7\"");
     let spared = ("group-as: fsGroup", "order: first");
@@ -60,8 +72,8 @@ pub fn policy_and_plugin_warn_alike(cluster: &Cluster) {
         kubectl.args(["create", "-n", SERVED, "--dry-run=server", "-f", "-"]);
         let mut plugin = Command::new(path_of("kubectl-quorate").unwrap());
         plugin.args(["inject", "-f", "-"]);
-        let found = warnings(&mut kubectl, &deployment);
-        assert_eq!(found, warnings(&mut plugin, &deployment), "{name}");
+        let found = warnings(&mut kubectl, &deployment, source);
+        assert_eq!(found, warnings(&mut plugin, &deployment, source), "{name}");
         assert_eq!(found.len(), expected.len(), "{name}: {found:?}");
         for (warning, part) in found.iter().zip(expected) {
             assert!(warning.contains(part), "{name}: {warning}");
@@ -69,7 +81,7 @@ pub fn policy_and_plugin_warn_alike(cluster: &Cluster) {
     }
 }
 
-pub fn risky_takeovers_get_warnings(cluster: &Cluster) {
+pub fn risky_takeovers_get_warnings(cluster: &Cluster, source: Source) {
     let apply = |labels: Value, check: &str, strategy: &str| {
         let annotations = json!({"quorate.io/config": "web", "quorate.io/check-command": check});
         let deployment = json!({
@@ -82,7 +94,7 @@ pub fn risky_takeovers_get_warnings(cluster: &Cluster) {
         let mut kubectl = Command::new(cluster.kubectl_path());
         kubectl.arg("--kubeconfig").arg(cluster.kubeconfig(0));
         kubectl.args(["apply", "-n", SERVED, "-f", "-"]);
-        warnings(&mut kubectl, &deployment.to_string()).concat()
+        warnings(&mut kubectl, &deployment.to_string(), source).concat()
     };
     let labelled = || json!({"app": "risky", "quorate.io/inject": "true"});
     assert_eq!(apply(labelled(), "one", "Recreate"), "");
@@ -92,4 +104,21 @@ pub fn risky_takeovers_get_warnings(cluster: &Cluster) {
     let unlabelled = apply(json!({"app": "risky"}), "two", "Recreate");
     assert!(unlabelled.contains("has no effect"), "{unlabelled}");
     assert!(!unlabelled.contains("ends the old pods"), "{unlabelled}");
+}
+
+/// The webhook fails open, so only a warning shows that the API server trusts it.
+pub async fn until_the_webhook_warns(cluster: &Cluster) {
+    let annotations = json!({"quorate.io/protect": "maybe"});
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "probe", "annotations": annotations},
+        "spec": {"containers": [{"name": "app", "image": "app"}]}});
+    let warned = wait_for("a warning of the webhook", || async {
+        let mut kubectl = Command::new(cluster.kubectl_path());
+        kubectl.arg("--kubeconfig").arg(cluster.kubeconfig(0));
+        kubectl.args(["create", "-n", SERVED, "--dry-run=server", "-f", "-"]);
+        let found = warnings(&mut kubectl, &pod.to_string(), Source::Webhook);
+        (!found.is_empty())
+            .then_some(())
+            .ok_or_else(|| "none".to_owned())
+    });
+    warned.await.unwrap();
 }

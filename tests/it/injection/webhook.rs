@@ -21,6 +21,7 @@ use super::{
     SERVED, UNSERVED, has_sidecar, large_pod,
     namespaces::{ENABLED, annotated},
     pod, table, text,
+    warnings::{self, Source},
 };
 
 const NAME: &str = "quorate-webhook";
@@ -210,7 +211,9 @@ async fn the_webhook_injects_as_the_table_says() {
     let large = create(&cluster, SERVED, &large_pod().to_string()).await;
     assert!(has_sidecar(&large.unwrap()));
     super::neighbours::no_order_of_injectors_blocks_a_pod(&cluster).await;
-    super::warnings::policy_and_plugin_warn_alike(&cluster);
+    warnings::until_the_webhook_warns(&cluster).await;
+    warnings::admission_and_plugin_warn_alike(&cluster, Source::Webhook);
+    warnings::risky_takeovers_get_warnings(&cluster, Source::Webhook);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -352,6 +355,20 @@ async fn the_operator_cannot_widen_its_webhook() {
         // Negative control: the administrator.
         patch("--as=", path, &value).unwrap();
     }
+    let widen = |user: &str| {
+        let patch = json!([{"op": "add", "path": "/webhooks/0/matchConditions", "value": []}]);
+        let object = format!("validatingwebhookconfiguration/{NAME}");
+        try_kubectl(
+            &cluster,
+            &format!("patch {object} {user} --dry-run=server --type=json -p {patch}"),
+        )
+    };
+    assert!(
+        widen(AS_OPERATOR)
+            .unwrap_err()
+            .contains("Quorate's operator may")
+    );
+    widen("--as=").unwrap();
     // Other controllers copy Secrets by their labels.
     let mut secret = cluster.get("secret", SYSTEM, NAME);
     secret["metadata"]["labels"]["copy"] = "everywhere".into();

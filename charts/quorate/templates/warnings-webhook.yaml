@@ -1,0 +1,67 @@
+{{- $name := include "quorate.webhook" . }}
+{{- if $name }}
+{{- $pod := "dyn(object).?spec.?jobTemplate.?spec.?template.orValue(dyn(object).?spec.?template.orValue(dyn(object)))" }}
+{{- $injects := ne .Values.injection.mode "none" }}
+# Lets the operator tell whoever applies a workload what will not work as they expect. It can change
+# nothing here, and no request depends on it. The operator writes the caBundles.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata:
+  name: {{ $name }}
+  {{- include "quorate.annotations" (list . (dict "admissions.enforcer/disabled" "true")) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+webhooks:
+{{- range $isOfLabel := ternary (list false true) (list false) $injects }}
+{{- with $ }}
+- name: {{ if $isOfLabel }}label-{{ end }}warnings.quorate.io
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  failurePolicy: Ignore
+  timeoutSeconds: 2
+  clientConfig:
+    service: {namespace: {{ .Release.Namespace }}, name: {{ $name }}, port: {{ .Values.injection.webhook.port }}, path: /warn{{ if $isOfLabel }}-unlabelled{{ end }}}
+  {{- if $isOfLabel }}
+  namespaceSelector:
+    matchExpressions: [{key: quorate.io/injection, operator: NotIn, values: [enabled]}]
+  rules:
+  - {apiGroups: [apps], apiVersions: [v1], resources: [deployments, statefulsets, daemonsets], operations: [CREATE, UPDATE], scope: Namespaced}
+  {{- else }}
+  rules:
+  - {apiGroups: [apps], apiVersions: [v1], resources: [deployments, statefulsets, daemonsets, replicasets], operations: [CREATE, UPDATE], scope: Namespaced}
+  - {apiGroups: [batch], apiVersions: [v1], resources: [jobs, cronjobs], operations: [CREATE, UPDATE], scope: Namespaced}
+  - {apiGroups: [argoproj.io], apiVersions: ["*"], resources: [rollouts], operations: [CREATE, UPDATE], scope: Namespaced}
+  - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
+  {{- if not .Values.operator.namespaces }}
+  - {apiGroups: [""], apiVersions: [v1], resources: [namespaces], operations: [CREATE, UPDATE]}
+  {{- end }}
+  {{- end }}
+  matchConditions:
+  {{- with .Values.operator.namespaces }}
+  - name: is-served
+    expression: {{ printf "request.namespace in %s" (toJson .) | quote }}
+  {{- end }}
+  # Nobody reads the warnings of a controller.
+  - name: is-not-by-a-controller
+    expression: >-
+      request.userInfo.username != '{{ include "quorate.operatorUser" . }}' &&
+      (request.resource.resource.matches('^(deployment|statefulset|daemonset)s$') || !has(object.metadata.ownerReferences))
+  {{- if $isOfLabel }}
+  - name: gets-no-sidecar
+    expression: >-
+      object.spec.template.?metadata.?annotations[?'quorate.io/config'].hasValue() &&
+      !object.spec.template.metadata.?labels[?'quorate.io/inject'].hasValue() &&
+      !{{ include "quorate.injection.hasSidecar" . | replace "object.spec" "object.spec.template.spec" }}
+  {{- else }}
+  - name: is-marked
+    expression: >-
+      {{- if $injects }}
+      ['quorate.io/config', 'quorate.io/api'].exists(name, {{ $pod }}.?metadata.?annotations[?name].hasValue()) ||
+      {{- end }}
+      {{ $pod }}.?metadata.?annotations[?'quorate.io/protect'].hasValue() ||
+      object.metadata.?annotations[?'quorate.io/protect'].hasValue() ||
+      object.metadata.?labels[?'quorate.io/protect'].hasValue()
+  {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,170 @@
+//! Tells whoever applies a workload what will not work as they expect. Pure.
+//!
+//! Where the operator serves no webhook, the chart's policies `injection-warnings.yaml` and
+//! `protection-warnings.yaml` say the same. The API server begins their warnings with "Validation
+//! failed", although it admits the object.
+
+use http::StatusCode;
+use quorate_crds::{WorkloadKind, names::PROTECT};
+use quorate_injection::{LABEL, Parameters};
+use serde_json::{Value, json};
+
+use super::review::{answer, check_size, parse};
+
+const CHECK_COMMAND: &str = "quorate.io/check-command";
+
+/// Returns the review that admits the request's object, with its warnings. `protected` are the
+/// kinds that the operator protects.
+pub fn review(
+    body: &[u8],
+    parameters: &Parameters,
+    protected: &[WorkloadKind],
+) -> Result<Value, StatusCode> {
+    let (request, uid) = parse(body)?;
+    let [new, old] = [&request["object"], &request["oldObject"]];
+    let mut warnings = of_protection(new, protected);
+    warnings.extend(of_injection(pod_of(new), parameters));
+    warnings.extend(of_new_check(new, old));
+    Ok(answer(&uid, json!({"allowed": true, "warnings": warnings})))
+}
+
+/// Returns the review for a workload whose pods name a config and will get no sidecar. The webhook's
+/// selectors find these, since a request lacks the labels of its namespace.
+pub fn review_unlabelled(body: &[u8], _: &Parameters) -> Result<Value, StatusCode> {
+    let warning = "quorate.io/config has no effect, because the pods lack the label \
+                   quorate.io/inject: \"true\". Add it, or give the namespace the label \
+                   quorate.io/injection: enabled";
+    let (_, uid) = parse(body)?;
+    Ok(answer(
+        &uid,
+        json!({"allowed": true, "warnings": [warning]}),
+    ))
+}
+
+/// The pod template of a workload. Any other object stands for itself.
+fn pod_of(object: &Value) -> &Value {
+    let paths = ["/spec/template", "/spec/jobTemplate/spec/template"];
+    let template = paths.into_iter().find_map(|path| object.pointer(path));
+    template.unwrap_or(object)
+}
+
+fn annotation<'v>(object: &'v Value, name: &str) -> Option<&'v str> {
+    object["metadata"]["annotations"][name].as_str()
+}
+
+fn of_protection(object: &Value, protected: &[WorkloadKind]) -> Vec<String> {
+    let values: Vec<&str> = [object, pod_of(object)]
+        .into_iter()
+        .filter_map(|holder| annotation(holder, PROTECT).filter(|value| !value.is_empty()))
+        .collect();
+    let is_labelled = object["metadata"]["labels"][PROTECT] == "true";
+    let is_namespace = object["kind"] == "Namespace";
+    let (asks, is_misplaced) = if is_namespace {
+        (is_labelled, !values.is_empty())
+    } else {
+        (values.first() == Some(&"true"), is_labelled)
+    };
+    let kinds: Vec<String> = protected.iter().map(|kind| format!("{kind:?}")).collect();
+    let mut reasons = Vec::new();
+    if asks && kinds.is_empty() {
+        reasons.push("until Quorate's chart has the value protection.enabled=true".to_owned());
+    } else if asks && !is_namespace && !kinds.iter().any(|kind| object["kind"] == **kind) {
+        reasons.push(format!("on this kind. It protects {}", kinds.join(", ")));
+    }
+    if values.iter().any(|value| value.parse::<bool>().is_err()) {
+        reasons.push(r#"unless it is "true" or "false""#.to_owned());
+    }
+    if is_misplaced {
+        reasons.push("here. It is an annotation of a workload, and a label of a namespace".into());
+    }
+    let warning = |reason| format!("{PROTECT} has no effect {reason}");
+    reasons.into_iter().map(warning).collect()
+}
+
+fn of_injection(pod: &Value, parameters: &Parameters) -> Vec<String> {
+    let asks = ["quorate.io/config", "quorate.io/api"]
+        .into_iter()
+        .any(|name| annotation(pod, name).is_some());
+    let label = pod["metadata"]["labels"][LABEL].as_str();
+    if !asks || label.is_some_and(|label| label != "true") || check_size(pod).is_err() {
+        return Vec::new();
+    }
+    // A pod has its sidecar by now.
+    let mut plain = pod.clone();
+    for list in ["/spec/initContainers", "/spec/containers"] {
+        if let Some(containers) = plain.pointer_mut(list).and_then(Value::as_array_mut) {
+            containers.retain(|one| {
+                !(one["name"].as_str()).is_some_and(|name| name.starts_with("quorate-"))
+            });
+        }
+    }
+    let warnings = quorate_injection::warnings(&plain, parameters);
+    warnings.iter().map(ToString::to_string).collect()
+}
+
+fn of_new_check(new: &Value, old: &Value) -> Option<String> {
+    let command = annotation(pod_of(new), CHECK_COMMAND)?;
+    let is_new = old.is_object() && annotation(pod_of(old), CHECK_COMMAND) != Some(command);
+    (is_new && new["spec"]["strategy"]["type"] == "Recreate").then(|| {
+        format!(
+            "{CHECK_COMMAND} is new, and the strategy Recreate ends the old pods first: no pod \
+             runs until this check accepts the current files. Try the command with kubectl exec \
+             beforehand"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn warnings(object: &Value, protected: &[WorkloadKind]) -> String {
+        let body = json!({"request": {"uid": "1", "object": object}}).to_string();
+        let review = review(body.as_bytes(), &Parameters::default(), protected).unwrap();
+        assert_eq!(review["response"]["allowed"], true);
+        review["response"]["warnings"].to_string()
+    }
+
+    #[test]
+    fn a_mark_without_effect_is_named() {
+        let marked =
+            |kind, place: &str, value| json!({"kind": kind, "metadata": {place: {PROTECT: value}}});
+        let kinds = [WorkloadKind::Deployment];
+        for (kind, place, value, expected) in [
+            ("Deployment", "annotations", "true", "[]"),
+            ("Job", "annotations", "false", "[]"),
+            ("Namespace", "labels", "true", "[]"),
+            ("DaemonSet", "annotations", "true", "It protects Deployment"),
+            ("Deployment", "annotations", "True", "unless it is"),
+            ("Deployment", "labels", "true", "no effect here"),
+            ("Namespace", "annotations", "true", "no effect here"),
+        ] {
+            let found = warnings(&marked(kind, place, value), &kinds);
+            assert!(found.contains(expected), "{kind} {place}: {found}");
+        }
+        let found = warnings(&marked("Deployment", "annotations", "true"), &[]);
+        assert!(found.contains("protection.enabled=true"), "{found}");
+    }
+
+    #[test]
+    fn a_pod_is_judged_without_its_sidecar() {
+        let fixed = json!({"limits": {"cpu": "100m", "memory": "64Mi"}});
+        let mut pod = json!({
+            "kind": "Pod", "metadata": {"annotations": {"quorate.io/config": "web"}},
+            "spec": {"initContainers": [{"name": "quorate-sidecar"}],
+                     "containers": [{"name": "app", "resources": fixed}]},
+        });
+        assert!(warnings(&pod, &[]).contains("Burstable"));
+        pod["metadata"]["labels"] = json!({LABEL: "false"});
+        assert_eq!(warnings(&pod, &[]), "[]");
+    }
+
+    #[test]
+    fn objects_of_any_shape_are_admitted() {
+        let metadata = json!({"annotations": {"quorate.io/config": "web"}});
+        for spec in [json!(1), json!({"template": "x"}), json!({"containers": 1})] {
+            let object = json!({"metadata": metadata, "spec": spec});
+            assert_eq!(warnings(&object, &[]), "[]");
+        }
+    }
+}
