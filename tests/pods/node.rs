@@ -787,6 +787,7 @@ async fn a_lock_is_reclaimed_after_proof_of_termination() {
 
     // The pod object is deleted by force, but its container keeps running. So its lock is not
     // reclaimed, although the pod no longer exists.
+    let orphan = container(&next);
     cluster.node.as_mut().unwrap().kill_kubelet();
     cluster
         .kubectl(&[
@@ -817,8 +818,11 @@ async fn a_lock_is_reclaimed_after_proof_of_termination() {
     assert_eq!(holder(&cluster), next);
 
     // Restores the chart's values for the next tests, and releases the lock, so that they do not
-    // wait for an hour.
-    cluster.node.as_mut().unwrap().start_kubelet().unwrap();
+    // wait for an hour. The holder must end first: it would queue again while the API server still
+    // accepts its token, and could not withdraw that claim later.
+    let node = cluster.node.as_mut().unwrap();
+    node.kill_container(&orphan).unwrap();
+    node.start_kubelet().unwrap();
     let release = ["-n", SYSTEM, "patch", "lease", LEASE, "--type=merge", "-p"];
     cluster
         .kubectl(&[&release[..], &[r#"{"spec":{"holderIdentity":""}}"#]].concat())
@@ -867,13 +871,18 @@ fn holder(cluster: &Cluster) -> String {
         .unwrap_or_default()
 }
 
-/// Returns the names of the ready operators.
+/// Returns the names of the ready operators. Helm does not wait for the end of those that it has
+/// replaced, so these are left out.
 fn operators(cluster: &Cluster) -> Vec<String> {
-    let ready = r#"jsonpath={range .items[?(@.status.containerStatuses[0].ready==true)]}{.metadata.name}{"\n"}{end}"#;
-    let names = cluster
+    let ready = r#"jsonpath={range .items[?(@.status.containerStatuses[0].ready==true)]}{.metadata.name} {.metadata.deletionTimestamp}{"\n"}{end}"#;
+    let lines = cluster
         .kubectl(&["-n", SYSTEM, "get", "pods", "-l", OPERATOR, "-o", ready])
         .unwrap_or_default();
-    names.lines().map(str::to_owned).collect()
+    let names = lines.lines().map(str::trim);
+    names
+        .filter(|name| !name.contains(' '))
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Waits until an operator that satisfies a condition is the leader and ready. Returns its name.
