@@ -155,6 +155,19 @@ bench: tools restored $(if $(PART)$(RIVALS),,bench-resolve) ## measures latency,
 	@$(BENCH) $(if $(RIVALS),rivals,$(PART))
 	@bench/figures.py report
 
+.PHONY: bench-page
+bench-page: tools restored ## measures all tables of docs/benchmarks.md in one run, and fills them; as root, on an idle machine
+	@$(TOGETHER) '$(KUBE) && $(NODE)' '$(BUILD_MEASURED)'
+	@rm -f target/bench/results.json
+	@$(BENCH) rivals
+	@$(BENCH) pods
+	@export SIZES=100 REST=60; $(BENCH) protection
+	@$(BENCH) sidecar-memory
+	@export REST=0; $(BENCH) scale-sidecars
+	@export SIZES=1000,10000 SAMPLES=20 PODS=0 REST=0; $(BENCH) scale-configs
+	@$(BENCH) crowd
+	@bench/figures.py publish
+
 scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs, with pictures in target/bench; PART= selects one: sidecars, configs, hot or one-namespace; SIZES=100,1000, SAMPLES=, REST=0 and PODS=0 shorten it; PERF=1 adds a profile
 	@$(TOGETHER) '$(KUBE)' '$(BUILD_MEASURED)'
 	@$(BENCH) $(if $(PART),scale-$(PART),growth)

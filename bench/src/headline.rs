@@ -38,6 +38,10 @@ fn print(rows: &[Value], size: usize) {
     };
     let time = |bench: &str, name: &str| figure(bench, name, "p50", "ms");
     println!("\n| | Quorate | For comparison |\n|---|---|---|");
+    let revert = time("protected-revert", "quorate");
+    println!("| From a new pod's second crash to the rollback | {revert} | |");
+    let [own, plain] = ["protected", "plain"].map(|name| time("protected-start", name));
+    println!("| A protected pod's start | {own} | Without protection {plain} |");
     let [own, volume, other] =
         ["quorate", "kubelet", "k8s-sidecar"].map(|name| time("rivals-files", name));
     println!(
@@ -48,7 +52,9 @@ fn print(rows: &[Value], size: usize) {
     println!("| The sidecar's memory in that run | {own} | k8s-sidecar {other} |");
     let [hook, probe, none] =
         ["sidecar-hook", "sidecar", "no-sidecar"].map(|name| time("pod-start", name));
-    println!("| A pod's start | Hook {hook}, probe {probe} | Without a sidecar {none} |");
+    println!(
+        "| A pod's start with a sidecar | {probe}, or {hook} with the hook | Without one {none} |"
+    );
     let [own, bare] = ["quorate", "bare-watch"].map(|name| time(&format!("scale-{size}"), name));
     println!("| Until {size} sidecars have a change | {own} | Bare watches {bare} |");
 }

@@ -51,6 +51,7 @@ pub async fn measure(part: &str) -> Result<Vec<Value>> {
             Box::pin(crate::rivals::pods::volume(&env.cluster)),
         )?;
         rows.push(volume);
+        rows.extend(Box::pin(protection::times(&env, 5)).await?);
         return Ok(rows);
     }
     let mut rows = Box::pin(propagation::measure(&env)).await?;

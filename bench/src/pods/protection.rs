@@ -27,7 +27,16 @@ const APPLICATION: &str = "[ -e /out/started ] && touch /out/again; touch /out/s
                            case $mode in bad*) exit 1;; esac; exec sleep 86400";
 
 pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
-    let (cluster, samples) = (&env.cluster, settings::number("SAMPLES", 9)?);
+    let mut rows = Box::pin(times(env, 9)).await?;
+    let idle = Box::pin(idle(env, settings::number("SIZES", 1_000)?)).await?;
+    println!("{idle}");
+    rows.push(idle);
+    Ok(rows)
+}
+
+/// Measures the starts of pods, and the rollbacks.
+pub async fn times(env: &BenchEnv, samples: usize) -> Result<Vec<Value>> {
+    let (cluster, samples) = (&env.cluster, settings::number("SAMPLES", samples)?);
     let mut starts = [("plain", Vec::new()), ("protected", Vec::new())];
     for (name, _) in &starts {
         create(cluster, &deployment(name, *name == "protected"))?;
@@ -59,9 +68,6 @@ pub async fn measure(env: &BenchEnv) -> Result<Vec<Value>> {
     for row in &rows {
         println!("{row}");
     }
-    let idle = Box::pin(idle(env, settings::number("SIZES", 1_000)?)).await?;
-    println!("{idle}");
-    rows.push(idle);
     Ok(rows)
 }
 
