@@ -100,6 +100,7 @@ chapter("a canary bakes, and a failing gate turns it back", async () => {
   await audit(page);
   metrics["job:http_errors:ratio5m"] = 0.07;
   await shows(page, /Revision 3 was rolled back.* 4 applied .*Failed .* 0.07 max 0.01/);
+  await shows(page, /^\d 33% of pods bake 10m Failed here$/, "ol li.bad");
   metrics["job:http_errors:ratio5m"] = 0.004;
   await act("Retry", /revision 3 is rolled out again/);
   await shows(page, /Candidate 4 .*left to bake/);

@@ -45,9 +45,13 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &ImportArgs) -> R
     let yaml = to_yaml(&manifest.clone().into());
     import.validate(&yaml)?;
     let (config, _) = import.resolve(&layers)?;
+    let next = format!(
+        "no pod may read this config yet: `kubectl quorate adopt deployment/NAME --config {name} --canary` grants a workload access, and adds a Canary"
+    );
     if !options.apply && !printer.dry_run {
         printer.print(&manifest, |_| yaml)?;
         note("nothing was created: apply this manifest, or add --apply");
+        note(&next);
         return Ok(Exit::Ok);
     }
     let params = PostParams {
@@ -59,6 +63,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &ImportArgs) -> R
     printer.print(&manifest, |_| {
         format!("{}/{name} created\n", printer.resource)
     })?;
+    note(&next);
     Ok(Exit::Ok)
 }
 

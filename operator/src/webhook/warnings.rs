@@ -28,8 +28,8 @@ pub fn review(
     Ok(answer(&uid, json!({"allowed": true, "warnings": warnings})))
 }
 
-/// Returns the review for a workload whose pods name a config and will get no sidecar. The webhook's
-/// selectors find these, since a request lacks the labels of its namespace.
+/// Returns the review for a workload whose pods name a config and will get no sidecar. The
+/// webhook's selectors find these, since a request lacks the labels of its namespace.
 pub fn review_unlabelled(body: &[u8], _: &Parameters) -> Result<Value, StatusCode> {
     let warning = "quorate.io/config has no effect, because the pods lack the label \
                    quorate.io/inject: \"true\". Add it, or give the namespace the label \

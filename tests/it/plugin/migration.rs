@@ -13,7 +13,9 @@ fn example() -> String {
 
 async fn import(env: &TestEnv<'_>, manifest: &str) {
     env.apply(manifest);
-    plugin(env, "import configmap/web --apply").says(0, "created");
+    let imported = plugin(env, "import configmap/web --apply");
+    imported.says(0, "created");
+    imported.says(0, "--config web --canary");
     env.reason("web", "Published").await;
 }
 
