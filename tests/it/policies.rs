@@ -378,7 +378,7 @@ async fn only_listed_accounts_read_new_revisions() {
         .await;
     assert_eq!(
         condition(&granted, "AccessGranted")["message"],
-        "pods of web may read the config"
+        "pods with the service account web may read the config"
     );
 
     let kubeconfig = token(&env, &env.namespace, "web", Some(("web-0", &uid)));

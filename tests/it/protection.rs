@@ -401,6 +401,34 @@ async fn a_bad_change_waits_as_a_canary_and_goes_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_way_back_to_proven_content_does_not_wait() {
+    let fixture = fixture().await;
+    let env = with_sources(&fixture.cluster);
+    let first = running(&env).await;
+    let of_web = ("deployment", env.namespace.as_str(), "web");
+    set_mode(&env, "harmful");
+    let second = new_pod(&env, "web", &[&first]).await;
+    // Negative control: new content waits.
+    let waits = |web: &Value| web["spec"]["minReadySeconds"] == 60;
+    env.cluster.until(of_web, "the wait", waits).await.unwrap();
+    report(&env, &second, true);
+    env.kubectl(&[
+        "annotate",
+        "dcfg/deployment-web",
+        "quorate.io/force-promote=2",
+    ])
+    .unwrap();
+    let is_done =
+        |web: &Value| web["status"]["replicas"] == 1 && web["spec"]["minReadySeconds"].is_null();
+    env.cluster.until(of_web, "one pod", is_done).await.unwrap();
+
+    set_mode(&env, "good");
+    let is_back = |web: &Value| stamp(web) == Some("0");
+    let web = env.cluster.until(of_web, "the old template", is_back).await;
+    assert_eq!(web.unwrap()["spec"]["minReadySeconds"], Value::Null);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn pods_start_on_their_sources_when_copies_fail() {
     let mut fixture = fixture().await;
     let Fixture { cluster, operator } = &mut *fixture;
@@ -541,6 +569,8 @@ async fn an_annotation_without_effect_gets_a_warning() {
         "spec": {"schedule": "@daily", "jobTemplate": {"spec": {"template": template}}}});
     let mut misspelt = deployment.clone();
     misspelt["metadata"]["annotations"][PROTECT] = json!("yes");
+    let mut of_another_name = deployment.clone();
+    of_another_name["metadata"]["annotations"] = json!({"quorate.io/protected": "true"});
     let namespace =
         json!({"apiVersion": "v1", "kind": "Namespace", "metadata": deployment["metadata"]});
     for (object, text) in [
@@ -561,6 +591,7 @@ async fn an_annotation_without_effect_gets_a_warning() {
             "{printed}"
         );
     }
+    assert!(warnings(&of_another_name).contains("must be exactly"));
     assert_eq!(warnings(&deployment), "");
     let without_switch = Helm::new(None).unwrap().template(&[]).unwrap();
     assert!(

@@ -58,9 +58,8 @@ webhooks:
       {{- if $injects }}
       ['quorate.io/config', 'quorate.io/api'].exists(name, {{ $pod }}.?metadata.?annotations[?name].hasValue()) ||
       {{- end }}
-      {{ $pod }}.?metadata.?annotations[?'quorate.io/protect'].hasValue() ||
-      object.metadata.?annotations[?'quorate.io/protect'].hasValue() ||
-      object.metadata.?labels[?'quorate.io/protect'].hasValue()
+      [dyn(object), {{ $pod }}].exists(holder, holder.?metadata.?labels[?'quorate.io/protect'].hasValue() ||
+      ['', 'ed', 'ion'].exists(end, holder.?metadata.?annotations[?('quorate.io/protect' + end)].hasValue()))
   {{- end }}
 {{- end }}
 {{- end }}

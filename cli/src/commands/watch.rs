@@ -228,14 +228,27 @@ async fn until_reached(
             }
             if exit == Exit::Failed {
                 print_reason(cluster, name, &config).await;
-            } else if let Some(warning) =
-                without_readers(&config).filter(|_| goal == Goal::Delivered)
-            {
-                note(&format!("warning: {warning}"));
+            } else if goal == Goal::Delivered {
+                for warning in [held_sources(&config), without_readers(&config)]
+                    .iter()
+                    .flatten()
+                {
+                    note(&format!("warning: {}", printable(warning)));
+                }
             }
             return Ok(exit);
         }
     }
+}
+
+/// Says so if the config is ready, but the change that the user has just made is not published.
+fn held_sources(config: &DistributedConfig) -> Option<String> {
+    let waiting = config.status.as_ref()?.waiting_sources.join(", ");
+    let remedy = match config.spec.pin {
+        Some(_) => "spec.pin holds the config: `kubectl quorate unpin` releases them",
+        None => "`kubectl quorate status` says why",
+    };
+    (!waiting.is_empty()).then(|| format!("the changes of {waiting} have reached no pod; {remedy}"))
 }
 
 /// Says so if no pod shows that it reads a config which is meant for pods. That is no failure,
@@ -248,6 +261,9 @@ fn without_readers(config: &DistributedConfig) -> Option<String> {
     let mut accounts = spec.access.iter().flat_map(|of| &of.service_accounts);
     let nobody = match &status.pods {
         None if accounts.next().is_some() => "no pod has reported that it reads this config".into(),
+        None => {
+            return Some("no pod has reported that it reads this config. If pods with a sidecar should, name their service account in spec.access.serviceAccounts".into());
+        }
         Some(pods)
             if pods.desired > 0
                 && spec.selector.is_some()

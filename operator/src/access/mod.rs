@@ -152,7 +152,10 @@ fn granted(accounts: &[String]) -> AccessStatus {
     AccessStatus {
         granted: true,
         reason: Reason::Granted,
-        message: format!("pods of {} may read the config", accounts.join(", ")),
+        message: format!(
+            "pods with the service account {} may read the config",
+            accounts.join(" or ")
+        ),
     }
 }
 

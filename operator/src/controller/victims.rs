@@ -1,4 +1,5 @@
-//! Checks that a rollback has ended the damage, and has the pods replaced that stay broken.
+//! Asks the gates about single pods: whether a rollback has ended the damage, and whether a pod
+//! works that has started on a change. Has the pods replaced that stay broken after a rollback.
 
 use std::time::Duration;
 
@@ -12,7 +13,11 @@ use super::gates::{concerned, subject};
 use crate::{
     Key, Operator,
     api::{ApiError, call},
-    decide::{health::Victims, rollout::implied_gates::with_implied, rollout_of},
+    decide::{
+        health::{Victims, WATCH, restarted},
+        rollout::implied_gates::with_implied,
+        rollout_of,
+    },
     gates::{Check, GateError, Pods, Readings},
     observe::pods,
     store::{HeadSnapshot, Pod, WorkloadsUnknown, health::Recheck},
@@ -24,7 +29,7 @@ const RECHECKS: usize = 8;
 /// How long they may take, and the least time between two checks of a pod.
 const RECHECK_TIME: Duration = Duration::from_secs(2);
 
-/// The time until the next run while pods are down: after a recent rollback, and later.
+/// The time until the next run while pods are down: after a recent change, and later.
 const INTERVALS: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(30));
 
 /// Returns when to go on.
@@ -33,37 +38,40 @@ pub(super) async fn mend(
     config: &DistributedConfig,
     snapshot: &HeadSnapshot,
 ) -> Option<Duration> {
-    snapshot.head()?.rollout_state.health.victims.as_ref()?;
+    let (head, rollout) = (snapshot.head()?, rollout_of(&config.spec));
+    let is_watched = rollout.health_gate().is_some() && head.previous_hash.is_some();
+    if !is_watched && head.rollout_state.health.victims.is_none() {
+        return None;
+    }
     let (store, key) = (&operator.store, Key::of(config));
     let inputs = pods::rollout_inputs(store, config, snapshot);
-    let victims = Victims::of(&inputs)?;
+    let victims = Victims::of(&inputs);
     // The right comes with that to restart workloads.
     let may_evict = store.templates(&key, &[]).err() != Some(WorkloadsUnknown::Disabled);
     if may_evict && !config.spec.suspend {
-        for pod in victims.to_replace() {
+        for pod in victims.into_iter().flat_map(Victims::to_replace) {
             if let Err(error) = evict(operator, &key, pod).await {
                 tracing::info!(config = %key, %error, "a broken pod stays for now");
                 break;
             }
         }
     }
-    let rollout = rollout_of(&config.spec);
     let gates = with_implied(&rollout.gates, &inputs);
     let gates: Vec<_> = gates.iter().filter(|gate| asks_pods(gate)).collect();
     let last = |pod: &Pod| pod.health.recheck.map(|recheck| recheck.at);
     let latest = inputs.now.as_second() - RECHECK_TIME.as_secs().cast_signed();
-    let unchecked = victims.unchecked().filter(|_| !gates.is_empty());
-    let mut unchecked: Vec<_> = unchecked.collect();
-    let has_work = !unchecked.is_empty() || victims.obstacle().is_some();
+    let mut unchecked = restarted::unasked(&rollout, head, &inputs);
+    unchecked.extend(victims.into_iter().flat_map(Victims::unchecked));
+    unchecked.retain(|_| !gates.is_empty());
+    let has_work = !unchecked.is_empty() || victims.and_then(Victims::obstacle).is_some();
     unchecked.retain(|pod| last(pod) <= Some(latest));
-    unchecked.sort_by_key(|pod| last(pod));
+    unchecked.sort_by_key(|pod| (last(pod), &pod.uid));
+    unchecked.dedup_by_key(|pod| &pod.uid);
     let checks = unchecked.into_iter().take(RECHECKS);
     join_all(checks.map(|pod| recheck(operator, &key, &gates, pod))).await;
-    has_work.then_some(if victims.is_recent() {
-        INTERVALS.0
-    } else {
-        INTERVALS.1
-    })
+    let is_recent = victims.is_some_and(Victims::is_recent)
+        || inputs.seconds_since(head.decided_at) < WATCH.cast_unsigned();
+    has_work.then_some(if is_recent { INTERVALS.0 } else { INTERVALS.1 })
 }
 
 /// Whether a gate has an answer for each pod.

@@ -191,7 +191,7 @@ fn rolled_back(entry: &RolledBack, current_state: &str) -> ConditionSet {
         revision, reason, ..
     } = entry;
     let remedy = format!(
-        "to propose its content again, change the sources or set the annotation {}={revision}",
+        "correct the change in its source, or try it again with `kubectl quorate retry`, which annotates the config with {}={revision}",
         names::RETRY
     );
     stalled(

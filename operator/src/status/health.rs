@@ -1,5 +1,7 @@
 //! Computes what the status shows of pods that crash, are not ready, or fail to reload.
 
+use std::collections::BTreeSet;
+
 use quorate_crds::{Rollout, head::Head};
 
 use super::{ConditionSet, conditions::stalled};
@@ -43,6 +45,8 @@ pub(super) struct Troubles {
 
 impl Troubles {
     pub fn of(head: &Head, inputs: &RolloutInputs) -> Self {
+        let victims = Victims::of(inputs).into_iter().flat_map(Victims::down);
+        let victims: BTreeSet<_> = victims.map(|pod| &pod.uid).collect();
         let trouble = |pod: &Pod| {
             let report = inputs.replicas.get(&pod.uid);
             let since = report.and_then(ReplicaReport::switched_at);
@@ -56,7 +60,14 @@ impl Troubles {
             if let Some(trouble) = aftermath(head, pod, inputs) {
                 return Some(trouble);
             }
+            if let Some((_, how)) = health::restarted::failure(exposure) {
+                return Some((Reason::PodsUnready, how));
+            }
             match symptom(exposure) {
+                Some((reason, text)) if victims.contains(&pod.uid) => Some((
+                    reason,
+                    format!("{text} after the change that was rolled back"),
+                )),
                 Some((_, text))
                     if exposure.baseline() == Baseline::Unhealthy && !has_recovered(exposure) =>
                 {

@@ -75,7 +75,7 @@ fn of_sources(status: &DistributedConfigStatus) -> Option<String> {
     );
     (!waiting.is_empty()).then(|| {
         format!(
-            "the changes of {} are not published, for the cause that Ready or a warning names{}",
+            "the changes of {} are not published; the condition Ready or status.warnings says why{}",
             waiting.join(", "),
             ends.collect::<String>()
         )

@@ -13,6 +13,8 @@ use super::review::{answer, check_size, parse};
 
 const CHECK_COMMAND: &str = "quorate.io/check-command";
 
+const MAX_PROBLEMS: usize = 10;
+
 /// Returns the review that admits the request's object, with its warnings. `protected` are the
 /// kinds that the operator protects.
 pub fn review(
@@ -62,7 +64,8 @@ fn of_protection(object: &Value, protected: &[WorkloadKind]) -> Vec<String> {
     let (asks, is_misplaced) = if is_namespace {
         (is_labelled, !values.is_empty())
     } else {
-        (values.first() == Some(&"true"), is_labelled)
+        let labels_pods = !pod_of(object)["metadata"]["labels"][PROTECT].is_null();
+        (values.first() == Some(&"true"), is_labelled || labels_pods)
     };
     let kinds: Vec<String> = protected.iter().map(|kind| format!("{kind:?}")).collect();
     let mut reasons = Vec::new();
@@ -78,7 +81,14 @@ fn of_protection(object: &Value, protected: &[WorkloadKind]) -> Vec<String> {
         reasons.push("here. It is an annotation of a workload, and a label of a namespace".into());
     }
     let warning = |reason| format!("{PROTECT} has no effect {reason}");
-    reasons.into_iter().map(warning).collect()
+    let misspelt = [object, pod_of(object)].into_iter().any(|holder| {
+        let all = holder["metadata"]["annotations"].as_object();
+        let mut keys = all.into_iter().flat_map(|all| all.keys());
+        keys.any(|key| key.starts_with(PROTECT) && key != PROTECT)
+    });
+    let misspelt =
+        misspelt.then(|| format!("an annotation has no effect: it must be exactly {PROTECT}"));
+    reasons.into_iter().map(warning).chain(misspelt).collect()
 }
 
 fn of_injection(pod: &Value, parameters: &Parameters) -> Vec<String> {
@@ -88,6 +98,11 @@ fn of_injection(pod: &Value, parameters: &Parameters) -> Vec<String> {
     let label = pod["metadata"]["labels"][LABEL].as_str();
     if !asks || label.is_some_and(|label| label != "true") || check_size(pod).is_err() {
         return Vec::new();
+    }
+    // Otherwise only the events of a ReplicaSet would say so.
+    if let Err(problems) = quorate_injection::patch(pod, parameters) {
+        let rejected = |problem| format!("its pods will be rejected: {problem}");
+        return problems.iter().take(MAX_PROBLEMS).map(rejected).collect();
     }
     // A pod has its sidecar by now.
     let mut plain = pod.clone();
@@ -142,6 +157,17 @@ mod tests {
             let found = warnings(&marked(kind, place, value), &kinds);
             assert!(found.contains(expected), "{kind} {place}: {found}");
         }
+        for (metadata, expected) in [
+            (json!({"labels": {PROTECT: "true"}}), "no effect here"),
+            (
+                json!({"annotations": {"quorate.io/protected": "true"}}),
+                "must be exactly",
+            ),
+        ] {
+            let object =
+                json!({"kind": "Deployment", "spec": {"template": {"metadata": metadata}}});
+            assert!(warnings(&object, &kinds).contains(expected), "{metadata}");
+        }
         let found = warnings(&marked("Deployment", "annotations", "true"), &[]);
         assert!(found.contains("protection.enabled=true"), "{found}");
     }
@@ -157,6 +183,19 @@ mod tests {
         assert!(warnings(&pod, &[]).contains("Burstable"));
         pod["metadata"]["labels"] = json!({LABEL: "false"});
         assert_eq!(warnings(&pod, &[]), "[]");
+    }
+
+    #[test]
+    fn a_workload_hears_that_its_pods_will_be_rejected() {
+        let annotations =
+            json!({"quorate.io/config": "web", "quorate.io/notify-signal": "HUP:app"});
+        let mut object = json!({"kind": "Deployment", "spec": {"template": {
+            "metadata": {"labels": {LABEL: "true"}, "annotations": annotations},
+            "spec": {"containers": [{"name": "app", "securityContext": {"runAsUser": 65532}}]},
+        }}});
+        assert!(warnings(&object, &[]).contains("will be rejected"));
+        object["spec"]["template"]["spec"]["shareProcessNamespace"] = json!(true);
+        assert_eq!(warnings(&object, &[]), "[]");
     }
 
     #[test]

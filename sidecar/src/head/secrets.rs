@@ -78,9 +78,9 @@ impl Secrets {
                 status.message
             ),
             (_, Some(status)) if status.code == 403 => format!(
-                "forbidden: the service account needs {verbs} on it (RBAC): \
-                 check that a config of this name exists in the pod's namespace, and that its \
-                 spec.access.serviceAccounts names the account: {}",
+                "forbidden: check that a config of this name exists in the pod's namespace, and \
+                 that its spec.access.serviceAccounts names the pod's service account, which \
+                 needs {verbs} on this Secret (RBAC): {}",
                 status.message
             ),
             (Cause::Kube(_), None) => format!("the API server cannot be reached: {cause}"),

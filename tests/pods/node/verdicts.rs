@@ -97,11 +97,40 @@ async fn a_pod_that_stays_broken_after_a_rollback_is_replaced() {
     let before = app.ready(&cluster).await;
     app.apply(&cluster, &config("stuck", rollout));
     let is_rolled_back = |status: &Value| status["phase"] == "RolledBack";
-    app.status(&cluster, "the rollback", is_rolled_back).await;
+    let status = app.status(&cluster, "the rollback", is_rolled_back).await;
+    assert!(!status.to_string().contains("AlreadyUnhealthy"), "{status}");
 
     let kept = |pods: &[_]| pods.iter().filter(|pod| before.contains(pod)).count();
     let after = app.until(&cluster, "a new pod", |pods| kept(pods) < REPLICAS);
     assert_eq!(kept(&after.await), REPLICAS - 1);
     app.until_all_have(&cluster, "one").await;
+    app.close(&cluster);
+}
+
+/// The application claims to watch its files, but reads them only when it starts.
+#[tokio::test(flavor = "multi_thread")]
+async fn gates_ask_the_pods_that_start_under_watch() {
+    let Some(cluster) = cluster().await else {
+        return;
+    };
+    let rollout = "gates: [{name: ready, podsReady: {}}, {name: page, http: {port: 8080, path: /f.yaml, contains: one}}], bakeTime: 1s";
+    let script =
+        format!("cp {FILE} /tmp; httpd -p 8080 -h /tmp; touch /tmp/ready; exec sleep 86400");
+    let app = start(&cluster, rollout, &script).await;
+    until_start_is_known(&cluster, &app).await;
+    app.apply(&cluster, &config("two", rollout));
+    let is_published = |status: &Value| status["revision"] == 2 && status["phase"] == "Published";
+    app.status(&cluster, "the change", is_published).await;
+
+    app.kubectl(&cluster, &["delete", "pods", "--all", "--wait=false"])
+        .unwrap();
+    let is_rolled_back = |status: &Value| status["phase"] == "RolledBack";
+    let status = app.status(&cluster, "the rollback", is_rolled_back).await;
+    assert!(
+        status
+            .to_string()
+            .contains("failed a gate since it started"),
+        "{status}"
+    );
     app.close(&cluster);
 }

@@ -48,14 +48,20 @@ pub fn of(kind: WorkloadKind, workload: &Value, content: &Content) -> Vec<Caveat
 
 fn readiness(template: &Value) -> Option<Caveat> {
     let spec = &template["spec"];
-    let mut containers = list(&spec["containers"]).iter();
-    let has_probe = containers.any(|container| container["readinessProbe"].is_object());
-    (!has_probe).then(|| {
-        caveat(
-            "NoReadinessProbe",
-            "no container has a readiness probe, so a pod that runs but does not work counts as healthy: add a probe, or a gate in a config with spec.workload",
-        )
-    })
+    let containers = list(&spec["containers"]).iter();
+    let probes = containers.map(|container| &container["readinessProbe"]);
+    let mut probes = probes.filter(|probe| probe.is_object()).peekable();
+    let (reason, gap) = if probes.peek().is_none() {
+        ("NoReadinessProbe", "no container has a readiness probe")
+    } else if probes.all(|probe| probe["tcpSocket"].is_object()) {
+        ("PortProbe", "the readiness probe only opens a port")
+    } else {
+        return None;
+    };
+    let message = format!(
+        "{gap}, so a pod that runs but does not work counts as healthy: add a probe that makes a request, or a gate in a config with spec.workload"
+    );
+    Some(caveat(reason, message))
 }
 
 /// The update strategy, which only a Deployment calls `strategy`.
@@ -260,6 +266,17 @@ mod tests {
             };
             assert_eq!(reasons(kind, &fields), expected, "{kind:?} {fields}");
         }
+    }
+
+    #[test]
+    fn a_probe_that_makes_no_request_is_named() {
+        let reason = |probe: Value| {
+            let template = json!({"spec": {"containers": [{"readinessProbe": probe}, {}]}});
+            readiness(&template).map(|it| it.reason)
+        };
+        assert_eq!(reason(Value::Null), Some("NoReadinessProbe"));
+        assert_eq!(reason(json!({"tcpSocket": {}})), Some("PortProbe"));
+        assert_eq!(reason(json!({"httpGet": {}})), None);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 mod exposure;
 mod outdated;
+pub mod restarted;
 mod starts;
 mod trial;
 mod victims;

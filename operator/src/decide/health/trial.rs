@@ -11,7 +11,7 @@ use std::{
 
 use quorate_crds::{Gate, IntOrPercent};
 
-use super::{Baseline, Exposure, Starts};
+use super::{Baseline, Exposure, Starts, restarted};
 use crate::{
     decide::rollout::{HELD, gates::GateResults, inputs::name_list},
     store::{
@@ -146,6 +146,12 @@ impl<'a> Trial<'a> {
 
     fn verdict(&self, one: Exposure<'a>, outage_end: Option<i64>) -> Verdict {
         let (health, is_steady) = (&one.pod.health, one.is_steady(self.bake));
+        if let Some((from, how)) = restarted::failure(one)
+            && self.window.contains(&from)
+            && (one.is_judged_by_start() || one.baseline() == Baseline::Healthy)
+        {
+            return Verdict::Failed(how);
+        }
         let unproven = if !is_steady && one.incidents().any(Incident::is_crash) {
             Verdict::Doubtful
         } else {

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Exposure, WATCH};
+use super::{Exposure, WATCH, restarted::ANSWER_AGE};
 use crate::{
     decide::rollout::{HELD, RolloutInputs, inputs::name_list},
     store::Pod,
@@ -20,9 +20,6 @@ const AFTERMATH: i64 = 60;
 
 /// How long after a rollback a pod may be reported as having gone down before it, in seconds.
 const LAG: i64 = 5;
-
-/// How long the answer of a gate about a pod counts, in seconds.
-const RECHECK_AGE: i64 = 90;
 
 /// How a pod is broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,7 +79,7 @@ impl<'a> Victims<'a> {
         let unready = (health.lasting()).filter(|down| counts(down.from) && down.from <= latest);
         let reload = report.filter(|of| of.reload.error.is_some());
         let reload = reload.filter(|of| of.switched_at().is_some_and(counts));
-        let oldest = (self.inputs.now.as_second() - RECHECK_AGE).max(self.at);
+        let oldest = (self.inputs.now.as_second() - ANSWER_AGE).max(self.at);
         let recheck = health.recheck.filter(|of| of.at >= oldest);
         let (damage, since) = (unready.map(|down| (Damage::Unready, down.seen_at)))
             .or(reload.map(|_| (Damage::Reload, self.at)))

@@ -118,14 +118,16 @@ pub fn seconds_tried(head: &Head, inputs: &RolloutInputs) -> Option<u64> {
 }
 
 /// The `minReadySeconds` that a Deployment is to have: the bake time while its first new pods are
-/// tried, and otherwise none. Nothing waits beside old pods that are not ready, since the change
-/// may be what they need.
+/// tried, and otherwise none. The change may be the end of an outage, so nothing waits beside old
+/// pods that are not ready, or on the way back to content with which this code has worked.
 #[must_use]
 pub fn canary_wait(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<i64> {
-    let wait = inputs.workload.as_ref()?.wait?;
+    let workload = inputs.workload.as_ref()?;
+    let wait = workload.wait?;
     let seconds = health::bake_time(rollout, rollout.bake_time, &health::started(head, inputs));
     let mut old = inputs.staying_pinned().filter(|pod| !pod.has(head));
     let is_trial = head.rollout_state.baking_since.is_some()
+        && proof(head, &head.hash, &workload.template.code).is_none()
         && seconds_tried(head, inputs) < Some(seconds)
         && old.all(|old| old.pod.ready);
     let seconds = i64::try_from(seconds).unwrap_or(i64::MAX).min(wait.limit);

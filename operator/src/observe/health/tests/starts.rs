@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{SWITCH, listed_with, restarted, status, time, trial};
 use crate::{
     decide::health::{Finding, Starts, Trial},
-    store::Pod,
+    store::{Pod, health::Recheck},
 };
 
 fn pinned(container: &Value, lists: impl IntoIterator<Item = (i64, Value)>) -> Pod {
@@ -111,5 +111,33 @@ fn one_stray_crash_fails_a_bake_but_is_not_grave() {
         let finding = judge(&pod, 0);
         assert!(finding.blame().is_some());
         assert_eq!(finding.is_grave(), is_grave);
+    }
+}
+
+#[test]
+fn a_started_pod_fails_by_a_gate_that_keeps_failing() {
+    let ready = || {
+        let mut ready = status(true, SWITCH + 1);
+        let state = json!({"running": {"startedAt": time(SWITCH + 1)}});
+        ready["containerStatuses"][0]["state"] = state;
+        ready
+    };
+    let lists = [(SWITCH + 2, ready()), (SWITCH + 20, ready())];
+    let mut pod = listed_with(&json!({"containers": [app()]}), lists);
+    let usual = Some(StartUp {
+        seconds: 2,
+        crashes: 0,
+    });
+    for (failing_since, usual, is_blamed) in [
+        (Some(SWITCH + 5), usual, true),
+        (Some(SWITCH + 15), usual, false),
+        (None, usual, false),
+        // No pod has started with these images before.
+        (Some(SWITCH + 5), None, false),
+    ] {
+        let at = SWITCH + 20;
+        (pod.health.recheck, pod.health.usual) = (Some(Recheck { at, failing_since }), usual);
+        let blame = judge(&pod, 0).blame();
+        assert_eq!(blame.is_some(), is_blamed, "{failing_since:?}: {blame:?}");
     }
 }
