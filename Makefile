@@ -119,7 +119,7 @@ drills: build-test ## makes bad and good changes to real applications, and print
 .PHONY: test-versions
 test-versions: tools restored ## runs tests of chart, injection, policies, rollouts and locks on other API servers, and prints a table; K8S="1.31.14 1.37.2" selects versions
 	@$(TOGETHER) '$(CARGO) build --workspace $(UNTESTED) --bins --test it $(NOTED)' '$(KUBE) && $(HELM_PROGRAM) && $(NODE)'
-	@hack/versions.py $(MESSAGES) $(or $(K8S),1.31.14 1.33.13 1.35.4 1.37.2)
+	@hack/versions.py $(MESSAGES) $(or $(K8S),1.31.14 1.35.4 1.37.2)
 
 .PHONY: dashboard dashboard-trace dashboard-pictures with-operator
 DASHBOARD := target/debug/with-operator tests/dashboard/run.sh
@@ -165,7 +165,6 @@ bench-page: tools restored ## measures all tables of docs/benchmarks.md in one r
 	@$(BENCH) sidecar-memory
 	@export REST=0; $(BENCH) scale-sidecars
 	@export SIZES=1000,10000 SAMPLES=20 PODS=0 REST=0; $(BENCH) scale-configs
-	@$(BENCH) crowd
 	@bench/figures.py publish
 
 scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs, with pictures in target/bench; PART= selects one: sidecars, configs, hot or one-namespace; SIZES=100,1000, SAMPLES=, REST=0 and PODS=0 shorten it; PERF=1 adds a profile

@@ -3,8 +3,8 @@
 
   figures.py report [FILE]   Prints the rivals' tables of target/bench/results.json, or of FILE, and
                              draws an SVG of each benchmark beside it.
-  figures.py publish         Adds these results to docs/benchmarks/results.json, and fills the tables
-                             and pictures of docs/benchmarks.md from there.
+  figures.py publish         Replaces docs/benchmarks/results.json by these results, which must be of
+                             one run, and fills the tables and pictures of docs/benchmarks.md.
   figures.py check           Fails if these differ from the published results, or if a page has a
                              measured figure in a section that names no command.
 """
@@ -26,7 +26,7 @@ MEASURED = ROOT / "target/bench/results.json"
 PUBLISHED = ROOT / "docs/benchmarks/results.json"
 PAGE = ROOT / "docs/benchmarks.md"
 # The marker has a regular expression for the names of the benchmarks.
-SLOT = re.compile(r"(<!-- (table|grid|pictures): (\S+) -->\n).*?(<!-- end -->)", re.S)
+SLOT = re.compile(r"(<!-- (table|grid|pictures|run): (\S+) -->\n).*?(<!-- end -->)", re.S)
 
 UNIT = r"(?:[µm]?s|seconds|[KMG]i?B|%|×|times|(?:\w+ )?(?:a|per) second|\w*/s)(?!\w)"
 QUANTITY = re.compile(rf"\d ?{UNIT}|, {UNIT} \||per second")
@@ -70,15 +70,23 @@ COLUMNS = {
 }
 
 
-def markdown(header: list[str], lines: list[list[str]], runs: list[str]) -> str:
-    """A table, and below it the dates and machines of its runs. Their commits stay in the results.
+def markdown(header: list[str], lines: list[list[str]]) -> str:
+    return "".join(f"| {' | '.join(line)} |\n" for line in [header, ["---"] * len(header), *lines])
 
-    >>> markdown(["a"], [["1"]], ["2026-01-02, 0123abc, 2 cores", "2026-01-02, 4567def, 2 cores"])
-    '| a |\\n| --- |\\n| 1 |\\n\\n2026-01-02, 2 cores\\n'
+
+def run(rows: list[dict[str, Any]]) -> str:
+    """Names the date and machine of the rows. Their commit stays in the results.
+
+    >>> run([{"run": "2026-01-02, 0123abc, 2 cores"}, {"run": "2026-01-03, 0123abc, 2 cores"}])
+    'All tables are from one run on 2026-01-02, with 2 cores.\\n'
+    >>> run([{"run": "2026-01-02, 0123abc, 2 cores"}, {"run": "2026-01-02, 4567def, 2 cores"}])
+    Traceback (most recent call last):
+    ValueError: the results are of several commits or machines: run make bench-page
     """
-    notes = sorted({re.sub(r", [0-9a-f]{7}[^,]*", "", run) for run in runs if run})
-    return ("".join(f"| {' | '.join(line)} |\n" for line in [header, ["---"] * len(header), *lines])
-            + "".join(f"\n{note:.100}\n" for note in notes))
+    runs = sorted(row["run"].split(", ", 2) for row in rows if "run" in row)
+    if len({(commit, machine) for _, commit, machine in runs}) != 1:
+        raise ValueError("the results are of several commits or machines: run make bench-page")
+    return f"All tables are from one run on {runs[0][0]}, with {runs[0][2]}.\n"
 
 
 def table(rows):
@@ -87,7 +95,7 @@ def table(rows):
     rows = [row if first[row["name"]] is row else row | {"guarantees": ""} for row in rows]
     columns = {name: cell for name, cell in COLUMNS.items() if any(map(cell, rows))}
     lines = [[of(row) for of in columns.values()] for row in rows]
-    return markdown([*columns], lines, [row.get("run", "") for row in rows])
+    return markdown([*columns], lines)
 
 
 def grid(rows: list[dict[str, Any]]) -> str:
@@ -107,7 +115,7 @@ def grid(rows: list[dict[str, Any]]) -> str:
         line = cells.setdefault(f"{row['bench']}, {row['unit']}", {})
         line[row["name"]] = f"**{number(figure(row))}**" + (p99 and f" ({p99})")
     lines = [[bench, *(line.get(name, "") for name in systems)] for bench, line in cells.items()]
-    return markdown(["Result (p99, ms)", *systems], lines, [row.get("run", "") for row in rows])
+    return markdown(["Result (p99, ms)", *systems], lines)
 
 
 def picture(bench, rows):
@@ -155,7 +163,7 @@ def generated(benches):
 
     def fill(slot):
         chosen = {name: rows for name, rows in benches.items() if re.fullmatch(slot[3], name)}
-        layout = grid if slot[2] == "grid" else table
+        layout = {"grid": grid, "run": run}.get(slot[2], table)
         body = layout(sum(chosen.values(), [])) if chosen else "No run is published.\n"
         for name, rows in chosen.items() if slot[2] == "pictures" else ():
             files[PUBLISHED.with_name(f"{name}.svg")] = picture(name, rows)
@@ -218,7 +226,7 @@ def report(path=MEASURED):
 
 
 def publish():
-    benches = read(PUBLISHED) | read(MEASURED)
+    benches = read(MEASURED)
     rows = ",\n".join(json.dumps(row) for rows in benches.values() for row in rows)
     for path, text in {PUBLISHED: f"[\n{rows}\n]\n", **generated(benches)}.items():
         path.write_text(text, encoding="utf-8")
