@@ -272,7 +272,8 @@ def width(names, wrap):
                     head, rest = lines[first][:start], prefix + " " * marker
                     text = " ".join(line[len(prefix):] for line in lines[first:end])[marker:]
                     lines[first:end] = wrapped(head, rest, text)
-        if wrap:
+        # Cargo would compile an unchanged file again.
+        if wrap and "\n".join(lines) != text_of(name):
             (ROOT / name).write_text("\n".join(lines), encoding="utf-8")
     problems = [] if wrap else sorted(problems)
     return [f"{name}:{line}: {columns} columns" for name, line, columns in problems]

@@ -83,7 +83,8 @@ pub fn admission_and_plugin_warn_alike(cluster: &Cluster, source: Source) {
 
 pub fn risky_takeovers_get_warnings(cluster: &Cluster, source: Source) {
     let apply = |labels: Value, check: &str, strategy: &str| {
-        let annotations = json!({"quorate.io/config": "web", "quorate.io/check-command": check});
+        let annotations = json!({"quorate.io/config": "web", "quorate.io/check-container": "app",
+            "quorate.io/check-command": check});
         let deployment = json!({
             "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": strategy.to_lowercase()},
             "spec": {"replicas": 0, "strategy": {"type": strategy},

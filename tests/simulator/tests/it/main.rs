@@ -19,8 +19,8 @@ fn simulate(arguments: &str) -> String {
 
 #[test]
 fn the_first_seeds_keep_all_promises() {
-    // As many as the planted bugs need. `make soak` runs far more.
-    let summary = simulate("--seeds=300");
+    // As many as it takes for all of the following to happen. `make soak` runs far more.
+    let summary = simulate("--seeds=180");
     // A simulation in which nothing happens keeps all promises too.
     for happened in [
         "switches of files",
