@@ -517,7 +517,8 @@ mod tests {
             (selector, Some("desired: 0, applied: 0"), false),
             (output, Some("desired: 2, applied: 0"), false),
             ("access: {serviceAccounts: [web]}", None, true),
-            ("", None, false),
+            ("", None, true),
+            (output, None, false),
         ] {
             let mut config = config();
             config.spec = serde_yaml::from_str(&format!("{{{spec}}}")).unwrap();
