@@ -142,6 +142,7 @@ def links(names):
             problems.append(f"{name}: docs/SUMMARY.md does not list it")
     if "docs/design/architecture.md" in names:
         problems += renamed_functions() + missing_tests() + upward_imports()
+        problems += upward_imports_of_decide()
     return problems
 
 
@@ -177,6 +178,39 @@ def upward_imports():
             problems += [f"{name}: uses {used}, which docs/design/architecture.md lists above {module[1]}"
                          for used in sorted(imports(text_of(name)).intersection(above))]
     return problems
+
+
+def upward_imports_of_decide():
+    """Returns the imports that run up the list of the folders of decide in docs/design/architecture.md."""
+    table = text_of("docs/design/architecture.md").partition("| Folder of `decide` | Question |\n")[2]
+    order = re.findall(r"^\| `(\w+)`", table.partition("\n\n")[0], re.M)
+    problems = []
+    for name in tracked():
+        path = re.match(r"operator/src/decide/(\w+)/(.*)\.rs", name)
+        if not path or path[1] == "tests":
+            continue
+        if path[1] not in order:
+            problems.append(f"{name}: docs/design/architecture.md does not list its folder")
+            continue
+        code = text_of(name).partition("#[cfg(test)]")[0]
+        used = names_after(code, "decide::") | names_after(code, "super::" if path[2] == "mod" else "super::super::")
+        problems += [f"{name}: uses decide::{module}, which is not listed below {path[1]}"
+                     for module in sorted(used - set(order[order.index(path[1]):]))]
+    return problems
+
+
+def names_after(code, prefix):
+    """Returns the first names of the paths that follow a prefix in Rust code, alone or in braces."""
+    names = set(re.findall(rf"\b{prefix}(\w+)", code))
+    for group in re.finditer(rf"\b{prefix}\{{", code):
+        depth, top = 1, ""
+        for character in code[group.end():]:
+            depth += {"{": 1, "}": -1}.get(character, 0)
+            if depth == 0:
+                break
+            top += character if depth == 1 else ""
+        names.update(re.findall(r"(?:^|,)\s*(\w+)", top))
+    return names
 
 
 def imports(code):

@@ -67,6 +67,7 @@ pub fn candidate() -> CandidateStatus {
         total: 10,
         accepted: 7,
         rejected: 1,
+        held: false,
         message: "7 of 10 applied, baking 40 s more".into(),
     }
 }

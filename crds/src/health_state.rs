@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{RolledBack, RolloutState, StartUp, pod_id};
+use crate::{RolledBack, RolloutState, StartUp, compat, pod_id};
 
 /// How long a canary pod keeps a candidate after the operator has confirmed it, in seconds.
 pub const CONFIRMATION_SECONDS: i64 = 120;
@@ -67,21 +67,71 @@ pub struct RejectedContent {
     /// Another good revision, which is restored if pods fail on the restored one too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alternative: Option<i64>,
+    /// Why it was rolled back. Read it by [`RolloutState::rollback_cause`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<RollbackCause>,
+    /// The digest of the protected workload's pod spec, for which the standing holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
+    /// When it is tried again by itself.
+    #[serde(default, rename = "retryAt", skip_serializing_if = "Option::is_none")]
+    pub retry_at: Option<Timestamp>,
+    /// How often it has returned as [`ContentStanding::Retried`].
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub retries: u8,
+    /// How often it has returned as [`ContentStanding::Excused`].
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub excuses: u8,
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde's signature")]
+const fn is_zero(count: &u8) -> bool {
+    *count == 0
+}
+
+/// Why content was rolled back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RollbackCause {
+    /// A person has aborted it.
+    Aborted,
+    /// It has lost the vote of a Quorum.
+    VotedDown,
+    /// The pre-publish check of a canary pod has refused it.
+    RefusedByCanary,
+    /// The checks of pinned pods have refused it before their restart.
+    RefusedBeforeRestart,
+    /// Pods have rejected it after its publication, or their applications have.
+    Rejected,
+    /// A gate other than `podsReady` has failed.
+    Gate,
+    /// Its rollout has exceeded the deadline.
+    Deadline,
+    /// No pod that failed with it had ever worked.
+    NeverWorked,
+    /// Pods that had worked have crashed.
+    Crashed,
+    /// Pods that had worked have lost their readiness, without a crash.
+    Unready,
+    /// The pods without it have failed together with its own.
+    SharedOutage,
+    /// Another version of the operator has recorded a cause that this one cannot tell.
+    #[serde(other)]
+    Unknown,
 }
 
 /// Whether content that was rolled back may return, or has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ContentStanding {
-    /// Only a person brings it back.
+    /// It has had its second try, or its pods have not failed.
     Final,
     /// Its pods have failed. It returns if they fail on the old content too.
     Blamed,
     /// The pods without it failed as well. It returns when they are well.
     Withdrawn,
-    /// It has returned to pods that were well. Another rollback is final.
+    /// It has returned to pods that were well, and is judged as any change.
     Retried,
-    /// It has returned because the old content failed too. Pods that cannot start do not take it
-    /// back.
+    /// It has returned because the old content failed too. For a while, pods that cannot start do
+    /// not take it back.
     Excused,
 }
 
@@ -146,6 +196,22 @@ pub enum FallbackStage {
 }
 
 impl RolloutState {
+    /// What is remembered of content that was rolled back.
+    #[must_use]
+    pub fn rejected(&self, hash: &str) -> Option<&RejectedContent> {
+        let mut all = self.health.rejected.iter();
+        all.find(|rejected| rejected.rollback.hash == hash)
+    }
+
+    /// The cause of a rollback, whichever release has recorded it.
+    #[must_use]
+    pub fn rollback_cause(&self, rollback: &RolledBack) -> RollbackCause {
+        let rejected = self.rejected(&rollback.hash);
+        let own = rejected.filter(|rejected| rejected.rollback.revision == rollback.revision);
+        own.and_then(|rejected| rejected.cause)
+            .unwrap_or_else(|| compat::causes::of_reason(&rollback.reason))
+    }
+
     /// The older revision that a pod is to have in place of the published one.
     #[must_use]
     pub fn fallback(&self, published: i64, pod_uid: &str) -> Option<i64> {

@@ -115,6 +115,8 @@ pub const MAX_PINNED_NAME: usize = 54;
 pub const PROTECT: &str = "quorate.io/protect";
 /// Annotation of a protected workload's pod template. Each value makes a version of the template.
 pub const STAMP: &str = "quorate.io/stamp";
+/// The stamp of a workload whose pods cannot be created with copies, and so use their sources.
+pub const STAMP_ASIDE: &str = "aside";
 /// Annotation of a pod that uses copies of its sources: the end of their names.
 pub const COPIES: &str = "quorate.io/copies";
 /// Value of [`LABEL_KIND`] on the copy of a ConfigMap or Secret.

@@ -253,6 +253,9 @@ pub struct CandidateStatus {
     pub accepted: i32,
     /// How many pods rejected it.
     pub rejected: i32,
+    /// Whether the step waits, without a deadline, for pods that this change has not broken.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub held: bool,
     /// What the rollout is waiting for.
     pub message: String,
 }

@@ -68,6 +68,7 @@ fn run() -> anyhow::Result<()> {
             webhook: options.webhook(),
             namespace_budget_mib: Some(options.namespace_budget_mib),
             resolvers: Some(resolvers),
+            time_scale: options.time_scale,
         };
         quorate_operator::run(client, settings, listener, shutdown).await
     });

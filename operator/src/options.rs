@@ -156,6 +156,11 @@ pub struct Options {
     #[arg(long, env = "QUORATE_WEBHOOK_PARAMETERS", value_name = "JSON", value_parser = parameters)]
     webhook_parameters: Option<Parameters>,
 
+    /// Shorten the observation period and the pauses before content returns by this factor. Only
+    /// for tests that run in real time.
+    #[arg(long, env = "QUORATE_TIME_SCALE", default_value_t = 1, hide = true)]
+    pub time_scale: u8,
+
     /// Format of log lines. The environment variable `RUST_LOG` sets the level.
     #[arg(long, env = "QUORATE_LOG_FORMAT", default_value = "text")]
     pub log_format: LogFormat,

@@ -1,6 +1,7 @@
 //! The deprecated names of the oldest release. Objects may have them, and are read as if they had
 //! the current ones. Nothing is written with them.
 
+pub(crate) mod causes;
 pub(crate) mod renamed;
 pub(crate) mod schemas;
 

@@ -17,8 +17,8 @@ use crate::{
     api::ApiError,
     decide::{
         Action, ApplyOutcome, BlockReason, Desired, NextHead, NoOpReason, RestoreReason,
+        facts::{RolloutInputs, encode_voters},
         good_revisions, prunable_revisions,
-        rollout::{RolloutInputs, inputs::encode_voters},
     },
     revisions,
     store::{HeadSnapshot, ObservedCandidate, ObservedHead, Store, Version},
@@ -309,7 +309,9 @@ fn no_content_to_restore(
         (RestoreReason::InvalidLayers(problems), _) | (RestoreReason::HeadLost, Err(problems)) => {
             BlockReason::Invalid(problems.clone())
         }
-        (RestoreReason::Rejected(reason), _) => BlockReason::NoGoodRevision(reason.clone()),
+        (RestoreReason::Rejected(verdict), _) => {
+            BlockReason::NoGoodRevision(verdict.reason.clone())
+        }
         (RestoreReason::Pinned | RestoreReason::HeadLost, _) => {
             let available = snapshot
                 .log

@@ -10,7 +10,7 @@ use super::{RunError, gates, polling, run::Run};
 use crate::{
     Key, Operator, compat,
     decide::{
-        Action, ApplyOutcome, Decision, DecisionInput, Desired, decide, rollout::RolloutInputs,
+        Action, ApplyOutcome, Decision, DecisionInput, Desired, decide, facts::RolloutInputs,
         rollout_of,
     },
     observe::{ReadError, logs, pods},

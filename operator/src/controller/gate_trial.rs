@@ -13,8 +13,8 @@ use super::gates::{concerned, subject};
 use crate::{
     Key, Operator,
     decide::{
-        rollout::{implied_gates::with_implied, inputs::name_list},
-        rollout_of,
+        facts::{rollout_of, words::name_list},
+        verdict::implied_gates::with_implied,
     },
     gates::{Check, GateError, GateResult, Pods, Readings},
     observe::pods,

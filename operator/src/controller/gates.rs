@@ -7,12 +7,9 @@ use quorate_crds::{DistributedConfig, Gate, Span};
 use crate::{
     Key, Operator,
     decide::{
-        health::{self, Baseline},
-        rollout::{
-            RolloutInputs,
-            implied_gates::{COMMAND, with_implied},
-        },
-        rollout_of,
+        facts::{RolloutInputs, rollout_of},
+        pods::{Baseline, canaries, readers, started},
+        verdict::implied_gates::{COMMAND, with_implied},
     },
     gates::{Check, GateError, GateResult, Pods, Subject},
     observe::pods,
@@ -26,8 +23,8 @@ const WARM_UP: Duration = Duration::from_secs(20);
 /// The pods that gates ask, or ask about.
 fn subjects(config: &DistributedConfig, snapshot: &HeadSnapshot, inputs: &RolloutInputs) -> Pods {
     let mut pods = match (snapshot.active_rollout(), snapshot.head()) {
-        (Some(active), _) => health::canaries(active, inputs),
-        (None, Some(head)) => health::readers(head, inputs),
+        (Some(active), _) => canaries(active, inputs),
+        (None, Some(head)) => readers(head, inputs),
         (None, None) => Vec::new(),
     };
     // A `podsReady` gate knows better whose fault it is that a pod is not ready.
@@ -36,12 +33,10 @@ fn subjects(config: &DistributedConfig, snapshot: &HeadSnapshot, inputs: &Rollou
         Baseline::Healthy => one.pod.ready || !is_gated,
         Baseline::Unhealthy | Baseline::Unknown => one.is_steady(0),
     });
-    let started = snapshot
+    let baking = snapshot
         .head()
         .filter(|_| snapshot.active_rollout().is_none());
-    let started = started
-        .into_iter()
-        .flat_map(|head| health::started(head, inputs));
+    let started = baking.into_iter().flat_map(|head| started(head, inputs));
     // Without a readiness probe, a pod is ready before its application listens.
     let patience = rollout_of(&config.spec).bake_time.map_or(0, Span::seconds) / 2;
     pods.extend(started.filter(|one| match one.pod.health.probes.recovery {

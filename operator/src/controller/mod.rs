@@ -99,6 +99,8 @@ pub struct Settings {
     pub namespace_budget_mib: Option<u16>,
     /// The worker processes, if this program can serve as one.
     pub resolvers: Option<PoolSize>,
+    /// How many times shorter the long windows of decisions are; 0 leaves them as they are.
+    pub time_scale: u8,
 }
 
 impl From<Vec<String>> for Settings {
@@ -135,9 +137,11 @@ pub async fn run(
         webhook,
         namespace_budget_mib,
         resolvers,
+        time_scale,
     } = settings.into();
     let mut store = namespace_budget_mib.map_or_else(Store::default, Store::with_budget);
     store.collectors = collectors;
+    store.time_scale = time_scale;
     store.protections.is_enabled = protect_workloads;
     let is_protected = |kind: &WorkloadKind| protect_workloads && *kind != WorkloadKind::Rollout;
     store.protections.kinds = workload_kinds

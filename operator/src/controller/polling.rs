@@ -3,15 +3,14 @@
 
 use std::time::Duration;
 
-use quorate_crds::{DistributedConfig, RestartState, Span};
+use quorate_crds::{DistributedConfig, RestartState};
 
 use super::{deliver::yielding, evaluate::PODS_AGE};
 use crate::{
     Key, Operator,
     decide::{
-        fallback,
-        health::{WATCH, WINDOW},
-        rollout_of, second_try,
+        facts::{Timeline, Times, rollout_of},
+        verdict::{fallback, returns},
     },
     observe::pods,
     protection,
@@ -87,12 +86,23 @@ pub(super) fn interval(
     let rolled_back = state.rolled_back.iter().map(|last| last.at);
     let changed_at = rolled_back.fold(head.decided_at, Ord::max).as_second();
     let rollout = rollout_of(&config.spec);
-    let watch = WATCH.cast_unsigned() + rollout.bake_time.map_or(0, Span::seconds) + UNDER_WATCH;
-    let is_watched = rollout.health_gate().is_some()
-        && (head.previous_hash.is_some() || state.rolled_back.is_some())
-        && age(store, changed_at) < watch
-        || (state.rolled_back.iter())
-            .any(|last| second_try::is_open(head, last, store.clock.now()));
+    let (times, now) = (Times::scaled(store.time_scale), store.clock.now());
+    // One more list follows the end of the observation period.
+    let lately = now - Duration::from_secs(UNDER_WATCH);
+    let timeline = Timeline {
+        rollout: &rollout,
+        head,
+        times,
+        now: lately,
+    };
+    let follows_rollback = state.rolled_back.as_ref().is_some_and(|last| {
+        rollout.health_gate().is_some()
+            && times
+                .observation_after(last.at, 0)
+                .covers(lately.as_second())
+    });
+    let is_watched =
+        timeline.is_observed() || follows_rollback || returns::is_open(head, times, now);
     let age = age(store, last_incident.max(changed_at));
     // The pods that are created with a config may come after its first list. If they may not read
     // it, no report tells of them.
@@ -108,7 +118,7 @@ pub(super) fn interval(
     let seconds = (age / 2).clamp(AFTER_NEWS.0, longest);
     // A container that restarts in place is the first to start on the published revision.
     let may_fall_back = !fallback::needed(head).is_empty();
-    (pods > 0 && (age < WINDOW + AFTER_NEWS.1 || is_watched || may_fall_back))
+    (pods > 0 && (age < Times::UNGATED_OBSERVATION + AFTER_NEWS.1 || is_watched || may_fall_back))
         .then(|| Duration::from_secs(seconds) + for_pods(pods))
 }
 

@@ -18,7 +18,9 @@ use super::{
 };
 use crate::{
     Key, Operator, access, agreement, apply,
-    decide::{ApplyOutcome, BlockReason, NoOpReason, RestoreReason, restart::named, rollout_of},
+    decide::{
+        ApplyOutcome, BlockReason, NoOpReason, RestoreReason, delivery::pin::named, rollout_of,
+    },
     observe::{ReadError, pods},
     status,
     store::{AccessStatus, ObservedCandidate, STATUS_INTERVAL, has_same_spec, shows_failure},
@@ -192,9 +194,11 @@ async fn finish(
         if is_gated {
             conditions = status::with_untried(conditions, (&rollout, head), &inputs);
         }
-    }
-    if config.spec.workload.is_some() {
-        conditions = status::with_restart(conditions, store.delivery(config).restarts.first());
+        let restarts = store.delivery(config).restarts;
+        conditions = status::with_leftovers(conditions, &restarts, head, &inputs);
+        if config.spec.workload.is_some() {
+            conditions = status::with_restart(conditions, restarts.first(), head, &inputs);
+        }
     }
     let conditions = status::with_start_command(conditions, config, &run.snapshot);
     let report = Report {

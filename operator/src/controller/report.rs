@@ -11,7 +11,7 @@ use crate::{
     Key, Operator,
     api::ApiError,
     apply::{self, emit_events},
-    decide::rollout::RolloutInputs,
+    decide::facts::RolloutInputs,
     observe::{pods, read_config},
     status::{self, ConditionSet, DeliveryInputs, Notice, StatusInputs},
     store::{AccessStatus, HeadSnapshot, STATUS_INTERVAL, has_same_spec},

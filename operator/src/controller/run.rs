@@ -3,7 +3,7 @@
 use quorate_resolve::Problems;
 
 use crate::{
-    decide::{ApplyOutcome, rollout::Progress},
+    decide::{ApplyOutcome, facts::Progress},
     status,
     store::HeadSnapshot,
 };

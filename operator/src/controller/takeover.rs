@@ -15,7 +15,7 @@ use super::first_assessments;
 use crate::{
     Key, Operator,
     api::{ApiError, scopes},
-    decide::is_urgent,
+    decide::{facts::Times, is_urgent},
     observe::{self, ListedHeads, Scope, Versions},
     store::{Priority, SourceContent, config_ref},
 };
@@ -130,7 +130,13 @@ impl<'a> Takeover<'a> {
         let mut sources = BTreeSet::new();
         promote(scope, |key, config| {
             sources.extend(store.follow_references(config));
-            is_urgent(config, store.replicas(key).values(), store.clock.now())
+            let times = Times::scaled(store.time_scale);
+            is_urgent(
+                config,
+                store.replicas(key).values(),
+                times,
+                store.clock.now(),
+            )
         });
         let heads = self.heads.refresh(scope, LISTS_FROM);
         let versions = async {

@@ -14,9 +14,10 @@ use crate::{
     Key, Operator,
     api::{ApiError, call},
     decide::{
-        health::{Victims, WATCH, restarted},
-        rollout::implied_gates::with_implied,
-        rollout_of,
+        delivery::replace::victims_to_evict,
+        facts::rollout_of,
+        pods::{Victims, restarted},
+        verdict::implied_gates::with_implied,
     },
     gates::{Check, GateError, Pods, Readings},
     observe::pods,
@@ -49,7 +50,8 @@ pub(super) async fn mend(
     // The right comes with that to restart workloads.
     let may_evict = store.templates(&key, &[]).err() != Some(WorkloadsUnknown::Disabled);
     if may_evict && !config.spec.suspend {
-        for pod in victims.into_iter().flat_map(Victims::to_replace) {
+        let deadline = rollout.progress_deadline().seconds().cast_signed();
+        for pod in victims_to_evict(&inputs, deadline) {
             if let Err(error) = evict(operator, &key, pod).await {
                 tracing::info!(config = %key, %error, "a broken pod stays for now");
                 break;
@@ -69,8 +71,8 @@ pub(super) async fn mend(
     unchecked.dedup_by_key(|pod| &pod.uid);
     let checks = unchecked.into_iter().take(RECHECKS);
     join_all(checks.map(|pod| recheck(operator, &key, &gates, pod))).await;
-    let is_recent = victims.is_some_and(Victims::is_recent)
-        || inputs.seconds_since(head.decided_at) < WATCH.cast_unsigned();
+    let is_recent =
+        victims.is_some_and(Victims::is_recent) || inputs.timeline(&rollout, head).is_observed();
     has_work.then_some(if is_recent { INTERVALS.0 } else { INTERVALS.1 })
 }
 

@@ -1,47 +1,50 @@
 //! Decides what to do with a config: a pure function of what was observed.
 //!
-//! [`decide`] is the only place that chooses the content that pods read. It runs after every change
-//! and every restart, and its result depends on its arguments alone.
+//! [`decide`] chooses what is published, in these steps. The first that has an action ends it.
+//!
+//! 1. A foreign head, or `spec.suspend`, blocks everything.
+//! 2. What pods have shown of the published content is recorded, for later rollbacks.
+//! 3. A pin or invalid rules end an active rollout.
+//! 4. A candidate goes on by its strategy, or a published revision by its bake time.
+//! 5. A verdict against the published revision gets its remedy.
+//! 6. The desired content is published, proposed, or held because it was rolled back.
+//!
+//! It runs after every change and every restart, and its result depends on its arguments alone.
+//! docs/design/architecture.md lists the modules below, whose imports run one way.
 //!
 //! Does not call the API server.
 
-mod archive;
-mod bake;
-mod blame;
-pub mod checks;
-pub mod fallback;
-pub mod health;
-mod inputs_hash;
+pub mod delivery;
+pub mod facts;
 mod next_head;
-pub mod protection;
-mod records;
-pub mod restart;
+pub mod pods;
 pub mod rollout;
-pub mod second_try;
-mod second_vote;
-pub mod stuck;
-mod types;
 mod urgency;
-
-use std::borrow::Cow;
+pub mod verdict;
 
 use quorate_crds::{
-    ActiveRollout, ContentRef, ContentStanding, DistributedConfigSpec, HeadMetadata, OnChange,
-    RolledBack, Rollout, RolloutState, Strategy, head::Head,
+    ActiveRollout, ContentRef, ContentStanding, HeadMetadata, OnChange, RollbackCause, RolledBack,
+    RolloutState, Strategy, head::Head,
 };
 
 use self::{
-    blame::{collapse, failure, record_blame, reject, roll_back},
-    records::Confirmation,
-    rollout::RolloutOutcome,
+    facts::Verdict,
+    rollout::{RolloutOutcome, bake, records::Confirmation},
+    verdict::{
+        Case, archive, fallback, good,
+        rejected::{self, Rollback},
+        returns, second_vote,
+    },
 };
 use crate::store::{Log, LogEntry, ObservedCandidate, ObservedHead, PublishedHead};
 
-pub use archive::good_revisions;
-pub use inputs_hash::{inputs_hash, secrets_hash};
+pub use facts::{
+    Action, ApplyOutcome, BlockReason, Decision, DecisionInput, Desired, NoOpReason, RestoreReason,
+    inputs_hash, provenance_hash, rollout_of, secrets_hash,
+};
 pub use next_head::{NextHead, prunable_revisions};
-pub use types::*;
 pub(crate) use urgency::is_urgent;
+pub use verdict::good::good_revisions;
 
 /// Decides on the next action.
 #[must_use]
@@ -73,11 +76,15 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
     }
     // The next revision must find that this one is good.
     if let Some(published) = published
-        && let Some(action) =
-            protection::record_proof(&rollout_of(spec), &published.head, context.inputs)
-                .or_else(|| fallback::record_start(context, &published.head))
+        && let Some(action) = good::record_proof(&rollout_of(spec), &published.head, context.inputs)
+            .or_else(|| fallback::record_start(context, &published.head))
     {
         return action.into();
+    }
+    if let Some(published) = published.filter(|_| spec.pin.is_none())
+        && let Some(state) = rejected::try_with_new_code(context, &published.head)
+    {
+        return Action::UpdateRollout(Box::new(state)).into();
     }
     let problems = rollout_of(spec).problems(spec.selects_pods());
     let problems: Vec<String> = problems.iter().map(ToString::to_string).collect();
@@ -109,7 +116,7 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
     }
     if let Some(published) = published {
         decision.action = archive::guard(context, &published.head, decision.action);
-        if let Some(action) = record_blame(context, &published.head, &decision.action) {
+        if let Some(action) = Case::new(context, &published.head).record_blame(&decision.action) {
             return action.into();
         }
     }
@@ -197,17 +204,6 @@ fn after_upkeep(
     }
 }
 
-/// `spec.rollout`, or its default.
-#[must_use]
-pub fn rollout_of(spec: &DistributedConfigSpec) -> Cow<'_, Rollout> {
-    if spec.workload.is_some() {
-        return Cow::Owned(spec.rollout.clone().unwrap_or_default().for_workload());
-    }
-    spec.rollout
-        .as_ref()
-        .map_or_else(|| Cow::Owned(Rollout::default()), Rollout::with_defaults)
-}
-
 fn decide_pinned(revision: i64, published: Option<&PublishedHead>, log: &Log) -> Action {
     if published.is_some_and(|published| {
         published.head.revision == revision || published.head.restored == Some(revision)
@@ -262,7 +258,7 @@ fn last_running<'a>(context: &DecisionInput<'a>) -> Option<(i64, &'a LogEntry)> 
     let rollout = rollout_of(context.spec);
     // The pods accepted every revision of the other strategies.
     if rollout.strategy == Strategy::Immediate
-        && !rollout::immediate::is_running(&rollout, newest, context.inputs)
+        && !good::is_running(&rollout, newest, context.inputs)
         && let Some((&good, entry)) = entry
             .last_good
             .and_then(|good| context.log.get_key_value(&good))
@@ -274,74 +270,61 @@ fn last_running<'a>(context: &DecisionInput<'a>) -> Option<(i64, &'a LogEntry)> 
 
 fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> Action {
     let (head, rollout_state) = (&published.head, &published.head.rollout_state);
+    let case = Case::new(context, head);
+    let take_back = || {
+        let action = case.verdict().map(|verdict| case.act_on(verdict));
+        action.filter(|action| !matches!(action, Action::Block(_)))
+    };
     let desired = match context.desired {
         Ok(desired) => desired,
         // Pods may still reject the content that the layers produced before they became invalid.
         Err(problems) => {
-            return match roll_back(context, head) {
-                None | Some(Action::Block(_)) => {
-                    Action::Block(BlockReason::Invalid(problems.clone()))
-                }
-                Some(action) => action,
-            };
+            return take_back()
+                .unwrap_or_else(|| Action::Block(BlockReason::Invalid(problems.clone())));
         }
     };
     if desired.is_known_as(&head.hash, head.inputs.as_ref()) {
-        return decide_same_content(context, published, desired);
+        return decide_same_content(&case, published, desired);
     }
-    if rollout_of(context.spec).health_gate().is_some()
-        && let Some(state) = second_try::recall(head, desired, context.inputs.now)
+    if case.rollout.health_gate().is_some()
+        && let Some(state) = rejected::recall(head, desired, context.inputs)
     {
         return Action::UpdateRollout(Box::new(state));
     }
     if let Some(rolled_back) = &rollout_state.rolled_back
         && desired.is_known_as(&rolled_back.hash, rolled_back.inputs.as_ref())
         && context.inputs.control.retry != Some(rolled_back.revision)
-        && !second_vote::is_due(context.spec, head.revision, rolled_back, context.inputs)
+        && !second_vote::is_due(context.spec, head, rolled_back, context.inputs)
     {
-        return decide_rejected_content(context, head, desired, rolled_back);
+        return decide_rejected_content(&case, desired, rolled_back);
     }
-    match rollout_of(context.spec).strategy {
+    match case.rollout.strategy {
         Strategy::Immediate => Action::Publish(desired.clone()),
         // A candidate takes time, in which the pods must not stay on content that has failed.
         Strategy::Quorum | Strategy::Canary => {
-            match failure(context, head).map(|why| reject(context, head, why)) {
-                None | Some(Action::Block(_)) => propose(context, head, desired),
-                Some(action) => action,
-            }
+            take_back().unwrap_or_else(|| propose(context, head, desired))
         }
     }
 }
 
 /// Keeps content back that was rolled back, unless it turns out not to have been the cause.
-fn decide_rejected_content(
-    context: &DecisionInput<'_>,
-    head: &Head,
-    desired: &Desired,
-    rolled_back: &RolledBack,
-) -> Action {
-    let (rollout, inputs) = (rollout_of(context.spec), context.inputs);
-    let workload = inputs.workload.as_ref();
-    if let Some(state) = workload.and_then(|of| protection::tries_again(head, of)) {
+fn decide_rejected_content(case: &Case<'_>, desired: &Desired, rolled_back: &RolledBack) -> Action {
+    let (head, log) = (case.head, case.context.log);
+    // A failed candidate does not end the observation of the revision before it.
+    if let Some(verdict) = case.verdict_of_health() {
+        return case.act_on(verdict);
+    }
+    if let Some(standing) = returns::due(case, rolled_back) {
+        let other = rejected::alternative(head).filter(|other| log.contains_key(other));
+        if let Some(revision) = other.filter(|_| standing == ContentStanding::Excused) {
+            let reason = RestoreReason::Rejected(Verdict {
+                cause: head.rollout_state.rollback_cause(rolled_back),
+                reason: rolled_back.reason.clone(),
+            });
+            return Action::Restore { revision, reason };
+        }
+        let state = rejected::returned(head, &rolled_back.hash, standing, case.inputs.code());
         return Action::UpdateRollout(Box::new(state));
-    }
-    // A failed candidate does not end the watch of the revision before it.
-    if let Some(reason) = collapse(context, head) {
-        return reject(context, head, reason);
-    }
-    if let Some(standing) = second_try::due(&rollout, head, rolled_back, inputs) {
-        let other = second_try::alternative(head).filter(|other| context.log.contains_key(other));
-        return match other.filter(|_| standing == ContentStanding::Excused) {
-            Some(revision) => Action::Restore {
-                revision,
-                reason: RestoreReason::Rejected(rolled_back.reason.clone()),
-            },
-            None => Action::UpdateRollout(Box::new(second_try::returned(
-                head,
-                &rolled_back.hash,
-                standing,
-            ))),
-        };
     }
     // The next version of the operator must recognize the current inputs.
     if desired.inputs.is_some() && desired.inputs != rolled_back.inputs {
@@ -357,14 +340,10 @@ fn decide_rejected_content(
 }
 
 /// Keeps the published content, which the layers still produce, unless pods reject it.
-fn decide_same_content(
-    context: &DecisionInput<'_>,
-    published: &PublishedHead,
-    desired: &Desired,
-) -> Action {
-    let (head, rollout_state) = (&published.head, &published.head.rollout_state);
-    if let Some(action) = roll_back(context, head) {
-        return action;
+fn decide_same_content(case: &Case<'_>, published: &PublishedHead, desired: &Desired) -> Action {
+    let rollout_state = &published.head.rollout_state;
+    if let Some(verdict) = case.verdict() {
+        return case.act_on(verdict);
     }
     // The layers no longer produce the content that was rolled back. If it comes back, it may be
     // proposed again.
@@ -375,7 +354,7 @@ fn decide_same_content(
     {
         let mut state = rollout_state.clone();
         state.rolled_back = None;
-        (state.health.rejected).retain(|of| of.standing.has_returned());
+        (state.health.rejected).retain(|rejected| rejected.standing.has_returned());
         return Action::UpdateRollout(Box::new(state));
     }
     if desired.is_explained_by(published) {
@@ -425,7 +404,7 @@ fn propose(context: &DecisionInput<'_>, head: &Head, desired: &Desired) -> Actio
                 proven: Vec::new(),
                 ..head.rollout_state.clone()
             };
-            second_try::begin(&mut state, &candidate.hash);
+            rejected::begin(&mut state, &candidate.hash);
             Action::UpdateRollout(Box::new(state))
         }
         _ => Action::DeleteCandidate(version.clone()),
@@ -475,6 +454,7 @@ fn decide_active_rollout(
             ..head.rollout_state.clone()
         }))
     };
+    let case = Case::new(context, head);
     let confirmation = Confirmation::of(&head.rollout_state, inputs);
     let (outcome, mut progress) = rollout::evaluate(&rollout, active, inputs);
     if has_successor {
@@ -489,9 +469,9 @@ fn decide_active_rollout(
             };
             update(recorded)
         }
-        RolloutOutcome::RollBack(reason) => blame::reject_candidate(context, head, active, reason),
-        // The published revision stays under watch. The candidate begins again after its rollback.
-        _ if collapse(context, head).is_some()
+        RolloutOutcome::RollBack(verdict) => reject_candidate(&case, active, verdict),
+        // The published revision is still observed. The candidate begins again after its rollback.
+        _ if case.is_collapsing()
             && !rollout::findings_of_step(&rollout, active, inputs).is_suspect() =>
         {
             supersede(head, active)
@@ -505,13 +485,44 @@ fn decide_active_rollout(
         _ if !inputs.relisted => Action::Relist,
         RolloutOutcome::Update(next) => update(next),
         RolloutOutcome::Accept => Action::PublishCandidate,
-        RolloutOutcome::TimeOut(reason) => blame::reject_candidate(context, head, active, reason),
+        RolloutOutcome::TimeOut(reason) => {
+            let cause = RollbackCause::Deadline;
+            reject_candidate(&case, active, Verdict { cause, reason })
+        }
     };
     Decision {
         action,
         progress: Some(progress),
         problems: context.desired.as_ref().err().cloned(),
     }
+}
+
+/// Ends the rollout of a candidate that has failed. The published revision simply stays.
+fn reject_candidate(case: &Case<'_>, active: &ActiveRollout, verdict: Verdict) -> Action {
+    let (rollout, inputs) = (&*case.rollout, case.inputs);
+    if !inputs.relisted {
+        return Action::Relist;
+    }
+    let mut state = RolloutState {
+        rollout: None,
+        ..case.head.rollout_state.clone()
+    };
+    let rollback = Rollback {
+        rollout,
+        finding: &rollout::findings_of_step(rollout, active, inputs),
+        inputs,
+        cause: verdict.cause,
+        alternative: None,
+    };
+    let rolled_back = RolledBack {
+        revision: active.proposal.revision,
+        hash: active.proposal.hash.clone(),
+        inputs: active.inputs.clone(),
+        reason: verdict.reason,
+        at: inputs.now,
+    };
+    rollback.record(&mut state, rolled_back);
+    Action::UpdateRollout(Box::new(state))
 }
 
 /// Ends the rollout of a candidate that newer content, other rules or a pin replaced, or that is

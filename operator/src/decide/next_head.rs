@@ -6,12 +6,14 @@ use quorate_crds::{
 };
 
 use super::{
-    Action, RestoreReason,
-    archive::archived_as,
-    bake, blame, fallback, health, records,
-    rollout::{self, RolloutInputs},
-    rollout_of,
-    second_try::{self, Rollback},
+    facts::{Action, RestoreReason, RolloutInputs, Verdict, rollout_of},
+    pods,
+    rollout::{bake, records},
+    verdict::{
+        archive::archived_as,
+        fallback, good,
+        rejected::{self, Rollback},
+    },
 };
 use crate::store::{Log, ObservedHead, PublishedHead};
 
@@ -51,7 +53,7 @@ impl NextHead<'_> {
             Action::Publish(desired) => {
                 let mut head = self.revision(desired.bundle.clone());
                 head.inputs.clone_from(&desired.inputs);
-                second_try::begin(&mut head.rollout_state, &desired.hash);
+                rejected::begin(&mut head.rollout_state, &desired.hash);
                 head.changed_by.clone_from(&inputs.changed_by);
                 head
             }
@@ -82,8 +84,8 @@ impl NextHead<'_> {
                 head.inputs = source.inputs;
                 head.restored = Some(*revision);
                 match (reason, before) {
-                    (RestoreReason::Rejected(reason), Some(before)) => {
-                        self.record_rollback(before, &mut head, reason);
+                    (RestoreReason::Rejected(verdict), Some(before)) => {
+                        self.record_rollback(before, &mut head, verdict);
                     }
                     // Pods run it, in contrast to the last log entry, perhaps.
                     (RestoreReason::InvalidLayers(_) | RestoreReason::HeadLost, _) => {
@@ -117,27 +119,28 @@ impl NextHead<'_> {
         Some(head)
     }
 
-    fn record_rollback(&self, before: &Head, head: &mut Head, reason: &str) {
+    fn record_rollback(&self, before: &Head, head: &mut Head, verdict: &Verdict) {
         let (rollout, inputs) = (&rollout_of(self.spec), self.inputs);
         if rollout.health_gate().is_some() {
-            // The rollback may have skipped revisions that are still under watch.
+            // The rollback may have skipped revisions that are still under observation.
             head.last_good = head.restored;
         }
-        if second_try::alternative(before) == head.restored {
-            return second_try::record_alternative(&mut head.rollout_state, inputs.now);
+        if rejected::alternative(before) == head.restored {
+            return rejected::record_alternative(&mut head.rollout_state, inputs.now);
         }
-        let mut others = blame::choices(rollout, before, self.log, inputs).into_iter();
+        let mut others = good::choices(rollout, before, self.log, inputs).into_iter();
         let rollback = Rollback {
             rollout,
-            finding: &health::of_head(rollout, before, inputs),
+            finding: &pods::of_head(rollout, before, inputs),
             inputs,
+            cause: verdict.cause,
             alternative: others.find(|other| Some(*other) != head.restored),
         };
         let rolled_back = RolledBack {
             revision: before.revision,
             hash: before.hash.clone(),
             inputs: before.inputs.clone(),
-            reason: reason.to_owned(),
+            reason: verdict.reason.clone(),
             at: inputs.now,
         };
         rollback.record(&mut head.rollout_state, rolled_back);
@@ -162,7 +165,7 @@ impl NextHead<'_> {
     }
 
     fn is_good(&self, head: &Head) -> bool {
-        rollout::immediate::is_good(&rollout_of(self.spec), head, self.inputs)
+        good::is_good(&rollout_of(self.spec), head, self.inputs)
     }
 }
 

@@ -1,15 +1,19 @@
 mod replaced_pods;
+mod verdicts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use quorate_crds::{
-    Pin,
+    DistributedConfigSpec, Pin, Rollout,
     head::{Bundle, BundleFile},
 };
 use quorate_resolve::{Problem, ProblemKind, Problems};
 
-use super::{restart::RestartOutcome, rollout::RolloutInputs, *};
+use super::{
+    facts::{RestartOutcome, RolloutInputs, Times},
+    *,
+};
 use crate::store::{Pod, ReplicaReport, Version};
 
 fn bundle(text: &str) -> Bundle {
@@ -99,6 +103,7 @@ fn inputs() -> RolloutInputs {
         changed_by: None,
         term: 0,
         now: Timestamp::UNIX_EPOCH,
+        times: Times::default(),
         relisted: true,
         published_is_assessed: false,
     }

@@ -23,6 +23,12 @@ const INJECTED: &str = "quorate-";
 /// The seconds that kubelet may take to report what it has seen.
 const STATUS_DELAY: i64 = 2;
 
+/// The shortest run of a container that counts as work, in seconds.
+const SHORTEST_WORK: i64 = 10;
+
+/// How long a container may take to end after a probe has failed, in seconds.
+const SHUTDOWN: i64 = 5;
+
 /// The part of a container's spec that is read.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -163,6 +169,8 @@ pub(super) fn read(
     let is_job = health.lifetime != Lifetime::Service;
     if !is_job {
         health.workload = readers::workload(metadata).into();
+        let mut owners = metadata.owner_references.iter().flatten();
+        health.is_member = owners.any(|owner| owner.kind == "StatefulSet");
     }
     let init = spec
         .init_containers
@@ -207,6 +215,7 @@ pub(super) fn read(
             });
         }
     }
+    mark_finished_runs(&mut health, status.is("Ready"));
     ends::add_eviction(&mut health, status);
     health.incidents.sort_by_key(|incident| incident.from);
     health.start = start::read(spec, status, &health);
@@ -248,6 +257,14 @@ fn add_probes(probes: &mut Probes, container: &Container, state: Option<&Contain
         probes.notice = probes.notice.max(probe.notice() + STATUS_DELAY);
         probes.begin_at = probes.begin_at.max(started.unwrap_or_default() + delay);
         probes.startup = probes.startup.max(delay);
+    }
+    if let Some(probe) = container.liveness_probe {
+        let delay = i64::from(probe.initial_delay_seconds);
+        let fewest =
+            delay + i64::from(probe.failure_threshold - 1) * i64::from(probe.period_seconds);
+        let most = delay + probe.notice() + SHUTDOWN;
+        let (low, high) = probes.fatal.unwrap_or((fewest, most));
+        probes.fatal = Some((low.min(fewest), high.max(most)));
     }
     if let Some(probe) = container.readiness_probe {
         let recovery = i64::from(probe.period_seconds) * i64::from(probe.success_threshold);
@@ -296,6 +313,27 @@ fn add_runs(health: &mut PodHealth, container: &ContainerStatus, resize: Option<
                 until: Some(at),
                 seen_at: health.listed_at,
             });
+        }
+    }
+}
+
+/// An end with code 0 is no crash if the pod has been ready in that run, and the run was too long
+/// for a failed start. An application also ends with 0 when its liveness probe fails from the
+/// start.
+fn mark_finished_runs(health: &mut PodHealth, is_ready: bool) {
+    let fatal = health.probes.fatal;
+    let is_work = |seconds: i64| {
+        seconds >= SHORTEST_WORK
+            && fatal.is_none_or(|(fewest, most)| !(fewest..most).contains(&seconds))
+    };
+    for incident in &mut health.incidents {
+        let has_run_long = incident.run_time().is_some_and(is_work);
+        let Some(exit) = &mut incident.exit else {
+            continue;
+        };
+        let was_ready = is_ready || health.transition > Some(exit.started_at + STATUS_DELAY);
+        if exit.cause == ExitCause::Own && exit.code == 0 && has_run_long && was_ready {
+            exit.cause = ExitCause::Finished;
         }
     }
 }

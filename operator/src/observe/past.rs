@@ -8,7 +8,10 @@ use quorate_crds::{DistributedConfig, GateStatus, RestartStatus, Strategy};
 
 use super::pinned;
 use crate::{
-    decide::{health::History, rollout::EvictedPod, rollout_of},
+    decide::{
+        facts::{EvictedPod, proofs, rollout_of},
+        pods::History,
+    },
     store::{GateState, HeadSnapshot, ObservedWorkload, Pod, ReplicaReport},
 };
 
@@ -37,9 +40,8 @@ pub(super) fn add(
     let tried = state.rollout.iter().map(|active| &active.proposal);
     let mut tried = tried.filter(|of| report.is_some_and(|own| own.has_files_of(of.revision)));
     let hash = tried.next().map_or(&head.hash, |candidate| &candidate.hash);
-    let mut starts = state.health.starts.iter();
-    let code = pod.health.code.as_deref();
-    let earlier = starts.find(|known| Some(known.code.as_str()) == code && known.hash != *hash);
+    let earlier =
+        proofs::starts(head, pod.health.code.as_deref()).find(|known| known.hash != *hash);
     pod.health.usual = earlier.map(|known| known.start);
 }
 

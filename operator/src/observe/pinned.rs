@@ -5,7 +5,7 @@ use quorate_crds::{head::Head, names};
 
 use super::pods::PodObject;
 use crate::{
-    decide::rollout::PinnedPod,
+    decide::facts::PinnedPod,
     store::{HeadSnapshot, ObservedWorkload, Pod, health::Origin},
 };
 

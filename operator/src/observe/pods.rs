@@ -14,8 +14,8 @@ use kube::{
 };
 use quorate_client::Raw;
 use quorate_crds::{
-    ActiveRollout, ConfigReplica, DistributedConfig, Placement, RestartState, RolloutControl, Step,
-    names,
+    ActiveRollout, ConfigReplica, DistributedConfig, Placement, RestartState, RollbackCause,
+    RolloutControl, Step, names,
 };
 use tokio::time::Instant;
 
@@ -29,10 +29,9 @@ use crate::{
     Key,
     api::{ApiError, call},
     decide::{
-        checks::BEFORE_RESTART,
-        restart::{self, RestartOutcome},
-        rollout::{self, RolloutInputs},
-        rollout_of,
+        delivery::pin,
+        facts::{RestartOutcome, RolloutInputs, Times, Verdict, rollout_of},
+        verdict::good,
     },
     store::{
         Assessment, Checks, Delivery, HeadSnapshot, ObservedCandidate, ObservedHead, Pod,
@@ -124,7 +123,7 @@ pub fn rollout_inputs(
         workload,
         last_restart_age: match checks {
             Checks::Awaited(_) => Some(0),
-            _ => restart::last_age(&restarts, &config.spec, store.clock.now()),
+            _ => pin::last_age(&restarts, &config.spec, store.clock.now()),
         },
         restarts: restart_outcome(store, config, snapshot, checks),
         template_changed_at: template_changed_at(store, config, snapshot),
@@ -135,6 +134,7 @@ pub fn rollout_inputs(
         changed_by: store.changed_by(&key),
         term: store.term(),
         now: Timestamp::now(),
+        times: Times::scaled(store.time_scale),
         relisted: false,
         published_is_assessed: false,
     };
@@ -162,8 +162,8 @@ fn restart_outcome(
     let head = snapshot.head().filter(|_| config.spec.workload.is_none());
     match (head, checks) {
         (None, _) => RestartOutcome::NoWorkloads,
-        (Some(head), Checks::Rejected(revision, reason)) if revision == head.revision => {
-            RestartOutcome::Rejected(reason)
+        (Some(head), Checks::Rejected(revision, cause, reason)) if revision == head.revision => {
+            RestartOutcome::Rejected(Verdict { cause, reason })
         }
         (Some(head), _) => RestartOutcome::of(&store.restarts_with_pods(config), &head.hash),
     }
@@ -174,8 +174,9 @@ fn template_changed_at(
     config: &DistributedConfig,
     snapshot: &HeadSnapshot,
 ) -> Option<Timestamp> {
-    let rolled_back = snapshot.head()?.rollout_state.rolled_back.as_ref();
-    let rolled_back = rolled_back.filter(|entry| entry.reason.contains(BEFORE_RESTART))?;
+    let state = &snapshot.head()?.rollout_state;
+    let rolled_back = (state.rolled_back.as_ref())
+        .filter(|rollback| state.rollback_cause(rollback) == RollbackCause::RefusedBeforeRestart)?;
     store.template_changed_at(config, rolled_back.revision)
 }
 
@@ -187,7 +188,7 @@ pub fn is_good(
     inputs: &RolloutInputs,
 ) -> bool {
     matches!(&snapshot.observed, ObservedHead::Owned(published)
-        if rollout::immediate::is_good(&rollout_of(&config.spec), &published.head, inputs))
+        if good::is_good(&rollout_of(&config.spec), &published.head, inputs))
 }
 
 /// The state of the active rollout's step, or of the published revision's bake time.

@@ -29,7 +29,7 @@ use super::{configs, selected};
 use crate::{
     Key, Operator,
     api::{describe, in_scope, scopes},
-    store::{Reload, ReplicaReport},
+    store::{Refuser, Reload, ReplicaReport},
 };
 
 /// The lists that a decision requires: configs, ConfigMaps, Secrets and ConfigReplicas.
@@ -330,6 +330,7 @@ pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
     let spec = object.spec.clone();
     let namespace = object.namespace().unwrap_or_default();
     let key = Key::of_report(namespace, spec.config, &spec.features);
+    let refused_by = spec.message.as_deref().and_then(refuser);
     let replica = ReplicaReport {
         pod_uid: spec.pod_uid,
         pod: spec.pod,
@@ -346,6 +347,7 @@ pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
             since: Some(spec.since.0),
             revision: spec.reloading_revision,
             error: spec.reload_error,
+            refused_by,
         },
         created_at: object
             .creation_timestamp()
@@ -353,6 +355,15 @@ pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
             .unwrap_or_default(),
     };
     (key, replica)
+}
+
+/// The sidecars of all releases begin the message of a rejection with these words.
+fn refuser(message: &str) -> Option<Refuser> {
+    if message.starts_with("rejected by the pre-publish check") {
+        Some(Refuser::Check)
+    } else {
+        (message.starts_with("rejected by a reload hook")).then_some(Refuser::ReloadHook)
+    }
 }
 
 async fn config_maps(operator: &Arc<Operator>, namespace: Option<&str>, on_first_list: &impl Fn()) {

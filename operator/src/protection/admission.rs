@@ -27,9 +27,12 @@ use super::{
 };
 use crate::{
     api::{ApiError, call, found},
-    decide::protection::gets_published,
+    decide::{facts::Times, verdict::rejected::NewVersion},
     observe::fetch,
-    store::{SourceSnapshot, Store, TemplateKind, protections::revision_name},
+    store::{
+        ObservedWorkload, SourceSnapshot, Store, TemplateId, TemplateKind, TemplateVersion,
+        protections::revision_name,
+    },
     workloads::template,
 };
 
@@ -84,15 +87,10 @@ impl Admission<'_> {
         else {
             return Ok(Vec::new());
         };
-        let read = quorate_client::get(workload::api(self.client, self.namespace, kind), &name);
-        let read = found(call(|| format!("get {kind:?} {name}"), read).await)?;
-        let stored: Value = read
-            .and_then(|raw| serde_json::from_str(raw.json()).ok())
-            .unwrap_or_default();
-        let version = parse::version(&stored);
-        let Some(workload) =
-            reference(controller(&stored)).filter(|_| version.template.stamp.is_some())
-        else {
+        let mut stored = self.stored_version(kind, &name).await?;
+        let template = parse::identify(pod_template(&stored));
+        let is_protected = template.stamp.is_some() && !template.is_aside();
+        let Some(workload) = reference(controller(&stored)).filter(|_| is_protected) else {
             return Ok(Vec::new());
         };
         let configs = self.store.protections.configs_of(self.namespace, &workload);
@@ -100,6 +98,20 @@ impl Admission<'_> {
         if config.is_none() && !self.asks(&workload).await? {
             return Ok(Vec::new());
         }
+        let mut moves = Vec::new();
+        if workload.kind == WorkloadKind::StatefulSet
+            && let Some(set) = Box::pin(self.read(&workload)).await?
+        {
+            // Its controller also makes pods from versions before the current one.
+            if set.template.is_aside() {
+                return Ok(Vec::new());
+            }
+            if let Some(current) = Box::pin(self.bypassed_version(&set, &template)).await? {
+                moves = move_to(&parse::version(&current));
+                stored = current;
+            }
+        }
+        let version = parse::version(&stored);
         let copier = Copier {
             client: self.client,
             namespace: self.namespace,
@@ -121,18 +133,52 @@ impl Admission<'_> {
             json!({"op": "replace", "path": of.pointer, "value": copy_name(&of.source, &version)})
         });
         let mark = annotate(("", pod), names::COPIES, version.suffix().into());
-        Ok(renames.chain([mark]).collect())
+        Ok(renames.chain([mark]).chain(moves).collect())
     }
 
-    /// Whether a workload without a config asks for one. Its first pod may come before that.
-    async fn asks(&self, reference: &WorkloadRef) -> Result<bool, ApiError> {
+    /// A ReplicaSet or ControllerRevision; null if there is none of that name.
+    async fn stored_version(&self, kind: TemplateKind, name: &str) -> Result<Value, ApiError> {
+        let read = quorate_client::get(workload::api(self.client, self.namespace, kind), name);
+        let read = found(call(|| format!("get {kind:?} {name}"), read).await)?;
+        let stored = read.and_then(|raw| serde_json::from_str(raw.json()).ok());
+        Ok(stored.unwrap_or_default())
+    }
+
+    /// The current version of a StatefulSet, if its controller has made a pod from one that differs
+    /// only in its stamp. Such a pod would get rejected content again, however often it is deleted.
+    async fn bypassed_version(
+        &self,
+        set: &ObservedWorkload,
+        of_pod: &TemplateId,
+    ) -> Result<Option<Value>, ApiError> {
+        let is_outdated = *of_pod != set.template && of_pod.is_like(&set.template);
+        let name = set.bypassed_version.as_ref();
+        let Some(name) =
+            name.filter(|name| is_outdated && set.template.stamp.is_some() && is_name(name))
+        else {
+            return Ok(None);
+        };
+        let stored = self
+            .stored_version(TemplateKind::ControllerRevision, name)
+            .await?;
+        let is_current = controller(&stored)["uid"] == set.state.uid
+            && parse::identify(pod_template(&stored)) == set.template;
+        Ok(is_current.then_some(stored))
+    }
+
+    async fn read(&self, reference: &WorkloadRef) -> Result<Option<ObservedWorkload>, ApiError> {
         let workload = Workload {
             client: self.client,
             namespace: self.namespace,
             reference,
         };
+        workload.get(self.store.clock.now()).await
+    }
+
+    /// Whether a workload without a config asks for one. Its first pod may come before that.
+    async fn asks(&self, reference: &WorkloadRef) -> Result<bool, ApiError> {
         let is_labelled = self.store.protections.is_labelled(self.namespace) == Some(true);
-        let read = workload.get(self.store.clock.now()).await?;
+        let read = self.read(reference).await?;
         Ok(read.is_some_and(|read| read.state.marks.asks(is_labelled)))
     }
 
@@ -167,8 +213,13 @@ impl Admission<'_> {
             && let Some(head) = self.head(config).await?
         {
             content.is_held = self.is_accident(config, &head, &content.bundle);
-            let (code, now) = (parse::identify(pods).code, jiff::Timestamp::now());
-            if gets_published(&config.spec, &head, &code, (&content, now)) {
+            let version = NewVersion {
+                code: &parse::identify(pods).code,
+                sources: &content,
+                times: Times::scaled(self.store.time_scale),
+                now: jiff::Timestamp::now(),
+            };
+            if version.gets_published(&config.spec, &head) {
                 return Ok(head.bundle);
             }
         }
@@ -231,6 +282,15 @@ fn version_of(pod: &Value) -> Option<(TemplateKind, String)> {
         TemplateKind::ControllerRevision,
         revision_name(&reference(owner)?, label),
     ))
+}
+
+/// The operations that make the pod of a StatefulSet one of this version.
+fn move_to(version: &TemplateVersion) -> Vec<Value> {
+    let stamp = format!("/metadata/annotations/{}", names::STAMP.replace('/', "~1"));
+    vec![
+        json!({"op": "add", "path": "/metadata/labels/controller-revision-hash", "value": version.name}),
+        json!({"op": "add", "path": stamp, "value": version.template.stamp}),
+    ]
 }
 
 /// The operation that annotates the pod or template at this pointer.

@@ -21,7 +21,10 @@ pub use self::{namespaces::watch_namespaces, restart::Restarter};
 use crate::{
     Key, Operator,
     api::ApiError,
-    decide::{health::WATCH, rollout_of, second_try},
+    decide::{
+        facts::{Arrival, Phase, Timeline, Times, proofs, rollout_of},
+        verdict::returns,
+    },
     observe::pods,
     store::{Availability, Store, health::Origin, protections::Protection},
 };
@@ -161,19 +164,26 @@ pub fn interval(
     let is_busy = state.baking_since.is_some()
         || workload.state.availability == Availability::Progressing
         || restarts.iter().any(|of| of.state == RestartState::Pending);
-    let deadline = rollout_of(&config.spec)
-        .progress_deadline()
-        .seconds()
-        .cast_signed();
+    let (rollout, times) = (rollout_of(&config.spec), Times::scaled(store.time_scale));
+    let deadline = rollout.progress_deadline().seconds().cast_signed();
     let is_young = age(head.decided_at.max(workload.template_seen_at)) < deadline;
-    let mut proofs = state.proven.iter().filter(|of| of.hash == head.hash);
-    let is_watched = head.previous_hash.is_some()
-        && proofs.any(|of| age(of.at.max(head.decided_at)) < WATCH)
-        || (state.rolled_back.iter()).any(|entry| second_try::is_open(head, entry, now));
+    let (rollout, code) = (&*rollout, &*workload.template.code);
+    let timeline = Timeline {
+        rollout,
+        head,
+        times,
+        now,
+    };
+    // Until a pod has worked with the content, the workload's status shows each start.
+    let is_observed = head.previous_hash.is_some()
+        && proofs::of_content(head, &head.hash, code).is_some()
+        && timeline.phase(Arrival::Stamp { code }) == Phase::Observed;
+    let is_watched = is_observed || returns::is_open(head, times, now);
     let has_incident = now.as_second() - last_incident < AFTER_INCIDENT;
+    let may_change = is_watched || state.rolled_back.is_some();
     let [shortest, watching, longest] = INTERVALS;
     let interval = match () {
-        () if is_busy && is_young || has_incident && is_watched => shortest,
+        () if (is_busy && is_young) || (has_incident && may_change) => shortest,
         () if is_watched || has_incident => watching,
         () if is_busy => longest,
         () => return None,

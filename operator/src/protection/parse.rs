@@ -23,9 +23,15 @@ pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<O
         .or_else(|_| serde_json::from_str(pruned.json()))
         .ok()?;
     let pods = pod_template(&object);
+    let state = template::parse(TemplateKind::Workload(reference.kind), pruned.json())?;
+    let strategy = &object["spec"]["updateStrategy"];
+    let may_bypass = strategy["type"] == "RollingUpdate" && strategy["rollingUpdate"].is_null();
+    let update_revision = object["status"]["updateRevision"].as_str();
     Some(ObservedWorkload {
         reference: reference.clone(),
-        state: template::parse(TemplateKind::Workload(reference.kind), pruned.json())?,
+        refused_since: state.lacks_pods.then_some(now),
+        bypassed_version: update_revision.filter(|_| may_bypass).map(str::to_owned),
+        state,
         generation: object["metadata"]["generation"]
             .as_i64()
             .unwrap_or_default(),

@@ -18,14 +18,16 @@ use crate::{
     Key, Operator,
     api::{ApiError, retry_delay},
     decide::{
-        health,
-        protection::{self, Restart, next_stamp},
-        rollout::{PinnedPod, RolloutInputs},
-        rollout_of,
-        stuck::Replacement,
+        delivery::{
+            replace::{Peers, Replacement},
+            stamp::{Restart, Stamp, canary_wait},
+        },
+        facts::{PinnedPod, RolloutInputs, rollout_of},
+        pods::starts,
+        verdict::rejected::NewVersion,
     },
     observe::pods,
-    store::{HeadSnapshot, ObservedWorkload, TemplateKind},
+    store::{Availability, HeadSnapshot, ObservedWorkload, TemplateKind},
     workloads::{restart::explain, stuck},
 };
 
@@ -53,8 +55,15 @@ struct Step<'a> {
     workload: Arc<ObservedWorkload>,
     inputs: RolloutInputs,
     restart: RestartStatus,
-    /// The time until a stamp is due; `None` if none is, or if it must not be written.
-    stamp_in: Option<Duration>,
+    /// The next stamp; `None` if none is needed, or if it must not be written.
+    stamp: Option<Stamp>,
+}
+
+impl Step<'_> {
+    fn due_stamp(&self) -> Option<&str> {
+        let due = self.stamp.as_ref().filter(|stamp| stamp.due_in.is_zero());
+        due.map(|stamp| stamp.value.as_str())
+    }
 }
 
 impl Restarter<'_> {
@@ -80,10 +89,7 @@ impl Restarter<'_> {
     async fn take_steps(&self) -> Result<Option<Duration>, ApiError> {
         let (client, store) = (&self.operator.client, &self.operator.store);
         let mut step = self.advance();
-        if step
-            .as_ref()
-            .is_some_and(|step| step.stamp_in == Some(Duration::ZERO))
-        {
+        if step.as_ref().is_some_and(|step| step.due_stamp().is_some()) {
             // The same upgrade may have changed the template, which the watch has yet to show.
             let before = step.map(|step| step.workload.uses.clone());
             read_workload(self.operator, self.config).await?;
@@ -105,7 +111,7 @@ impl Restarter<'_> {
         }
         self.repair_copies(&step).await?;
         events::tell_sources(self.operator, self.config, step.head).await?;
-        Ok(step.stamp_in.filter(|wait| !wait.is_zero()))
+        Ok((step.stamp.map(|stamp| stamp.due_in)).filter(|wait| !wait.is_zero()))
     }
 
     /// Records the next state of the restart. No call comes before that, so the status never has
@@ -120,24 +126,26 @@ impl Restarter<'_> {
             return None;
         };
         let inputs = pods::rollout_inputs(store, config, self.snapshot);
+        let new_version = NewVersion {
+            code: &workload.template.code,
+            sources,
+            times: inputs.times,
+            now: inputs.now,
+        };
         let facts = Restart {
             spec: &config.spec,
             head,
             workload: &workload,
             inputs: &inputs,
             gets_head: sources.bundle.hash() == head.hash
-                || protection::gets_published(
-                    &config.spec,
-                    head,
-                    &workload.template.code,
-                    (sources, jiff::Timestamp::now()),
-                ),
+                || new_version.gets_published(&config.spec, head),
             now: store.clock.now(),
         };
         let before = store.delivery(config).restarts;
         let mut restart = facts.advance(before.first());
-        let is_pending = restart.state == RestartState::Pending;
-        if is_pending && known.stamps == (head.revision, MAX_STAMPS) {
+        let for_content = facts.stamp_for_content(&restart);
+        let keeps_losing_it = for_content.is_some() && known.stamps == (head.revision, MAX_STAMPS);
+        if keeps_losing_it {
             restart.message = Some(format!(
                 "{} keeps losing the annotation {} of its pod template, so it is not restarted \
                  again: have its controller keep that, or stop protecting it",
@@ -147,8 +155,14 @@ impl Restarter<'_> {
         }
         let is_halted = config.spec.suspend
             || RolloutControl::from_annotations(config.annotations()).paused
-            || is_pending && restart.message.is_some();
-        let stamp_in = (is_pending && !is_halted).then(|| facts.settle_time_left(&restart));
+            || keeps_losing_it;
+        let has_stepped_aside =
+            (known.stepped_aside).is_some_and(|template| template.is_like(&workload.template));
+        let stamp = (for_content.filter(|_| !is_halted))
+            .or_else(|| facts.stamp_for_refusal(has_stepped_aside));
+        if has_stepped_aside && workload.state.availability == Availability::Available {
+            (store.protections).amend(&Key::of(config), |known| known.stepped_aside = None);
+        }
         match restart.state {
             state if before.first().is_none_or(|old| old.state == state) => {}
             RestartState::Restarted => self.operator.metrics.restart("succeeded"),
@@ -163,7 +177,7 @@ impl Restarter<'_> {
             workload,
             inputs,
             restart,
-            stamp_in,
+            stamp,
         })
     }
 
@@ -181,12 +195,12 @@ impl Restarter<'_> {
             namespace: &key.namespace,
             reference: &workload.reference,
         };
-        let stamps = step.stamp_in == Some(Duration::ZERO);
-        if stamps {
-            let annotations = json!({names::STAMP: next_stamp(workload, head)});
+        let stamp = step.due_stamp();
+        if let Some(stamp) = stamp {
+            let annotations = json!({names::STAMP: stamp});
             spec["template"] = json!({"metadata": {"annotations": annotations}});
         }
-        let wanted = protection::canary_wait(&rollout_of(&self.config.spec), head, inputs);
+        let wanted = canary_wait(&rollout_of(&self.config.spec), head, inputs);
         if wanted != workload.wait.map(|wait| wait.seconds) {
             spec["minReadySeconds"] = wanted
                 .filter(|seconds| *seconds > 0)
@@ -200,18 +214,23 @@ impl Restarter<'_> {
             return Ok(false);
         }
         api.patch(workload, spec).await?;
+        let steps_aside = stamp == Some(names::STAMP_ASIDE);
+        let is_for_content = stamp.is_some() && !steps_aside && !workload.template.is_aside();
         self.operator.store.protections.amend(&key, |known| {
+            if steps_aside {
+                known.stepped_aside = Some(workload.template.clone());
+            }
             let earlier = if known.stamps.0 == head.revision {
                 known.stamps.1
             } else {
                 0
             };
-            known.stamps = (head.revision, earlier + u8::from(stamps));
+            known.stamps = (head.revision, earlier + u8::from(is_for_content));
         });
         Ok(true)
     }
 
-    /// Deletes the pod at which a StatefulSet is stuck, or one that fails on the sources because it
+    /// Deletes the pod at which a workload is stuck, or one that fails on the sources because it
     /// has missed its copies.
     async fn replace_stuck_pod(&self, step: &Step<'_>) -> Result<(), ApiError> {
         let Step {
@@ -225,15 +244,23 @@ impl Restarter<'_> {
             workload: &workload.state,
             restart,
             head,
-            starts: health::starts(&rollout_of(&self.config.spec), head, inputs),
+            starts: starts(&rollout_of(&self.config.spec), head, inputs),
+            peers: Peers {
+                pods: inputs.pinned.iter().map(|pinned| &pinned.pod).collect(),
+                desired: Some(workload.state.desired),
+            },
         };
         let version = |pod: &PinnedPod| workload.version_of(pod.pod.health.origin.as_ref()?);
         let stamped = || {
             let all = inputs.pinned.iter();
             all.filter(|pod| version(pod).is_some_and(|of| of.template.stamp.is_some()))
         };
-        let is_set = workload.reference.kind == WorkloadKind::StatefulSet;
-        let outdated = stamped().filter(|pod| is_set && !pod.is_current);
+        let is_stuck_behind_pods = match workload.reference.kind {
+            WorkloadKind::StatefulSet => true,
+            WorkloadKind::DaemonSet => workload.state.availability == Availability::Paused,
+            WorkloadKind::Deployment | WorkloadKind::Rollout => false,
+        };
+        let outdated = stamped().filter(|pod| is_stuck_behind_pods && !pod.is_current);
         let plain = stamped().filter(|pod| {
             let missed = version(pod).is_some_and(|version| version.content.is_some());
             missed && !pod.has_copies() && pod.pod.health.is_backing_off

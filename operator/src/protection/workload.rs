@@ -60,6 +60,10 @@ impl Workload<'_> {
         if let Some(before) = before.filter(|before| before.template == workload.template) {
             workload.template_seen_at = before.template_seen_at;
         }
+        if let Some(before) = before.filter(|before| before.state.version == workload.state.version)
+        {
+            workload.refused_since = before.refused_since;
+        }
         let with_content = async |mut version: TemplateVersion| {
             let mut known = before.iter().flat_map(|before| &before.versions);
             version.content = known

@@ -12,7 +12,7 @@ use super::{is_owned, restored::is_restored};
 use crate::{
     Key,
     api::{ApiError, call, found},
-    decide::rollout::inputs::decode_voters,
+    decide::facts::decode_voters,
     store::{ObservedCandidate, Version},
 };
 

@@ -6,7 +6,7 @@ use quorate_resolve::{ProblemKind, Problems, SourceKind, SourceRef};
 
 use crate::{
     Reason,
-    decide::{ApplyOutcome, BlockReason, NoOpReason, RestoreReason, rollout::Progress},
+    decide::{ApplyOutcome, BlockReason, NoOpReason, RestoreReason, facts::Progress},
     store::{HeadSnapshot, ObservedHead, PublishedHead},
 };
 

@@ -7,7 +7,7 @@ use quorate_crds::{DistributedConfig, PinStatus, RestartState, names};
 
 use crate::{
     Reason,
-    decide::restart::{MAX_WORKLOADS, workloads},
+    decide::delivery::pin::{MAX_WORKLOADS, workloads},
     store::{Delivery, Log, TemplateKind, Templates, WorkloadsUnknown},
 };
 

@@ -16,7 +16,7 @@ use super::{ACCESS_CONDITION, ConditionSet, MAX_MESSAGE_BYTES, health, microseco
 use crate::{
     Reason,
     api::ApiError,
-    decide::{ApplyOutcome, rollout::RolloutInputs, rollout_of},
+    decide::{ApplyOutcome, facts::RolloutInputs, rollout_of},
     store::{AccessStatus, HeadSnapshot, ObservedHead, PublishedHead},
 };
 

@@ -6,8 +6,8 @@ use quorate_crds::{DistributedConfig, Gate, GateStatus};
 use super::{MAX_NOTE_BYTES, truncated, whole_seconds};
 use crate::{
     decide::{
-        rollout::{RolloutInputs, implied_gates::with_implied},
-        rollout_of,
+        facts::{RolloutInputs, rollout_of},
+        verdict::implied_gates::with_implied,
     },
     gates::GateError,
     store::GateState,

@@ -8,9 +8,9 @@ use super::{ConditionSet, conditions::stalled};
 use crate::{
     Reason,
     decide::{
-        fallback,
-        health::{self, Baseline, Damage, Exposure, Victims},
-        rollout::{PinnedPod, RolloutInputs, inputs::name_list},
+        facts::{PinnedPod, RolloutInputs, words::name_list},
+        pods::{self, Baseline, Damage, Exposure, Stage, Victims},
+        verdict::fallback,
     },
     store::{Pod, ReplicaReport},
 };
@@ -60,7 +60,7 @@ impl Troubles {
             if let Some(trouble) = aftermath(head, pod, inputs) {
                 return Some(trouble);
             }
-            if let Some((_, how)) = health::restarted::failure(exposure) {
+            if let Some((_, how)) = pods::restarted::failure(exposure) {
                 return Some((Reason::PodsUnready, how));
             }
             match symptom(exposure) {
@@ -99,7 +99,7 @@ impl Troubles {
         let mut all: Vec<_> = staying.filter_map(trouble).collect();
         all.sort_by_key(|(reason, _)| REASONS.iter().position(|one| one == reason));
         let has_started = !all.is_empty()
-            && health::readers(head, inputs).iter().any(|one| {
+            && pods::readers(head, inputs).iter().any(|one| {
                 let health = &one.pod.health;
                 one.pod.ready
                     && health.outdated.is_empty()
@@ -165,7 +165,7 @@ pub fn with_untried(
     let is_change = head.previous_hash.is_some() && head.restored.is_none();
     if is_change
         && conditions.reason == Reason::Published
-        && health::of_head(rollout, head, inputs).is_untried()
+        && pods::of_head(rollout, head, inputs).is_untried()
     {
         conditions.message += &format!(
             ", but untried, because no pod is known to have read it. To have changes tried, {DELIVERY}"
@@ -185,7 +185,7 @@ fn has_recovered(pod: Exposure<'_>) -> bool {
 
 fn symptom(exposure: Exposure<'_>) -> Option<(Reason, String)> {
     let Pod { name, health, .. } = exposure.pod;
-    if exposure.is_steady(RECOVERY) {
+    if exposure.is_steady(RECOVERY) || Stage::of(exposure.pod) == Stage::Resting {
         return None;
     }
     let last = health.incidents.last()?.from;

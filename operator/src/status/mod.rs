@@ -28,9 +28,8 @@ use self::{conditions::phase, events::MAX_NOTE_BYTES, pods::pod_counts};
 use crate::{
     Key, Reason,
     decide::{
-        prunable_revisions,
-        rollout::{Progress, RolloutInputs},
-        rollout_of,
+        facts::{Progress, RolloutInputs},
+        prunable_revisions, rollout_of,
     },
     store::{AccessStatus, HeadSnapshot, LogEntry, ObservedHead, PublishedHead, config_ref},
 };
@@ -46,7 +45,7 @@ pub use findings::Findings;
 pub use gates::gate_status;
 pub use health::{with_health, with_untried};
 pub use notices::Notice;
-pub use protection::{on_workload, refusal_event, with_restart, workload_event};
+pub use protection::{on_workload, refusal_event, with_leftovers, with_restart, workload_event};
 pub use restart_limits::restart_limits;
 pub use unstarted::{with_start_command, with_waiting_pods};
 pub use withheld::withheld;
@@ -106,6 +105,7 @@ fn candidate_status(
         total: count(progress.total),
         accepted: count(progress.accepted),
         rejected: count(progress.rejected),
+        held: progress.is_held,
         message: truncated(
             if progress.message.is_empty() {
                 &inputs.conditions.message

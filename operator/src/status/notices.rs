@@ -7,7 +7,7 @@ use k8s_openapi::{api::events::v1::Event, apimachinery::pkg::apis::meta::v1::Con
 use quorate_crds::DistributedConfigStatus;
 use serde::Serialize;
 
-use crate::{Key, Reason, decide::rollout::HELD};
+use crate::{Key, Reason};
 
 /// The most characters of a notice's message.
 const MAX_CHARACTERS: usize = 600;
@@ -82,7 +82,7 @@ impl Notice {
             && has_new_cause;
         let held = |of: &DistributedConfigStatus| {
             let candidate = of.candidate.as_ref()?;
-            (candidate.message.contains(HELD)).then_some(candidate.revision)
+            candidate.held.then_some(candidate.revision)
         };
         let is_held = held(new).is_some() && held(new) != old.and_then(held);
         (is_stalled || is_held).then(|| Self::new(key, "Held", &ready.message))

@@ -4,9 +4,9 @@ use quorate_crds::{DistributedConfig, PodCounts, ReplicaState, head::Head};
 
 use super::{count, health::Troubles};
 use crate::decide::{
-    fallback,
-    rollout::{RolloutInputs, immediate},
-    rollout_of,
+    facts::{RolloutInputs, rollout_of},
+    pods::rejections,
+    verdict::fallback,
 };
 use crate::store::{Pod, health::Lifetime};
 
@@ -77,7 +77,7 @@ pub(super) fn pod_counts(
     if head.last_good.is_some()
         && config.spec.pin.is_none()
         && !config.spec.suspend
-        && immediate::rejection(&rollout_of(&config.spec), head, true, inputs).is_some()
+        && rejections::verdict(&rollout_of(&config.spec), head, true, inputs).is_some()
     {
         pending += rejected;
     }

@@ -13,17 +13,41 @@ use super::{
     events::Draft,
     health::Troubles,
 };
-use crate::{Reason, decide::rollout::RolloutInputs};
+use crate::{
+    Reason,
+    decide::facts::{RolloutInputs, words::name_list},
+};
 
 /// Takes `Ready` from a protected workload that does not run the published content yet.
 #[must_use]
-pub fn with_restart(conditions: ConditionSet, restart: Option<&RestartStatus>) -> ConditionSet {
-    let Some(restart) = restart.filter(|_| conditions.ready == Some(true)) else {
+pub fn with_restart(
+    conditions: ConditionSet,
+    restart: Option<&RestartStatus>,
+    head: &Head,
+    inputs: &RolloutInputs,
+) -> ConditionSet {
+    let Some(restart) = restart else {
         return conditions;
     };
+    if let Some(why) = restart.message.as_ref().filter(|_| inputs.is_aside()) {
+        return stalled(
+            Reason::RestartBlocked,
+            format!("{}: {why}", restart.workload),
+        );
+    }
+    if conditions.ready != Some(true) {
+        return conditions;
+    }
     let with = |text: &str| format!("{}, but {} {text}", conditions.message, restart.workload);
+    let has_outdated_pods = inputs
+        .staying_pinned()
+        .any(|pinned| pinned.hash.as_ref() != Some(&head.hash));
     match (restart.state, &restart.message) {
         _ if conditions.reason == Reason::Suspended => conditions,
+        (RestartState::Paused, _) if has_outdated_pods => reconciling(
+            Reason::RolloutProgressing,
+            with("replaces no pod until a person does"),
+        ),
         (RestartState::Pending, Some(why)) => stalled(
             Reason::RestartBlocked,
             with(&format!("is not restarted: {why}")),
@@ -38,6 +62,43 @@ pub fn with_restart(conditions: ConditionSet, restart: Option<&RestartStatus>) -
         ),
         _ => conditions,
     }
+}
+
+/// Takes `RolledBack` from a config whose workloads have stopped short of replacing the pods with
+/// the rejected content.
+#[must_use]
+pub fn with_leftovers(
+    conditions: ConditionSet,
+    restarts: &[RestartStatus],
+    head: &Head,
+    inputs: &RolloutInputs,
+) -> ConditionSet {
+    let rolled_back = head.rollout_state.rolled_back.as_ref();
+    let Some(rollback) = rolled_back.filter(|_| conditions.reason == Reason::RolledBack) else {
+        return conditions;
+    };
+    let has_partition =
+        (inputs.workload.as_ref()).is_some_and(|workload| workload.state.partition > 0);
+    let has_stopped = |restart: &RestartStatus| match restart.state {
+        RestartState::Pending => restart.message.is_some(),
+        _ if restart.hash != head.hash => false,
+        RestartState::Paused | RestartState::Failed | RestartState::Held => true,
+        RestartState::Restarted | RestartState::Unchanged => has_partition,
+        RestartState::Restarting | RestartState::Missing => false,
+    };
+    let left = inputs
+        .staying_pinned()
+        .filter(|pinned| pinned.hash.as_ref() == Some(&rollback.hash));
+    let names = name_list(left.map(|pinned| pinned.pod.name.as_str()));
+    if names.is_empty() || !restarts.iter().any(has_stopped) {
+        return conditions;
+    }
+    let message = format!(
+        "the rollback has not reached these pods, which their workload does not replace by itself: \
+         {names}; {}",
+        conditions.message
+    );
+    stalled(Reason::RestartFailed, message)
 }
 
 /// Counts the pods by the content that they have started on.

@@ -4,7 +4,7 @@ use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, WorkloadRef, names};
 
 use crate::{
-    decide::restart::workloads,
+    decide::delivery::pin::workloads,
     store::{TemplateKind, Templates, WorkloadsUnknown},
 };
 

@@ -4,7 +4,7 @@
 use quorate_crds::DistributedConfig;
 
 use super::{ConditionSet, conditions::stalled};
-use crate::{Key, Reason, decide::rollout::inputs::name_list, store::HeadSnapshot};
+use crate::{Key, Reason, decide::facts::words::name_list, store::HeadSnapshot};
 
 /// Adds the command that starts the pods, if a pin or a suspension leaves them without files.
 #[must_use]

@@ -43,8 +43,8 @@ pub enum Checks {
     Passed,
     /// Restarts wait for them, at most this long.
     Awaited(Duration),
-    /// They reject this revision, for this reason.
-    Rejected(i64, String),
+    /// They reject this revision, with this cause and reason.
+    Rejected(i64, quorate_crds::RollbackCause, String),
 }
 
 impl Checks {
@@ -177,7 +177,7 @@ impl Store {
                 RestartState::Restarted | RestartState::Unchanged
             ) || !inner
                 .templates_in(&namespace)
-                .any(|of| of.is_scaled_to_zero && of.uid == restart.uid)
+                .any(|of| of.desired == 0 && of.uid == restart.uid)
         });
         restarts
     }

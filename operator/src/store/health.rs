@@ -61,6 +61,8 @@ pub struct PodHealth {
     pub origin: Option<Box<Origin>>,
     /// The name of the pod's workload; empty for a Job's pod, and for one without a controller.
     pub workload: Box<str>,
+    /// Whether a StatefulSet owns the pod, so that it may need a quorum of its peers.
+    pub is_member: bool,
     /// A digest of the application's images and commands, if the config has the health gate.
     pub code: Option<Box<str>>,
     /// When the pod was created, by the API server's clock.
@@ -102,6 +104,10 @@ pub struct Start {
     pub crashes: i32,
     /// Whether a container cannot be created, as when a source of its variables is gone.
     pub lacks_source: bool,
+    /// Since when kubelet cannot create a container, for any cause, by the operator's clock.
+    pub uncreatable_since: Option<i64>,
+    /// Whether the scheduler has found no node for the pod.
+    pub is_unplaced: bool,
     /// The first time that a list showed the pod ready.
     pub ready: Option<FirstReady>,
 }
@@ -179,6 +185,9 @@ pub struct Probes {
     pub recovery: i64,
     /// The seconds that a container may take to start.
     pub startup: i64,
+    /// The fewest and the most seconds after which a liveness probe ends a container that does not
+    /// pass it.
+    pub fatal: Option<(i64, i64)>,
 }
 
 /// The end of a container, or a time in which the containers were not ready.
@@ -218,13 +227,29 @@ pub enum ExitCause {
     Eviction,
     /// Kubelet, to give it other resources.
     Resize,
+    /// The application, with code 0 after a time of work, as a worker that recycles itself does.
+    Finished,
 }
 
 impl Incident {
-    /// Whether a container has ended against its will, or by itself.
+    /// Whether a container has ended other than for a resize, or after its work.
     #[must_use]
     pub fn is_crash(&self) -> bool {
-        (self.exit.as_ref()).is_some_and(|exit| exit.cause != ExitCause::Resize)
+        let is_orderly =
+            |exit: &Exit| matches!(exit.cause, ExitCause::Resize | ExitCause::Finished);
+        self.exit.as_ref().is_some_and(|exit| !is_orderly(exit))
+    }
+
+    /// Whether a container has ended after its work.
+    #[must_use]
+    pub fn is_finish(&self) -> bool {
+        (self.exit.as_ref()).is_some_and(|exit| exit.cause == ExitCause::Finished)
+    }
+
+    /// How long the container had run, in seconds, if this is its end.
+    #[must_use]
+    pub fn run_time(&self) -> Option<i64> {
+        Some(self.from - self.exit.as_ref()?.started_at)
     }
 }
 
@@ -240,6 +265,10 @@ impl PodHealth {
             self.start.running_seen_at = before.start.running_seen_at;
         }
         self.start.ready = before.start.ready.or(self.start.ready);
+        if self.start.uncreatable_since.is_some() {
+            let since = before.start.uncreatable_since;
+            self.start.uncreatable_since = since.or(self.start.uncreatable_since);
+        }
         self.unknown_until = before.unknown_until;
         self.recheck = before.recheck;
         self.changed_at = before.changed_at.min(self.listed_at);
@@ -283,12 +312,21 @@ impl PodHealth {
         earlier.map_or(self.forgotten_until, |at| at + AFTERMATH)
     }
 
-    /// The most times that one container has crashed.
+    /// The most times that one container has crashed. Kubelet counts orderly ends too, so after one
+    /// of those only the recorded crashes count.
     #[must_use]
     pub fn crashes(&self) -> i32 {
-        let ends = self.incidents.iter().filter(|one| one.exit.is_some());
-        let resizes = ends.filter(|one| !one.is_crash()).count();
-        self.start.crashes - i32::try_from(resizes).unwrap_or_default()
+        if self.ends().all(Incident::is_crash) {
+            return self.start.crashes;
+        }
+        let recorded = self.ends().filter(|end| end.is_crash()).count();
+        i32::try_from(recorded).unwrap_or_default()
+    }
+
+    /// The recorded ends of containers, oldest first.
+    #[must_use]
+    pub fn ends(&self) -> impl DoubleEndedIterator<Item = &Incident> {
+        (self.incidents.iter()).filter(|incident| incident.exit.is_some())
     }
 
     /// The loss of readiness that still lasts.

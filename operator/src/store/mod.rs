@@ -67,7 +67,7 @@ pub use delivery::{Checks, Delivery, OUTPUT_INTERVAL, OutputPass, SteadyClock};
 pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
 pub use holds::Verdict;
 pub use inspections::Surveys;
-pub use pods::{Pod, Reload, ReplicaReport};
+pub use pods::{Pod, Refuser, Reload, ReplicaReport};
 pub use protections::{ObservedWorkload, Protections, TemplateId, TemplateVersion, Wait};
 pub use replicas::ReplicaListing;
 pub use rollout::{GateState, StepState};
@@ -79,7 +79,9 @@ pub use snapshot::{
 pub use sources::{SourceChange, SourceContent, SourceSnapshot, Unfetched};
 pub use volume_pods::VolumePod;
 pub use work_queue::{MAX_RUNS_OF_NAMESPACE, Priority, WorkQueue};
-pub use workloads::{Availability, Marks, Template, TemplateKind, Templates, WorkloadsUnknown};
+pub use workloads::{
+    Availability, Marks, Succession, Template, TemplateKind, Templates, WorkloadsUnknown,
+};
 
 /// How many events are remembered for each config. A status that shows an event ends the need.
 const REMEMBERED_EVENTS: usize = 16;
@@ -101,6 +103,8 @@ pub struct Store {
     pub surveys: Surveys,
     /// The protected workloads.
     pub protections: Protections,
+    /// How many times shorter the long windows of decisions are; 0 leaves them as they are.
+    pub time_scale: u8,
     /// The clock of restarts.
     pub clock: SteadyClock,
     /// The first lists of configs, sources and ConfigReplicas are over.

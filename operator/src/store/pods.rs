@@ -5,9 +5,6 @@ use quorate_crds::{ContentRef, ReplicaState};
 
 use super::health::PodHealth;
 
-/// How a sidecar's message begins when the application has refused files after the switch.
-const REFUSED_RELOAD: &str = "rejected by a reload hook";
-
 /// A pod that has not ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pod {
@@ -66,6 +63,17 @@ pub struct Reload {
     pub revision: Option<i64>,
     /// Why hooks fail, whatever the files are.
     pub error: Option<String>,
+    /// What has refused the files, if the pod rejects them.
+    pub refused_by: Option<Refuser>,
+}
+
+/// What has refused a pod's new files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refuser {
+    /// The pre-publish check, so the application has not seen them.
+    Check,
+    /// The application, after the switch.
+    ReloadHook,
 }
 
 impl ReplicaReport {
@@ -89,14 +97,6 @@ impl ReplicaReport {
     #[must_use]
     pub fn claims_files(&self) -> bool {
         self.running_revision.is_some() && self.state != ReplicaState::Orphaned
-    }
-
-    /// Whether a rejection comes from a reload hook, and not from a pre-publish check.
-    #[must_use]
-    pub fn is_refused_reload(&self) -> bool {
-        self.message
-            .as_ref()
-            .is_some_and(|text| text.starts_with(REFUSED_RELOAD))
     }
 
     /// Whether the report is about exactly this candidate. A report about another one does not

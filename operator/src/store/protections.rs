@@ -8,7 +8,7 @@ use std::{
 use jiff::Timestamp;
 use kube::ResourceExt;
 use parking_lot::Mutex;
-use quorate_crds::{DistributedConfig, WorkloadKind, WorkloadRef, head::hex};
+use quorate_crds::{DistributedConfig, WorkloadKind, WorkloadRef, head::hex, names};
 use quorate_resolve::{
     SourceRef,
     workload::{MAX_SOURCES, Source, Use},
@@ -35,6 +35,11 @@ pub struct ObservedWorkload {
     pub template: TemplateId,
     /// When this operator first saw that template.
     pub template_seen_at: Timestamp,
+    /// Since when the workload has stayed as it is, with pods that cannot be created.
+    pub refused_since: Option<Timestamp>,
+    /// The version with that template, if a StatefulSet's controller may make a pod from an older
+    /// one instead. It does so under `RollingUpdate` without the block `rollingUpdate`.
+    pub bypassed_version: Option<String>,
     /// The sources of that template.
     pub uses: BTreeMap<Source, Use>,
     /// A Deployment's `minReadySeconds`, unless the field is somebody else's.
@@ -52,6 +57,20 @@ pub struct TemplateId {
     pub metadata: String,
     /// A digest of the spec, with its containers and volumes.
     pub code: String,
+}
+
+impl TemplateId {
+    /// Whether two templates differ at most in their stamps.
+    #[must_use]
+    pub fn is_like(&self, other: &Self) -> bool {
+        (&self.metadata, &self.code) == (&other.metadata, &other.code)
+    }
+
+    /// Whether its pods use their sources, because they were refused with copies.
+    #[must_use]
+    pub fn is_aside(&self) -> bool {
+        self.stamp.as_deref() == Some(names::STAMP_ASIDE)
+    }
 }
 
 /// How long a Deployment waits for each new pod.
@@ -139,6 +158,8 @@ pub struct Protection {
     pub losses: u32,
     /// The revision of the last stamp, and how many stamps were written for it.
     pub stamps: (i64, u8),
+    /// The template for which the operator has stepped aside, until the workload is available.
+    pub stepped_aside: Option<TemplateId>,
 }
 
 /// A config with `spec.workload`.

@@ -51,6 +51,22 @@ pub enum Availability {
     Paused,
 }
 
+/// How a workload's controller replaces its pods.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Succession {
+    /// A new pod starts beside the old ones.
+    #[default]
+    Surge,
+    /// Some old pods end first, unready ones before others.
+    InPlace,
+    /// All old pods end first.
+    Recreate,
+    /// A StatefulSet that creates a member only while all lower ones are ready.
+    Ordered,
+    /// A StatefulSet that creates each missing member at once.
+    Parallel,
+}
+
 /// An object with a pod template.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Template {
@@ -72,8 +88,12 @@ pub struct Template {
     pub pods: Option<i64>,
     /// The label selector of a workload, which also selects the versions of its template.
     pub selector: String,
-    /// Whether a workload wants no pods.
-    pub is_scaled_to_zero: bool,
+    /// How many pods a workload wants.
+    pub desired: usize,
+    /// How its controller replaces them.
+    pub succession: Succession,
+    /// Whether its controller has tried to create a pod, and the API server has refused.
+    pub lacks_pods: bool,
     /// How far a workload has replaced its pods.
     pub availability: Availability,
     /// Its pods with the current template, plus those of them that are surely available; `None`
@@ -81,7 +101,9 @@ pub struct Template {
     pub progress: Option<i64>,
     /// Whether all pods of a workload have its current template.
     pub is_uniform: bool,
-    /// The lowest ordinal of a StatefulSet's pods that gets a new template.
+    /// The lowest ordinal of a StatefulSet's pods.
+    pub first_ordinal: i64,
+    /// How many of its lowest pods do not get a new template.
     pub partition: i64,
     /// What a workload says about its protection.
     pub marks: Marks,

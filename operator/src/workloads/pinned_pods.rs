@@ -7,7 +7,7 @@ use quorate_crds::names;
 use crate::{
     Key,
     api::{ApiError, call},
-    decide::checks::Checker,
+    decide::delivery::checks::Checker,
 };
 
 /// Lists the pods with these labels that pin a config and stay, by quorum.

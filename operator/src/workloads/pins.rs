@@ -9,7 +9,7 @@ use super::{api, template};
 use crate::{
     Key, Operator,
     api::{ApiError, call, found},
-    decide::{fallback, prunable_revisions, restart::named, rollout_of},
+    decide::{delivery::pin::named, prunable_revisions, rollout_of, verdict::fallback},
     store::{HeadSnapshot, Log, Store, TemplateKind, WorkloadsUnknown},
 };
 

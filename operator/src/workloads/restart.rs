@@ -17,8 +17,11 @@ use crate::{
     Key, Operator,
     api::{ApiError, call, found},
     decide::{
-        checks::Verdicts,
-        restart::{RestartInputs, RestartOutcome, named},
+        delivery::{
+            checks::Verdicts,
+            pin::{RestartInputs, named},
+        },
+        facts::RestartOutcome,
     },
     store::{Checks, HeadSnapshot, STATUS_INTERVAL, Template, TemplateKind, WorkloadsUnknown},
 };

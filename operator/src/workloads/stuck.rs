@@ -10,7 +10,14 @@ use quorate_crds::{DistributedConfig, RestartState, WorkloadKind};
 use crate::{
     Key, Operator,
     api::{ApiError, call},
-    decide::{health, restart::named, rollout::RolloutInputs, rollout_of, stuck::Replacement},
+    decide::{
+        delivery::{
+            pin::named,
+            replace::{Peers, Replacement},
+        },
+        facts::{PinnedPod, RolloutInputs, rollout_of},
+        pods::starts,
+    },
     store::{HeadSnapshot, Pod, TemplateKind},
 };
 
@@ -70,15 +77,23 @@ pub async fn replace_pinned(
         let Some(workload) = workload.filter(|of| is_going && of.uid == restart.uid) else {
             continue;
         };
+        let is_own = |pinned: &&PinnedPod| {
+            (pinned.pod.health.origin.as_ref()).is_some_and(|origin| origin.owner == workload.uid)
+        };
+        let own = || inputs.pinned.iter().filter(is_own);
         let replacement = Replacement {
             workload,
             restart: &restart,
             head,
-            starts: health::starts(&rollout_of(&config.spec), head, inputs),
+            starts: starts(&rollout_of(&config.spec), head, inputs),
+            peers: Peers {
+                pods: own().map(|pinned| &pinned.pod).collect(),
+                desired: Some(workload.desired),
+            },
         };
-        let outdated = inputs.pinned.iter().filter(|of| {
-            let origin = of.pod.health.origin.as_deref();
-            origin.is_some_and(|of| of.owner == workload.uid && of.pin != workload.pin(&key.name))
+        let outdated = own().filter(|pinned| {
+            let origin = pinned.pod.health.origin.as_deref();
+            origin.is_some_and(|origin| origin.pin != workload.pin(&key.name))
         });
         if let Some(pod) = replacement.stuck(outdated) {
             delete(operator, &key, pod).await?;

@@ -11,7 +11,7 @@ use quorate_crds::{WorkloadKind, names};
 use serde::Deserialize;
 
 use super::variables;
-use crate::store::{Availability, Marks, Template, TemplateKind};
+use crate::store::{Availability, Marks, Succession, Template, TemplateKind};
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -49,7 +49,10 @@ struct Spec {
     min_ready_seconds: i64,
     selector: Option<LabelSelector>,
     template: Option<PodTemplate>,
+    #[serde(alias = "strategy")]
     update_strategy: UpdateStrategy,
+    pod_management_policy: String,
+    ordinals: Ordinals,
     /// With it, an Argo Rollout takes the template of a Deployment.
     workload_ref: Option<serde::de::IgnoredAny>,
 }
@@ -69,9 +72,25 @@ struct UpdateStrategy {
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct RollingUpdate {
     partition: i64,
+    max_surge: Option<IntOrString>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Ordinals {
+    start: i64,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Condition {
+    r#type: String,
+    status: String,
+    reason: String,
+    message: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -89,6 +108,7 @@ struct Status {
     #[serde(alias = "numberReady")]
     ready_replicas: i64,
     desired_number_scheduled: Option<i64>,
+    conditions: Option<Vec<Condition>>,
 }
 
 /// Reads an object. Returns `None` if it has no readable pod template, or is a version of a
@@ -138,7 +158,10 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
     template.selector = selector
         .map(|selector| selector.to_string())
         .unwrap_or_default();
-    template.is_scaled_to_zero = desired_pods(&object) == 0;
+    template.desired = usize::try_from(desired_pods(&object)).unwrap_or_default();
+    template.succession = succession(kind, spec);
+    template.lacks_pods = is_observed(&object) && lacks_pods(kind, &object);
+    template.first_ordinal = spec.ordinals.start;
     template.is_uniform =
         is_observed(&object) && object.status.updated_replicas >= object.status.replicas;
     template.partition = spec.update_strategy.rolling_update.partition;
@@ -181,6 +204,44 @@ fn desired_pods(Object { spec, status, .. }: &Object) -> i64 {
         .desired_number_scheduled
         .or(spec.replicas)
         .unwrap_or(1)
+}
+
+fn succession(kind: WorkloadKind, spec: &Spec) -> Succession {
+    let strategy = &spec.update_strategy;
+    let surges = match &strategy.rolling_update.max_surge {
+        Some(IntOrString::Int(pods)) => *pods > 0,
+        Some(IntOrString::String(share)) => share != "0%",
+        None => kind != WorkloadKind::DaemonSet,
+    };
+    match kind {
+        WorkloadKind::StatefulSet if spec.pod_management_policy == "Parallel" => {
+            Succession::Parallel
+        }
+        WorkloadKind::StatefulSet => Succession::Ordered,
+        _ if strategy.r#type == "Recreate" => Succession::Recreate,
+        _ if surges => Succession::Surge,
+        _ => Succession::InPlace,
+    }
+}
+
+/// Only a Deployment says that its pods are refused, and only its message tells a quota from other
+/// refusals. The other controllers report a pod as missing after they have tried to create it.
+fn lacks_pods(kind: WorkloadKind, object: &Object) -> bool {
+    let Object { spec, status, .. } = object;
+    let is_short = status.replicas < desired_pods(object);
+    let is_refusal = |condition: &Condition| {
+        (&*condition.r#type, &*condition.status) == ("ReplicaFailure", "True")
+            && condition.reason == "FailedCreate"
+            && !condition.message.contains(" quota: ")
+    };
+    match kind {
+        WorkloadKind::Deployment => status.conditions.iter().flatten().any(is_refusal),
+        WorkloadKind::StatefulSet if succession(kind, spec) == Succession::Ordered => {
+            is_short && status.available_replicas >= status.replicas
+        }
+        WorkloadKind::StatefulSet | WorkloadKind::DaemonSet => is_short,
+        WorkloadKind::Rollout => false,
+    }
 }
 
 fn is_observed(object: &Object) -> bool {
@@ -232,6 +293,38 @@ mod tests {
         let template = parse(TemplateKind::Workload(Deployment), &object.to_string()).unwrap();
         assert_eq!(template.owner.unwrap().len(), 36);
         assert_eq!(template.restart_on, ["web"]);
+    }
+
+    #[test]
+    fn only_pods_that_were_refused_are_lacking() {
+        let failure = |message: &str| {
+            format!(
+                r#""conditions": [{{"type": "ReplicaFailure", "status": "True",
+                "reason": "FailedCreate", "message": "{message}"}}]"#
+            )
+        };
+        let (denied, full) = (failure("denied"), failure("exceeded quota: pods"));
+        let parallel = r#", "podManagementPolicy": "Parallel""#;
+        #[rustfmt::skip]
+        let cases = [
+            (Deployment, "", &*denied, true),
+            (Deployment, "", &*full, false),
+            (Deployment, "", r#""replicas": 1"#, false),
+            (StatefulSet, "", r#""replicas": 1, "availableReplicas": 1"#, true),
+            (StatefulSet, "", r#""replicas": 1"#, false),
+            (StatefulSet, parallel, r#""replicas": 1"#, true),
+            (StatefulSet, parallel, r#""replicas": 2"#, false),
+            (DaemonSet, "", r#""desiredNumberScheduled": 2, "currentNumberScheduled": 1"#, true),
+        ];
+        for (kind, spec, status, expected) in cases {
+            let json = format!(
+                r#"{{"metadata": {{"generation": 2, "resourceVersion": "1"}},
+                "spec": {{"replicas": 2, "template": {{}}{spec}}},
+                "status": {{"observedGeneration": 2, {status}}}}}"#
+            );
+            let template = parse(TemplateKind::Workload(kind), &json).unwrap();
+            assert_eq!(template.lacks_pods, expected, "{json}");
+        }
     }
 
     #[test]

@@ -20,13 +20,12 @@ use quorate_crds::{
 };
 use quorate_operator::{
     decide::{
-        Action, DecisionInput, Desired, NextHead, RestoreReason, decide, prunable_revisions,
-        restart::RestartOutcome,
-        rollout::{
-            RolloutInputs, RolloutOutcome, immediate,
-            inputs::{decode_voters, encode_voters},
-        },
+        Action, DecisionInput, Desired, NextHead, RestoreReason, decide,
+        facts::{RestartOutcome, RolloutInputs, Times, decode_voters, encode_voters},
+        prunable_revisions,
+        rollout::RolloutOutcome,
         rollout_of,
+        verdict::good,
     },
     gates::GateError,
     store::{
@@ -551,7 +550,7 @@ impl Simulation {
     fn is_good(&self, inputs: &RolloutInputs) -> bool {
         self.head
             .as_ref()
-            .is_some_and(|head| immediate::is_good(&rollout_of(&self.spec), head, inputs))
+            .is_some_and(|head| good::is_good(&rollout_of(&self.spec), head, inputs))
     }
 
     fn inputs_for(
@@ -581,6 +580,7 @@ impl Simulation {
                 Some(_) => RestartOutcome::Succeeded,
             },
             template_changed_at: None,
+            times: Times::default(),
             last_restart_age: self.restarted_at.map(|at| {
                 let age = self.now.duration_since(at).as_secs();
                 age.try_into().unwrap_or_default()
@@ -1714,13 +1714,13 @@ fn rejections_without_a_good_revision_stay_reported() {
     advance(&mut simulation, 100_000);
     simulation.watch();
     let inputs = simulation.inputs();
-    let reason = quorate_operator::decide::rollout::immediate::rejection(
+    let reason = quorate_operator::decide::pods::rejections::verdict(
         &rollout_of(&simulation.spec),
         simulation.head.as_ref().unwrap(),
         false,
         &inputs,
     );
-    assert!(reason.unwrap().contains("3 of 3 pods rejected it"));
+    assert!(reason.unwrap().reason.contains("3 of 3 pods rejected it"));
 }
 
 #[test]

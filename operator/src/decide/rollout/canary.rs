@@ -12,24 +12,22 @@
 use std::borrow::Cow;
 
 use jiff::Timestamp;
-use quorate_crds::{ActiveRollout, IntOrPercent, ReplicaState, Rollout, RolloutMode, Step};
-
-use super::{
-    Evaluation, Progress, RolloutInputs, RolloutOutcome,
-    gates::{Bake, GateResults},
-    inputs::{name_list, rejection_reasons, rough_duration},
-    selection,
+use quorate_crds::{
+    ActiveRollout, IntOrPercent, ReplicaState, RollbackCause, Rollout, RolloutMode, Step,
 };
+
+use super::{Evaluation, RolloutOutcome, selection};
 use crate::{
-    decide::health::{self, Finding, Victims},
-    store::{Pod, ReplicaReport, health::Lifetime},
+    decide::{
+        facts::{
+            Progress, RolloutInputs, Times, Verdict,
+            words::{name_list, rejection_reasons, rough_duration},
+        },
+        pods::{self, Finding, Victims},
+        verdict::gates::{Bake, GateResults},
+    },
+    store::{Pod, Refuser, ReplicaReport, health::Lifetime},
 };
-
-/// How long the step waits for a canary pod that does not report, in seconds.
-const REPORT_TIMEOUT: u64 = 60;
-
-/// How long gates have for their last check after a bake time that ends late, in seconds.
-const LAST_CHECK: u64 = 10;
 
 /// The canary pods, by what they report about the candidate.
 struct Tally<'a> {
@@ -56,7 +54,7 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
         silent: 0,
         waiting: Vec::new(),
     };
-    let timed_out = inputs.seconds_since(active.since) >= REPORT_TIMEOUT;
+    let timed_out = inputs.seconds_since(active.since) >= Times::REPORT_TIMEOUT;
     let matches = among.matcher();
     for (pod, replica) in inputs
         .reporting()
@@ -115,8 +113,8 @@ pub fn findings_of_step<'a>(
 ) -> Finding<'a> {
     let rules = rules_of_step(rollout, active.mode.step().unwrap_or_default());
     let asked = rules.and_then(|rules| rules.bake_time);
-    let bake = health::bake_time(rollout, asked, &health::canaries(active, inputs));
-    health::of_candidate(rollout, active, (bake, 0), inputs)
+    let bake = pods::bake_time(rollout, asked, &pods::canaries(active, inputs));
+    pods::of_candidate(rollout, active, (bake, 0), inputs)
 }
 
 pub(super) fn evaluate(
@@ -132,7 +130,7 @@ pub(super) fn evaluate(
     let own = tally(active, rules, inputs);
     let tally = tally(active, &Step::default(), inputs);
     let (total, accepted, rejected) = (tally.selected, tally.applied.len(), tally.rejected.len());
-    let bake = health::bake_time(rollout, rules.bake_time, &health::canaries(active, inputs));
+    let bake = pods::bake_time(rollout, rules.bake_time, &pods::canaries(active, inputs));
     let limit = bake + rollout.progress_deadline().seconds();
     let remaining = limit.saturating_sub(inputs.seconds_since(active.since));
     let all_applied = rules.pause.is_none() && tally.has_applied() && own.has_applied();
@@ -160,10 +158,19 @@ pub(super) fn evaluate(
         let reason = format!(
             "{step_name}: {rejected} of {total} pods rejected it (allowed: {allowed}): {reasons}"
         );
-        return (RolloutOutcome::RollBack(reason), progress);
+        let by_check = |report: &&ReplicaReport| report.reload.refused_by == Some(Refuser::Check);
+        let cause = if tally.rejected.iter().any(by_check) {
+            RollbackCause::RefusedByCanary
+        } else {
+            RollbackCause::Rejected
+        };
+        return (
+            RolloutOutcome::RollBack(Verdict { cause, reason }),
+            progress,
+        );
     }
     // A pod that crashes on its reload never reports that it has applied the candidate.
-    let health = health::of_candidate(
+    let health = pods::of_candidate(
         rollout,
         active,
         (bake, allowed.saturating_sub(rejected)),
@@ -171,8 +178,8 @@ pub(super) fn evaluate(
     );
     let failure = health.blame().or_else(|| health.shared_failure());
     if let Some((gate, blame)) = rollout.health_gate().zip(failure) {
-        let reason = format!("{step_name}: gate {}: {blame}", gate.name);
-        return (RolloutOutcome::RollBack(reason), progress);
+        let verdict = blame.within(&format!("{step_name}: gate {}", gate.name));
+        return (RolloutOutcome::RollBack(verdict), progress);
     }
     if inputs.control.promote == Some(active.proposal.revision) {
         return (RolloutOutcome::Accept, progress);
@@ -232,10 +239,14 @@ impl RunningStep<'_> {
         )
     }
 
+    /// Whether the pods cannot judge the candidate, through no fault of it.
+    fn is_held(&self) -> bool {
+        self.rollout.health_gate().is_some() && (self.health.is_held() || self.aftermath.is_some())
+    }
+
     /// Whether the deadline has passed. It does not apply while the pods cannot judge.
     fn is_late(&self) -> bool {
-        let is_held = self.health.is_held() || self.aftermath.is_some();
-        self.remaining == 0 && !(self.rollout.health_gate().is_some() && is_held)
+        self.remaining == 0 && !self.is_held()
     }
 
     /// Evaluates the gates for a bake time.
@@ -249,7 +260,7 @@ impl RunningStep<'_> {
         };
         let mut results = bake.evaluate(&self.rollout.gates, self.inputs);
         if let Some(gate) = self.rollout.health_gate() {
-            self.health.amend(gate, &mut results);
+            results.add_health(gate, &self.health);
         }
         results.unmet.extend(self.aftermath.clone());
         results
@@ -298,6 +309,7 @@ impl RunningStep<'_> {
             };
             return (RolloutOutcome::Update(next), progress);
         }
+        progress.is_held = self.is_held();
         progress.message = match &self.aftermath {
             Some(aftermath) => format!("{step_name}: {aftermath}"),
             None => format!(
@@ -334,7 +346,7 @@ impl RunningStep<'_> {
             format!("{counts}; waiting for {waiting}")
         };
         let until_timeout =
-            REPORT_TIMEOUT.saturating_sub(self.inputs.seconds_since(self.active.since));
+            Times::REPORT_TIMEOUT.saturating_sub(self.inputs.seconds_since(self.active.since));
         progress.recheck_after = Some(until_timeout.min(self.remaining).max(1));
         (RolloutOutcome::Wait, progress)
     }
@@ -343,7 +355,7 @@ impl RunningStep<'_> {
     fn bake(&self, since: Timestamp, mut progress: Progress) -> Evaluation {
         let gates = self.gates(since, self.bake);
         if let Some(failure) = gates.failure {
-            return (self.failed(&failure), progress);
+            return (self.failed(failure), progress);
         }
         let (counts, unmet) = (self.counts(), gates.unmet.join("; "));
         progress.gates_due = gates.due;
@@ -355,7 +367,7 @@ impl RunningStep<'_> {
             self.complete(progress)
         } else if self.is_late()
             && (gates.has_unready_pods
-                || self.inputs.seconds_since(since) >= self.bake + LAST_CHECK)
+                || self.inputs.seconds_since(since) >= self.bake + Times::LAST_GATE_CHECK)
         {
             let within = self.rollout.progress_deadline();
             let reason = format!(
@@ -363,6 +375,7 @@ impl RunningStep<'_> {
             );
             (RolloutOutcome::TimeOut(reason), progress)
         } else {
+            progress.is_held = self.is_held();
             progress.message = format!("{counts}, bake time over; {unmet}");
             (RolloutOutcome::Wait, progress)
         }
@@ -375,7 +388,7 @@ impl RunningStep<'_> {
         if !self.tally.applied.is_empty() {
             let gates = self.gates(self.active.since, u64::MAX);
             if let Some(failure) = gates.failure {
-                return (self.failed(&failure), progress);
+                return (self.failed(failure), progress);
             }
             progress.gates_due = gates.due;
             progress.recheck_after = Some(gates.recheck_after);
@@ -389,12 +402,13 @@ impl RunningStep<'_> {
         } else if unmet.is_empty() {
             return self.complete(progress);
         }
+        progress.is_held = self.is_held();
         progress.message = format!("{}; {}", self.counts(), unmet.join("; "));
         (RolloutOutcome::Wait, progress)
     }
 
-    fn failed(&self, reason: &str) -> RolloutOutcome {
-        RolloutOutcome::RollBack(format!("{}: {reason}", self.step_name))
+    fn failed(&self, verdict: Verdict) -> RolloutOutcome {
+        RolloutOutcome::RollBack(verdict.within(&self.step_name))
     }
 
     /// Begins the next step, or accepts the candidate after the last one.

@@ -1,33 +1,20 @@
 //! Decides whether a candidate is published, rolled back, taken to the next step, or waited for.
 //!
-//! [`evaluate`] covers candidates (Quorum and Canary), [`immediate::rejection`] revisions that are
-//! already published. Both are pure functions. A new strategy needs a file here and an arm in
-//! [`evaluate`] and [`begin`].
+//! [`evaluate`] covers candidates (Quorum and Canary), and [`bake`] revisions that are published.
+//! A new strategy needs a file here and an arm in [`evaluate`] and [`begin`].
 
+pub mod bake;
 mod canary;
-pub mod gates;
-pub mod immediate;
-pub mod implied_gates;
-pub mod inputs;
 mod quorum;
+pub(super) mod records;
 mod selection;
 
-use jiff::Timestamp;
 use quorate_crds::{ActiveRollout, ContentRef, Rollout, RolloutMode, Strategy, head::hex};
 use sha2::{Digest, Sha256};
 
+use super::facts::{Progress, RolloutInputs, Times, Verdict};
+
 pub use canary::{findings_of_step, rules_of_step};
-pub use inputs::{EvictedPod, PinnedPod, RolloutInputs};
-
-/// The clock difference between operators that is tolerated, in seconds. A start time further in
-/// the future comes from a clock that was set back since.
-pub(super) const MAX_CLOCK_SKEW: i64 = 10;
-
-/// The words by which the stored reason of a rollback shows a lost vote.
-pub(super) const VOTED_DOWN: &str = "pods rejected it (needed to accept it";
-
-/// The word with which a message says that a step waits for pods which the change has not broken.
-pub const HELD: &str = "held, since";
 
 /// The decision about a candidate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,34 +26,9 @@ pub enum RolloutOutcome {
     /// Publish the candidate.
     Accept,
     /// Roll the candidate back, since pods or gates rejected it or a user aborted it.
-    RollBack(String),
+    RollBack(Verdict),
     /// Roll the candidate back, since it exceeded the deadline.
     TimeOut(String),
-}
-
-/// The progress of a candidate.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
-    /// The number of pods that take part.
-    pub total: usize,
-    /// The number of pods that accepted or applied it.
-    pub accepted: usize,
-    /// The number of pods that rejected it.
-    pub rejected: usize,
-    /// The index of the canary step, from 0.
-    pub step: Option<usize>,
-    /// The number of canary steps.
-    pub steps: Option<usize>,
-    /// When the step's bake time began.
-    pub baking_since: Option<Timestamp>,
-    /// The gates that are due to be checked.
-    pub gates_due: Vec<String>,
-    /// Whether the rollout is at a pause step.
-    pub awaits_resume: bool,
-    /// What the rollout waits for, for people.
-    pub message: String,
-    /// The seconds until time alone may change the outcome.
-    pub recheck_after: Option<u64>,
 }
 
 /// The outcome and the progress of a candidate.
@@ -89,10 +51,7 @@ pub fn evaluate(rollout: &Rollout, active: &ActiveRollout, inputs: &RolloutInput
         }
     };
     if inputs.control.abort == Some(revision) {
-        return (
-            RolloutOutcome::RollBack("aborted by a user".into()),
-            progress,
-        );
+        return (RolloutOutcome::RollBack(Verdict::aborted()), progress);
     }
     if inputs.control.force_promote == Some(revision) {
         return (RolloutOutcome::Accept, progress);
@@ -101,7 +60,7 @@ pub fn evaluate(rollout: &Rollout, active: &ActiveRollout, inputs: &RolloutInput
     if matches!(outcome, RolloutOutcome::RollBack(_)) {
         return (outcome, progress);
     }
-    if active.since.as_second() > inputs.now.as_second() + MAX_CLOCK_SKEW {
+    if active.since.as_second() > inputs.now.as_second() + Times::CLOCK_SKEW {
         // The clock was set back. Restart the step's time, or it would last too long.
         return (
             RolloutOutcome::Update(ActiveRollout {

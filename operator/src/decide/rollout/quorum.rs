@@ -5,13 +5,16 @@
 //! have reported before. Silence never counts as consent, and the candidate cannot shrink the
 //! denominator, since no pod runs it.
 
-use quorate_crds::{ActiveRollout, ReplicaState, Rollout};
+use quorate_crds::{ActiveRollout, ReplicaState, RollbackCause, Rollout};
 
-use super::{
-    Evaluation, Progress, RolloutInputs, RolloutOutcome, VOTED_DOWN,
-    inputs::{name_list, rejection_reasons, rough_duration},
+use super::{Evaluation, RolloutOutcome};
+use crate::{
+    decide::facts::{
+        Progress, RolloutInputs, Verdict,
+        words::{name_list, rejection_reasons, rough_duration},
+    },
+    store::ReplicaReport,
 };
-use crate::store::ReplicaReport;
 
 /// The votes on a candidate.
 #[derive(Default)]
@@ -104,10 +107,14 @@ pub(super) fn evaluate(
         (RolloutOutcome::Accept, message)
     } else if needed <= total && total - rejected < needed {
         let reason = format!(
-            "{rejected} of {total} {VOTED_DOWN}: {needed}): {}",
+            "{rejected} of {total} pods rejected it (needed to accept it: {needed}): {}",
             votes.reasons()
         );
-        (RolloutOutcome::RollBack(reason), String::new())
+        let cause = RollbackCause::VotedDown;
+        (
+            RolloutOutcome::RollBack(Verdict { cause, reason }),
+            String::new(),
+        )
     } else if remaining == 0 {
         let reason = format!(
             "only {accepted} of {total} pods accepted it within {deadline} (needed: {needed}); no report from {}",

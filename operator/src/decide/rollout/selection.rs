@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use quorate_crds::{ActiveRollout, Rollout, RolloutMode, Step, pod_id, rank};
 
-use super::RolloutInputs;
-use crate::decide::health::{self, Victims};
+use crate::decide::{
+    facts::RolloutInputs,
+    pods::{Victims, is_unhealthy},
+};
 
 /// The longest list of canary pods: 150 kB of the 256 KiB that the head's annotations may have.
 const MAX_LISTED: usize = 10_000;
@@ -65,13 +67,7 @@ pub(super) fn extend(
         .following()
         .filter(|(pod, _)| matches(&pod.placement));
     let mut ranked: Vec<_> = matching
-        .map(|(pod, _)| {
-            (
-                health::is_unhealthy(pod),
-                rank(candidate_uid, &pod.uid),
-                &pod.uid,
-            )
-        })
+        .map(|(pod, _)| (is_unhealthy(pod), rank(candidate_uid, &pod.uid), &pod.uid))
         .collect();
     ranked.sort_unstable();
     let needed = rules.size(ranked.len());
@@ -97,7 +93,7 @@ pub(super) fn for_other_workloads(
         let workload = &*pod.health.workload;
         if active.selects(&pod.uid, report.created_at) {
             tried.insert(workload);
-        } else if !workload.is_empty() && pod.ready && !health::is_unhealthy(pod) {
+        } else if !workload.is_empty() && pod.ready && !is_unhealthy(pod) {
             let own = (false, rank(&active.proposal.uid, &pod.uid), &pod.uid);
             let best = first.entry(workload).or_insert(own);
             *best = own.min(*best);

@@ -86,14 +86,15 @@ impl Upgrade {
         };
         let active = rollout::begin(&rules, proposal, &self.inputs).unwrap();
         let (outcome, _) = rollout::evaluate(&rules, &active, &self.inputs);
-        let RolloutOutcome::RollBack(reason) = outcome else {
+        let RolloutOutcome::RollBack(verdict) = outcome else {
             panic!("{outcome:?}")
         };
+        assert_eq!(verdict.cause, RollbackCause::VotedDown);
         self.head.rollout_state.rolled_back = Some(RolledBack {
             revision: 3,
             hash,
             inputs: None,
-            reason,
+            reason: verdict.reason,
             at: self.inputs.now,
         });
     }

@@ -34,19 +34,21 @@ pub(super) fn read(spec: &PodSpec, status: &PodStatus, health: &PodHealth) -> St
         let is_down = one.state.running.is_none() && one.ends().next().is_some();
         one.restart_count.saturating_add(is_down.into())
     });
+    let waits_for = |reasons: &[&str]| {
+        let mut waiting =
+            (main().chain(init())).filter_map(|container| container.state.waiting.as_ref());
+        waiting.any(|state| reasons.contains(&state.reason.as_deref().unwrap_or_default()))
+    };
+    let is_uncreatable = waits_for(&["CreateContainerConfigError", "CreateContainerError"]);
     Start {
         running_since,
         running_seen_at: health.listed_at,
         oldest_run: main().map(running).min().flatten(),
         crashes: ends.max().unwrap_or_default(),
-        lacks_source: main().chain(init()).any(|one| {
-            let reason = one
-                .state
-                .waiting
-                .as_ref()
-                .and_then(|of| of.reason.as_deref());
-            reason == Some("CreateContainerConfigError")
-        }),
+        lacks_source: waits_for(&["CreateContainerConfigError"]),
+        uncreatable_since: is_uncreatable.then_some(health.listed_at),
+        is_unplaced: (status.condition("PodScheduled"))
+            .is_some_and(|placed| placed.status == "False"),
         ready,
     }
 }

@@ -8,7 +8,10 @@ use quorate_crds::IntOrPercent;
 use serde_json::{Value, json};
 
 use crate::{
-    decide::health::{Exposure, Starts, Trial},
+    decide::{
+        facts::Window,
+        pods::{Exposure, Starts, Trial},
+    },
     observe::pods::living_pod,
     store::Pod,
 };
@@ -66,8 +69,9 @@ fn trial<'a>(pod: &'a Pod, others: &[&'a Pod]) -> Trial<'a> {
     Trial {
         exposed: vec![Exposure { pod, since: SWITCH }],
         others: others.to_vec(),
-        window: 0..2000,
-        excused_until: 0,
+        judged_until: None,
+        window: Window::Until(2000),
+        forgiven_until: None,
         bake: 30,
         allowed: 0,
         allowed_each: IntOrPercent::Percent(100),
@@ -85,12 +89,42 @@ fn only_crashes_within_the_window_are_blamed() {
         (999, 1, false),
         (1000, 1, true),
         (1002, 0, false),
-        (1030, 0, true),
+        (1030, 0, false),
+        (1030, 143, true),
         (1999, 137, true),
         (2000, 137, false),
     ] {
         let pod = healthy_then([(end + 2, restarted(10, end, code))]);
         assert_eq!(is_blamed(&pod), blamed, "code {code} at {end}");
+    }
+}
+
+#[test]
+fn an_end_with_code_0_is_a_crash_only_without_work() {
+    let liveness = json!({"containers": [{"name": "app", "livenessProbe": {}}]});
+    let plain = json!({"containers": [{"name": "app"}]});
+    for (case, spec, start, end, blamed) in [
+        ("after work", &plain, 10, 1030, false),
+        ("at once", &plain, 1025, 1030, true),
+        (
+            "when its probe fails on the files",
+            &liveness,
+            10,
+            1030,
+            true,
+        ),
+        (
+            "when its probe fails after a start",
+            &liveness,
+            1100,
+            1130,
+            true,
+        ),
+        ("sooner than its probe would", &liveness, 1100, 1115, false),
+        ("later than its probe would", &liveness, 1100, 1145, false),
+    ] {
+        let lists = [(990, status(true, 20)), (end + 2, restarted(start, end, 0))];
+        assert_eq!(is_blamed(&listed_with(spec, lists)), blamed, "{case}");
     }
 }
 

@@ -417,7 +417,10 @@ fn a_bake_judges_pods_without_a_sidecar() {
 #[test]
 fn pinned_pods_do_not_skip_a_pause_step() {
     use quorate_operator::{
-        decide::rollout::{PinnedPod, RolloutOutcome, evaluate},
+        decide::{
+            facts::PinnedPod,
+            rollout::{RolloutOutcome, evaluate},
+        },
         store::{Pod, health::PodHealth},
     };
 

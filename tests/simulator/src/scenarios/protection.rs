@@ -4,7 +4,7 @@
 mod controller;
 mod kubelet;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use quorate_crds::{WorkloadKind, names};
@@ -22,6 +22,7 @@ use self::{
 use crate::{checks::PASSWORD, dice, node::is_ready, trace::Trace, world::World};
 
 const QUIET: Duration = Duration::from_secs(12);
+const DEADLINE: Duration = Duration::from_secs(600);
 const BAD: [&str; 4] = ["crashes", "hangs", "crashes late", "leaks"];
 
 /// The workload, and what its people know.
@@ -72,6 +73,10 @@ pub fn run(world: &mut World) {
     team.release(world, json!({"spec": {"containers": [container("last")]}}));
     team.good = edit(world, "good");
     world.run_for(Duration::from_secs(60));
+    let hangs = |pod: &Arc<Value>| sources(world, pod)[0]["quality"] == "hangs";
+    if world.list("Pod").iter().any(hangs) {
+        team.outwait_hang(world, "hangs");
+    }
     team.expect(world, "protection-recovers", "Published");
     team.leave(world);
     world.trace.check(&[&[("secrets-stay", secrets_stay)]]);
@@ -152,9 +157,11 @@ impl Team {
         // Admission stamps a new workload, and the operator one that it finds.
         let stamp = dice::chance(0.5).then(|| json!({names::STAMP: "0"}));
         let metadata = json!({"labels": {"app": "web"}, "annotations": stamp.unwrap_or(json!({}))});
+        let strategy = (self.shape == Shape::Recreate).then(|| json!({"type": "Recreate"}));
         let workload = json!({
             "metadata": {"annotations": {names::PROTECT: "true"}},
             "spec": {"replicas": self.replicas, "selector": {"matchLabels": {"app": "web"}},
+                     "strategy": strategy,
                      "template": {"metadata": metadata, "spec": {"containers": [container("first")]}}},
         });
         world.api(self.shape.kind()).apply("web", workload);
@@ -211,6 +218,13 @@ impl Team {
         });
     }
 
+    /// A pod that hangs at its start gets the deadline, unless it is a surplus pod.
+    fn outwait_hang(&self, world: &mut World, quality: &str) {
+        if quality == "hangs" && self.shape != Shape::Rolling {
+            world.run_for(DEADLINE);
+        }
+    }
+
     /// Makes the sources good again.
     fn correct(&mut self, world: &mut World) {
         self.good = edit(world, "good");
@@ -252,6 +266,7 @@ impl Team {
         } else {
             0
         }));
+        self.outwait_hang(world, quality);
         self.expect(world, "bad-change-ends", "RolledBack");
         // A restart does not bring it back.
         self.change_checksum(world);
@@ -259,6 +274,7 @@ impl Team {
         if BAD[..2].contains(&quality) && dice::chance(0.5) {
             self.change_image(world);
             world.run_for(Duration::from_secs(5));
+            self.outwait_hang(world, quality);
             self.expect(world, "bad-change-ends", "RolledBack");
         }
         world
@@ -269,15 +285,20 @@ impl Team {
 
     fn bad_release(&mut self, world: &mut World) {
         let (before, is_content) = (self.template(world), dice::chance(0.5));
+        let quality = if is_content {
+            dice::pick(&BAD[..2])
+        } else {
+            "good"
+        };
+        edit(world, quality);
         let new = if is_content {
-            edit(world, dice::pick(&BAD[..2]));
             self.change_image(world)
         } else {
-            edit(world, "good");
             self.release(world, json!({"spec": {"containers": [container(BROKEN)]}}));
             BROKEN.to_owned()
         };
         world.run_for(Duration::from_secs(120));
+        self.outwait_hang(world, quality);
         let ready = &self.config(world)["status"]["conditions"][0];
         let is_mixed =
             created_pods(world).any(|pod| image(pod) == new && sources(world, pod)[0] == self.good);

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{SWITCH, healthy_then, is_blamed, listed, restarted, status, time, trial};
-use crate::{decide::health::Exposure, observe::pods::read_pod, store::Pod};
+use crate::{decide::pods::Exposure, observe::pods::read_pod, store::Pod};
 
 /// A pod that is listed once, at second 1100.
 fn read(metadata: &Value, container: &Value, status: &Value) -> Option<Pod> {
@@ -44,7 +44,7 @@ fn only_an_eviction_for_the_pods_own_limits_counts() {
         let pod = read(&json!({"name": "a"}), &json!({"name": "app"}), &ended);
         let blame = pod.and_then(|pod| trial(&pod, &[]).judge().blame());
         assert_eq!(
-            blame.is_some_and(|text| text.contains("was evicted")),
+            blame.is_some_and(|text| text.reason.contains("was evicted")),
             counts,
             "{message}"
         );
@@ -76,7 +76,7 @@ fn an_orderly_exit_at_the_memory_limit_is_a_crash() {
     let mut killed = restarted(10, 1002, 0);
     killed["containerStatuses"][0]["lastState"]["terminated"]["reason"] = "OOMKilled".into();
     let pod = healthy_then([(1004, killed)]);
-    let blame = trial(&pod, &[]).judge().blame().unwrap();
+    let blame = trial(&pod, &[]).judge().blame().unwrap().reason;
     assert!(blame.contains("out of memory"), "{blame}");
 }
 

@@ -5,7 +5,10 @@ use serde_json::{Value, json};
 
 use super::{SWITCH, listed_with, restarted, status, time, trial};
 use crate::{
-    decide::health::{Finding, Starts, Trial},
+    decide::{
+        facts::Window,
+        pods::{Finding, Starts, Trial},
+    },
     store::{Pod, health::Recheck},
 };
 
@@ -26,7 +29,8 @@ fn judge(pod: &Pod, crashes: i32) -> Finding<'_> {
             crashes,
         }),
         deadline: 600,
-        until: i64::MAX,
+        window: Window::Open,
+        are_surplus: true,
         forgives: false,
     };
     let trial = trial(pod, &[]);
@@ -71,6 +75,7 @@ fn time_counts_only_while_a_container_runs() {
         assert!(
             blame_at(1541)
                 .unwrap()
+                .reason
                 .contains("did not become ready within 40 s")
         );
     }

@@ -1,10 +1,17 @@
 //! Evaluates the gates during a bake time: that of a canary step, or that after a publication.
 
 use jiff::Timestamp;
-use quorate_crds::Gate;
+use quorate_crds::{Gate, RollbackCause};
 
-use super::{RolloutInputs, implied_gates::with_implied, inputs::name_list};
-use crate::{gates::GateError, store::Pod};
+use super::implied_gates::with_implied;
+use crate::{
+    decide::{
+        facts::{RolloutInputs, Verdict, words::name_list},
+        pods::Finding,
+    },
+    gates::GateError,
+    store::Pod,
+};
 
 const WITHOUT_PODS: &str =
     "no result yet; it asks the pods that have the revision, as soon as one is running and ready";
@@ -22,8 +29,8 @@ pub struct Bake<'a> {
 /// What the gates say.
 #[derive(Default)]
 pub struct GateResults {
-    /// The first gate that has failed too often, with the reason.
-    pub failure: Option<String>,
+    /// The verdict of the first gate that has failed too often.
+    pub failure: Option<Verdict>,
     /// The gates that have not passed yet, with their reasons.
     pub unmet: Vec<String>,
     /// Whether a gate waits for pods to become ready.
@@ -34,6 +41,21 @@ pub struct GateResults {
     pub remaining: u64,
     /// The seconds until the next check or the end of the bake time.
     pub recheck_after: u64,
+}
+
+impl GateResults {
+    /// Adds what the health of the pods says, as the result of this `podsReady` gate.
+    pub fn add_health(&mut self, gate: &Gate, finding: &Finding<'_>) {
+        let name = format!("gate {}", gate.name);
+        let named = |verdict: Option<Verdict>| verdict.map(|verdict| verdict.within(&name));
+        self.failure = named(finding.blame())
+            .or(self.failure.take())
+            .or_else(|| named(finding.shared_failure()));
+        if let Some(obstacle) = finding.obstacle() {
+            self.unmet.push(format!("{name}: {obstacle}"));
+            self.has_unready_pods = !finding.is_held();
+        }
+    }
 }
 
 impl Bake<'_> {
@@ -99,9 +121,10 @@ impl Bake<'_> {
             }
             Some((at, Err(error))) => {
                 if i64::from(state.failures) > gate.failure_limit.map_or(0, i64::from) {
-                    results
-                        .failure
-                        .get_or_insert_with(|| format!("gate {}: {error}", gate.name));
+                    results.failure.get_or_insert_with(|| Verdict {
+                        cause: RollbackCause::Gate,
+                        reason: format!("gate {}: {error}", gate.name),
+                    });
                 }
                 (error.to_string(), is_old(at))
             }

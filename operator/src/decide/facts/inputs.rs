@@ -7,12 +7,52 @@ use std::{
 
 use jiff::Timestamp;
 use quorate_coordination::Lamport;
-use quorate_crds::{PodSet, RolloutControl, head::Head, pod_id};
-
-use crate::{
-    decide::restart::RestartOutcome,
-    store::{GateState, ObservedWorkload, Pod, ReplicaReport},
+use quorate_crds::{
+    PodSet, RestartState, RestartStatus, Rollout, RolloutControl, WorkloadRef, head::Head, pod_id,
 };
+
+use super::{Timeline, Times, Verdict};
+use crate::store::{GateState, ObservedWorkload, Pod, ReplicaReport};
+
+/// What the restarts say about the published revision.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum RestartOutcome {
+    /// The config restarts no workload.
+    #[default]
+    NoWorkloads,
+    /// Restarts are due or in progress.
+    Unfinished,
+    /// All workloads are paused, or held at other revisions.
+    Untried,
+    /// Workloads run the revision.
+    Succeeded,
+    /// A workload was not available in time.
+    Failed(WorkloadRef),
+    /// The checks of pinned pods reject the revision, with this verdict.
+    Rejected(Verdict),
+}
+
+impl RestartOutcome {
+    /// The outcome for the content with this hash.
+    #[must_use]
+    pub fn of(restarts: &[RestartStatus], hash: &str) -> Self {
+        use RestartState::{Failed, Missing, Pending, Restarted, Restarting, Unchanged};
+        let all = || restarts.iter().filter(|restart| restart.state != Missing);
+        // Such a workload has run the content before its outputs changed.
+        let state = |r: &RestartStatus| if r.outputs_only { Unchanged } else { r.state };
+        if let Some(failed) = all().find(|r| state(r) == Failed && r.hash == hash) {
+            Self::Failed(failed.workload.clone())
+        } else if all().any(|r| r.hash != hash || matches!(state(r), Pending | Restarting)) {
+            Self::Unfinished
+        } else if all().any(|r| matches!(state(r), Restarted | Unchanged)) {
+            Self::Succeeded
+        } else if all().next().is_some() {
+            Self::Untried
+        } else {
+            Self::NoWorkloads
+        }
+    }
+}
 
 /// A pod whose content was fixed when it was created: by a pin, or by the copies of a protected
 /// workload.
@@ -100,6 +140,8 @@ pub struct RolloutInputs {
     pub term: u64,
     /// The current time.
     pub now: Timestamp,
+    /// The windows of time.
+    pub times: Times,
     /// Whether pods and ConfigReplicas were listed by quorum in this run. Only then may the content
     /// change.
     pub relisted: bool,
@@ -109,6 +151,30 @@ pub struct RolloutInputs {
 }
 
 impl RolloutInputs {
+    /// The times of the published revision.
+    #[must_use]
+    pub const fn timeline<'a>(&self, rollout: &'a Rollout, head: &'a Head) -> Timeline<'a> {
+        Timeline {
+            rollout,
+            head,
+            times: self.times,
+            now: self.now,
+        }
+    }
+
+    /// The digest of the protected workload's pod spec.
+    #[must_use]
+    pub fn code(&self) -> Option<&String> {
+        Some(&self.workload.as_ref()?.template.code)
+    }
+
+    /// Whether the pods of the protected workload use their sources, because they were refused with
+    /// copies.
+    #[must_use]
+    pub fn is_aside(&self) -> bool {
+        (self.workload.as_ref()).is_some_and(|workload| workload.template.is_aside())
+    }
+
     /// The pods that report and are not being deleted, with their reports.
     pub fn reporting(&self) -> impl Iterator<Item = (&Pod, &ReplicaReport)> {
         let staying = self.pods.iter().filter(|pod| !pod.terminating);
@@ -188,48 +254,4 @@ pub fn decode_voters(text: &str) -> BTreeSet<String> {
         .filter(|voter_id| !voter_id.is_empty())
         .map(str::to_owned)
         .collect()
-}
-
-/// Formats a duration for people. It is coarse, so that a message does not change every second.
-#[must_use]
-pub fn rough_duration(seconds: u64) -> String {
-    match seconds {
-        0..=10 => format!("{seconds} s"),
-        11..=120 => format!("{} s", seconds.div_ceil(10) * 10),
-        121..=7200 => format!("{} min", seconds.div_ceil(60)),
-        _ => format!("{} h", seconds.div_ceil(3600)),
-    }
-}
-
-/// Lists at most three names, and the number of others.
-#[must_use]
-pub fn name_list<'a>(names: impl Iterator<Item = &'a str>) -> String {
-    let names: Vec<&str> = names.collect();
-    match names.len() {
-        0..=3 => names.join(", "),
-        more => format!(
-            "{} and {} more",
-            names.get(..3).unwrap_or_default().join(", "),
-            more - 3
-        ),
-    }
-}
-
-/// Lists the reasons of at most three pods, and the number of others.
-#[must_use]
-pub fn rejection_reasons<'a>(rejections: impl Iterator<Item = &'a ReplicaReport>) -> String {
-    let rejections: Vec<&ReplicaReport> = rejections.collect();
-    let reasons = rejections.iter().take(3).map(|replica| {
-        format!(
-            "{}: {}",
-            replica.pod,
-            replica.message.as_deref().unwrap_or("no reason given")
-        )
-    });
-    let reasons = reasons.collect::<Vec<_>>().join("; ");
-    if rejections.len() > 3 {
-        format!("{reasons}; and {} more", rejections.len() - 3)
-    } else {
-        reasons
-    }
 }

@@ -5,24 +5,17 @@ use quorate_crds::{
     pod_id,
 };
 
-use super::{
-    health,
-    rollout::{MAX_CLOCK_SKEW, RolloutInputs, rules_of_step},
+use super::rules_of_step;
+use crate::decide::{
+    facts::{RolloutInputs, Times},
+    pods::is_unhealthy,
 };
 
 /// The most pods that a head names as unhealthy.
 const MAX_UNHEALTHY: usize = 1000;
 
-/// How long before its end a confirmation is renewed, in seconds. It covers a fail-over.
-const MARGIN: i64 = 50;
-
 /// Completes a head that is about to be written. Each write confirms a canary step.
-pub(super) fn update(
-    rollout: &Rollout,
-    before: Option<&Head>,
-    head: &mut Head,
-    inputs: &RolloutInputs,
-) {
+pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs: &RolloutInputs) {
     let is_new = before.is_none_or(|before| before.revision != head.revision);
     let is_change = is_new && before.is_some() && head.restored.is_none();
     let state = &mut head.rollout_state;
@@ -53,7 +46,7 @@ pub(super) fn update(
 }
 
 fn unhealthy(inputs: &RolloutInputs) -> Option<PodSet> {
-    let unhealthy = inputs.pods.iter().filter(|pod| health::is_unhealthy(pod));
+    let unhealthy = inputs.pods.iter().filter(|pod| is_unhealthy(pod));
     let set = PodSet {
         at: inputs.now,
         pods: unhealthy.map(|pod| pod_id(&pod.uid)).collect(),
@@ -69,7 +62,7 @@ fn has_limit(rollout: &Rollout, active: &ActiveRollout) -> bool {
 
 /// What the confirmation of a canary step needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Confirmation {
+pub enum Confirmation {
     /// Nothing.
     Holds,
     /// A write of the head.
@@ -83,7 +76,10 @@ impl Confirmation {
         let age = |at: jiff::Timestamp| inputs.now.as_second() - at.as_second();
         match state.confirmed_at().map(age) {
             Some(age) if age >= CONFIRMATION_SECONDS => Self::Lapsed,
-            Some(age) if !(-MAX_CLOCK_SKEW..CONFIRMATION_SECONDS - MARGIN).contains(&age) => {
+            Some(age)
+                if !(-Times::CLOCK_SKEW..CONFIRMATION_SECONDS - Times::RENEWAL_MARGIN)
+                    .contains(&age) =>
+            {
                 Self::Due
             }
             _ => Self::Holds,

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use quorate_crds::{CommandGate, Gate, MetricsGate};
 
-use super::RolloutInputs;
+use crate::decide::facts::RolloutInputs;
 
 /// The name of the gate for `quorate.io/gate-command`. The schema denies both names to users.
 pub const COMMAND: &str = "gateCommand";

@@ -1,39 +1,28 @@
-//! Decides whether crashes and lost readiness are the fault of a revision.
+//! What each pod says about a revision: by its crashes, its readiness and its reports.
 //!
 //! Blame needs pods that can be compared with something, failures within a bounded window, and more
 //! of them than `maxRejected`.
 
 mod exposure;
 mod outdated;
+pub mod rejections;
 pub mod restarted;
+pub mod stage;
 mod starts;
 mod trial;
 mod victims;
 
 use quorate_crds::{ActiveRollout, IntOrPercent, Rollout, Span, Strategy, head::Head};
 
-use super::{
-    protection,
-    rollout::{RolloutInputs, immediate},
-    second_try,
-};
+use super::facts::{Arrival, RolloutInputs, Times, Window, proofs};
 use crate::store::Pod;
 
 pub use exposure::{Baseline, Exposure};
 pub use outdated::History;
+pub use stage::Stage;
 pub use starts::{Starts, start_up};
 pub use trial::{Finding, Trial};
 pub use victims::{Damage, Victims};
-
-/// How long failures count against a published revision without the health gate, in seconds.
-pub const WINDOW: u64 = 120;
-
-/// How long a published revision stays under the watch of the health gate, in seconds.
-pub const WATCH: i64 = 600;
-
-/// How far a window reaches into the step before, for late reports of kubelet and for clocks that
-/// differ, in seconds.
-const OVERLAP: i64 = 5;
 
 /// The pods that have the files of a candidate.
 #[must_use]
@@ -101,37 +90,39 @@ fn evicted(revision: i64, inputs: &RolloutInputs) -> impl Iterator<Item = Exposu
 /// What is expected of pods that start on the published content, and for how long.
 #[must_use]
 pub fn starts(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Starts {
-    let state = &head.rollout_state;
-    let (usual, until) = if let Some(workload) = &inputs.workload {
-        let code = &workload.template.code;
-        let alike = state.proven.iter().find(|proof| proof.code == *code);
-        let own = protection::proof(head, &head.hash, code);
-        // Content that comes back has an old proof.
-        let watched =
-            |proof: &quorate_crds::Proof| proof.at.max(head.decided_at).as_second() + WATCH;
-        (
-            alike.or(state.proven.first()).map(|proof| proof.start),
-            own.map_or(i64::MAX, watched),
-        )
+    let (usual, arrival) = if let Some(code) = inputs.code() {
+        let alike = proofs::of_code(head, code).or(head.rollout_state.proven.first());
+        (alike.map(|proof| proof.start), Arrival::Stamp { code })
     } else {
         let earlier = inputs.pinned.iter().filter(|pod| !pod.has(head));
-        let age = inputs.last_restart_age.map(u64::cast_signed);
-        let watch = (rollout.health_gate()).map_or(WINDOW.cast_signed(), |_| WATCH);
+        let restart_age = inputs.last_restart_age;
         (
-            start_up(earlier.map(|of| &of.pod).chain(&inputs.pods)),
-            age.map_or(i64::MIN, |age| inputs.now.as_second() - age + watch),
+            start_up(earlier.map(|pinned| &pinned.pod).chain(&inputs.pods)),
+            Arrival::Pin { restart_age },
         )
     };
+    let window = inputs.timeline(rollout, head).window(arrival);
     Starts {
         usual,
         deadline: rollout.progress_deadline().seconds().cast_signed(),
-        until: match state.baking_since {
-            Some(_) => i64::MAX,
-            // Pods may suffer from the revision that a rollback replaced.
-            None if head.restored.is_some() => i64::MIN,
-            None => until,
-        },
-        forgives: state.baking_since.is_some(),
+        window,
+        are_surplus: has_surplus(head, inputs),
+        forgives: window == Window::Open,
+    }
+}
+
+/// Whether new pods run in addition to those that serve. Without a protected workload, the only
+/// sign of that is a ready pod of a ReplicaSet on other content.
+fn has_surplus(head: &Head, inputs: &RolloutInputs) -> bool {
+    let mut ready = inputs.staying_pinned().filter(|pinned| pinned.pod.ready);
+    match &inputs.workload {
+        Some(workload) => {
+            ready.next().is_some() && inputs.staying_pinned().count() > workload.state.desired
+        }
+        None => ready.any(|pinned| {
+            let origin = pinned.pod.health.origin.as_ref();
+            !pinned.has(head) && origin.is_some_and(|origin| origin.version.is_empty())
+        }),
     }
 }
 
@@ -163,14 +154,17 @@ pub fn of_candidate<'a>(
     );
     let newest = newest.unwrap_or(began);
     // Earlier steps have judged what came before, perhaps beside pods that are canary pods now.
-    let from = began.min(newest) - OVERLAP;
+    let from = began.min(newest) - Times::REPORT_LAG;
     let last = began.max(newest);
     let trial = Trial {
         exposed,
         others: others.map(|(pod, _)| pod).collect(),
-        window: from..last.saturating_add_unsigned(bake + rollout.progress_deadline().seconds()),
+        judged_until: Some(from),
+        window: Window::Until(
+            last.saturating_add_unsigned(bake + rollout.progress_deadline().seconds()),
+        ),
         bake: i64::try_from(bake).unwrap_or(i64::MAX),
-        excused_until: i64::MIN,
+        forgiven_until: None,
         allowed,
         allowed_each: allowed_each(rollout),
         starts: Starts {
@@ -200,32 +194,11 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
     });
     exposed.extend(started(head, inputs));
     exposed.extend(evicted(head.revision, inputs));
-    let (published, state) = (head.decided_at.as_second(), &head.rollout_state);
+    let timeline = inputs.timeline(rollout, head);
     let bake = bake_time(rollout, rollout.bake_time, &exposed);
-    let withdrawn_at = state.health.withdrawn_at;
-    let excused_until = withdrawn_at.map_or(i64::MIN, |at| at.as_second() + second_try::PATIENCE);
-    let until = match rollout.bake_time {
-        _ if state.baking_since.is_some() => i64::MAX,
-        // Pods may suffer from the revision that a rollback replaced, or from a later candidate.
-        _ if head.restored.is_some() && head.restored == head.last_good
-            || inputs.now.as_second() < excused_until =>
-        {
-            i64::MIN
-        }
-        time if rollout.health_gate().is_some() && head.previous_hash.is_some() => {
-            (published + WATCH).saturating_add_unsigned(time.map_or(0, |_| bake))
-        }
-        _ if state.highest > head.revision => i64::MIN,
-        Some(_) => published.saturating_add_unsigned(bake),
-        None => published
-            .saturating_add_unsigned(WINDOW.min(rollout.progress_deadline().seconds()).max(bake)),
-    };
-    let from = if rollout.strategy == Strategy::Canary {
-        published - OVERLAP
-    } else {
-        i64::MIN
-    };
-    let rejected = immediate::counted_rejections(rollout, head, inputs);
+    // Its steps have judged what came before the publication.
+    let is_canary = rollout.strategy == Strategy::Canary;
+    let rejected = rejections::counted(rollout, head, inputs);
     let others = inputs.staying_pinned().filter(|pod| !pod.has(head));
     let trial = Trial {
         allowed: rollout
@@ -238,8 +211,9 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
             .map(|of| &of.pod)
             .collect(),
         starts: starts(rollout, head, inputs),
-        window: from..until,
-        excused_until,
+        judged_until: is_canary.then(|| head.decided_at.as_second() - Times::REPORT_LAG),
+        window: timeline.window(Arrival::Files { bake }),
+        forgiven_until: timeline.forgiven_until(inputs.code()),
         allowed_each: allowed_each(rollout),
         bake: i64::try_from(bake).unwrap_or(i64::MAX),
     };
@@ -250,10 +224,10 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
 #[must_use]
 pub fn is_in_doubt(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     let finding = of_head(rollout, head, inputs);
-    // What has not taken it back under the gate's watch was a stray failure.
+    // What has not taken it back in the observation period was a stray failure.
     let has_passed = rollout.health_gate().is_some()
         && inputs.pinned.is_empty()
-        && inputs.now.as_second() >= finding.window_end();
+        && !finding.window().covers(inputs.now.as_second());
     finding.is_suspect() && (!has_passed || finding.is_grave())
 }
 

@@ -4,30 +4,18 @@
 //! started before it. Guarantees that each workload counts by itself, so that a large one cannot
 //! hide the loss of a small one.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Range,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_crds::{Gate, IntOrPercent};
+use quorate_crds::{IntOrPercent, RollbackCause};
 
-use super::{Baseline, Exposure, Starts, restarted};
+use super::{Baseline, Exposure, Starts, restarted, stage::down_for};
 use crate::{
-    decide::rollout::{HELD, gates::GateResults, inputs::name_list},
+    decide::facts::{Times, Verdict, Window, words::name_list},
     store::{
         Pod,
         health::{Incident, Lifetime},
     },
 };
-
-/// How long a failure waits for pods without the revision to show the same, in seconds.
-const CONFIRMATION: i64 = 2;
-
-/// How far apart pods may notice one outage, in seconds.
-const SPREAD: i64 = 15;
-
-/// How long a pod may be down after a stray crash, in seconds.
-const RECOVERY: i64 = 60;
 
 /// A revision on trial.
 pub struct Trial<'a> {
@@ -35,10 +23,12 @@ pub struct Trial<'a> {
     pub exposed: Vec<Exposure<'a>>,
     /// The pods that do not.
     pub others: Vec<&'a Pod>,
-    /// The time in which incidents count, in Unix seconds.
-    pub window: Range<i64>,
-    /// Incidents that were over by this time are the work of a later candidate.
-    pub excused_until: i64,
+    /// Incidents before this Unix second were judged already.
+    pub judged_until: Option<i64>,
+    /// The time in which later ones count.
+    pub window: Window,
+    /// Incidents that were over by this Unix second do not count.
+    pub forgiven_until: Option<i64>,
     /// How long a pod that has recovered must stay healthy, in seconds.
     pub bake: i64,
     /// How many pods may fail in all.
@@ -51,7 +41,7 @@ pub struct Trial<'a> {
 
 /// What one pod says about the revision.
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict {
+enum Evidence {
     /// Nothing against it. The pod may still have to become ready.
     Sound,
     /// The pod has failed in this way.
@@ -67,16 +57,16 @@ enum Verdict {
 }
 
 struct Witness<'a> {
-    one: Exposure<'a>,
-    verdict: Verdict,
+    exposure: Exposure<'a>,
+    evidence: Evidence,
     /// How often it has crashed with the revision.
     crashes: usize,
 }
 
 impl Witness<'_> {
     fn failure(&self) -> Option<&str> {
-        match &self.verdict {
-            Verdict::Failed(how) => Some(how),
+        match &self.evidence {
+            Evidence::Failed(how) => Some(how),
             _ => None,
         }
     }
@@ -85,7 +75,8 @@ impl Witness<'_> {
 /// What all pods say about the revision.
 pub struct Finding<'a> {
     witnesses: Vec<Witness<'a>>,
-    window: Range<i64>,
+    judged_until: Option<i64>,
+    window: Window,
     allowed: usize,
     allowed_each: IntOrPercent,
 }
@@ -96,13 +87,14 @@ impl<'a> Trial<'a> {
     pub fn judge(&self) -> Finding<'a> {
         let outage_end = self.outage_end();
         let hear = |one: &Exposure<'a>| Witness {
-            one: *one,
-            verdict: self.verdict(*one, outage_end),
+            exposure: *one,
+            evidence: self.evidence(*one, outage_end),
             crashes: self.crashes(*one),
         };
         Finding {
             witnesses: self.exposed.iter().map(hear).collect(),
-            window: self.window.clone(),
+            judged_until: self.judged_until,
+            window: self.window,
             allowed: self.allowed,
             allowed_each: self.allowed_each,
         }
@@ -119,17 +111,21 @@ impl<'a> Trial<'a> {
         };
         let ends: Vec<_> = controls.map(last_end).collect();
         let troubled = ends.iter().flatten();
-        let end = troubled.clone().max()?.saturating_add(SPREAD);
+        let end = troubled.clone().max()?.saturating_add(Times::OUTAGE_SPREAD);
         (troubled.count() * 2 >= ends.len()).then_some(end)
     }
 
     fn is_own(&self, incident: &Incident) -> bool {
-        incident.until.is_none_or(|end| end >= self.excused_until)
+        incident.until.is_none() || incident.until >= self.forgiven_until
+    }
+
+    fn counts(&self, second: i64) -> bool {
+        Some(second) >= self.judged_until && self.window.covers(second)
     }
 
     fn counted(&self, pod: Exposure<'a>) -> Vec<&'a Incident> {
         let all = pod.incidents();
-        all.filter(|one| self.window.contains(&one.from) && self.is_own(one))
+        all.filter(|incident| self.counts(incident.from) && self.is_own(incident))
             .collect()
     }
 
@@ -144,77 +140,84 @@ impl<'a> Trial<'a> {
         }
     }
 
-    fn verdict(&self, one: Exposure<'a>, outage_end: Option<i64>) -> Verdict {
+    fn evidence(&self, one: Exposure<'a>, outage_end: Option<i64>) -> Evidence {
         let (health, is_steady) = (&one.pod.health, one.is_steady(self.bake));
         if let Some((from, how)) = restarted::failure(one)
-            && self.window.contains(&from)
+            && self.counts(from)
             && (one.is_judged_by_start() || one.baseline() == Baseline::Healthy)
         {
-            return Verdict::Failed(how);
+            return Evidence::Failed(how);
         }
         let unproven = if !is_steady && one.incidents().any(Incident::is_crash) {
-            Verdict::Doubtful
+            Evidence::Doubtful
         } else {
-            Verdict::Sound
+            Evidence::Sound
         };
         let (failure, otherwise) = if one.is_judged_by_start() {
-            let until = match health.origin {
-                Some(_) => self.starts.until,
-                None => self.window.end,
+            let window = match health.origin {
+                Some(_) => self.starts.window,
+                None => self.window,
             };
             let starts = Starts {
-                until,
+                window,
                 ..self.starts
             };
             let is_forgiven = is_steady && starts.forgives;
             let failure = starts.failure(one.pod);
             let failure = failure.filter(|(incident, _)| !is_forgiven && self.is_own(incident));
-            (failure, Verdict::Sound)
+            (failure, Evidence::Sound)
         } else {
             match one.baseline() {
                 Baseline::Healthy => {}
                 Baseline::Unhealthy if outage_end == Some(i64::MAX) && one.has_relapsed() => {
-                    return Verdict::Shared;
+                    return Evidence::Shared;
                 }
-                Baseline::Unhealthy if !is_steady => return Verdict::Excused,
+                Baseline::Unhealthy if !is_steady => return Evidence::Excused,
                 Baseline::Unhealthy | Baseline::Unknown => return unproven,
             }
             let counted = self.counted(one);
             let is_down = counted.iter().any(|incident| incident.until.is_none());
-            let otherwise = if is_down { Verdict::Suspect } else { unproven };
+            let otherwise = if is_down { Evidence::Suspect } else { unproven };
             (one.failure(&counted), otherwise)
         };
         let Some((incident, how)) = failure else {
             return otherwise;
         };
         match outage_end.filter(|end| incident.from < *end) {
-            Some(_) if is_steady => Verdict::Sound,
-            Some(_) => Verdict::Shared,
+            Some(_) if is_steady => Evidence::Sound,
+            Some(_) => Evidence::Shared,
             None if !self.others.is_empty()
-                && health.listed_at - incident.seen_at < CONFIRMATION =>
+                && health.listed_at - incident.seen_at < Times::CONFIRMATION =>
             {
-                Verdict::Suspect
+                Evidence::Suspect
             }
-            None => Verdict::Failed(how),
+            None => Evidence::Failed(how),
         }
     }
 }
 
 impl<'a> Finding<'a> {
-    fn with(&self, wanted: Verdict) -> impl Iterator<Item = Exposure<'a>> {
-        let found = self.witnesses.iter().filter(move |of| of.verdict == wanted);
-        found.map(|of| of.one)
+    fn with(&self, wanted: Evidence) -> impl Iterator<Item = Exposure<'a>> {
+        let found = self
+            .witnesses
+            .iter()
+            .filter(move |witness| witness.evidence == wanted);
+        found.map(|witness| witness.exposure)
     }
 
-    fn failed(&self) -> impl Iterator<Item = Exposure<'a>> {
-        let failed = self.witnesses.iter().filter(|of| of.failure().is_some());
-        failed.map(|of| of.one)
+    /// The pods that have failed.
+    pub fn failed(&self) -> impl Iterator<Item = Exposure<'a>> {
+        let failed = self
+            .witnesses
+            .iter()
+            .filter(|witness| witness.failure().is_some());
+        failed.map(|witness| witness.exposure)
     }
 
     fn by_workload(&self) -> BTreeMap<&str, Vec<&Witness<'a>>> {
         let mut all = BTreeMap::<&str, Vec<_>>::new();
         for witness in &self.witnesses {
-            let workload = &witness.one.pod.health.workload;
+            let workload = &witness.exposure.pod.health.workload;
             all.entry(workload).or_default().push(witness);
         }
         all
@@ -222,8 +225,8 @@ impl<'a> Finding<'a> {
 
     /// Why the revision is to blame, if more pods have failed than may, in all or of one workload.
     #[must_use]
-    pub fn blame(&self) -> Option<String> {
-        let of = |whose: &str, pods: &[&Witness<'_>], allowed: usize| {
+    pub fn blame(&self) -> Option<Verdict> {
+        let excess = |whose: &str, pods: &[&Witness<'_>], allowed: usize| {
             let failures = || pods.iter().filter_map(|pod| pod.failure());
             let (failed, total) = (failures().count(), pods.len());
             (failed > allowed).then(|| {
@@ -233,13 +236,34 @@ impl<'a> Finding<'a> {
                 )
             })
         };
-        of("", &Vec::from_iter(&self.witnesses), self.allowed).or_else(|| {
+        let reason = excess("", &Vec::from_iter(&self.witnesses), self.allowed).or_else(|| {
             let mut named = self.by_workload().into_iter();
             named.find_map(|(name, pods)| {
                 let allowed = self.allowed_each.at_most(pods.len());
-                of(&format!(" of {name}"), &pods, allowed).filter(|_| !name.is_empty())
+                excess(&format!(" of {name}"), &pods, allowed).filter(|_| !name.is_empty())
             })
+        })?;
+        Some(Verdict {
+            cause: self.cause(),
+            reason,
         })
+    }
+
+    fn cause(&self) -> RollbackCause {
+        let has_worked = |failed: Exposure<'_>| {
+            !failed.is_judged_by_start() || Exposure { since: 0, ..failed }.has_worked()
+        };
+        let mut failed = self
+            .witnesses
+            .iter()
+            .filter(|witness| witness.failure().is_some());
+        if !self.failed().any(has_worked) {
+            RollbackCause::NeverWorked
+        } else if failed.all(|witness| witness.crashes > 0) {
+            RollbackCause::Crashed
+        } else {
+            RollbackCause::Unready
+        }
     }
 
     /// Describes the pods if all have started with the revision, and keep crashing. With new code
@@ -247,12 +271,12 @@ impl<'a> Finding<'a> {
     #[must_use]
     pub fn failed_starts(&self) -> Option<String> {
         let keeps_crashing = |one: &Exposure<'_>| {
-            let crashes = one
-                .incidents()
-                .filter(|crash| crash.exit.is_some() && self.window.contains(&crash.from));
+            let counts = |second| Some(second) >= self.judged_until && self.window.covers(second);
+            let crashes =
+                (one.incidents()).filter(|crash| crash.exit.is_some() && counts(crash.from));
             one.has_started_with_files() && !one.pod.ready && crashes.count() > 1
         };
-        let pods = || self.witnesses.iter().map(|of| &of.one);
+        let pods = || self.witnesses.iter().map(|witness| &witness.exposure);
         (self.witnesses.len() > self.allowed && pods().all(keeps_crashing)).then(|| {
             let names = name_list(pods().map(|one| one.pod.name.as_str()));
             format!("all pods started with it and keep crashing: {names}")
@@ -262,7 +286,7 @@ impl<'a> Finding<'a> {
     /// Whether the revision is to blame, or may be within seconds.
     #[must_use]
     pub fn is_suspect(&self) -> bool {
-        self.failed().count() + self.with(Verdict::Suspect).count() > self.allowed
+        self.failed().count() + self.with(Evidence::Suspect).count() > self.allowed
     }
 
     /// Whether the failures take back a revision that does not bake: most pods of a workload have
@@ -270,35 +294,29 @@ impl<'a> Finding<'a> {
     #[must_use]
     pub fn is_grave(&self) -> bool {
         self.by_workload().into_values().any(|mut pods| {
-            pods.retain(|pod| pod.verdict != Verdict::Excused);
+            pods.retain(|pod| pod.evidence != Evidence::Excused);
             let total = pods.len();
             pods.retain(|pod| pod.failure().is_some());
             let crashes: usize = pods.iter().map(|pod| pod.crashes).sum();
             let crashed = pods.iter().filter(|pod| pod.crashes > 0).count();
-            let is_stray = matches!(pods[..], [only] if crashes == 1 && {
-                let health = &only.one.pod.health;
-                health.lasting().map(|down| health.length(down)) < Some(RECOVERY)
-            });
-            pods.len() * 2 > total && !is_stray || crashes > 1 && crashed * 4 >= total
+            let is_stray = crashes == 1
+                && matches!(pods[..], [only] if down_for(only.exposure.pod) < Times::STRAY);
+            let have_most_failed = pods.len() * 2 > total && !is_stray;
+            let have_many_crashed = crashes > 1 && crashed * 4 >= total;
+            have_most_failed || have_many_crashed
         })
     }
 
-    /// When incidents of pods that follow the head cease to count, in Unix seconds.
+    /// The time in which incidents of pods that follow the head count.
     #[must_use]
-    pub const fn window_end(&self) -> i64 {
-        self.window.end
+    pub const fn window(&self) -> Window {
+        self.window
     }
 
     /// Whether a pod has failed.
     #[must_use]
     pub fn has_failures(&self) -> bool {
         self.failed().next().is_some()
-    }
-
-    /// Whether a pod has failed that was healthy until it got the files.
-    #[must_use]
-    pub fn has_broken_a_pod(&self) -> bool {
-        self.failed().any(|one| !one.is_judged_by_start())
     }
 
     /// Whether a pinned pod is down, and has never run well.
@@ -315,11 +333,14 @@ impl<'a> Finding<'a> {
     /// Describes the pods that have failed together with the pods without the revision, if more
     /// have failed than may.
     #[must_use]
-    pub fn shared_failure(&self) -> Option<String> {
-        let shared = self.with(Verdict::Shared).count();
+    pub fn shared_failure(&self) -> Option<Verdict> {
+        let shared = self.with(Evidence::Shared).count();
         (shared > 0 && shared + self.failed().count() > self.allowed).then(|| {
-            let names = name_list(self.with(Verdict::Shared).map(|one| one.pod.name.as_str()));
-            format!("the other pods failed together with its own: {names}")
+            let names = name_list(self.with(Evidence::Shared).map(|one| one.pod.name.as_str()));
+            Verdict {
+                cause: RollbackCause::SharedOutage,
+                reason: format!("the other pods failed together with its own: {names}"),
+            }
         })
     }
 
@@ -328,9 +349,9 @@ impl<'a> Finding<'a> {
     #[must_use]
     pub fn exposed(&self) -> Vec<(&'a Pod, bool)> {
         let all = self.witnesses.iter();
-        let all = all.filter(|of| of.verdict != Verdict::Excused);
+        let all = all.filter(|witness| witness.evidence != Evidence::Excused);
         let mut all: Vec<_> = all
-            .map(|of| (of.one.pod, of.verdict != Verdict::Sound))
+            .map(|witness| (witness.exposure.pod, witness.evidence != Evidence::Sound))
             .collect();
         all.sort_by_key(|(_, is_troubled)| !is_troubled);
         all
@@ -339,14 +360,19 @@ impl<'a> Finding<'a> {
     /// Whether pods run, and none is known to have read the revision.
     #[must_use]
     pub fn is_untried(&self) -> bool {
-        let mut read = self.witnesses.iter().filter_map(|of| of.one.has_read());
+        let mut read = self
+            .witnesses
+            .iter()
+            .filter_map(|witness| witness.exposure.has_read());
         read.next() == Some(false) && !read.any(|has_read| has_read)
     }
 
     /// Whether the pods cannot judge the revision now, through no fault of it.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        let waiting = self.with(Verdict::Excused).filter(|of| !of.has_relapsed());
+        let waiting = self
+            .with(Evidence::Excused)
+            .filter(|exposure| !exposure.has_relapsed());
         !self.witnesses.is_empty() && waiting.count() == self.witnesses.len()
     }
 
@@ -354,8 +380,8 @@ impl<'a> Finding<'a> {
     #[must_use]
     pub fn witnesses(&self, pods: &[&'a Pod]) -> Vec<&'a Pod> {
         let others = self.witnesses.iter();
-        let others = others.filter(|of| of.verdict != Verdict::Sound);
-        let others: BTreeSet<_> = others.map(|of| &of.one.pod.uid).collect();
+        let others = others.filter(|witness| witness.evidence != Evidence::Sound);
+        let others: BTreeSet<_> = others.map(|witness| &witness.exposure.pod.uid).collect();
         pods.iter()
             .copied()
             .filter(|pod| !others.contains(&pod.uid))
@@ -365,39 +391,26 @@ impl<'a> Finding<'a> {
     /// What the gate waits for, besides the readiness of the witnesses.
     #[must_use]
     pub fn obstacle(&self) -> Option<String> {
-        let about = |verdict, text: &str| {
-            let names = name_list(self.with(verdict).map(|pod| pod.pod.name.as_str()));
+        let about = |evidence, text: &str| {
+            let names = name_list(self.with(evidence).map(|pod| pod.pod.name.as_str()));
             (!names.is_empty()).then(|| format!("{text}: {names}"))
         };
-        let is_sound = |of: &&Witness<'_>| of.verdict == Verdict::Sound;
+        let is_sound = |witness: &&Witness<'_>| witness.evidence == Evidence::Sound;
         let lost_workload = || {
             let all = self.by_workload().into_values();
             let mut lost = all.filter(|pods| !pods.iter().any(is_sound)).flatten();
             lost.find_map(|pod| pod.failure().map(str::to_owned))
         };
         let unwitnessed = || {
-            let text = format!("{HELD} its pods were unhealthy before it");
+            let text = "held, since its pods were unhealthy before it";
             let remedy = "`kubectl quorate promote --force` skips the wait, and `undo` takes the change back";
-            let text = about(Verdict::Excused, &text)?;
-            (self.with(Verdict::Sound).next().is_none()).then(|| format!("{text}; {remedy}"))
+            let text = about(Evidence::Excused, text)?;
+            (self.with(Evidence::Sound).next().is_none()).then(|| format!("{text}; {remedy}"))
         };
-        about(Verdict::Shared, "failed like the pods without it")
-            .or_else(|| about(Verdict::Suspect, "not ready"))
-            .or_else(|| about(Verdict::Doubtful, "crashed lately"))
+        about(Evidence::Shared, "failed like the pods without it")
+            .or_else(|| about(Evidence::Suspect, "not ready"))
+            .or_else(|| about(Evidence::Doubtful, "crashed lately"))
             .or_else(unwitnessed)
             .or_else(lost_workload)
-    }
-
-    /// Adds the finding to the results of a `podsReady` gate.
-    pub fn amend(&self, gate: &Gate, results: &mut GateResults) {
-        let named = |text| format!("gate {}: {text}", gate.name);
-        results.failure = self.blame().map(named).or(results.failure.take());
-        if results.failure.is_none() {
-            results.failure = self.shared_failure().map(named);
-        }
-        if let Some(obstacle) = self.obstacle() {
-            results.unmet.push(named(obstacle));
-            results.has_unready_pods = !self.is_held();
-        }
     }
 }

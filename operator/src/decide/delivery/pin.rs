@@ -1,64 +1,25 @@
-//! Decides which workloads restart, and what their restarts say about the published revision.
+//! Decides which workloads of `spec.restart` get a new pin, and follows their restarts.
 
 use std::time::Duration;
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use quorate_crds::{
     DistributedConfigSpec,
     RestartState::{
         self, Failed, Held, Missing, Paused, Pending, Restarted, Restarting, Unchanged,
     },
-    RestartStatus, Span, WorkloadRef,
+    RestartStatus, WorkloadRef,
     head::Head,
 };
 
-use super::rollout_of;
-use crate::store::{Availability, Log, Template, TemplateKind, Templates};
+use super::{enter, first_sight, follow_progress, last_progress, settle_time};
+use crate::{
+    decide::facts::rollout_of,
+    store::{Availability, Log, Template, TemplateKind, Templates},
+};
 
 /// The most workloads that one config restarts.
 pub const MAX_WORKLOADS: usize = 64;
-
-const DEFAULT_SETTLE_TIME: Span = Span::of_seconds(5);
-
-/// What the restarts say about the published revision.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum RestartOutcome {
-    /// The config restarts no workload.
-    #[default]
-    NoWorkloads,
-    /// Restarts are due or in progress.
-    Unfinished,
-    /// All workloads are paused, or held at other revisions.
-    Untried,
-    /// Workloads run the revision.
-    Succeeded,
-    /// A workload was not available in time.
-    Failed(WorkloadRef),
-    /// The checks of pinned pods reject the revision, for this reason.
-    Rejected(String),
-}
-
-impl RestartOutcome {
-    /// The outcome for the content with this hash.
-    #[must_use]
-    pub fn of(restarts: &[RestartStatus], hash: &str) -> Self {
-        let all = || restarts.iter().filter(|restart| restart.state != Missing);
-        // Such a workload has run the content before its outputs changed.
-        let state = |r: &RestartStatus| if r.outputs_only { Unchanged } else { r.state };
-        if let Some(failed) = all().find(|r| state(r) == Failed && r.hash == hash) {
-            Self::Failed(failed.workload.clone())
-        } else if all().any(|r| r.hash != hash || matches!(state(r), Pending | Restarting)) {
-            Self::Unfinished
-        } else if all().any(|r| matches!(state(r), Restarted | Unchanged)) {
-            Self::Succeeded
-        } else if all().next().is_some() {
-            Self::Untried
-        } else {
-            Self::NoWorkloads
-        }
-    }
-}
 
 /// The seconds since a workload has last been restarting or settling. A restart that is blocked
 /// ages too, so that nothing waits for it for ever.
@@ -79,14 +40,6 @@ pub fn last_age(
         }
     };
     restarts.iter().filter_map(age).min()
-}
-
-pub(super) fn settle_time(spec: &DistributedConfigSpec) -> Span {
-    let own = spec
-        .restart
-        .as_ref()
-        .and_then(|restart| restart.settle_time);
-    own.unwrap_or(DEFAULT_SETTLE_TIME)
 }
 
 /// The workloads in `spec.restart`.
@@ -164,7 +117,7 @@ impl RestartInputs<'_> {
                 self.follow_pin(&mut restart, template);
                 self.follow_remap(&mut restart, template);
                 self.follow_head(&mut restart, template.availability);
-                self.follow_progress(&mut restart, template);
+                follow_progress(&mut restart, template, self.now);
                 self.follow_pods(&mut restart, template);
                 restart.outdated =
                     restart.state == Held && self.is_outdated(restart.pinned, was_behind);
@@ -178,21 +131,13 @@ impl RestartInputs<'_> {
     fn first_sight(&self, workload: WorkloadRef) -> RestartStatus {
         let template = self.template(&workload);
         let pinned = template.and_then(|template| template.pin(self.config));
+        let uid = template.map(|template| template.uid.clone());
         RestartStatus {
-            workload,
-            uid: template.map(|t| t.uid.clone()).unwrap_or_default(),
             state: template.map_or(Missing, |_| self.at_rest(pinned)),
-            since: MicroTime(self.now),
-            revision: self.head.revision,
             hash: self.head.hash.clone(),
-            due: None,
             pinned,
             remapped: self.remapped,
-            outputs_only: false,
-            progress: None,
-            progressed_at: None,
-            outdated: false,
-            message: None,
+            ..first_sight(workload, uid.unwrap_or_default(), self.head, self.now)
         }
     }
 
@@ -219,7 +164,7 @@ impl RestartInputs<'_> {
             restart.hash = self.hash_of(done).cloned().unwrap_or_default();
         }
         (restart.pinned, restart.due, restart.outputs_only) = (pinned, None, false);
-        self.enter(restart, state);
+        enter(restart, state, self.now);
     }
 
     /// Notices that the restart for changed outputs has begun, was undone, or must not happen.
@@ -230,7 +175,7 @@ impl RestartInputs<'_> {
         let has_it = |template: &Template| template.remapped(self.config) == self.remapped;
         let has_content = restart.hash == self.head.hash;
         if has_it(workload) && has_content && restart.state == Pending {
-            self.enter(restart, Restarting);
+            enter(restart, Restarting, self.now);
         }
         let is_held = has_content && restart.state == Held;
         if has_it(workload) || is_held || self.versions_of(workload).any(has_it) {
@@ -256,7 +201,7 @@ impl RestartInputs<'_> {
         if restart.hash == *hash && restart.remapped < self.remapped {
             if restart.state != Pending {
                 restart.outputs_only |= matches!(restart.state, Unchanged | Restarted);
-                self.enter(restart, Pending);
+                enter(restart, Pending, self.now);
             }
         } else if restart.hash == *hash {
             if restart.state == Pending {
@@ -268,24 +213,14 @@ impl RestartInputs<'_> {
                 } else {
                     self.at_rest(restart.pinned)
                 };
-                self.enter(restart, state);
+                enter(restart, state, self.now);
             }
         } else if has_content {
             (restart.revision, restart.hash) = (*revision, hash.clone());
-            self.enter(restart, Unchanged);
+            enter(restart, Unchanged, self.now);
         } else if restart.due != Some(*revision) {
             restart.due = Some(*revision);
-            self.enter(restart, Pending);
-        }
-    }
-
-    /// Only a new high counts, or pods that keep crashing would move the deadline for ever.
-    fn follow_progress(&self, restart: &mut RestartStatus, workload: &Template) {
-        if restart.state == Restarting && workload.progress > restart.progress.or(Some(0)) {
-            restart.progress = workload.progress;
-            restart.progressed_at = Some(MicroTime(self.now));
-        } else if let Some(at) = &mut restart.progressed_at {
-            at.0 = at.0.min(self.now);
+            enter(restart, Pending, self.now);
         }
     }
 
@@ -310,7 +245,7 @@ impl RestartInputs<'_> {
             (Restarting, _) if self.time_left(restart).is_none() => Failed,
             _ => return,
         };
-        self.enter(restart, state);
+        enter(restart, state, self.now);
     }
 
     /// The restarts whose turn it is.
@@ -342,8 +277,10 @@ impl RestartInputs<'_> {
             Restarting => rollout_of(self.spec).progress_deadline(),
             _ => return None,
         };
-        let since = restart.progressed_at.as_ref().unwrap_or(&restart.since);
-        let passed = self.now.duration_since(since.0).unsigned_abs();
+        let passed = self
+            .now
+            .duration_since(last_progress(restart))
+            .unsigned_abs();
         Duration::from(limit)
             .checked_sub(passed)
             .filter(|left| !left.is_zero())
@@ -360,11 +297,6 @@ impl RestartInputs<'_> {
     fn hash_of(&self, revision: i64) -> Option<&String> {
         let published = (revision == self.head.revision).then_some(&self.head.hash);
         published.or_else(|| Some(&self.log.get(&revision)?.hash))
-    }
-
-    fn enter(&self, restart: &mut RestartStatus, state: RestartState) {
-        (restart.state, restart.since, restart.message) = (state, MicroTime(self.now), None);
-        (restart.progress, restart.progressed_at) = (None, None);
     }
 }
 

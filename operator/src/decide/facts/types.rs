@@ -1,10 +1,11 @@
 //! The types of decisions.
 
-use quorate_crds::{DistributedConfigSpec, RolledBack, RolloutState, head::Bundle};
+use jiff::Timestamp;
+use quorate_crds::{DistributedConfigSpec, RollbackCause, RolledBack, RolloutState, head::Bundle};
 use quorate_resolve::Problems;
 use sha2::{Digest, Sha256};
 
-use super::rollout::{Progress, RolloutInputs};
+use super::RolloutInputs;
 use crate::store::{Log, ObservedCandidate, ObservedHead, PublishedHead, Version};
 
 /// The content that the layers produce.
@@ -69,6 +70,62 @@ pub struct DecisionInput<'a> {
     pub desired: &'a Result<Desired, Problems>,
     /// The state of pods and gates, rollout commands, and the time.
     pub inputs: &'a RolloutInputs,
+}
+
+/// Why content must not stay with the pods.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Verdict {
+    /// What has happened. Decisions read only this.
+    pub cause: RollbackCause,
+    /// The same for people.
+    pub reason: String,
+}
+
+impl Verdict {
+    /// The verdict of a person who has aborted a change.
+    #[must_use]
+    pub fn aborted() -> Self {
+        Self {
+            cause: RollbackCause::Aborted,
+            reason: "aborted by a user".into(),
+        }
+    }
+
+    /// Says first where the verdict comes from, such as a step or a gate.
+    #[must_use]
+    pub fn within(self, place: &str) -> Self {
+        Self {
+            reason: format!("{place}: {}", self.reason),
+            ..self
+        }
+    }
+}
+
+/// The progress of a candidate.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// The number of pods that take part.
+    pub total: usize,
+    /// The number of pods that accepted or applied it.
+    pub accepted: usize,
+    /// The number of pods that rejected it.
+    pub rejected: usize,
+    /// The index of the canary step, from 0.
+    pub step: Option<usize>,
+    /// The number of canary steps.
+    pub steps: Option<usize>,
+    /// When the step's bake time began.
+    pub baking_since: Option<Timestamp>,
+    /// The gates that are due to be checked.
+    pub gates_due: Vec<String>,
+    /// Whether the rollout is at a pause step.
+    pub awaits_resume: bool,
+    /// Whether the step waits, without a deadline, for pods that the change has not broken.
+    pub is_held: bool,
+    /// What the rollout waits for, for people.
+    pub message: String,
+    /// The seconds until time alone may change the outcome.
+    pub recheck_after: Option<u64>,
 }
 
 /// The next write.
@@ -163,8 +220,8 @@ pub enum RestoreReason {
     InvalidLayers(Problems),
     /// The head is missing or damaged, and the content of the layers was never rolled out.
     HeadLost,
-    /// Pods rejected the published revision, for these reasons.
-    Rejected(String),
+    /// The published revision has failed.
+    Rejected(Verdict),
 }
 
 /// Why the desired state cannot be reached.

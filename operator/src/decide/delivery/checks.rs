@@ -1,26 +1,18 @@
 //! Decides what the pre-publish checks of pinned pods mean for a restart.
 //!
-//! Guarantees that a restart waits at most [`PATIENCE`] beyond its settle time, and that no pod's
-//! check decides for pods of another template. Assumes that an upgrade changes its workloads within
-//! the settle time of its content: `second_vote` covers a later change.
+//! Guarantees that a restart waits at most [`Times::CHECKS`] beyond its settle time, and that no
+//! pod's check decides for pods of another template. Assumes that an upgrade changes its workloads
+//! within the settle time of its content: `second_vote` covers a later change.
 
 use std::{collections::BTreeMap, time::Duration};
 
-use quorate_crds::{ReplicaState, RestartState, RestartStatus};
+use quorate_crds::{ReplicaState, RestartState, RestartStatus, RollbackCause};
 
-use super::{
-    restart::{RestartInputs, settle_time},
-    rollout::inputs::rejection_reasons,
-    rollout_of,
+use super::{pin::RestartInputs, settle_time};
+use crate::{
+    decide::facts::{Times, rollout_of, words::rejection_reasons},
+    store::{Checks, ReplicaReport},
 };
-use crate::store::{Checks, ReplicaReport};
-
-/// How long a restart waits for checks. It covers three attempts of a check that hangs, with the
-/// default time limit.
-const PATIENCE: Duration = Duration::from_secs(45);
-
-/// The words by which the stored reason of a rollback shows that running pods rejected it.
-pub const BEFORE_RESTART: &str = "rejected it before their restart";
 
 /// A pinned pod that is not being deleted.
 pub struct Checker {
@@ -86,13 +78,18 @@ impl Verdicts<'_> {
         let allowed = rollout_of(self.inputs.spec).max_rejected().at_most(total);
         let is_awaited =
             |(pod, report): &(&Checker, &ReplicaReport)| pod.ready && self.is_open(report);
-        let reason = match restart.state {
+        let (cause, reason) = match restart.state {
             // One such pod keeps its workload from becoming available.
-            RestartState::Restarting if rejected > 0 => {
-                format!("new pods of {workload} do not start with it: {reasons}")
-            }
-            RestartState::Pending if rejected > allowed => format!(
-                "{rejected} of {total} pods of {workload} {BEFORE_RESTART} (allowed: {allowed}): {reasons}"
+            RestartState::Restarting if rejected > 0 => (
+                RollbackCause::Rejected,
+                format!("new pods of {workload} do not start with it: {reasons}"),
+            ),
+            RestartState::Pending if rejected > allowed => (
+                RollbackCause::RefusedBeforeRestart,
+                format!(
+                    "{rejected} of {total} pods of {workload} rejected it before their restart \
+                     (allowed: {allowed}): {reasons}"
+                ),
             ),
             RestartState::Pending if judges.iter().any(is_awaited) => {
                 return self
@@ -101,7 +98,7 @@ impl Verdicts<'_> {
             }
             _ => return Checks::Passed,
         };
-        Checks::Rejected(head.revision, reason)
+        Checks::Rejected(head.revision, cause, reason)
     }
 
     /// A retry has the same content, so an earlier rejection of that does not count.
@@ -126,7 +123,8 @@ impl Verdicts<'_> {
             .now
             .duration_since(restart.since.0)
             .unsigned_abs();
-        let limit = Duration::from(settle_time(self.inputs.spec)) + PATIENCE;
+        let limit =
+            Duration::from(settle_time(self.inputs.spec)) + Duration::from_secs(Times::CHECKS);
         limit.checked_sub(passed).filter(|left| !left.is_zero())
     }
 }

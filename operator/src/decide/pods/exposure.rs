@@ -1,18 +1,12 @@
 //! One pod and one revision: how the pod was before it got the files, and what has happened since.
 
-use crate::store::{
-    Pod,
-    health::{ExitCause, Incident},
+use crate::{
+    decide::facts::Times,
+    store::{
+        Pod,
+        health::{ExitCause, Incident},
+    },
 };
-
-/// How long before the switch a crash makes a pod unhealthy, in seconds.
-const LOOKBACK: i64 = 120;
-
-/// The shortest time in which a pod may regain its readiness, in seconds.
-const GRACE: i64 = 10;
-
-/// How long a container may take to start beyond what its probes allow, in seconds.
-const START: i64 = 60;
 
 /// How a pod was before it got the files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,14 +35,17 @@ impl<'a> Exposure<'a> {
         let health = &self.pod.health;
         // The head bridges what a new operator has not seen.
         let has_gap = health.unknown_until >= Some(self.since)
-            && health.well_at < Some(self.since - LOOKBACK);
+            && health.well_at < Some(self.since - Times::LOOKBACK);
         if self.has_started_with_files() {
             return Baseline::Unknown;
         }
-        let earlier = || health.incidents.iter().filter(|one| one.from < self.since);
+        let earlier = || {
+            let all = health.incidents.iter();
+            all.filter(|incident| incident.from < self.since && !self.is_rest(incident))
+        };
         let lately = health
             .remembered_from(self.since)
-            .max(self.since - LOOKBACK);
+            .max(self.since - Times::LOOKBACK);
         let recent = || earlier().filter(|one| one.from >= lately);
         if earlier().any(|one| one.until.is_none_or(|end| end > self.since))
             || recent().any(Incident::is_crash)
@@ -110,18 +107,45 @@ impl<'a> Exposure<'a> {
         all.filter(move |one| one.from >= self.since && !self.is_planned(one))
     }
 
-    /// Whether a container ended in order, to start again with other files or resources.
+    /// Whether a container ended in order, to start again with other files or resources, or after
+    /// its work.
     fn is_planned(self, incident: &Incident) -> bool {
-        incident.exit.as_ref().is_some_and(|exit| match exit.cause {
+        let Some(exit) = &incident.exit else {
+            return self.is_rest(incident);
+        };
+        let follows_switch = |seconds: i64| {
+            exit.started_at < self.since
+                && (self.since..self.since + seconds).contains(&incident.from)
+        };
+        let is_reload = follows_switch(Times::GRACE);
+        match exit.cause {
             // 143 is the end by SIGTERM.
-            ExitCause::Own => {
-                matches!(exit.code, 0 | 143)
-                    && exit.started_at < self.since
-                    && (self.since..self.since + GRACE).contains(&incident.from)
+            ExitCause::Own => matches!(exit.code, 0 | 143) && is_reload,
+            // An application that the files keep from passing its liveness probe ends in order too.
+            ExitCause::Finished => {
+                let fatal = self.pod.health.probes.fatal;
+                is_reload || fatal.is_none_or(|(_, most)| !follows_switch(most))
             }
             ExitCause::Resize => true,
             ExitCause::OutOfMemory | ExitCause::Eviction => false,
-        })
+        }
+    }
+
+    /// Whether this is the end of a container after its work, or the time until it is ready again.
+    fn is_rest(self, incident: &Incident) -> bool {
+        let health = &self.pod.health;
+        if incident.exit.is_some() {
+            return incident.is_finish();
+        }
+        let start = Times::GRACE + health.probes.startup + health.probes.recovery;
+        let follows = |end: &Incident| {
+            end.is_finish()
+                && (end.from - Times::REPORT_LAG..end.from + start).contains(&incident.from)
+        };
+        let is_stuck = incident.until.is_none()
+            && !health.is_backing_off
+            && health.listed_at - health.start.running_seen_at >= start + Times::STRAY;
+        health.ends().any(follows) && !is_stuck
     }
 
     /// Whether readiness was lost and not soon regained.
@@ -132,11 +156,14 @@ impl<'a> Exposure<'a> {
             || health.is_pending
             || health.incidents.iter().any(|one| self.is_planned(one));
         let start = if is_start {
-            health.probes.startup + START
+            health.probes.startup + Times::STRAY
         } else {
             0
         };
-        health.length(incident) >= GRACE.max(health.probes.recovery + 5).saturating_add(start)
+        health.length(incident)
+            >= Times::GRACE
+                .max(health.probes.recovery + 5)
+                .saturating_add(start)
     }
 
     /// The first of these incidents that amounts to a failure, and its description.
@@ -164,11 +191,23 @@ impl<'a> Exposure<'a> {
         }
     }
 
+    /// Whether the pod has served on the content that it got at this time. Without a readiness
+    /// probe, a container is ready for the moment before it fails to start.
+    #[must_use]
+    pub fn has_worked(self) -> bool {
+        let health = &self.pod.health;
+        let Some(first) = health.start.ready.filter(|first| first.at >= self.since) else {
+            return false;
+        };
+        let was_long = |end: &Incident| end.run_time() >= Some(Times::GRACE) && end.from > first.at;
+        health.probes.recovery > 0 || health.ends().any(was_long)
+    }
+
     /// Whether the pod has been ready, without an incident, for this many seconds.
     #[must_use]
     pub fn is_steady(self, seconds: i64) -> bool {
         let health = &self.pod.health;
-        self.pod.ready && health.listed_at - health.changed_at >= seconds.max(GRACE)
+        self.pod.ready && health.listed_at - health.changed_at >= seconds.max(Times::GRACE)
     }
 
     /// Whether a pod that was unhealthy has had its try with the files, and is down again.

@@ -1,19 +1,15 @@
-//! Has the gates ask each application that starts on a change during its watch.
+//! Has the gates ask each application that starts on a change during its observation period.
 //!
 //! A running application may have ignored its reload, so that the gates of the rollout have only
 //! seen its old content. Guarantees that a pod which passes is asked once for each start.
 
-use quorate_crds::{Rollout, Span, head::Head};
+use quorate_crds::{Rollout, head::Head};
 
-use super::{Exposure, WATCH, readers};
-use crate::{decide::rollout::RolloutInputs, store::Pod};
-
-/// How long a pod may fail the gates, in seconds: with a readiness probe, and without one, since it
-/// is then ready before it listens.
-const PATIENCE: (i64, i64) = (10, 30);
-
-/// How long the answer of a gate about a pod counts, in seconds.
-pub(super) const ANSWER_AGE: i64 = 90;
+use super::{Exposure, readers};
+use crate::{
+    decide::facts::{RolloutInputs, Times},
+    store::Pod,
+};
 
 fn has_restarted(one: Exposure<'_>) -> bool {
     let health = &one.pod.health;
@@ -27,12 +23,11 @@ pub fn unasked<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
     if !is_change || rollout.health_gate().is_none() || head.rollout_state.baking_since.is_some() {
         return Vec::new();
     }
-    let watch = WATCH.cast_unsigned() + rollout.bake_time.map_or(0, Span::seconds);
-    let is_watched = inputs.seconds_since(head.decided_at) < watch;
+    let is_observed = inputs.timeline(rollout, head).is_observed();
     let is_due = |pod: &&Pod| match pod.health.recheck {
         Some(last) if last.failing_since.is_some() => true,
         Some(last) if last.at >= pod.health.start.running_seen_at => false,
-        _ => is_watched,
+        _ => is_observed,
     };
     let all = readers(head, inputs).into_iter();
     let all = all.filter(|one| one.pod.ready && has_restarted(*one));
@@ -47,9 +42,9 @@ pub fn failure(one: Exposure<'_>) -> Option<(i64, String)> {
     let last = health.recheck.filter(|_| has_restarted(one))?;
     let from = last.failing_since?.max(health.start.running_seen_at);
     let patience = match health.probes.recovery {
-        0 => PATIENCE.1,
-        _ => PATIENCE.0,
+        0 => Times::GATE_FAILURE_UNPROBED,
+        _ => Times::GATE_FAILURE,
     };
-    (last.at - from >= patience && health.listed_at - last.at < ANSWER_AGE)
+    (last.at - from >= patience && health.listed_at - last.at < Times::GATE_ANSWER_AGE)
         .then(|| (from, format!("{name} has failed a gate since it started")))
 }

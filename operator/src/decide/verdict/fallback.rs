@@ -8,25 +8,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crds::{
-    Fallback, FallbackStage, Fallbacks, KnownStart, ReplicaState, RolloutState, head::Head, pod_id,
+    Fallback, FallbackStage, Fallbacks, KnownStart, ReplicaState, RollbackCause, RolloutState,
+    head::Head, pod_id,
 };
 
-use super::{
-    Action, DecisionInput,
-    health::{self, Exposure},
-    rollout::{RolloutInputs, inputs::name_list},
-    rollout_of,
+use crate::{
+    decide::{
+        facts::{
+            Action, DecisionInput, RolloutInputs, Verdict, proofs, rollout_of, words::name_list,
+        },
+        pods::{self, Exposure},
+    },
+    store::{Pod, ReplicaReport},
 };
-use crate::store::{Pod, ReplicaReport};
 
 /// The most starts that a head records.
 const MAX_STARTS: usize = 32;
 
 /// The most pods that a head names.
 const MAX_PODS: usize = 1000;
-
-/// How long a pod that has failed on both contents stays on the published one, in seconds.
-const REST: u64 = 300;
 
 fn update(head: &Head, change: impl FnOnce(&mut RolloutState)) -> Action {
     let mut state = head.rollout_state.clone();
@@ -48,12 +48,12 @@ fn works(one: Exposure<'_>) -> bool {
 }
 
 fn is_known(head: &Head, code: &str) -> bool {
-    let mut all = head.rollout_state.health.starts.iter();
-    all.any(|known| known.code == code && known.hash == head.hash)
+    proofs::starts(head, Some(code)).any(|known| known.hash == head.hash)
 }
 
 /// Records that some code has started on the published revision, beside its start before that.
-pub(super) fn record_start(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
+#[must_use]
+pub fn record_start(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     let inputs = context.inputs;
     let (pod, code) = inputs.pods.iter().find_map(|pod| {
         let code = pod.health.code.as_deref()?;
@@ -69,7 +69,7 @@ pub(super) fn record_start(context: &DecisionInput<'_>, head: &Head) -> Option<A
         hash: head.hash.clone(),
         code: code.to_owned(),
         secrets: desired.and_then(|desired| desired.secrets.clone()),
-        start: health::start_up([pod].into_iter())?,
+        start: pods::start_up([pod].into_iter())?,
     };
     let in_use: BTreeSet<_> = (inputs.pods.iter())
         .filter_map(|pod| pod.health.code.as_deref())
@@ -110,7 +110,8 @@ pub fn needed(head: &Head) -> BTreeSet<i64> {
 }
 
 /// Moves pods to older content, or back.
-pub(super) fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
+#[must_use]
+pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     let (inputs, health) = (context.inputs, &head.rollout_state.health);
     if health.starts.is_empty() && health.fallbacks.is_none() {
         return None;
@@ -181,10 +182,13 @@ fn follow(
             }
         }
         Some((FallbackStage::Started, ..)) => old,
-        Some((FallbackStage::Futile, _, at)) if inputs.seconds_since(at) < REST => old,
+        Some((FallbackStage::Futile, _, at))
+            if inputs.seconds_since(at).cast_signed() < inputs.times.fallback_rest() =>
+        {
+            old
+        }
         Some((FallbackStage::Futile, ..)) | None => {
-            let mut all = head.rollout_state.health.starts.iter();
-            let known = all.find(|known| Some(known.code.as_str()) == code)?;
+            let known = proofs::starts(head, code).next()?;
             let secrets = context.desired.as_ref().ok()?.secrets.as_ref();
             let is_safe = secrets.is_some() && secrets == known.secrets.as_ref();
             let is_there =
@@ -208,7 +212,7 @@ pub fn of_pod(head: &Head, pod: &Pod, inputs: &RolloutInputs) -> Option<i64> {
 
 /// Why the published revision is suspect: older content has started two pods that it did not, or
 /// most pods of a workload.
-pub(super) fn suspicion(head: &Head, inputs: &RolloutInputs) -> Option<String> {
+pub(super) fn suspicion(head: &Head, inputs: &RolloutInputs) -> Option<Verdict> {
     let all = head.rollout_state.health.fallbacks.as_ref()?;
     let has_started = |pod: &&Pod| {
         let own = all.pods.get(&pod_id(&pod.uid));
@@ -219,6 +223,9 @@ pub(super) fn suspicion(head: &Head, inputs: &RolloutInputs) -> Option<String> {
     let mates = staying().filter(|pod| pod.health.workload == first.health.workload);
     (all.started > 1 || mates.count() == 1).then(|| {
         let names = name_list(staying().filter(has_started).map(|pod| pod.name.as_str()));
-        format!("pods that cannot start on it have started on older content: {names}")
+        Verdict {
+            cause: RollbackCause::NeverWorked,
+            reason: format!("pods that cannot start on it have started on older content: {names}"),
+        }
     })
 }

@@ -1,0 +1,272 @@
+//! Decides when a protected workload gets a new stamp, which makes it replace its pods.
+//!
+//! Guarantees that a stamp is due only if the workload has none, if its new pods would get other
+//! content than its template has, or if they cannot be created. So an upgrade that changes template
+//! and sources together makes one rollout.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use quorate_crds::{
+    DistributedConfigSpec,
+    RestartState::{self, Failed, Held, Paused, Pending, Restarted, Restarting, Unchanged},
+    RestartStatus, Rollout,
+    head::Head,
+    names,
+};
+
+use super::{enter, first_sight, follow_progress, last_progress, settle_time};
+use crate::{
+    decide::{
+        facts::{PinnedPod, RolloutInputs, Times, proofs, rollout_of, words::name_list},
+        pods::{self, Stage},
+    },
+    store::{Availability, ObservedWorkload},
+};
+
+/// A stamp to write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stamp {
+    /// Its value.
+    pub value: String,
+    /// The time until it is due.
+    pub due_in: Duration,
+}
+
+/// Everything that the restart of a protected workload depends on, besides its own state.
+pub struct Restart<'a> {
+    /// The config's spec.
+    pub spec: &'a DistributedConfigSpec,
+    /// The published revision.
+    pub head: &'a Head,
+    /// The workload.
+    pub workload: &'a ObservedWorkload,
+    /// Its pods.
+    pub inputs: &'a RolloutInputs,
+    /// Whether a new version of the template would get the published content.
+    pub gets_head: bool,
+    /// The current time.
+    pub now: Timestamp,
+}
+
+impl Restart<'_> {
+    /// The next state of the restart.
+    #[must_use]
+    pub fn advance(&self, before: Option<&RestartStatus>) -> RestartStatus {
+        let (head, workload) = (self.head, self.workload);
+        let before = before.filter(|before| before.uid == workload.state.uid);
+        let mut restart = before.cloned().unwrap_or_else(|| {
+            let uid = workload.state.uid.clone();
+            first_sight(workload.reference.clone(), uid, head, self.now)
+        });
+        restart.since.0 = restart.since.0.min(self.now);
+        let was_delivered = restart.hash == head.hash;
+        let mut pods = self.inputs.pinned.iter().filter(|pod| pod.is_current);
+        let state = match workload
+            .current()
+            .and_then(|version| version.content.as_ref())
+        {
+            _ if workload.template.stamp.is_none() || workload.template.is_aside() => Pending,
+            Some((hash, _)) if *hash == head.hash => self.delivered(&mut restart),
+            Some((_, at)) if !self.gets_head || self.is_recent(*at) => self.progress(&restart),
+            // Somebody went back to an earlier template. That holds for as long as it works.
+            Some(_) if was_delivered && !self.fails() => Held,
+            Some(_) => Pending,
+            // Such pods use the sources, which may have been others when they started.
+            None if !was_delivered && pods.any(|pod| !pod.has(head)) && self.gets_head => Pending,
+            None => self.delivered(&mut restart),
+        };
+        let is_another = match state {
+            Pending => restart.due != Some(head.revision),
+            Restarting => restart.since.0 < workload.template_seen_at,
+            _ => false,
+        };
+        if state != restart.state || is_another {
+            enter(&mut restart, state, self.now);
+        }
+        follow_progress(&mut restart, &workload.state, self.now);
+        restart.due = (state == Pending).then_some(head.revision);
+        restart.outdated = state == Held;
+        restart.message = match state {
+            Pending => workload.template.is_aside().then(aside_message),
+            _ => self.pods_without_copies(),
+        };
+        restart
+    }
+
+    /// The stamp that brings the published content, if the workload lacks that.
+    #[must_use]
+    pub fn stamp_for_content(&self, restart: &RestartStatus) -> Option<Stamp> {
+        let template = &self.workload.template;
+        if restart.state != Pending || template.is_aside() {
+            return None;
+        }
+        let passed = self.now.duration_since(restart.since.0).unsigned_abs();
+        let is_urgent = self.head.restored.is_some() || template.stamp.is_none();
+        Some(Stamp {
+            value: self.stamp_of_head(),
+            due_in: if is_urgent {
+                Duration::ZERO
+            } else {
+                Duration::from(settle_time(self.spec)).saturating_sub(passed)
+            },
+        })
+    }
+
+    /// The stamp for a workload whose pods the API server refuses. The operator steps aside once,
+    /// since the names of the copies may be the cause, and returns if the pods are refused alike.
+    #[must_use]
+    pub fn stamp_for_refusal(&self, has_stepped_aside: bool) -> Option<Stamp> {
+        let workload = self.workload;
+        let refused_for = self.now.duration_since(workload.refused_since?).as_secs();
+        let has_copies = workload
+            .current()
+            .is_some_and(|version| version.content.is_some());
+        let value = match (workload.template.is_aside(), has_stepped_aside) {
+            (false, false) if has_copies => names::STAMP_ASIDE.to_owned(),
+            (true, true) => self.stamp_of_head(),
+            _ => return None,
+        };
+        let rest = u64::try_from(Times::REFUSAL - refused_for).unwrap_or_default();
+        Some(Stamp {
+            value,
+            due_in: Duration::from_secs(rest),
+        })
+    }
+
+    /// The stamp of an earlier version with the published content brings its pods back at once, and
+    /// keeps those that still run.
+    fn stamp_of_head(&self) -> String {
+        let (head, workload) = (self.head, self.workload);
+        let earlier = workload.versions.iter().filter(|version| {
+            version.hash() == Some(&head.hash) && version.template.is_like(&workload.template)
+        });
+        let newest = earlier.max_by_key(|version| version.content.as_ref().map(|(_, at)| *at));
+        newest
+            .and_then(|version| version.template.stamp.clone())
+            .unwrap_or_else(|| format!("{}.{}", head.revision, workload.generation))
+    }
+
+    fn is_recent(&self, at: Timestamp) -> bool {
+        self.now.duration_since(at).as_secs().abs() < Times::WATCH_LAG
+    }
+
+    fn delivered(&self, restart: &mut RestartStatus) -> RestartState {
+        let state = self.progress(restart);
+        (restart.revision, restart.hash) = (self.head.revision, self.head.hash.clone());
+        state
+    }
+
+    /// How far the workload has come with its template.
+    fn progress(&self, restart: &RestartStatus) -> RestartState {
+        let is_known =
+            restart.since.0 >= self.workload.template_seen_at && !restart.hash.is_empty();
+        let deadline = rollout_of(self.spec).progress_deadline().seconds();
+        let is_late = u64::try_from(self.now.duration_since(last_progress(restart)).as_secs())
+            .is_ok_and(|passed| passed >= deadline);
+        match (self.workload.state.availability, restart.state) {
+            (Availability::Available, Unchanged) => Unchanged,
+            (Availability::Available, _) => Restarted,
+            (Availability::Paused, _) => Paused,
+            // A crash or another replica is no restart.
+            (_, state @ (Unchanged | Restarted | Failed)) if is_known => state,
+            (_, Restarting) if is_known && is_late => Failed,
+            (Availability::Progressing, _) => Restarting,
+        }
+    }
+
+    /// Whether the pods of the current template are down, and have failed.
+    fn fails(&self) -> bool {
+        let starts = pods::starts(&rollout_of(self.spec), self.head, self.inputs).at_any_time();
+        let current = || self.inputs.staying_pinned().filter(|pod| pod.is_current);
+        current().all(|pinned| !pinned.pod.ready)
+            && current().any(|pinned| starts.failure(&pinned.pod).is_some())
+    }
+
+    fn pods_without_copies(&self) -> Option<String> {
+        let plain = self.inputs.staying_pinned();
+        let plain = plain.filter(|pod| pod.is_current && !pod.has_copies());
+        let names = name_list(plain.map(|pinned| pinned.pod.name.as_str()));
+        (!names.is_empty()).then(|| {
+            format!(
+                "these pods use the ConfigMaps and Secrets directly, as without Quorate: {names}. \
+                 They were created while a source was missing, the operator was away or no copy \
+                 could be made, which its log would show; their successors get copies"
+            )
+        })
+    }
+}
+
+fn aside_message() -> String {
+    format!(
+        "Quorate has stepped aside, because the API server refused its pods while they named copies \
+         of their sources, as the events with the reason FailedCreate show. The pods use the sources \
+         directly, and are not protected. Allow the names SOURCE.q-SUFFIX, and then give the \
+         annotation {} of the pod template another value than {:?}",
+        names::STAMP,
+        names::STAMP_ASIDE
+    )
+}
+
+/// For each pod that works with the published content, the seconds since it became ready.
+fn working_times(head: &Head, inputs: &RolloutInputs) -> impl Iterator<Item = u64> {
+    let started = pods::started(head, inputs).into_iter();
+    let working =
+        started.filter(|exposure| matches!(Stage::of(exposure.pod), Stage::Ready | Stage::Resting));
+    working.filter_map(|exposure| {
+        let ready = exposure.pod.health.start.ready?;
+        Some(u64::try_from(inputs.now.as_second() - ready.seen_at).unwrap_or_default())
+    })
+}
+
+/// The seconds since the first pod with the published content became ready.
+#[must_use]
+pub fn seconds_tried(head: &Head, inputs: &RolloutInputs) -> Option<u64> {
+    working_times(head, inputs).max()
+}
+
+/// Whether a protected workload has replaced all pods that it is going to, once a pod works with
+/// the published content. Nobody waits for a pod without a node, for a person, or for longer than
+/// the deadline.
+#[must_use]
+pub fn has_settled(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
+    let Some(workload) = &inputs.workload else {
+        return true;
+    };
+    let is_done = |pinned: &PinnedPod| match Stage::of(&pinned.pod) {
+        Stage::Stranded => true,
+        Stage::Ready | Stage::Resting => pinned.has(head),
+        _ => false,
+    };
+    let staying = || inputs.staying_pinned();
+    let is_complete = match workload.state.availability {
+        Availability::Available => staying().any(|pinned| pinned.is_current && pinned.has(head)),
+        Availability::Paused => true,
+        Availability::Progressing => {
+            // A pod on a lost node never finishes its deletion.
+            let lost = |pinned: &&PinnedPod| {
+                pinned.pod.terminating && Stage::of(&pinned.pod) == Stage::Stranded
+            };
+            let present = staying().count() + inputs.pinned.iter().filter(lost).count();
+            present >= workload.state.desired && staying().all(is_done)
+        }
+    };
+    is_complete || working_times(head, inputs).min() >= Some(rollout.progress_deadline().seconds())
+}
+
+/// The `minReadySeconds` that a Deployment is to have: the bake time while its first new pods are
+/// tried, and otherwise none. The change may be the end of an outage, so nothing waits beside old
+/// pods that are not ready, or on the way back to content with which this code has worked.
+#[must_use]
+pub fn canary_wait(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<i64> {
+    let workload = inputs.workload.as_ref()?;
+    let wait = workload.wait?;
+    let seconds = pods::bake_time(rollout, rollout.bake_time, &pods::started(head, inputs));
+    let mut old = inputs.staying_pinned().filter(|pod| !pod.has(head));
+    let is_trial = head.rollout_state.baking_since.is_some()
+        && proofs::of_content(head, &head.hash, &workload.template.code).is_none()
+        && seconds_tried(head, inputs) < Some(seconds)
+        && old.all(|old| matches!(Stage::of(&old.pod), Stage::Ready | Stage::Stranded));
+    let seconds = i64::try_from(seconds).unwrap_or(i64::MAX).min(wait.limit);
+    Some(if is_trial { seconds } else { 0 })
+}

@@ -1,0 +1,28 @@
+//! What a decision is given, and what it returns. No rule of blame stands here.
+
+mod inputs;
+mod inputs_hash;
+pub mod proofs;
+mod times;
+mod types;
+pub mod words;
+
+use std::borrow::Cow;
+
+use quorate_crds::{DistributedConfigSpec, Rollout};
+
+pub use inputs::*;
+pub use inputs_hash::{inputs_hash, secrets_hash};
+pub use times::{Arrival, Phase, Timeline, Times, Window};
+pub use types::*;
+
+/// `spec.rollout`, or its default.
+#[must_use]
+pub fn rollout_of(spec: &DistributedConfigSpec) -> Cow<'_, Rollout> {
+    if spec.workload.is_some() {
+        return Cow::Owned(spec.rollout.clone().unwrap_or_default().for_workload());
+    }
+    spec.rollout
+        .as_ref()
+        .map_or_else(|| Cow::Owned(Rollout::default()), Rollout::with_defaults)
+}

@@ -1,0 +1,33 @@
+//! Reads a head's records of successful starts.
+//!
+//! *Code* stands for a pod spec: for a protected workload the whole spec of its template
+//! ([`Proof`]), and for a pod with a sidecar its images and commands ([`KnownStart`]).
+
+use quorate_crds::{KnownStart, Proof, head::Head};
+
+/// The proof that a protected workload's code has worked with this content.
+#[must_use]
+pub fn of_content<'a>(head: &'a Head, hash: &str, code: &str) -> Option<&'a Proof> {
+    let mut all = head.rollout_state.proven.iter();
+    all.find(|proof| proof.hash == hash && proof.code == code)
+}
+
+/// The newest proof of this code, with any content.
+#[must_use]
+pub fn of_code<'a>(head: &'a Head, code: &str) -> Option<&'a Proof> {
+    let mut all = head.rollout_state.proven.iter();
+    all.find(|proof| proof.code == code)
+}
+
+/// The newest proof of this content, with any code.
+#[must_use]
+pub fn with_any_code<'a>(head: &'a Head, hash: &str) -> Option<&'a Proof> {
+    let mut all = head.rollout_state.proven.iter();
+    all.find(|proof| proof.hash == hash)
+}
+
+/// The starts of pods with a sidecar and this code, newest first.
+pub fn starts<'a>(head: &'a Head, code: Option<&'a str>) -> impl Iterator<Item = &'a KnownStart> {
+    let all = head.rollout_state.health.starts.iter();
+    all.filter(move |known| Some(known.code.as_str()) == code)
+}

@@ -1,0 +1,280 @@
+//! Every window of time that a decision uses, and the phase of a published revision.
+//!
+//! Guarantees that each window ends: by the clock, or, while no pod has tried a revision, one bake
+//! time and one observation period after the first pod does. All times are in seconds.
+
+use jiff::Timestamp;
+use quorate_crds::{Rollout, Span, head::Head};
+
+use super::proofs;
+
+/// The windows of time. The short ones are constants, because they follow from kubelet and from
+/// probes. The long ones are methods, because tests in real time shorten them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Times {
+    scale: u8,
+}
+
+impl Times {
+    /// The clock difference between operators that is tolerated. A start time further in the future
+    /// comes from a clock that was set back since.
+    pub const CLOCK_SKEW: i64 = 10;
+    /// How far apart kubelet may date two sides of one event, or report it late.
+    pub const REPORT_LAG: i64 = 5;
+    /// How much newer than the head the content of a new version may be.
+    pub const WATCH_LAG: i64 = 3;
+
+    /// The shortest time in which a pod may regain its readiness, and the time that a pod must be
+    /// ready to count as steady.
+    pub const GRACE: i64 = 10;
+    /// How long before a switch of files a crash makes a pod unhealthy.
+    pub const LOOKBACK: i64 = 120;
+    /// How long a pod may be down after a stray crash, or take for a planned restart beyond its
+    /// probes. Incidents that are further apart have nothing to do with each other.
+    pub const STRAY: i64 = 60;
+    /// The least time that a surplus pod gets to become ready, and any container to be created.
+    pub const SHORTEST_START: i64 = 30;
+    /// How long a failure waits for pods without the revision to show the same.
+    pub const CONFIRMATION: i64 = 2;
+    /// How far apart pods may notice one outage.
+    pub const OUTAGE_SPREAD: i64 = 15;
+
+    /// How long a pod with a readiness probe may fail the gates after its start.
+    pub const GATE_FAILURE: i64 = 10;
+    /// The same without such a probe, since the pod is then ready before it listens.
+    pub const GATE_FAILURE_UNPROBED: i64 = 30;
+    /// How long the answer of a gate about a pod counts.
+    pub const GATE_ANSWER_AGE: i64 = 90;
+    /// How long gates have for their last check after a bake time that ends late.
+    pub const LAST_GATE_CHECK: u64 = 10;
+
+    /// How long a step waits for a canary pod that does not report.
+    pub const REPORT_TIMEOUT: u64 = 60;
+    /// How long before its end the confirmation of a step is renewed. It covers a fail-over.
+    pub const RENEWAL_MARGIN: i64 = 50;
+    /// How long further changes may join a restart, unless the config says so.
+    pub const DEFAULT_SETTLE_TIME: Span = Span::of_seconds(5);
+    /// How long a restart waits for checks. It covers three attempts of a check that hangs, with
+    /// the default time limit.
+    pub const CHECKS: u64 = 45;
+    /// How long the pods of a protected workload may be refused before the operator steps aside.
+    pub const REFUSAL: i64 = 10;
+
+    /// How long a pod gets to recover on its old files, and all pods must be well before content is
+    /// tried again.
+    pub const RECOVERY: i64 = 20;
+    /// A pod that stays down for this long on the old content has failed with that too.
+    pub const STILL_DOWN: i64 = 30;
+    /// How long failures count against a published revision without the health gate.
+    pub const UNGATED_OBSERVATION: u64 = 120;
+
+    /// The windows, with the long ones divided by `scale`.
+    #[must_use]
+    pub const fn scaled(scale: u8) -> Self {
+        Self { scale }
+    }
+
+    fn long(self, seconds: i64) -> i64 {
+        seconds / i64::from(self.scale.max(1))
+    }
+
+    /// The observation period: how long the health gate goes on after the bake time, and how long
+    /// the effects of a rollback are followed.
+    #[must_use]
+    pub fn observation(self) -> i64 {
+        self.long(600)
+    }
+
+    /// How long pods get to recover from content that was taken back.
+    #[must_use]
+    pub fn aftermath(self) -> i64 {
+        self.long(120)
+    }
+
+    /// The pause before content on which no pod has worked is tried again, after so many retries;
+    /// `None` if it is not.
+    #[must_use]
+    pub fn retry_pause(self, retries: u8) -> Option<i64> {
+        let pause = [120, 300].get(usize::from(retries))?;
+        Some(self.long(*pause))
+    }
+
+    /// How long pods may fail to start on content that has returned this often because the old
+    /// content failed too.
+    #[must_use]
+    pub fn excuse(self, excuses: u8) -> i64 {
+        self.long(60 << excuses.clamp(1, 4))
+    }
+
+    /// How long a pod that has failed on both contents stays on the published one.
+    #[must_use]
+    pub fn fallback_rest(self) -> i64 {
+        self.long(300)
+    }
+
+    /// How long content is remembered after another change has followed it, and how late an
+    /// operator may still act on rejections.
+    #[must_use]
+    pub fn memory(self) -> i64 {
+        self.long(3600)
+    }
+
+    /// The observation of a change that was published at this time.
+    #[must_use]
+    pub fn observation_after(self, published: Timestamp, bake: u64) -> Window {
+        Window::Until((published.as_second() + self.observation()).saturating_add_unsigned(bake))
+    }
+}
+
+/// The time in which failures count.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Window {
+    /// None count.
+    #[default]
+    Closed,
+    /// Those count that begin before this Unix second.
+    Until(i64),
+    /// All count, since the time has yet to begin running out.
+    Open,
+}
+
+impl Window {
+    /// Whether a failure counts that began at this Unix second.
+    #[must_use]
+    pub const fn covers(self, second: i64) -> bool {
+        match self {
+            Self::Closed => false,
+            Self::Until(end) => second < end,
+            Self::Open => true,
+        }
+    }
+}
+
+/// How pods get a published revision.
+#[derive(Clone, Copy, Debug)]
+pub enum Arrival<'a> {
+    /// As new files.
+    Files {
+        /// The bake time, which their probes may have extended.
+        bake: u64,
+    },
+    /// By a restart with a new pin.
+    Pin {
+        /// The seconds since a workload has last been restarting.
+        restart_age: Option<u64>,
+    },
+    /// By a new stamp of their protected workload.
+    Stamp {
+        /// The digest of its pod spec.
+        code: &'a str,
+    },
+}
+
+/// How far a published revision has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// Any failure beyond `maxRejected` counts.
+    Baking,
+    /// Grave failures count.
+    Observed,
+    /// No new failure counts.
+    Settled,
+}
+
+/// The times of one published revision.
+#[derive(Clone, Copy)]
+pub struct Timeline<'a> {
+    /// The config's rules.
+    pub rollout: &'a Rollout,
+    /// The published revision.
+    pub head: &'a Head,
+    /// The windows.
+    pub times: Times,
+    /// The current time.
+    pub now: Timestamp,
+}
+
+impl Timeline<'_> {
+    /// The phase for pods that get the revision in this way.
+    #[must_use]
+    pub fn phase(&self, arrival: Arrival<'_>) -> Phase {
+        if self.head.rollout_state.baking_since.is_some() {
+            Phase::Baking
+        } else if self.window(arrival).covers(self.now.as_second()) {
+            Phase::Observed
+        } else {
+            Phase::Settled
+        }
+    }
+
+    /// Whether the health gate observes a change of files. It is for callers that have no pods at
+    /// hand, and so goes by the bake time of the rules.
+    #[must_use]
+    pub fn is_observed(&self) -> bool {
+        let bake = self.rollout.bake_time.map_or(0, Span::seconds);
+        self.is_gated_change() && self.phase(Arrival::Files { bake }) == Phase::Observed
+    }
+
+    /// The time in which failures count, of pods that get the revision in this way.
+    #[must_use]
+    pub fn window(&self, arrival: Arrival<'_>) -> Window {
+        let head = self.head;
+        match arrival {
+            _ if head.rollout_state.baking_since.is_some() => Window::Open,
+            Arrival::Files { bake } => self.window_of_files(bake),
+            // Pods may suffer from the revision that a rollback replaced.
+            _ if head.restored.is_some() => Window::Closed,
+            Arrival::Pin { restart_age } => restart_age.map_or(Window::Closed, |age| {
+                let length = match self.rollout.health_gate() {
+                    Some(_) => self.times.observation(),
+                    None => Times::UNGATED_OBSERVATION.cast_signed(),
+                };
+                Window::Until(self.now.as_second() - age.cast_signed() + length)
+            }),
+            Arrival::Stamp { code } => (self.proven_at(code))
+                .map_or(Window::Open, |at| self.times.observation_after(at, 0)),
+        }
+    }
+
+    /// The Unix second by which an incident must have been over not to count. It was then the work
+    /// of a candidate that was withdrawn, or the pods have proven the content since.
+    #[must_use]
+    pub fn forgiven_until(&self, code: Option<&String>) -> Option<i64> {
+        let withdrawn_at = self.head.rollout_state.health.withdrawn_at;
+        let aftermath = withdrawn_at.map(|at| at.as_second() + self.times.aftermath());
+        let proven_at = code.and_then(|code| self.proven_at(code));
+        aftermath.max(proven_at.map(Timestamp::as_second))
+    }
+
+    /// Content that comes back has an old proof.
+    fn proven_at(&self, code: &str) -> Option<Timestamp> {
+        let proof = proofs::of_content(self.head, &self.head.hash, code)?;
+        Some(proof.at.max(self.head.decided_at))
+    }
+
+    fn is_gated_change(&self) -> bool {
+        self.rollout.health_gate().is_some() && self.head.previous_hash.is_some()
+    }
+
+    fn window_of_files(&self, bake: u64) -> Window {
+        let (head, rollout) = (self.head, self.rollout);
+        let is_rollback = head.restored.is_some() && head.restored == head.last_good;
+        let has_aftermath = self.forgiven_until(None) > Some(self.now.as_second());
+        let after_publication =
+            |length| Window::Until(head.decided_at.as_second().saturating_add_unsigned(length));
+        if is_rollback || has_aftermath {
+            Window::Closed
+        } else if self.is_gated_change() {
+            let bake = rollout.bake_time.map_or(0, |_| bake);
+            self.times.observation_after(head.decided_at, bake)
+        } else if head.rollout_state.highest > head.revision {
+            // Pods may suffer from a later candidate.
+            Window::Closed
+        } else if rollout.bake_time.is_some() {
+            after_publication(bake)
+        } else {
+            let deadline = rollout.progress_deadline().seconds();
+            after_publication(Times::UNGATED_OBSERVATION.min(deadline).max(bake))
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! `spec.rollout.bakeTime`: observes a published revision, with every strategy, and restores the
+//! last good content if it fails (docs/adr/054-bake-after-publication.md).
+
+use jiff::Timestamp;
+use quorate_crds::{RollbackCause, Rollout, RolloutState, Span, Strategy, head::Head};
+
+use crate::{
+    decide::{
+        delivery::stamp,
+        facts::{
+            Action, BlockReason, Decision, DecisionInput, NoOpReason, Progress, RolloutInputs,
+            Times, Verdict, words::rough_duration,
+        },
+        pods::{self, Exposure, Stage},
+        verdict::{
+            Case,
+            gates::{Bake, GateResults},
+            returns,
+        },
+    },
+    store::{Availability, ObservedWorkload, PublishedHead},
+};
+
+/// How long a bake time is, as far as can be told now.
+struct Length {
+    /// The seconds from the publication to its end.
+    seconds: u64,
+    /// What it waits for, unless its end is fixed.
+    waits: Option<String>,
+}
+
+/// How long a published revision bakes. A Canary whose pods are all pinned cannot bake in its
+/// steps, so it does after its restarts.
+#[must_use]
+pub fn time(rollout: &Rollout, inputs: &RolloutInputs) -> Option<Span> {
+    let of_steps = rollout.steps.iter().filter_map(|step| step.bake_time).max();
+    let is_gated = inputs.is_for_restarts() && !rollout.gates.is_empty();
+    let at_least = is_gated.then_some(of_steps.unwrap_or(Span::of_seconds(1)));
+    rollout.bake_time.or(at_least)
+}
+
+/// Decides on a head that bakes. Returns `None` if it does not, or if new content replaces it at
+/// once. A candidate waits: gates could not tell its faults from those of the head.
+#[must_use]
+pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<Decision> {
+    let since = published.head.rollout_state.baking_since?;
+    let case = Case::new(context, &published.head);
+    let (head, inputs, rollout) = (case.head, case.inputs, &*case.rollout);
+    let has_successor = match context.desired {
+        Ok(desired) if !desired.is_known_as(&head.hash, head.inputs.as_ref()) => true,
+        Ok(desired) if !desired.is_explained_by(published) => {
+            return Some(Action::UpdateProvenance(desired.clone()).into());
+        }
+        _ => false,
+    };
+    if has_successor && rollout.strategy == Strategy::Immediate {
+        return None;
+    }
+    let is_promoted = inputs.control.force_promote == Some(head.revision);
+    // No pod is going to try it now. It stays unproven, and is judged when one does.
+    let has_no_pods =
+        (inputs.workload.as_ref()).is_some_and(|workload| workload.state.desired == 0);
+    let is_untried = inputs.is_held || inputs.is_aside() || has_no_pods;
+    let Some(time) = time(rollout, inputs).filter(|_| !is_promoted && !is_untried) else {
+        return Some(set_start(head, None).into());
+    };
+    if since.as_second() > inputs.now.as_second() + Times::CLOCK_SKEW {
+        return Some(set_start(head, Some(inputs.now)).into());
+    }
+    let mut readers = pods::readers(head, inputs);
+    let started = pods::started(head, inputs).into_iter();
+    readers.extend(started.filter(|exposure| Stage::of(exposure.pod).is_witness()));
+    let time = Span::of_seconds(pods::bake_time(rollout, Some(time), &readers));
+    let finding = case.finding();
+    let witnesses = finding.witnesses(&readers.iter().map(|reader| reader.pod).collect::<Vec<_>>());
+    let Length { seconds, waits } = match &inputs.workload {
+        Some(workload) => of_workload(&case, workload, since, time),
+        None => Length {
+            seconds: seconds_of_restarts(since, inputs) + time.seconds(),
+            waits: (inputs.last_restart_age == Some(0))
+                .then(|| "the bake time begins when all workloads have restarted".to_owned()),
+        },
+    };
+    let bake = Bake {
+        since,
+        seconds,
+        pods: &witnesses,
+    };
+    let mut gates = bake.evaluate(&rollout.gates, inputs);
+    // What a gate says before the first new pod runs, it says of the old content.
+    if inputs.workload.is_some() && stamp::seconds_tried(head, inputs).is_none() {
+        gates.due.clear();
+    }
+    let mut excused = None;
+    if let Some(gate) = rollout.health_gate() {
+        let of_others = gates.failure.clone();
+        gates.add_health(gate, &finding);
+        let is_of_health = |verdict: &Verdict| verdict.cause != RollbackCause::Gate;
+        if returns::excuses(head, &finding, inputs)
+            && gates.failure.as_ref().is_some_and(is_of_health)
+        {
+            excused = std::mem::replace(&mut gates.failure, of_others);
+            gates.has_unready_pods = false;
+        }
+    }
+    let excused = excused.map(|verdict| {
+        let why = "it stays, since the last good content has failed too: look for another cause";
+        format!("{}; {why}", verdict.reason)
+    });
+    let kept = excused.or_else(|| lack_of_pods(&case, since, time));
+    let verdict = case.verdict_while_baking(&bake, &gates);
+    let remedy = verdict.map(|verdict| case.act_on(verdict));
+    let action = match remedy.or(kept.map(|reason| Action::Block(BlockReason::Kept(reason)))) {
+        // Nothing is restored, so only the new content can help. The head keeps baking, and so
+        // never counts as good.
+        Some(Action::Block(_)) if has_successor => return None,
+        Some(action) => action,
+        None if gates.remaining > 0 || !gates.unmet.is_empty() => {
+            Action::NoOp(NoOpReason::Progressing)
+        }
+        None if inputs.relisted => set_start(head, None),
+        None => Action::Relist,
+    };
+    Some(Decision {
+        action,
+        progress: Some(progress(gates, waits, has_successor)),
+        problems: context.desired.as_ref().err().cloned(),
+    })
+}
+
+/// The bake time of a protected workload ends when the first new pod has been ready for `time`, and
+/// the workload has replaced the other pods that it can.
+fn of_workload(
+    case: &Case<'_>,
+    workload: &ObservedWorkload,
+    since: Timestamp,
+    time: Span,
+) -> Length {
+    let (head, inputs, name) = (case.head, case.inputs, &workload.reference);
+    let (passed, tried) = (
+        inputs.seconds_since(since),
+        stamp::seconds_tried(head, inputs),
+    );
+    let end = (passed + time.seconds()).saturating_sub(tried.unwrap_or_default());
+    let waits = match tried {
+        None if workload.state.availability == Availability::Paused => {
+            Some(format!("{name} replaces no pod until a person does"))
+        }
+        None => Some(format!(
+            "waiting for a pod of {name} to become ready with it"
+        )),
+        Some(_) if end > passed || stamp::has_settled(&case.rollout, head, inputs) => None,
+        Some(_) => Some(format!("waiting for {name} to replace its other pods")),
+    };
+    Length {
+        seconds: if waits.is_some() {
+            end.max(passed + 1)
+        } else {
+            end
+        },
+        waits,
+    }
+}
+
+/// Says so if a protected workload has had the deadline, and no pod runs the revision. That is not
+/// the fault of its content, which is judged when a pod does.
+fn lack_of_pods(case: &Case<'_>, since: Timestamp, time: Span) -> Option<String> {
+    let (inputs, deadline) = (case.inputs, case.rollout.progress_deadline());
+    let workload = inputs.workload.as_ref()?;
+    let waits_for_person =
+        inputs.control.paused || workload.state.availability == Availability::Paused;
+    let has_run = |exposure: &Exposure<'_>| {
+        !matches!(Stage::of(exposure.pod), Stage::Stranded | Stage::Preparing)
+    };
+    let is_late = inputs.seconds_since(since) >= time.seconds() + deadline.seconds();
+    let has_pod = pods::started(case.head, inputs).iter().any(has_run);
+    (is_late && !waits_for_person && !has_pod).then(|| {
+        format!(
+            "no pod of {} has started with it within {deadline}: its events and those of its pods \
+             say why",
+            workload.reference
+        )
+    })
+}
+
+/// How long the restarts have taken so far. Gates watch them too, and the bake time follows.
+fn seconds_of_restarts(since: Timestamp, inputs: &RolloutInputs) -> u64 {
+    let age = inputs.last_restart_age;
+    age.map_or(0, |age| inputs.seconds_since(since).saturating_sub(age))
+}
+
+fn progress(gates: GateResults, waits: Option<String>, has_successor: bool) -> Progress {
+    let mut message = waits.unwrap_or_else(|| match gates.remaining {
+        0 => format!("bake time over; {}", gates.unmet.join("; ")),
+        rest => format!("baking {} more", rough_duration(rest)),
+    });
+    if has_successor {
+        message += "; newer content waits for this, for `abort` or for `promote --force`";
+    }
+    Progress {
+        message,
+        gates_due: gates.due,
+        recheck_after: Some(gates.recheck_after),
+        ..Progress::default()
+    }
+}
+
+fn set_start(head: &Head, baking_since: Option<Timestamp>) -> Action {
+    Action::UpdateRollout(Box::new(RolloutState {
+        baking_since,
+        ..head.rollout_state.clone()
+    }))
+}

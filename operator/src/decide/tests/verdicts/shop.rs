@@ -1,0 +1,333 @@
+//! A protected workload whose content `new` was published at second 1000, after `old` had worked.
+
+use std::sync::Arc;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use quorate_crds::{Placement, Proof, RestartState, RestartStatus, StartUp};
+use serde_json::{from_value, json};
+
+use super::super::*;
+use crate::{
+    decide::{
+        delivery::replace::{Peers, Replacement},
+        facts::PinnedPod,
+    },
+    store::{
+        Availability, ObservedWorkload, Succession, Template, TemplateId,
+        health::{Exit, ExitCause, FirstReady, Incident, Origin, PodHealth, Probes, Start},
+    },
+};
+
+pub const PUBLISHED: i64 = 1000;
+
+/// What a pod does. The numbers are seconds before now.
+#[derive(Clone, Copy, Debug)]
+pub enum Doing {
+    /// It became ready then.
+    Serving(i64),
+    /// It lost its readiness then, after a minute of work.
+    Down(i64),
+    /// It was down for 35 s, until then.
+    Recovered(i64),
+    /// It has run since then, and has never been ready.
+    Starting(i64),
+    /// It has failed to start this many times.
+    FailedStarts(i32),
+    /// It has worked for a minute, and then crashed this many times.
+    Crashed(i32),
+    /// It has worked for a minute, and ended with code 0.
+    Resting,
+    /// Kubelet has been unable to create its container since then.
+    Uncreatable(i64),
+    /// It has no node.
+    Pending,
+}
+
+pub struct Shop {
+    pub spec: DistributedConfigSpec,
+    pub head: Head,
+    pub log: Log,
+    pub workload: ObservedWorkload,
+    /// The content of each pod, and what it does.
+    pub pods: Vec<(&'static str, Doing)>,
+    pub control: quorate_crds::RolloutControl,
+    pub now: i64,
+}
+
+fn time(second: i64) -> Timestamp {
+    Timestamp::from_second(second).unwrap()
+}
+
+impl Shop {
+    /// The time is 100 s into the bake time.
+    pub fn new(succession: Succession, desired: usize) -> Self {
+        let reference = json!({"kind": "Deployment", "name": "web"});
+        let mut head = Head::next(None, 2, bundle("new"), time(PUBLISHED));
+        (head.previous_hash, head.last_good) = (Some(bundle("old").hash()), Some(1));
+        head.rollout_state.baking_since = Some(time(PUBLISHED));
+        let mut log = log(&[1, 2]);
+        log.get_mut(&1).unwrap().hash = bundle("old").hash();
+        log.get_mut(&2).unwrap().hash = bundle("new").hash();
+        let mut shop = Self {
+            spec: from_value(json!({"workload": reference})).unwrap(),
+            head,
+            log,
+            workload: ObservedWorkload {
+                reference: from_value(reference).unwrap(),
+                state: Template {
+                    desired,
+                    succession,
+                    progress: Some(0),
+                    availability: Availability::Progressing,
+                    ..Template::default()
+                },
+                generation: 1,
+                template: TemplateId {
+                    stamp: Some("2".into()),
+                    code: "image-a".into(),
+                    ..TemplateId::default()
+                },
+                template_seen_at: time(PUBLISHED),
+                refused_since: None,
+                bypassed_version: None,
+                uses: BTreeMap::new(),
+                wait: None,
+                versions: Vec::new(),
+            },
+            pods: Vec::new(),
+            control: quorate_crds::RolloutControl::default(),
+            now: PUBLISHED + 100,
+        };
+        shop.prove("old", 0);
+        shop
+    }
+
+    fn prove(&mut self, content: &str, second: i64) {
+        let proof = Proof {
+            hash: bundle(content).hash(),
+            code: self.workload.template.code.clone(),
+            start: StartUp {
+                seconds: 2,
+                crashes: 0,
+            },
+            at: time(second),
+        };
+        self.head.rollout_state.proven.insert(0, proof);
+    }
+
+    /// The bake time has ended so many seconds ago.
+    pub fn observed_for(mut self, seconds: i64) -> Self {
+        self.head.rollout_state.baking_since = None;
+        self.prove("new", self.now);
+        self.after(seconds)
+    }
+
+    pub fn after(mut self, seconds: i64) -> Self {
+        self.now += seconds;
+        self
+    }
+
+    pub fn with(mut self, pods: &[(&'static str, Doing)]) -> Self {
+        self.pods = pods.to_vec();
+        self
+    }
+
+    pub fn release(mut self, code: &str) -> Self {
+        self.workload.template.code = code.into();
+        self
+    }
+
+    pub fn aborted(mut self) -> Self {
+        self.control.abort = Some(self.head.revision);
+        self
+    }
+
+    pub fn inputs(&self) -> RolloutInputs {
+        let is_member = matches!(
+            self.workload.state.succession,
+            Succession::Ordered | Succession::Parallel
+        );
+        let pinned = |(ordinal, (content, doing)): (i64, &(&str, Doing))| {
+            let mut health = health(*doing, self.now);
+            health.is_member = is_member;
+            let hash = bundle(content).hash();
+            PinnedPod {
+                pod: Pod {
+                    uid: format!("web-{ordinal}"),
+                    name: format!("web-{ordinal}"),
+                    ready: matches!(doing, Doing::Serving(_) | Doing::Recovered(_)),
+                    terminating: false,
+                    placement: Placement::default(),
+                    health,
+                },
+                is_current: hash == self.head.hash,
+                hash: Some(hash),
+                has_current_code: true,
+            }
+        };
+        let ordinals = self.workload.state.first_ordinal..;
+        RolloutInputs {
+            pinned: ordinals.zip(&self.pods).map(pinned).collect(),
+            workload: Some(Arc::new(self.workload.clone())),
+            control: self.control,
+            now: time(self.now),
+            ..inputs()
+        }
+    }
+
+    /// The next action, while the sources have the content `new`.
+    pub fn action(&self) -> Action {
+        let context = DecisionInput {
+            spec: &self.spec,
+            observed: &owned(self.head.clone()),
+            candidate: &ObservedCandidate::Absent,
+            log: &self.log,
+            is_archiving: false,
+            desired: &Ok(desired(bundle("new"))),
+            inputs: &self.inputs(),
+        };
+        decide(&context).action
+    }
+
+    /// Applies actions until one publishes a revision, or none is left.
+    pub fn step(mut self) -> Self {
+        for _ in 0..5 {
+            let action = self.action();
+            let source = match action {
+                Action::Restore { .. } => Some(head(1, "old", None)),
+                _ => None,
+            };
+            let next = NextHead {
+                spec: &self.spec,
+                before: Some(&self.head),
+                log: &self.log,
+                highest: self.head.revision,
+                inputs: &self.inputs(),
+            };
+            let Some(next) = next.after(&action, source) else {
+                break;
+            };
+            let is_published = next.revision != self.head.revision;
+            self.head = next;
+            if is_published {
+                let mut entry = log(&[0]).remove(&0).unwrap();
+                entry.hash.clone_from(&self.head.hash);
+                (entry.time, entry.restored) = (self.head.decided_at, self.head.restored);
+                self.log.insert(self.head.revision, entry);
+                break;
+            }
+        }
+        self
+    }
+
+    pub fn content(&self) -> &'static str {
+        let mut all = ["old", "new"].into_iter();
+        all.find(|content| bundle(content).hash() == self.head.hash)
+            .unwrap()
+    }
+
+    /// The pod that the operator deletes during the restart for the published content.
+    pub fn deleted(&self) -> Option<String> {
+        let inputs = self.inputs();
+        let restart = json!({
+            "workload": self.workload.reference, "uid": "", "state": RestartState::Restarting,
+            "since": MicroTime(time(self.now)), "revision": 3, "hash": "",
+        });
+        let replacement = Replacement {
+            workload: &self.workload.state,
+            restart: &from_value::<RestartStatus>(restart).unwrap(),
+            head: &self.head,
+            starts: pods::starts(&rollout_of(&self.spec), &self.head, &inputs),
+            peers: Peers {
+                pods: inputs.pinned.iter().map(|pinned| &pinned.pod).collect(),
+                desired: Some(self.workload.state.desired),
+            },
+        };
+        let outdated = inputs.pinned.iter().filter(|pinned| !pinned.is_current);
+        replacement.stuck(outdated).map(|pod| pod.name.clone())
+    }
+}
+
+fn health(doing: Doing, now: i64) -> PodHealth {
+    let loss = |from, until| Incident {
+        exit: None,
+        from,
+        until,
+        seen_at: from,
+    };
+    let end = |run: i64, cause| Incident {
+        exit: Some(Exit {
+            container: "app".into(),
+            code: i32::from(cause == ExitCause::Own),
+            started_at: now - 1 - run,
+            cause,
+        }),
+        ..loss(now - 1, Some(now - 1))
+    };
+    // When the last run began, whether the pod has been ready, and what has happened.
+    let (began, was_ready, incidents) = match doing {
+        Doing::Serving(ago) => (now - ago, true, vec![]),
+        Doing::Down(ago) => (now - ago - 60, true, vec![loss(now - ago, None)]),
+        Doing::Recovered(ago) => {
+            let outage = loss(now - ago - 35, Some(now - ago));
+            (now - ago - 95, true, vec![outage])
+        }
+        Doing::Starting(ago) | Doing::Uncreatable(ago) => {
+            (now - ago, false, vec![loss(now - ago, None)])
+        }
+        Doing::FailedStarts(_) => (
+            now - 2,
+            false,
+            vec![loss(now - 5, None), end(1, ExitCause::Own)],
+        ),
+        Doing::Crashed(_) => (
+            now - 61,
+            true,
+            vec![end(60, ExitCause::Own), loss(now - 1, None)],
+        ),
+        Doing::Resting => (
+            now - 61,
+            true,
+            vec![end(60, ExitCause::Finished), loss(now - 1, None)],
+        ),
+        Doing::Pending => (now, false, vec![]),
+    };
+    let has_run = !matches!(doing, Doing::Uncreatable(_) | Doing::Pending);
+    let changes = incidents
+        .iter()
+        .map(|incident| incident.until.unwrap_or(incident.from));
+    PodHealth {
+        listed_at: now,
+        changed_at: changes.fold(began, i64::max),
+        is_backing_off: incidents.iter().any(|incident| incident.exit.is_some()),
+        incidents,
+        probes: Probes {
+            recovery: 2,
+            ..Probes::default()
+        },
+        start: Start {
+            running_since: has_run.then_some(began),
+            running_seen_at: began,
+            crashes: match doing {
+                Doing::FailedStarts(times) | Doing::Crashed(times) => times,
+                Doing::Resting => 7,
+                _ => 0,
+            },
+            uncreatable_since: matches!(doing, Doing::Uncreatable(_)).then_some(began),
+            is_unplaced: matches!(doing, Doing::Pending),
+            ready: was_ready.then_some(FirstReady {
+                at: began,
+                seen_at: began,
+                took: 2,
+            }),
+            ..Start::default()
+        },
+        origin: Some(Box::new(Origin {
+            created_at: began,
+            ..Origin::default()
+        })),
+        created_at: began,
+        workload: "web".into(),
+        ..PodHealth::default()
+    }
+}

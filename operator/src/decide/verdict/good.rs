@@ -1,0 +1,183 @@
+//! Says which revisions are good, and so what a rollback restores.
+//!
+//! Guarantees that a release which changes a protected workload's pod spec and its content together
+//! never gets the old content.
+
+use std::collections::BTreeSet;
+
+use quorate_crds::{Proof, ReplicaState, Rollout, RolloutState, Span, head::Head};
+
+use crate::{
+    decide::{
+        facts::{Action, RestartOutcome, RolloutInputs, proofs},
+        pods::{
+            self,
+            rejections::{rejections, within_deadline},
+        },
+    },
+    store::{Log, ReplicaReport},
+};
+
+/// The most proofs that a head keeps.
+const MAX_PROOFS: usize = 8;
+
+/// Whether the published revision is good to roll back to.
+///
+/// All pods must run it, or have left it for the candidate, except for the tolerated number of
+/// rejections. Not having rejected it yet is not enough, since pods may not have read it yet. Pods
+/// that cannot follow the head do not count. Without any pods, a revision is good when its deadline
+/// has passed. Restarts must have succeeded, and the pods must not have failed with it.
+#[must_use]
+pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
+    // Its gates may still fail.
+    if head.rollout_state.baking_since.is_some() {
+        return false;
+    }
+    if inputs.workload.is_some() {
+        return proofs::with_any_code(head, &head.hash).is_some();
+    }
+    if head.rollout_state.blamed.is_some() || pods::is_in_doubt(rollout, head, inputs) {
+        return false;
+    }
+    let (total, rejections) = rejections(head, inputs);
+    // A pin may name any revision, so only a rollback is good before pods have run it.
+    if head.restored.is_some() && head.restored == head.last_good {
+        return rejections.len() <= rollout.max_rejected().at_most(total);
+    }
+    if matches!(
+        inputs.restarts,
+        RestartOutcome::Unfinished | RestartOutcome::Failed(_) | RestartOutcome::Rejected(_)
+    ) {
+        return false;
+    }
+    let following: Vec<_> = inputs.following().collect();
+    if following.is_empty() {
+        return match inputs.restarts {
+            RestartOutcome::NoWorkloads => has_lasted(rollout, head, inputs),
+            _ => inputs.restarts == RestartOutcome::Succeeded,
+        };
+    }
+    let proposed = head
+        .rollout_state
+        .rollout
+        .as_ref()
+        .map(|active| active.proposal.revision);
+    let runs_it = |replica: &ReplicaReport| {
+        replica
+            .running_revision
+            .is_some_and(|running| running == head.revision || Some(running) == proposed)
+    };
+    let running = following
+        .iter()
+        .filter(|(_, replica)| runs_it(replica) && !rejections.contains(replica))
+        .count();
+    running > 0 && running + rollout.max_rejected().at_most(following.len()) >= following.len()
+}
+
+/// Whether pods run a revision of the log, after the head was lost. As many as may reject it may
+/// run an older one. Pods that cannot follow the head anyway do not count, nor do those without
+/// files.
+#[must_use]
+pub fn is_running(rollout: &Rollout, revision: i64, inputs: &RolloutInputs) -> bool {
+    let running: Vec<i64> = inputs
+        .reporting()
+        .filter(|(_, replica)| replica.state != ReplicaState::Stale)
+        .filter_map(|(_, replica)| replica.running_revision)
+        .collect();
+    let older = running.iter().filter(|other| **other < revision).count();
+    older <= rollout.max_rejected().at_most(running.len())
+}
+
+/// Whether a revision has outlasted its deadline or its bake time.
+fn has_lasted(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
+    let age = inputs.seconds_since(head.decided_at);
+    !within_deadline(rollout, head, inputs)
+        || rollout.bake_time.is_some_and(|time| age >= time.seconds())
+}
+
+/// The good revisions in the log, from the good revision `newest` down. Each entry names the one
+/// that was good before it.
+pub fn good_revisions(newest: i64, log: &Log) -> impl Iterator<Item = i64> {
+    let named = log.values().filter_map(|entry| entry.last_good);
+    let good: BTreeSet<i64> = named.chain([newest]).collect();
+    good.into_iter()
+        .rev()
+        .filter(move |revision| *revision <= newest && log.contains_key(revision))
+}
+
+/// The newest archived good revision, if its content differs from the published one.
+pub(super) fn restorable(head: &Head, log: &Log) -> Option<i64> {
+    let good = good_revisions(head.last_good?, log).next();
+    good.filter(|good| log.get(good).is_some_and(|entry| entry.hash != head.hash))
+}
+
+/// Whether the present pod spec of a protected workload has worked with a revision.
+pub(super) fn suits(revision: i64, head: &Head, log: &Log, inputs: &RolloutInputs) -> bool {
+    let known = inputs.code().zip(log.get(&revision));
+    known.is_none_or(|(code, entry)| proofs::of_content(head, &entry.hash, code).is_some())
+}
+
+/// Whether the observation period of a revision is over. The first one is no change, and restored
+/// content is as old as its source.
+fn has_passed(revision: i64, bake: u64, log: &Log, inputs: &RolloutInputs) -> bool {
+    log.get(&revision).is_none_or(|entry| {
+        let source = entry.restored.filter(|source| *source < revision);
+        let observation = inputs.times.observation_after(entry.time, bake);
+        revision == 1
+            || !observation.covers(inputs.now.as_second())
+            || source.is_some_and(|source| has_passed(source, bake, log, inputs))
+    })
+}
+
+/// The revisions that a rollback may restore: the newest good one and, if that is still under
+/// observation, the newest that has passed it.
+#[must_use]
+pub fn choices(rollout: &Rollout, head: &Head, log: &Log, inputs: &RolloutInputs) -> Vec<i64> {
+    let Some(newest) = restorable(head, log) else {
+        return Vec::new();
+    };
+    let hash = |revision: i64| log.get(&revision).map(|entry| &entry.hash);
+    let bake = rollout.bake_time.map_or(0, Span::seconds);
+    let passed = good_revisions(newest, log).find(|good| has_passed(*good, bake, log, inputs));
+    let passed = passed.filter(|passed| {
+        rollout.health_gate().is_some()
+            && ![hash(newest), Some(&head.hash)].contains(&hash(*passed))
+            && suits(*passed, head, log, inputs)
+    });
+    [newest].into_iter().chain(passed).collect()
+}
+
+pub(super) fn with_proof(state: &RolloutState, new: Option<Proof>) -> RolloutState {
+    let all = new.into_iter().chain(state.proven.iter().cloned());
+    RolloutState {
+        proven: all.take(MAX_PROOFS).collect(),
+        ..state.clone()
+    }
+}
+
+/// Records that the pods of a protected workload work with the published content, once it does not
+/// bake.
+#[must_use]
+pub fn record_proof(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<Action> {
+    let (state, code) = (&head.rollout_state, inputs.code()?);
+    if state.baking_since.is_some() || proofs::of_content(head, &head.hash, code).is_some() {
+        return None;
+    }
+    let started = pods::started(head, inputs);
+    let ready = started
+        .iter()
+        .map(|exposure| exposure.pod)
+        .filter(|pod| pod.ready);
+    let start = pods::start_up(ready)?;
+    if pods::of_head(rollout, head, inputs).is_suspect() {
+        return None;
+    }
+    let new = Proof {
+        hash: head.hash.clone(),
+        code: code.clone(),
+        start,
+        at: inputs.now,
+    };
+    let state = with_proof(state, Some(new));
+    Some(Action::UpdateRollout(Box::new(state)))
+}

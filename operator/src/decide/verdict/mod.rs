@@ -1,0 +1,207 @@
+//! Judges a published revision, and chooses the remedy.
+//!
+//! 1. A [`Case`] turns what pods, gates and people say into at most one [`Verdict`].
+//! 2. [`Case::remedy`] answers it with the mildest [`Remedy`] that ends the damage.
+//! 3. [`returns`] says when content that was taken back is tried again.
+//!
+//! Guarantees that a later change does not hide an earlier one: a revision stays under observation
+//! beside a candidate, and a late failure goes back to content that has passed its own observation.
+
+pub mod archive;
+pub mod fallback;
+pub mod gates;
+pub mod good;
+pub mod implied_gates;
+pub mod rejected;
+mod remedy;
+pub mod returns;
+pub mod second_vote;
+
+use std::borrow::Cow;
+
+use quorate_crds::{Gate, RollbackCause, Rollout, RolloutState, head::Head};
+
+use self::gates::{Bake, GateResults};
+use super::{
+    facts::{Action, DecisionInput, RestartOutcome, RolloutInputs, Verdict, rollout_of},
+    pods::{self, Finding, Stage, rejections},
+};
+
+pub use remedy::{Obstacle, Remedy};
+
+/// The published revision of a config, with all that can be held against it.
+pub struct Case<'a> {
+    /// The facts.
+    pub context: &'a DecisionInput<'a>,
+    /// The published revision.
+    pub head: &'a Head,
+    /// The config's rules.
+    pub rollout: Cow<'a, Rollout>,
+    /// The pods, the gates and the time.
+    pub inputs: &'a RolloutInputs,
+}
+
+impl<'a> Case<'a> {
+    /// The case of this head.
+    #[must_use]
+    pub fn new(context: &'a DecisionInput<'a>, head: &'a Head) -> Self {
+        Self {
+            context,
+            head,
+            rollout: rollout_of(context.spec),
+            inputs: context.inputs,
+        }
+    }
+
+    /// What the health of the pods says.
+    #[must_use]
+    pub fn finding(&self) -> Finding<'a> {
+        pods::of_head(&self.rollout, self.head, self.inputs)
+    }
+
+    fn deadline(&self) -> i64 {
+        self.rollout.progress_deadline().seconds().cast_signed()
+    }
+
+    /// The verdict that holds in every phase.
+    #[must_use]
+    pub fn verdict(&self) -> Option<Verdict> {
+        let has_way_back = good::restorable(self.head, self.context.log).is_some();
+        self.verdict_of_restarts()
+            .or_else(|| rejections::verdict(&self.rollout, self.head, has_way_back, self.inputs))
+            .or_else(|| self.verdict_of_health())
+    }
+
+    /// The verdict during the bake time, in which one failure beyond `maxRejected` is enough.
+    #[must_use]
+    pub fn verdict_while_baking(&self, bake: &Bake<'_>, gates: &GateResults) -> Option<Verdict> {
+        let (head, inputs) = (self.head, self.inputs);
+        if inputs.control.abort == Some(head.revision) {
+            return Some(Verdict::aborted());
+        }
+        // Other gates end by their failure limit. A deadline would blame them for an absent
+        // operator.
+        let deadline = self.rollout.progress_deadline();
+        let is_late = gates.has_unready_pods
+            && inputs.seconds_since(bake.since) >= bake.seconds + deadline.seconds();
+        let lateness = || Verdict {
+            cause: RollbackCause::Deadline,
+            reason: format!("{deadline} after the bake time: {}", gates.unmet.join("; ")),
+        };
+        self.verdict()
+            .or_else(|| rejections::excess(&self.rollout, head, inputs))
+            .or_else(|| gates.failure.clone())
+            .or_else(|| is_late.then(lateness))
+    }
+
+    fn verdict_of_restarts(&self) -> Option<Verdict> {
+        match &self.inputs.restarts {
+            RestartOutcome::Failed(workload)
+                if self.head.restored.is_none() && !self.lacks_only_nodes() =>
+            {
+                let deadline = self.rollout.progress_deadline();
+                Some(Verdict {
+                    cause: RollbackCause::Deadline,
+                    reason: format!(
+                        "{workload} was not available within {deadline} of its restart's last progress"
+                    ),
+                })
+            }
+            RestartOutcome::Rejected(verdict) => Some(verdict.clone()),
+            _ => None,
+        }
+    }
+
+    /// Whether pinned pods work with the revision, and all that are down have no node.
+    fn lacks_only_nodes(&self) -> bool {
+        let staying = || self.inputs.staying_pinned();
+        let down = || staying().filter(|pinned| !pinned.pod.ready);
+        staying().any(|pinned| pinned.pod.ready && pinned.has(self.head))
+            && down().next().is_some()
+            && down().all(|pinned| Stage::of(&pinned.pod) == Stage::Stranded)
+    }
+
+    /// The verdict of grave failures in the observation period, and of a restart that cannot
+    /// succeed. There is none without a way back, since the status shows such failures anyway.
+    #[must_use]
+    pub fn verdict_of_health(&self) -> Option<Verdict> {
+        let (head, inputs, gate) = (self.head, self.inputs, self.rollout.health_gate());
+        let is_chosen =
+            head.restored.is_some() || inputs.control.force_promote == Some(head.revision);
+        let is_restarting = inputs.restarts == RestartOutcome::Unfinished;
+        let is_judged = (gate.is_some() || is_restarting) && !is_chosen && !inputs.is_aside();
+        let way_back = good::restorable(head, self.context.log).filter(|_| is_judged)?;
+        if !good::suits(way_back, head, self.context.log, inputs) {
+            return None;
+        }
+        if let Some(earlier) = rejected::verdict_for_other_code(head, inputs) {
+            return Some(earlier);
+        }
+        let finding = self.finding();
+        if returns::excuses(head, &finding, inputs) {
+            return None;
+        }
+        let of_restart = || {
+            finding
+                .blame()
+                .filter(|_| is_restarting && finding.cannot_start())
+        };
+        gate.and_then(|gate| self.verdict_of_observation(gate, &finding))
+            .or_else(of_restart)
+    }
+
+    fn verdict_of_observation(&self, gate: &Gate, finding: &Finding<'_>) -> Option<Verdict> {
+        let is_observed = finding.window().covers(self.inputs.now.as_second());
+        let suspicion = || fallback::suspicion(self.head, self.inputs).filter(|_| is_observed);
+        let verdict = self.grave_failure(finding).or_else(suspicion)?;
+        Some(verdict.within(&format!("gate {}", gate.name)))
+    }
+
+    /// Grave failures count unless an operator that was away finds them long after the observation.
+    fn grave_failure(&self, finding: &Finding<'_>) -> Option<Verdict> {
+        let lately = self.inputs.now.as_second() - self.inputs.times.observation();
+        let is_recent = !self.inputs.pinned.is_empty() || finding.window().covers(lately);
+        finding.blame().filter(|_| is_recent && finding.is_grave())
+    }
+
+    /// Records in the head that pods have failed with its revision, since they and their history
+    /// may be gone when the next revision needs to know. An action that replaces it comes first.
+    #[must_use]
+    pub fn record_blame(&self, action: &Action) -> Option<Action> {
+        let (head, inputs, state) = (self.head, self.inputs, &self.head.rollout_state);
+        let stays = matches!(
+            action,
+            Action::NoOp(_) | Action::Block(_) | Action::CreateCandidate(_)
+        );
+        // Content of a protected workload is good only by its proof.
+        if !stays || state.blamed.is_some() || self.context.spec.workload.is_some() {
+            return None;
+        }
+        let finding = self.finding();
+        let blame = match self.rollout.health_gate() {
+            // The candidate may be the cause, which the next seconds show.
+            Some(_) if state.rollout.is_some() => return None,
+            Some(_) if returns::excuses(head, &finding, inputs) => None,
+            Some(_) if state.baking_since.is_none() => self.grave_failure(&finding),
+            _ => finding.blame(),
+        };
+        let blame = blame.or_else(|| fallback::suspicion(head, inputs));
+        // Members that recover by themselves have not failed with it.
+        if blame
+            .as_ref()
+            .is_some_and(|verdict| self.hindrance(verdict).is_some())
+        {
+            return None;
+        }
+        // New pods may also have a new image, which older content need not suit, so their crashes
+        // mark a change and never roll it back. A bake time has a verdict of its own.
+        let is_change =
+            head.previous_hash.is_some() && head.restored.is_none() && state.baking_since.is_none();
+        let reason = (blame.map(|verdict| verdict.reason))
+            .or_else(|| finding.failed_starts().filter(|_| is_change))?;
+        Some(Action::UpdateRollout(Box::new(RolloutState {
+            blamed: Some(reason),
+            ..state.clone()
+        })))
+    }
+}

@@ -1,0 +1,319 @@
+//! Keeps the head's memory of content that was rolled back.
+//!
+//! A verdict is about one content with one pod spec. So a protected workload's new pod spec tries
+//! rejected content anew, and what happens then says nothing about the earlier pod spec.
+
+use jiff::Timestamp;
+use quorate_crds::{
+    ContentStanding as Standing, DistributedConfigSpec, PodSet, Proof, RejectedContent,
+    RollbackCause, RolledBack, Rollout, RolloutState, Validation, head::Head, pod_id,
+};
+use quorate_resolve::workload::Content;
+
+use super::good::with_proof;
+use crate::{
+    decide::{
+        facts::{
+            DecisionInput, Desired, RolloutInputs, Times, Verdict, proofs, words::rough_duration,
+        },
+        pods::{Finding, Victims, stage::running_for},
+    },
+    store::Pod,
+};
+
+/// The most contents that a head remembers.
+const MAX_CONTENTS: usize = 8;
+
+/// The most characters of each reason.
+const MAX_REASON: usize = 300;
+
+/// The most pods that a head names as victims.
+const MAX_VICTIMS: usize = 1000;
+
+/// A rollback, with what the pods have said of its content.
+pub struct Rollback<'a> {
+    /// The config's rules.
+    pub rollout: &'a Rollout,
+    /// What the pods have said.
+    pub finding: &'a Finding<'a>,
+    /// The pods and the time.
+    pub inputs: &'a RolloutInputs,
+    /// Why the content is rolled back.
+    pub cause: RollbackCause,
+    /// Another good revision that could have been restored.
+    pub alternative: Option<i64>,
+}
+
+impl Rollback<'_> {
+    /// Records the rollback in the state that follows it.
+    pub fn record(&self, state: &mut RolloutState, mut rollback: RolledBack) {
+        let is_gated = self.rollout.health_gate().is_some();
+        let returned = state.rejected(&rollback.hash);
+        let returned = returned.filter(|before| before.standing.has_returned());
+        let (retries, excuses) = returned.map_or((0, 0), |before| (before.retries, before.excuses));
+        // Older releases have not counted, and a new pod spec begins without a second try.
+        let has_had_second_try =
+            retries > 0 || excuses > 0 || returned.is_some_and(|before| before.code.is_none());
+        let standing = self.standing(has_had_second_try);
+        let pause = self.inputs.times.retry_pause(retries);
+        let pause = pause.filter(|_| self.may_retry(&rollback.hash));
+        if standing == Standing::Withdrawn {
+            rollback.reason += "; it is tried once more when they are well";
+        } else if let Some(pause) = pause {
+            let pause = rough_duration(pause.cast_unsigned());
+            rollback.reason +=
+                &format!("; no pod has worked with it, so it is tried again after {pause}");
+        }
+        let new = RejectedContent {
+            rollback: RolledBack {
+                reason: rollback.reason.chars().take(MAX_REASON).collect(),
+                ..rollback.clone()
+            },
+            standing,
+            alternative: self.alternative.filter(|_| standing != Standing::Final),
+            cause: Some(self.cause),
+            code: self.inputs.code().cloned(),
+            retry_at: pause
+                .and_then(|pause| Timestamp::from_second(rollback.at.as_second() + pause).ok()),
+            retries,
+            excuses,
+        };
+        let health = &mut state.health;
+        health.starts.retain(|known| known.hash != rollback.hash);
+        (health.rejected).retain(|other| other.rollback.hash != rollback.hash);
+        health.rejected.insert(0, new);
+        health.rejected.truncate(MAX_CONTENTS);
+        health.withdrawn_at = self
+            .is_shared()
+            .then_some(rollback.at)
+            .or(health.withdrawn_at);
+        health.victims = self.victims().filter(|_| is_gated);
+        state.rolled_back = Some(rollback);
+    }
+
+    /// Whether the pods without the content have failed too, whichever gate was the first to tell.
+    fn is_shared(&self) -> bool {
+        self.rollout.health_gate().is_some()
+            && self.finding.blame().is_none()
+            && self.finding.shared_failure().is_some()
+    }
+
+    fn standing(&self, has_had_second_try: bool) -> Standing {
+        let has_gated_failures =
+            self.rollout.health_gate().is_some() && self.finding.has_failures();
+        if has_had_second_try || self.cause == RollbackCause::Aborted {
+            Standing::Final
+        } else if self.is_shared() {
+            Standing::Withdrawn
+        } else if has_gated_failures || self.finding.cannot_start() {
+            Standing::Blamed
+        } else {
+            Standing::Final
+        }
+    }
+
+    /// Whether another try costs little: the content has served nobody, its pods have failed soon,
+    /// and the old pods of their workloads have kept serving.
+    fn may_retry(&self, hash: &str) -> bool {
+        let inputs = self.inputs;
+        let has_serving_peer = |pod: &Pod| {
+            inputs.staying_pinned().any(|old| {
+                let is_peer = old.pod.health.workload == pod.health.workload;
+                is_peer && old.pod.ready && old.hash.as_deref() != Some(hash)
+            })
+        };
+        let deadline = self.rollout.progress_deadline().seconds().cast_signed();
+        let has_failed_soon = |pod: &Pod| pod.health.crashes() > 0 || running_for(pod) < deadline;
+        let mut failed = self.finding.failed().map(|exposure| exposure.pod);
+        self.cause == RollbackCause::NeverWorked
+            && inputs.pods.is_empty()
+            && self.finding.has_failures()
+            && failed.all(|pod| has_serving_peer(pod) && has_failed_soon(pod))
+    }
+
+    /// Includes those of the last rollback that are still down.
+    fn victims(&self) -> Option<PodSet> {
+        let reloads = |pod: &Pod| {
+            let report = self.inputs.replicas.get(&pod.uid);
+            report.is_some_and(|report| report.reload.error.is_none())
+        };
+        let exposed = self.finding.exposed().into_iter();
+        let exposed = exposed.filter(|(pod, is_troubled)| *is_troubled || reloads(pod));
+        let earlier = Victims::of(self.inputs).into_iter().flat_map(Victims::down);
+        let all = earlier.chain(exposed.map(|(pod, _)| pod));
+        let all = all.filter(|pod| pod.health.origin.is_none());
+        let set = PodSet {
+            at: self.inputs.now,
+            pods: all.take(MAX_VICTIMS).map(|pod| pod_id(&pod.uid)).collect(),
+        };
+        (!set.pods.is_empty()).then_some(set)
+    }
+}
+
+/// The good revision to restore next, if pods fail on the restored one too.
+#[must_use]
+pub fn alternative(head: &Head) -> Option<i64> {
+    let state = &head.rollout_state;
+    head.restored?;
+    state
+        .rejected(&state.rolled_back.as_ref()?.hash)?
+        .alternative
+}
+
+/// Records that the alternative is restored, so that pods get their time anew.
+pub fn record_alternative(state: &mut RolloutState, now: Timestamp) {
+    for rejected in &mut state.health.rejected {
+        rejected.alternative = None;
+    }
+    if let Some(victims) = &mut state.health.victims {
+        victims.at = now;
+    }
+}
+
+/// Records that content begins a rollout. Unless it has returned by itself, it begins anew.
+pub fn begin(state: &mut RolloutState, hash: &str) {
+    state.rolled_back = None;
+    let all = &mut state.health.rejected;
+    all.retain(|rejected| rejected.rollback.hash != hash || rejected.standing.has_returned());
+}
+
+/// The state in which rolled back content returns.
+#[must_use]
+pub fn returned(
+    head: &Head,
+    hash: &str,
+    standing: Standing,
+    code: Option<&String>,
+) -> RolloutState {
+    let mut state = head.rollout_state.clone();
+    amend(&mut state, hash, |rejected| {
+        let count = match standing {
+            Standing::Excused => &mut rejected.excuses,
+            _ => &mut rejected.retries,
+        };
+        *count = count.saturating_add(1);
+        (rejected.standing, rejected.code) = (standing, code.cloned());
+    });
+    state
+}
+
+fn amend(state: &mut RolloutState, hash: &str, change: impl FnOnce(&mut RejectedContent)) {
+    state.rolled_back = None;
+    let mut all = state.health.rejected.iter_mut();
+    if let Some(rejected) = all.find(|rejected| rejected.rollback.hash == hash) {
+        rejected.retry_at = None;
+        change(rejected);
+    }
+}
+
+/// The earlier rollbacks whose content is not proposed again by itself.
+fn remembered(head: &Head, times: Times, now: Timestamp) -> impl Iterator<Item = &RolledBack> {
+    let all = head.rollout_state.health.rejected.iter();
+    all.filter(|rejected| !rejected.standing.has_returned())
+        .map(|rejected| &rejected.rollback)
+        .filter(move |rollback| now.as_second() - rollback.at.as_second() < times.memory())
+}
+
+/// The state in which an earlier rollback counts again, since its content is desired again.
+#[must_use]
+pub fn recall(head: &Head, desired: &Desired, inputs: &RolloutInputs) -> Option<RolloutState> {
+    let is_desired =
+        |rollback: &&RolledBack| desired.is_known_as(&rollback.hash, rollback.inputs.as_ref());
+    let state = &head.rollout_state;
+    if state.rolled_back.iter().any(|last| is_desired(&last)) {
+        return None;
+    }
+    let earlier = remembered(head, inputs.times, inputs.now).find(is_desired)?;
+    Some(RolloutState {
+        rolled_back: Some(earlier.clone()),
+        ..state.clone()
+    })
+}
+
+/// A new version of a protected workload's pod template.
+pub struct NewVersion<'a> {
+    /// The digest of its pod spec.
+    pub code: &'a str,
+    /// What its sources amount to.
+    pub sources: &'a Content,
+    /// The windows of time.
+    pub times: Times,
+    /// The current time.
+    pub now: Timestamp,
+}
+
+impl NewVersion<'_> {
+    /// Whether it gets the published content in place of its sources.
+    ///
+    /// A new pod spec gets the sources as they are, as it would without Quorate, unless a person
+    /// holds the config. A known one is spared what was rejected, lacks a key, is held as an
+    /// accident, or has yet to pass the rules.
+    #[must_use]
+    pub fn gets_published(&self, spec: &DistributedConfigSpec, head: &Head) -> bool {
+        let earlier = remembered(head, self.times, self.now);
+        let mut rejected = head.rollout_state.rolled_back.iter().chain(earlier);
+        let hash = self.sources.bundle.hash();
+        let is_doubtful = spec.validation.as_ref().is_some_and(Validation::has_rules)
+            || self.sources.is_held
+            || !self.sources.problems.is_empty()
+            || rejected.any(|rollback| rollback.hash == hash);
+        let is_known = proofs::of_code(head, self.code).is_some();
+        spec.pin.is_some() || spec.suspend || (is_doubtful && is_known)
+    }
+}
+
+/// The state in which a new pod spec tries the rejected content of its sources, which it may be
+/// made for. That is due before its first pod exists, so the new template never has an old verdict,
+/// nor an old excuse.
+///
+/// The release has left the content as it was, so its pod spec inherits the proof of the last good
+/// content, and may go back to that.
+#[must_use]
+pub fn try_with_new_code(context: &DecisionInput<'_>, head: &Head) -> Option<RolloutState> {
+    let (state, workload) = (&head.rollout_state, context.inputs.workload.as_ref()?);
+    let (code, desired) = (&workload.template.code, context.desired.as_ref().ok()?);
+    let (rejected, good) = match &state.rolled_back {
+        Some(rollback) => (rollback, &head.hash),
+        None => (
+            &on_trial(head)
+                .filter(|trial| trial.code.as_ref() != Some(code))?
+                .rollback,
+            &context.log.get(&head.last_good?)?.hash,
+        ),
+    };
+    let current = workload.current().and_then(|version| version.hash());
+    let has_that_content = desired.is_known_as(&rejected.hash, rejected.inputs.as_ref())
+        && current.is_none_or(|current| *current == rejected.hash);
+    if !has_that_content || proofs::of_code(head, code).is_some() {
+        return None;
+    }
+    let inherited = proofs::with_any_code(head, good).map(|proof| Proof {
+        code: code.clone(),
+        ..proof.clone()
+    });
+    let mut next = with_proof(state, inherited);
+    amend(&mut next, &rejected.hash, |rejected| {
+        (rejected.standing, rejected.code) = (Standing::Retried, Some(code.clone()));
+        (rejected.retries, rejected.excuses) = (0, 0);
+    });
+    Some(next)
+}
+
+/// The memory of the published content, if that has returned from a rollback and has yet to work.
+fn on_trial(head: &Head) -> Option<&RejectedContent> {
+    let rejected = head.rollout_state.rejected(&head.hash)?;
+    let is_unproven = proofs::with_any_code(head, &head.hash).is_none();
+    (rejected.standing.has_returned() && is_unproven).then_some(rejected)
+}
+
+/// The verdict that holds again when the pod spec is gone for which content has returned.
+pub(super) fn verdict_for_other_code(head: &Head, inputs: &RolloutInputs) -> Option<Verdict> {
+    let rejected = on_trial(head)?;
+    (rejected.code.as_ref()? != inputs.code()?).then(|| Verdict {
+        cause: RollbackCause::Rejected,
+        reason: format!(
+            "it was tried again for a release that is gone, and has never worked: {}",
+            rejected.rollback.reason
+        ),
+    })
+}

@@ -1,0 +1,111 @@
+//! Answers a verdict with the mildest remedy that ends the damage.
+
+use quorate_crds::RollbackCause;
+
+use super::{Case, good};
+use crate::decide::{
+    delivery::replace::{self, Hindrance},
+    facts::{Action, BlockReason, RestoreReason, Verdict},
+};
+
+/// What the operator does about a verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Remedy {
+    /// It publishes the content of this good revision again.
+    TakeBack(i64),
+    /// It keeps the content, and says why.
+    Report(Obstacle),
+}
+
+/// Why content that has failed is not taken back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// No other content has worked.
+    NoGoodRevision,
+    /// The last good content has not worked with the protected workload's present pod spec.
+    OtherCode,
+    /// Taking it back would end pods that may recover by themselves.
+    Hindered(Hindrance),
+}
+
+impl Case<'_> {
+    /// The remedy for a verdict on the published revision.
+    #[must_use]
+    pub fn remedy(&self, verdict: &Verdict) -> Remedy {
+        let (head, log, inputs) = (self.head, self.context.log, self.inputs);
+        let choices = good::choices(&self.rollout, head, log, inputs);
+        let (Some(&newest), Some(&safest)) = (choices.first(), choices.last()) else {
+            return Remedy::Report(Obstacle::NoGoodRevision);
+        };
+        if !good::suits(newest, head, log, inputs) {
+            return Remedy::Report(Obstacle::OtherCode);
+        }
+        if let Some(hindrance) = self.hindrance(verdict) {
+            return Remedy::Report(Obstacle::Hindered(hindrance));
+        }
+        // A rejection, or a failure in the bake time, points at the last change. A later failure
+        // may be the work of any change that is still under observation.
+        let is_about_health = matches!(
+            verdict.cause,
+            RollbackCause::NeverWorked | RollbackCause::Crashed | RollbackCause::Unready
+        );
+        let is_late = is_about_health && head.rollout_state.baking_since.is_none();
+        Remedy::TakeBack(if is_late { safest } else { newest })
+    }
+
+    /// Pods that are merely down are weak evidence, since any outage looks like that.
+    pub(super) fn hindrance(&self, verdict: &Verdict) -> Option<Hindrance> {
+        let is_weak = matches!(
+            verdict.cause,
+            RollbackCause::Unready
+                | RollbackCause::SharedOutage
+                | RollbackCause::NeverWorked
+                | RollbackCause::Deadline
+        );
+        is_weak
+            .then(|| replace::hindrance(self.head, self.inputs, self.deadline()))
+            .flatten()
+    }
+
+    /// Whether the health of its pods takes the published revision back.
+    #[must_use]
+    pub fn is_collapsing(&self) -> bool {
+        let remedy = self
+            .verdict_of_health()
+            .map(|verdict| self.remedy(&verdict));
+        matches!(remedy, Some(Remedy::TakeBack(_)))
+    }
+
+    /// The action that carries out the remedy for a verdict.
+    #[must_use]
+    pub fn act_on(&self, verdict: Verdict) -> Action {
+        let remedy = self.remedy(&verdict);
+        let kept =
+            |why: &str| Action::Block(BlockReason::Kept(format!("{}; {why}", verdict.reason)));
+        match remedy {
+            Remedy::Report(Obstacle::OtherCode) => kept(
+                "the containers or volumes changed too, and the last good content may not suit \
+                 them: correct the release, or take all of it back by `helm rollback` or `kubectl \
+                 rollout undo`",
+            ),
+            Remedy::Report(Obstacle::Hindered(Hindrance::Quorum)) => kept(
+                "it stays, because several members are down without a crash, and ending one could \
+                 cost their quorum: look for another cause, or correct the change and delete the \
+                 pods yourself",
+            ),
+            Remedy::Report(Obstacle::Hindered(Hindrance::Recovery)) => kept(&format!(
+                "no pod can be spared to try the old content, so it stays unless the pods crash \
+                 or are down for {}",
+                self.rollout.progress_deadline()
+            )),
+            _ if !self.inputs.relisted => Action::Relist,
+            Remedy::Report(Obstacle::NoGoodRevision) => {
+                Action::Block(BlockReason::NoGoodRevision(verdict.reason))
+            }
+            Remedy::TakeBack(revision) => Action::Restore {
+                revision,
+                reason: RestoreReason::Rejected(verdict),
+            },
+        }
+    }
+}

@@ -1,0 +1,308 @@
+//! Decides when content that was rolled back is tried again, because it may not have been the
+//! cause.
+//!
+//! | Evidence | The content returns |
+//! |---|---|
+//! | Pods fail on the old content too, at any later time | *Excused*: for a while, pods that cannot start do not take it back |
+//! | The outage is over in which it was taken back | *Retried*, once |
+//! | No pod has worked with it, and the old pods serve | *Retried*, twice and minutes apart |
+//!
+//! Guarantees that content returns a bounded number of times. If both contents keep failing, the
+//! newer one stays in the end, as it would without Quorate. Assumes that a fresh pod on the old
+//! content meets the same world as one on the new content.
+
+use jiff::Timestamp;
+use quorate_crds::{
+    ContentStanding as Standing, RejectedContent, RollbackCause, RolledBack, head::Head,
+};
+
+use super::Case;
+use crate::{
+    decide::{
+        delivery::replace,
+        facts::{RolloutInputs, Times},
+        pods::{
+            self, Exposure, Finding, Stage, Starts, Victims,
+            stage::{down_for, running_for},
+        },
+    },
+    store::{Pod, Succession, health::Incident},
+};
+
+/// With this many excuses, content stays for good.
+const LAST_EXCUSE: u8 = 5;
+
+/// Whether these failures do not take the published content back, because the old content has
+/// failed too. A pod that has worked since shows that the outage is over.
+#[must_use]
+pub fn excuses(head: &Head, finding: &Finding<'_>, inputs: &RolloutInputs) -> bool {
+    let holds = |rejected: &&RejectedContent| {
+        let is_for_this_code = rejected.code.is_none() || rejected.code.as_ref() == inputs.code();
+        rejected.standing == Standing::Excused && is_for_this_code
+    };
+    let Some(rejected) = head.rollout_state.rejected(&head.hash).filter(holds) else {
+        return false;
+    };
+    let since = head.decided_at.as_second();
+    let is_recent = inputs.now.as_second() < since + inputs.times.excuse(rejected.excuses);
+    finding.failed().all(|failed| {
+        if failed.pod.health.origin.is_none() {
+            return failed.is_judged_by_start();
+        }
+        let has_worked = Exposure { since, ..failed }.has_worked();
+        rejected.excuses >= LAST_EXCUSE || (!has_worked && (is_recent || failed.pod.ready))
+    })
+}
+
+/// Whether rolled back content may return soon, so that the pods must be listed.
+#[must_use]
+pub fn is_open(head: &Head, times: Times, now: Timestamp) -> bool {
+    let state = &head.rollout_state;
+    let last = state.rolled_back.as_ref();
+    let Some(rejected) = last.and_then(|rollback| state.rejected(&rollback.hash)) else {
+        return false;
+    };
+    let age = now.as_second() - rejected.rollback.at.as_second();
+    match rejected.standing {
+        _ if rejected.retry_at.is_some() => age < times.memory(),
+        Standing::Blamed => age < times.observation(),
+        Standing::Withdrawn => age < times.memory(),
+        Standing::Final | Standing::Retried | Standing::Excused => false,
+    }
+}
+
+/// How rolled back content returns, if it is due.
+#[must_use]
+pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<Standing> {
+    let (head, inputs) = (case.head, case.inputs);
+    let rejected = head.rollout_state.rejected(&rollback.hash)?;
+    let is_judged = case.rollout.health_gate().is_some() || rejected.standing == Standing::Blamed;
+    if !is_judged || inputs.is_aside() {
+        return None;
+    }
+    let mut witnesses = pods::readers(head, inputs);
+    witnesses.extend(pods::started(head, inputs));
+    let aftermath = Aftermath {
+        case,
+        rejected,
+        cause: head.rollout_state.rollback_cause(rollback),
+        since: rollback.at.max(head.decided_at).as_second(),
+        is_open: is_open(head, inputs.times, inputs.now),
+        witnesses,
+        starts: pods::starts(&case.rollout, head, inputs).at_any_time(),
+    };
+    if aftermath.has_not_helped() {
+        aftermath.may_excuse().then_some(Standing::Excused)
+    } else {
+        aftermath.deserves_retry().then_some(Standing::Retried)
+    }
+}
+
+/// What has happened since a rollback.
+struct Aftermath<'a> {
+    case: &'a Case<'a>,
+    rejected: &'a RejectedContent,
+    cause: RollbackCause,
+    /// When the pods last got older content, in Unix seconds.
+    since: i64,
+    is_open: bool,
+    /// The pods that have the old content.
+    witnesses: Vec<Exposure<'a>>,
+    starts: Starts,
+}
+
+impl<'a> Aftermath<'a> {
+    /// Whether all pods get their content by a restart, and none as new files.
+    fn are_pinned(&self) -> bool {
+        self.case.inputs.pods.is_empty()
+    }
+
+    fn is_most(&self, count: usize) -> bool {
+        count * 2 > self.witnesses.len()
+    }
+
+    fn has_waited(&self) -> bool {
+        let inputs = self.case.inputs;
+        inputs.now.as_second() - self.since >= inputs.times.aftermath()
+    }
+
+    fn is_withdrawn(&self) -> bool {
+        self.is_open && self.rejected.standing == Standing::Withdrawn
+    }
+
+    fn is_blamed(&self) -> bool {
+        self.is_open && self.rejected.standing == Standing::Blamed
+    }
+
+    fn has_not_helped(&self) -> bool {
+        if self.are_pinned() {
+            // A restart may be what ends the outage.
+            let unready = self.witnesses.iter().filter(|witness| !witness.pod.ready);
+            let outage_goes_on =
+                self.is_withdrawn() && self.has_waited() && self.is_most(unready.count());
+            outage_goes_on || self.old_content_fails()
+        } else if self.is_blamed() {
+            self.files_have_not_helped()
+        } else {
+            // A canary pod would only bring an outage back.
+            !self.is_withdrawn() && self.old_content_fails()
+        }
+    }
+
+    /// Whether pods fail on the old content, as they do when its password has been revoked. One pod
+    /// that cannot start is enough if the newer content can be tried without ending any other.
+    fn old_content_fails(&self) -> bool {
+        let is_final = matches!(
+            self.cause,
+            RollbackCause::Aborted
+                | RollbackCause::VotedDown
+                | RollbackCause::RefusedByCanary
+                | RollbackCause::RefusedBeforeRestart
+        );
+        let failing = self.witnesses.iter().map(|witness| witness.pod);
+        let failing: Vec<_> = failing.filter(|pod| self.keeps_failing(pod)).collect();
+        let ends_others = self.case.inputs.workload.as_ref().is_some_and(|workload| {
+            matches!(
+                workload.state.succession,
+                Succession::Recreate | Succession::Parallel
+            )
+        });
+        let one_is_enough = self.are_pinned() && !ends_others;
+        let cannot_start = failing.iter().any(|pod| Stage::of(pod) != Stage::Unready);
+        !is_final && (self.is_most(failing.len()) || (one_is_enough && cannot_start))
+    }
+
+    /// Whether a pod has failed since the rollback, and not by a stray crash or a brief outage.
+    fn keeps_failing(&self, pod: &Pod) -> bool {
+        let Some((incident, _)) = self.starts.failure(pod) else {
+            return false;
+        };
+        let is_lasting = match Stage::of(pod) {
+            Stage::Crashing => {
+                self.starts.unusual_crashes(pod) > 1 && incident.run_time() < Some(Times::STRAY)
+            }
+            Stage::Uncreatable => true,
+            Stage::Starting => incident.exit.is_none() || running_for(pod) >= self.starts.deadline,
+            Stage::Unready => down_for(pod) >= Times::STILL_DOWN,
+            Stage::Ready | Stage::Resting | Stage::Stranded | Stage::Preparing => false,
+        };
+        is_lasting && incident.from >= self.since
+    }
+
+    /// The last excuse has no end, so it is given only when nothing serves.
+    fn may_excuse(&self) -> bool {
+        let Case { head, inputs, .. } = self.case;
+        let is_last = self.rejected.excuses >= LAST_EXCUSE - 1;
+        let is_down = self.are_pinned() && inputs.staying_pinned().all(|pinned| !pinned.pod.ready);
+        (!is_last || is_down) && replace::hindrance(head, inputs, self.starts.deadline).is_none()
+    }
+
+    fn deserves_retry(&self) -> bool {
+        if self.is_blamed() && self.cause == RollbackCause::Unready && self.has_recovered_with_it()
+        {
+            return true;
+        }
+        let is_time = self
+            .rejected
+            .retry_at
+            .is_some_and(|at| at <= self.case.inputs.now);
+        let was_innocent =
+            || self.most_victims(|victim| victim.has_crashed_anew() || has_stayed_down(victim));
+        let is_due = self.is_withdrawn()
+            || (self.is_open && is_time && self.can_spare_a_pod())
+            || (self.is_blamed() && was_innocent());
+        is_due && self.are_all_well()
+    }
+
+    /// Whether a pod that still has the rejected content has become ready again by itself.
+    fn has_recovered_with_it(&self) -> bool {
+        let hash = Some(&self.rejected.rollback.hash);
+        let mut all = self.case.inputs.pinned.iter();
+        all.any(|pinned| {
+            let exposure = Exposure {
+                pod: &pinned.pod,
+                since: 0,
+            };
+            let is_outage = |loss: &Incident| {
+                loss.until >= Some(self.since) && loss.exit.is_none() && exposure.is_overdue(loss)
+            };
+            let has_recovered = pinned.pod.ready && exposure.incidents().any(is_outage);
+            pinned.hash.as_ref() == hash && has_recovered && pinned.pod.health.crashes() == 0
+        })
+    }
+
+    /// The workload may have been scaled down since the rollback.
+    fn can_spare_a_pod(&self) -> bool {
+        self.case
+            .inputs
+            .workload
+            .as_ref()
+            .is_none_or(|workload| match workload.state.succession {
+                Succession::Surge => true,
+                Succession::Recreate => false,
+                _ => workload.state.desired > 1,
+            })
+    }
+
+    /// Whether all pods that were healthy before the content could judge it again.
+    fn are_all_well(&self) -> bool {
+        let Case { head, inputs, .. } = self.case;
+        let unhealthy = head.rollout_state.health.unhealthy.as_ref();
+        let is_steady = |pod| Exposure { pod, since: 0 }.is_steady(Times::RECOVERY);
+        let counts =
+            |pod: &&Pod| !pod.terminating && unhealthy.is_none_or(|all| !all.has(&pod.uid));
+        let mut following = inputs.pods.iter().filter(counts);
+        let pinned = inputs.staying_pinned().map(|pinned| &pinned.pod);
+        // A member that is missing may be all that its peers can spare.
+        let mut placed =
+            pinned.filter(|pod| pod.health.is_member || Stage::of(pod) != Stage::Stranded);
+        !self.witnesses.is_empty()
+            && following.all(|pod| is_steady(pod) && !pods::is_unhealthy(pod))
+            && placed.all(is_steady)
+    }
+
+    fn successors(&self) -> impl Iterator<Item = &'a Pod> {
+        let all = self.witnesses.iter().map(|witness| witness.pod);
+        all.filter(|pod| pod.health.created_at >= self.since)
+    }
+
+    /// Whether this holds for most of the pods with a sidecar that had failed with the content.
+    fn most_victims(&self, holds: impl Fn(Exposure<'a>) -> bool) -> bool {
+        let inputs = self.case.inputs;
+        let earliest = self.rejected.rollback.at.as_second() - inputs.times.observation();
+        let had_failed = |witness: &&Exposure<'_>| {
+            let health = &witness.pod.health;
+            let mut incidents = health.incidents.iter();
+            health.created_at < self.since
+                && Victims::of(inputs).is_some_and(|all| all.has(witness.pod))
+                && incidents.any(|incident| (earliest..=witness.since).contains(&incident.from))
+        };
+        let failed: Vec<_> = self.witnesses.iter().filter(had_failed).collect();
+        failed.iter().filter(|victim| holds(***victim)).count() * 2 > failed.len()
+    }
+
+    /// Whether pods with a sidecar go on failing with their old files.
+    fn files_have_not_helped(&self) -> bool {
+        // The content may have spoilt what a pod keeps, so a healthy successor outweighs it.
+        if self.successors().any(|pod| pod.ready) {
+            return false;
+        }
+        let fails_too = self
+            .successors()
+            .any(|pod| self.starts.failure(pod).is_some());
+        let have_recovered = self.most_victims(|victim| victim.is_steady(0));
+        let keep_crashing = self
+            .most_victims(|victim| victim.has_crashed_anew() && !victim.is_steady(Times::STRAY));
+        (fails_too && !have_recovered) || (keep_crashing && self.has_waited())
+    }
+}
+
+/// Whether a pod was down for long on its old files, and has recovered without a restart. Its files
+/// then were not the cure.
+fn has_stayed_down(victim: Exposure<'_>) -> bool {
+    let health = &victim.pod.health;
+    let limit = victim.since + Times::STILL_DOWN + health.probes.recovery;
+    let mut incidents = health.incidents.iter();
+    health.start.running_since < Some(victim.since)
+        && incidents.any(|incident| incident.from <= victim.since && incident.until >= Some(limit))
+}
