@@ -1,7 +1,7 @@
 //! `rollback`, `undo` and `unpin`, which set and remove `spec.pin`.
 
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, HistoryEntry};
+use quorate_crds::{DistributedConfig, HistoryEntry, Phase};
 use serde_json::json;
 
 use crate::{
@@ -9,11 +9,11 @@ use crate::{
         rollout_control::{abort, report},
         watch::{ConfigTarget, Goal},
     },
-    exit::{CliError, Result},
+    exit::{CliError, Exit, Result},
     intent::Intent,
     options::{FollowArgs, RollbackArgs, UndoArgs},
     patch::PatchPlan,
-    printer::note,
+    printer::{ActionResult, note},
 };
 
 /// Runs `rollback`.
@@ -45,7 +45,7 @@ pub(super) fn pin_intent(seen: &DistributedConfig, to: Option<i64>) -> Result<In
     })
 }
 
-/// Runs `undo`.
+/// Runs `undo`. After a rollback it changes nothing, since the change before that was a good one.
 ///
 /// # Errors
 /// Those of `abort` during a rollout, else those of `rollback`.
@@ -54,14 +54,30 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
         Some(options.to_revision).filter(|to| *to != 0),
         options.follow,
     );
-    let status = target
-        .cluster
-        .config(target.name)
-        .await?
-        .status
-        .unwrap_or_default();
+    let config = target.cluster.config(target.name).await?;
+    let status = config.status.unwrap_or_default();
     if to.is_none() && (status.candidate.is_some() || status.baking_since.is_some()) {
         return abort(target, follow).await;
+    }
+    let is_held = status.phase != Some(Phase::Published) && config.spec.pin.is_none();
+    if let Some(revision) = status.rolled_back.filter(|_| to.is_none() && is_held) {
+        let sources = match status.waiting_sources.join(", ") {
+            none if none.is_empty() => format!("the {}", inputs(config.spec.workload.is_some())),
+            names => names,
+        };
+        let (namespace, name) = (&target.cluster.namespace, target.name);
+        target.printer.print_action(&ActionResult {
+            namespace,
+            name,
+            changed: false,
+            revision: Some(revision),
+            message: format!(
+                "{namespace}/{name}: the last change is rolled back already, so nothing was \
+                 changed: correct {sources}, or go further back with `kubectl quorate rollback \
+                 {name} --to REVISION`"
+            ),
+        })?;
+        return Ok(Exit::Ok);
     }
     rollback(
         target,
@@ -195,10 +211,7 @@ fn plan(config: &DistributedConfig, revision: i64) -> Result<PatchPlan> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        exit::Exit,
-        testing::{config, config_with},
-    };
+    use crate::testing::{config, config_with};
     use quorate_crds::Pin;
 
     #[test]

@@ -186,6 +186,28 @@ async fn protect_shows_what_is_covered_and_applies() {
 }
 
 #[tokio::test]
+async fn undo_after_a_rollback_changes_nothing() {
+    let env = TestEnv::with_workload("undo-twice").await;
+    env.protect().await;
+    let sources = ["ConfigMap undo-twice/web"];
+    env.patch_status(json!({"phase": "RolledBack", "rolledBack": 4, "waitingSources": sources}))
+        .await;
+    env.says(
+        "undo deploy/front",
+        0,
+        &["correct ConfigMap undo-twice/web"],
+    )
+    .await;
+    assert!(env.read_config().await.spec.pin.is_none());
+    env.says(
+        "undo deploy/front --to-revision=1",
+        0,
+        &["pinned to revision 1"],
+    )
+    .await;
+}
+
+#[tokio::test]
 async fn commands_take_a_workload_for_its_config() {
     let env = TestEnv::with_workload("by-workload").await;
     env.says(
