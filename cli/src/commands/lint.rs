@@ -359,6 +359,13 @@ pub fn diagnostics_text(style: Style, problems: &[Diagnostic]) -> String {
     marked_text(style, "", problems)
 }
 
+/// Prints the warnings to standard error, for the commands whose output is something else.
+pub fn note_warnings(report: &LintReport) {
+    if !report.warnings.is_empty() {
+        note(marked_text(Style::default(), "warning: ", &report.warnings).trim_end());
+    }
+}
+
 fn marked_text(style: Style, mark: &str, diagnostics: &[Diagnostic]) -> String {
     let line = |diagnostic: &Diagnostic| {
         let position = format!(

@@ -70,6 +70,7 @@ pub struct RenderedFile {
 pub fn run(printer: Printer, namespace: &str, options: &options::RenderArgs) -> Result {
     let texts = files::read(&options.manifests.filename)?;
     let (report, _) = lint::check(&texts, namespace, false);
+    lint::note_warnings(&report);
     let exit = if report.problems.is_empty() {
         Exit::Ok
     } else {

@@ -23,7 +23,7 @@ pub struct ManifestText {
 /// Reads all files, in order.
 ///
 /// # Errors
-/// Fails when a file does not exist, is not UTF-8 text, or is too large.
+/// Fails when a file does not exist, is not text, or is too large.
 pub fn read(names: &[PathBuf]) -> Result<Vec<ManifestText>> {
     let mut texts = Vec::new();
     for name in names {
@@ -89,5 +89,17 @@ fn text(name: &str, from: impl Read) -> Result<String> {
             "{name}: larger than {MAX_BYTES} bytes"
         )));
     }
-    String::from_utf8(bytes).map_err(|_| CliError::new(format!("{name}: not UTF-8 text")))
+    decode(bytes).ok_or_else(|| CliError::new(format!("{name}: not UTF-8 text")))
+}
+
+/// Like kubectl, reads UTF-16 after a byte order mark, which is what PowerShell's `>` writes.
+fn decode(bytes: Vec<u8>) -> Option<String> {
+    let unit: fn([u8; 2]) -> u16 = match bytes[..] {
+        [0xff, 0xfe, ..] => u16::from_le_bytes,
+        [0xfe, 0xff, ..] => u16::from_be_bytes,
+        _ => return String::from_utf8(bytes).ok(),
+    };
+    let pairs = bytes.chunks(2).skip(1);
+    let units: Option<Vec<_>> = pairs.map(|pair| pair.try_into().ok().map(unit)).collect();
+    String::from_utf16(&units?).ok()
 }

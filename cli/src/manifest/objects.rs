@@ -257,7 +257,15 @@ impl Object {
                 position: entry.position,
             });
         }
-        let value = self.node.value();
+        let mut value = self.node.value();
+        // A template gives `KEY:` for an unset value, which the API server stores as empty.
+        for field in ["data", "binaryData", "stringData"] {
+            let keys = value.get_mut(field).and_then(|keys| keys.as_object_mut());
+            let values = keys.into_iter().flat_map(|keys| keys.values_mut());
+            values
+                .filter(|value| value.is_null())
+                .for_each(|value| *value = "".into());
+        }
         if self.reference.kind == SourceKind::ConfigMap {
             let map: ConfigMap = serde_json::from_value(value)?;
             return Ok(Keys::from(&map));
@@ -274,7 +282,9 @@ impl Object {
     /// The first value such as `PORT: 8080`, which the API server rejects.
     fn not_text(&self) -> Option<&Entry> {
         match &self.node.member(self.text_field())?.kind {
-            Kind::Map(entries) => entries.iter().find(|entry| entry.node.text().is_none()),
+            Kind::Map(entries) => entries
+                .iter()
+                .find(|entry| entry.node.text().is_none() && !entry.node.value().is_null()),
             _ => None,
         }
     }

@@ -6,4 +6,5 @@ mod cluster;
 mod conflict;
 mod held;
 mod limits;
+mod manifests;
 mod secrets;

@@ -28,8 +28,9 @@ pub struct Project {
 impl Project {
     /// Fails with all problems, if there are any.
     pub fn of(texts: &[ManifestText], namespace: &str) -> Result<Self> {
-        let (mut problems, mut findings) =
-            (lint::check(texts, namespace, false).0.problems, vec![]);
+        let (report, _) = lint::check(texts, namespace, false);
+        lint::note_warnings(&report);
+        let (mut problems, mut findings) = (report.problems, vec![]);
         let manifests = Manifests::of(texts, namespace);
         let counters = specs(&manifests, "DistributedCounter", &mut findings);
         let queues = specs(&manifests, "DistributedQueue", &mut findings);
