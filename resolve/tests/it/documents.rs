@@ -1,5 +1,4 @@
-//! What layers say is kept, or rejected with the place and the way out. The values are those of the
-//! cases in issue 19.
+//! What layers say is kept, or rejected with the place and the way out.
 
 use quorate_resolve::{
     Merged, ProblemKind::*, Provenance, Syntax, entries, keys::join, merge, parse, position_of,
