@@ -259,10 +259,10 @@ fn health(doing: Doing, now: i64) -> PodHealth {
         exit: Some(Exit {
             container: "app".into(),
             code: i32::from(cause == ExitCause::Own),
-            started_at: now - 1 - run,
+            started_at: now - 3 - run,
             cause,
         }),
-        ..loss(now - 1, Some(now - 1))
+        ..loss(now - 3, Some(now - 3))
     };
     // When the last run began, whether the pod has been ready, and what has happened.
     let (began, was_ready, incidents) = match doing {
@@ -276,19 +276,19 @@ fn health(doing: Doing, now: i64) -> PodHealth {
             (now - ago, false, vec![loss(now - ago, None)])
         }
         Doing::FailedStarts(_) => (
-            now - 2,
+            now - 4,
             false,
-            vec![loss(now - 5, None), end(1, ExitCause::Own)],
+            vec![loss(now - 6, None), end(1, ExitCause::Own)],
         ),
         Doing::Crashed(_) => (
-            now - 61,
+            now - 63,
             true,
-            vec![end(60, ExitCause::Own), loss(now - 1, None)],
+            vec![end(60, ExitCause::Own), loss(now - 3, None)],
         ),
         Doing::Resting => (
-            now - 61,
+            now - 63,
             true,
-            vec![end(60, ExitCause::Finished), loss(now - 1, None)],
+            vec![end(60, ExitCause::Finished), loss(now - 3, None)],
         ),
         Doing::Pending => (now, false, vec![]),
     };
