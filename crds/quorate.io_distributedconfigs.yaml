@@ -1512,6 +1512,9 @@ spec:
                     description: The hash of its content.
                     maxLength: 32768
                     type: string
+                  held:
+                    description: Whether the step waits, without a deadline, for pods that this change has not broken.
+                    type: boolean
                   message:
                     description: What the rollout is waiting for.
                     maxLength: 32768
