@@ -157,7 +157,8 @@ impl Team {
         // Admission stamps a new workload, and the operator one that it finds.
         let stamp = dice::chance(0.5).then(|| json!({names::STAMP: "0"}));
         let metadata = json!({"labels": {"app": "web"}, "annotations": stamp.unwrap_or(json!({}))});
-        let strategy = (self.shape == Shape::Recreate).then(|| json!({"type": "Recreate"}));
+        let is_recreated = self.shape == Shape::Recreate;
+        let strategy = json!({"type": if is_recreated { "Recreate" } else { "RollingUpdate" }});
         let workload = json!({
             "metadata": {"annotations": {names::PROTECT: "true"}},
             "spec": {"replicas": self.replicas, "selector": {"matchLabels": {"app": "web"}},
