@@ -20,7 +20,8 @@ DOC_RESULTS = $(if $(TEST),,--text "doc tests=$(DOC_OUTPUT)")
 GO_TUNING := GOGC=300
 # The test programs that run longest. They start first, so that none remains alone at the end.
 LONGEST := --long 'quorate-tests pods' --long 'quorate-tests it' --long 'quorate-simulator it' \
-  --long 'quorate-cli it' --long 'quorate-faults it' --long 'quorate-coordination it'
+  --long 'quorate-cli it' --long 'quorate-faults it' --long 'quorate-twins it' \
+  --long 'quorate-coordination it'
 # With TEST=NAME, only tests whose names contain it.
 RUN = $(GO_TUNING) $(SUITE) --jobs $(JOBS) $(THREADS) $(LONGEST) --report target/suite/report.json \
   --skipped target/skipped $(if $(TEST),--filter $(TEST))
@@ -106,7 +107,7 @@ check: restored lint check-docs ## checks formatting, linters and docs, and runs
 
 test-cluster: build-test ## runs the tests on real control planes
 	@$(RUN) --package quorate-tests --package quorate-cli --package quorate-faults \
-	  --package quorate-sim-api-server $(MESSAGES)
+	  --package quorate-twins --package quorate-sim-api-server $(MESSAGES)
 
 test-node: build-test ## runs the tests with real pods on a real node; as root, and installs containerd and other packages by apt-get
 	@$(RUN) --package quorate-tests --filter node:: --filter readme:: --filter watchers:: \
@@ -115,6 +116,13 @@ test-node: build-test ## runs the tests with real pods on a real node; as root, 
 .PHONY: drills
 drills: build-test ## makes bad and good changes to real applications, and prints what each costs; as root; DRILLS=TEXT selects the rows that contain it
 	@DRILLS='$(DRILLS)' $(CARGO) test --workspace $(UNTESTED) --test pods drills:: -- --nocapture
+
+.PHONY: twins
+twins: tools restored ## runs drawn scenarios with and without Quorate, and compares them; SEEDS=300 from FROM=0, AT_ONCE=60; SEED= replays one; OPERATOR= names another operator program
+	@$(TOGETHER) '$(KUBE) && $(HELM_PROGRAM) && $(NODE)' \
+	  '$(CARGO) build --workspace $(UNTESTED) --bin twins --bin quorate-operator'
+	@$(GO_TUNING) target/debug/twins $(if $(SEED),--seed=$(SEED),$(FROM:%=--from=%) $(SEEDS:%=--seeds=%)) \
+	  $(AT_ONCE:%=--at-once=%) $(OPERATOR:%=--operator=%) $(ARGS)
 
 .PHONY: test-versions
 test-versions: tools restored ## runs tests of chart, injection, policies, rollouts and locks on other API servers, and prints a table; K8S="1.31.14 1.37.2" selects versions

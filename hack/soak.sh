@@ -46,6 +46,8 @@ soak SKEW_BASE=ed73273 quorate-tests skew::
 soak PAGES_OF=releases quorate-tests readme::
 soak REQUESTS=5000 quorate-sim-api-server cluster::
 make simulate SEEDS=10000 || failed+=("make simulate SEEDS=10000")
+twins=(twins "FROM=$(cksum <<<"$QUORATE_SEED" | cut -d ' ' -f 1)")
+make "${twins[@]}" || failed+=("make ${twins[*]}")
 tests/fuzz/run.sh 120 || failed+=("make fuzz")
 
 echo

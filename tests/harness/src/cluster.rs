@@ -128,7 +128,7 @@ impl Cluster {
     pub async fn start_with_controllers() -> Result<Self> {
         let mut cluster = Self::start().await?;
         cluster.install_crds().await?;
-        cluster.start_controller_manager().await?;
+        cluster.start_controller_manager(&[]).await?;
         Ok(cluster)
     }
 
@@ -185,7 +185,7 @@ impl Cluster {
             cluster.ready(index).await?;
         }
         if options.controller_manager || options.node {
-            cluster.start_controller_manager().await?;
+            cluster.start_controller_manager(&[]).await?;
         }
         if let Some(machine) = &cluster.machine {
             let (machine, client, programs) = (
@@ -614,7 +614,11 @@ impl Cluster {
         }
     }
 
-    async fn start_controller_manager(&mut self) -> Result<()> {
+    /// Starts a controller manager with further flags.
+    ///
+    /// # Errors
+    /// When it does not become ready.
+    pub async fn start_controller_manager(&mut self, flags: &[&str]) -> Result<()> {
         let name = "kube-controller-manager";
         let given = self.binaries.join(name);
         let program = if given.exists() {
@@ -629,6 +633,7 @@ impl Cluster {
             format!("--root-ca-file={}", file("ca.crt")),
             "--use-service-account-credentials=true".into(),
         ]);
+        arguments.extend(flags.iter().map(ToString::to_string));
         let log = self.folder().join("kcm.log");
         let manager = Process::start(&program, &arguments, &[], &log)?;
         let account = wait_for("the default service account", || async {

@@ -1,0 +1,173 @@
+//! The five invariants, as pure functions of a history. docs/development/twins.md states them.
+
+mod endings;
+#[cfg(test)]
+pub mod tests;
+
+use std::time::Duration;
+
+use crate::{
+    history::{History, Moment, PodView, Timeline},
+    scenario::{Content, Scenario},
+    time::PROBE_PERIOD,
+};
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Invariant {
+    Downtime,
+    Endings,
+    GoodChange,
+    BadChange,
+    Status,
+}
+
+impl Invariant {
+    pub const ALL: [Self; 5] = [
+        Self::Downtime,
+        Self::Endings,
+        Self::GoodChange,
+        Self::BadChange,
+        Self::Status,
+    ];
+
+    pub const fn title(self) -> &'static str {
+        match self {
+            Self::Downtime => "1. Not down longer than the twin",
+            Self::Endings => "2. Pods are ended only as allowed",
+            Self::GoodChange => "3. A good change arrives",
+            Self::BadChange => "4. A bad change ends",
+            Self::Status => "5. The status is true",
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Violation {
+    /// The time by which the protected twin was down longer, beyond the tolerance.
+    DownLonger {
+        excess: Duration,
+    },
+    StaysDown,
+    ReadyPodDeleted {
+        pod: String,
+    },
+    MemberEndedWhileOthersAreDown {
+        pod: String,
+    },
+    StartCutShort {
+        pod: String,
+    },
+    TwoPodsEndedAtOnce {
+        pod: String,
+    },
+    GoodChangeLost,
+    BakeNeverEnds,
+    BadChangeStays,
+    GreenWithoutPods,
+    RolledBackOverRejectedContent,
+}
+
+impl Violation {
+    pub const fn invariant(&self) -> Invariant {
+        match self {
+            Self::DownLonger { .. } | Self::StaysDown => Invariant::Downtime,
+            Self::ReadyPodDeleted { .. }
+            | Self::MemberEndedWhileOthersAreDown { .. }
+            | Self::StartCutShort { .. }
+            | Self::TwoPodsEndedAtOnce { .. } => Invariant::Endings,
+            Self::GoodChangeLost | Self::BakeNeverEnds => Invariant::GoodChange,
+            Self::BadChangeStays => Invariant::BadChange,
+            Self::GreenWithoutPods | Self::RolledBackOverRejectedContent => Invariant::Status,
+        }
+    }
+}
+
+pub fn violations(scenario: &Scenario, history: &History) -> Vec<Violation> {
+    let mut found = End::of(scenario, history).violations();
+    found.extend(longer_downtime(scenario, history));
+    found.extend(endings::violations(scenario, history));
+    found
+}
+
+pub fn is_down(scenario: &Scenario, moment: &Moment) -> bool {
+    moment.serving() < scenario.application.needed_pods()
+}
+
+pub fn downtime(scenario: &Scenario, history: &History, twin: &Timeline) -> Duration {
+    history.time_with(twin, |moment| is_down(scenario, moment))
+}
+
+/// Beside two probe periods, each outage may last longer by the lag that was measured.
+fn longer_downtime(scenario: &Scenario, history: &History) -> Option<Violation> {
+    let pairs = (history.protected.between(history.began, history.ended)).windows(2);
+    let outages = pairs.filter(|pair| !is_down(scenario, &pair[0]) && is_down(scenario, &pair[1]));
+    let lag: Duration = outages.map(|_| history.lag).sum();
+    let allowed = downtime(scenario, history, &history.plain) + 2 * PROBE_PERIOD + lag;
+    let excess = downtime(scenario, history, &history.protected).checked_sub(allowed)?;
+    Some(Violation::DownLonger { excess })
+}
+
+/// Both twins, once the events are over.
+pub struct End<'a> {
+    pub scenario: &'a Scenario,
+    /// What the sources hold.
+    pub newest: Content,
+    pub protected: &'a Moment,
+    pub plain: &'a Moment,
+}
+
+impl<'a> End<'a> {
+    pub fn of(scenario: &'a Scenario, history: &'a History) -> Self {
+        Self {
+            scenario,
+            newest: history.newest(),
+            protected: history.protected.last(),
+            plain: history.plain.last(),
+        }
+    }
+
+    /// Whether a twin serves, and all its pods work with the newest content.
+    pub fn is_well_on_newest(&self, twin: &Moment) -> bool {
+        let is_well = |pod: &PodView| pod.serves() && pod.content == Some(self.newest);
+        self.newest.flaw.is_none() && !is_down(self.scenario, twin) && twin.live_pods().all(is_well)
+    }
+
+    /// Whether a twin serves, and none of its pods has bad settings.
+    pub fn is_rid_of_flaws(&self, twin: &Moment) -> bool {
+        !is_down(self.scenario, twin) && !twin.live_pods().any(PodView::has_flaw)
+    }
+
+    /// Whether there is nothing to wait for. A status that names a wait is given time to end it.
+    pub fn is_settled(&self) -> bool {
+        let lags = self.is_well_on_newest(self.plain) && !self.is_well_on_newest(self.protected);
+        !lags && self.violations().is_empty()
+    }
+
+    fn violations(&self) -> Vec<Violation> {
+        let (protected, status) = (self.protected, &self.protected.status);
+        let is_down = is_down(self.scenario, protected);
+        let is_twin_well = self.is_well_on_newest(self.plain);
+        let has_arrived = self.is_well_on_newest(protected);
+        let has_flaw = protected.live_pods().any(PodView::has_flaw);
+        let has_newest = (protected.live_pods()).any(|pod| pod.content == Some(self.newest));
+        // A twin with bad settings may serve between two crashes.
+        let stays_down = is_down && self.is_rid_of_flaws(self.plain);
+        let is_lost = is_twin_well && !has_arrived && !status.names_a_wait();
+        let checks = [
+            (stays_down, Violation::StaysDown),
+            (is_lost, Violation::GoodChangeLost),
+            (
+                is_twin_well && has_arrived && status.is_baking,
+                Violation::BakeNeverEnds,
+            ),
+            (has_flaw, Violation::BadChangeStays),
+            (status.is_green() && is_down, Violation::GreenWithoutPods),
+            (
+                status.is_rolled_back() && (has_newest || has_flaw),
+                Violation::RolledBackOverRejectedContent,
+            ),
+        ];
+        let broken = checks.into_iter().filter(|(is_broken, _)| *is_broken);
+        broken.map(|(_, violation)| violation).collect()
+    }
+}

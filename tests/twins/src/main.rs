@@ -1,0 +1,135 @@
+//! Runs drawn scenarios with and without Quorate, and compares the two. docs/development/twins.md
+//! describes it.
+
+mod api;
+mod audit;
+mod container;
+mod draw;
+mod exceptions;
+mod feed;
+mod history;
+mod invariants;
+mod manifests;
+mod play;
+mod pod;
+mod pod_status;
+mod report;
+mod scenario;
+mod site;
+mod time;
+mod twin;
+mod world;
+
+use std::{fs, path::PathBuf, process::ExitCode, time::Duration};
+
+use anyhow::{Context, Result};
+use clap::Parser;
+use futures::{StreamExt, stream};
+use quorate_harness::{cluster::root, programs};
+use tokio::time::sleep;
+
+use report::Outcome;
+use scenario::{Event, Scenario};
+use site::Site;
+
+/// The first scenarios start one after the other, so that their load does not come at once.
+const START_INTERVAL: Duration = Duration::from_millis(700);
+
+/// Runs drawn scenarios with and without Quorate, and checks that protection does no harm.
+#[derive(Parser)]
+struct Options {
+    /// The first seed.
+    #[arg(long, default_value_t = 0)]
+    from: u64,
+    /// The number of seeds.
+    #[arg(long, default_value_t = 300)]
+    seeds: u64,
+    /// Run only these seeds. Of a single one, print all that happens.
+    #[arg(long, value_delimiter = ',', conflicts_with_all = ["from", "seeds"])]
+    seed: Vec<u64>,
+    /// The number of scenarios that run at once.
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u16).range(1..))]
+    at_once: u16,
+    /// The operator, instead of that of this build.
+    #[arg(long)]
+    operator: Option<PathBuf>,
+    /// Where each scenario's timeline and the operator's log are written, instead of target/twins.
+    #[arg(long)]
+    folder: Option<PathBuf>,
+    /// Do not compare the lengths of outages, which a busy machine distorts.
+    #[arg(long)]
+    busy_machine: bool,
+    /// Print the scenarios, and run none.
+    #[arg(long)]
+    list: bool,
+}
+
+#[tokio::main]
+async fn main() -> Result<ExitCode> {
+    let options = Options::parse();
+    let seeds = if options.seed.is_empty() {
+        (options.from..options.from.saturating_add(options.seeds)).collect()
+    } else {
+        options.seed.clone()
+    };
+    let scenarios = seeds.into_iter().map(draw::scenario);
+    if options.list {
+        scenarios.for_each(|scenario| print!("{scenario}"));
+        return Ok(ExitCode::SUCCESS);
+    }
+    // A stopped operator is away for all its workloads, so these get a control plane of their own.
+    let (stopping, others) = scenarios.partition(|scenario| scenario.has(Event::OperatorStop));
+    let (others, stopping) = tokio::try_join!(run(&options, others), run(&options, stopping))?;
+    let (mut outcomes, mut errors) = (Vec::new(), 0);
+    for result in others.into_iter().chain(stopping) {
+        match result {
+            Ok(outcome) => outcomes.push(outcome),
+            Err(_) => errors += 1,
+        }
+    }
+    print!("\n{}", report::tables(&outcomes));
+    if errors > 0 {
+        println!("{errors} scenarios could not be played.");
+    }
+    let has_failed = errors > 0 || outcomes.iter().any(Outcome::has_failed);
+    Ok(ExitCode::from(u8::from(has_failed)))
+}
+
+/// Runs scenarios on one control plane.
+async fn run(options: &Options, scenarios: Vec<Scenario>) -> Result<Vec<Result<Outcome>>> {
+    if scenarios.is_empty() {
+        return Ok(Vec::new());
+    }
+    let operator = match &options.operator {
+        Some(operator) => operator.clone(),
+        None => programs::path_of("quorate-operator")?,
+    };
+    let site = &Site::start(&operator).await?;
+    let plays = (0..).zip(scenarios).map(|(index, scenario)| async move {
+        if index < u32::from(options.at_once) {
+            sleep(START_INTERVAL * index).await;
+        }
+        let seed = scenario.seed;
+        let outcome = run_one(options, site, scenario).await;
+        outcome.inspect_err(|error| println!("seed {seed} could not be played: {error:#}"))
+    });
+    let plays = stream::iter(plays).buffer_unordered(options.at_once.into());
+    Ok(plays.collect().await)
+}
+
+async fn run_one(options: &Options, site: &Site, scenario: Scenario) -> Result<Outcome> {
+    let (seed, history) = (scenario.seed, play::play(site, &scenario).await?);
+    let outcome = Outcome::judge(scenario, history, !options.busy_machine);
+    let log = site.operator_log(&format!("seed-{seed}-protected"));
+    let story = format!("{}{}\n{log}", outcome.summary(), outcome.timeline());
+    let folder = (options.folder.clone()).unwrap_or_else(|| root().join("target/twins"));
+    let file = folder.join(format!("{seed}.txt"));
+    fs::create_dir_all(&folder)?;
+    fs::write(&file, &story).with_context(|| file.display().to_string())?;
+    if options.seed.len() == 1 {
+        print!("{story}");
+    } else if outcome.has_failed() {
+        println!("{}  see {}", outcome.summary(), file.display());
+    }
+    Ok(outcome)
+}

@@ -1,0 +1,305 @@
+//! Plays a scenario: both twins get the same events at the same time.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::{
+    history::{History, Occurrence},
+    invariants,
+    manifests::{BROKEN_IMAGE, NODES, Version},
+    scenario::{Content, Event, Pause, Role, Scenario},
+    site::Site,
+    time::{self, SETTLE_TIME, Time, seconds},
+    twin::Twin,
+    world::FIRST_MEMBER_CRASH,
+};
+
+const TICK: Duration = Duration::from_millis(250);
+/// A step that takes longer counts only this much towards a wait, so that a machine which stands
+/// still does not use up the time limits.
+const LONGEST_COUNTED_STEP: Duration = seconds(1);
+/// How long nothing must change for a workload to be at rest.
+const QUIET: Duration = seconds(5);
+/// The longest wait for rest before an event. It covers a bake time and a progress deadline.
+const REST_LIMIT: Duration = seconds(90);
+/// The longest wait for a good end. It covers a deadline, a rollback and both further tries.
+const END_LIMIT: Duration = seconds(160);
+
+struct Play<'a> {
+    site: &'a Site,
+    scenario: &'a Scenario,
+    protected: Twin<'a>,
+    plain: Twin<'a>,
+    content: Content,
+    version: Version,
+    occurrences: Vec<Occurrence>,
+    began: Time,
+    /// The longest time that one step of the played kubelet was late.
+    lag: Duration,
+}
+
+pub async fn play(site: &Site, scenario: &Scenario) -> Result<History> {
+    let mut play = Play {
+        site,
+        scenario,
+        protected: Twin::create(site, scenario, "protected").await?,
+        plain: Twin::create(site, scenario, "plain").await?,
+        content: Content::default(),
+        version: Version {
+            replicas: scenario.workload.replicas,
+            release: 0,
+        },
+        occurrences: Vec::new(),
+        began: time::now(),
+        lag: Duration::ZERO,
+    };
+    let history = play.all().await;
+    play.protected.remove().await?;
+    play.plain.remove().await?;
+    history
+}
+
+impl<'a> Play<'a> {
+    async fn all(&mut self) -> Result<History> {
+        self.set_up().await?;
+        for step in &self.scenario.steps {
+            match step.pause {
+                Pause::Seconds(count) => self.pass(seconds(count)).await?,
+                Pause::UntilRest => _ = self.until(REST_LIMIT, Self::is_at_rest).await?,
+            }
+            let at = time::now();
+            self.cause(step.event).await?;
+            self.occurrences.push(Occurrence {
+                at,
+                event: step.event,
+                content: self.content,
+            });
+        }
+        self.until(REST_LIMIT, Self::is_calm).await?;
+        self.await_end().await?;
+        self.history()
+    }
+
+    async fn set_up(&mut self) -> Result<()> {
+        if !self.scenario.has(Event::Protection) {
+            self.protected.protect().await?;
+        }
+        let version = self.version;
+        for twin in self.twins() {
+            twin.create_workload(version).await?;
+        }
+        let is_up = |twin: &Twin<'_>| twin.timeline.last().serving() == version.replicas;
+        let has_started = self.until(END_LIMIT, |play| is_up(&play.plain)).await?;
+        ensure!(has_started, "the plain twin has not started");
+        // If the protected twin does not start, the invariants say so.
+        let is_ready = |play: &Self| is_up(&play.protected) && play.protected.is_operator_done();
+        self.until(REST_LIMIT, is_ready).await?;
+        self.began = time::now();
+        Ok(())
+    }
+
+    /// Waits until the invariants about the end have held for long enough that no late crash or
+    /// exit is still to come, or until the time limit.
+    async fn await_end(&mut self) -> Result<()> {
+        let hold = match self.scenario.application.role {
+            Role::Worker { recycle_seconds } => seconds(recycle_seconds) + QUIET,
+            _ if self.content.flaw.is_some() => FIRST_MEMBER_CRASH + QUIET,
+            _ => 3 * QUIET,
+        };
+        let (mut waited, mut held) = (Duration::ZERO, Duration::ZERO);
+        while held < hold && (waited < END_LIMIT || !held.is_zero()) {
+            let counted = self.step().await?;
+            let end = invariants::End {
+                scenario: self.scenario,
+                newest: self.content,
+                protected: self.protected.timeline.last(),
+                plain: self.plain.timeline.last(),
+            };
+            let is_well = self.protected.is_operator_done() && end.is_settled();
+            held = if is_well {
+                held + counted
+            } else {
+                Duration::ZERO
+            };
+            waited += counted;
+        }
+        Ok(())
+    }
+
+    fn history(&self) -> Result<History> {
+        let audit = self.site.audit(&self.protected.namespace.name)?;
+        Ok(History {
+            began: self.began,
+            ended: time::now(),
+            occurrences: self.occurrences.clone(),
+            protected: self.protected.timeline.clone(),
+            plain: self.plain.timeline.clone(),
+            endings: audit.endings,
+            has_missed_webhook: audit.has_missed_webhook,
+            operator_absence: self.site.absence_since(self.began),
+            lag: self.lag,
+        })
+    }
+
+    async fn cause(&mut self, event: Event) -> Result<()> {
+        match event {
+            Event::Protection => {
+                self.protected.protect().await?;
+                self.plain.restart().await?;
+            }
+            Event::GoodChange | Event::BadChange(_) | Event::Rotation { .. } => {
+                self.change_sources(event).await?;
+                self.pass(SETTLE_TIME).await?;
+                self.plain.restart().await?;
+            }
+            Event::Release { with_good_change } => {
+                if with_good_change {
+                    self.change_sources(Event::GoodChange).await?;
+                }
+                self.version.release += 1;
+                self.set_image(&self.version.image()).await?;
+            }
+            Event::BrokenImage => self.set_image(BROKEN_IMAGE).await?,
+            Event::Revert => self.set_image(&self.version.image()).await?,
+            Event::Recreation => self.recreate().await?,
+            Event::OperatorStop => {
+                let is_stopped = |play: &Self| play.site.stop_operator();
+                self.until(REST_LIMIT, is_stopped).await?;
+            }
+            _ => {
+                if let Event::Scale { replicas } = event {
+                    self.version.replicas = replicas;
+                }
+                let (content, version) = (self.content, self.version);
+                for twin in self.twins() {
+                    disturb(twin, event, content, version).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn change_sources(&mut self, event: Event) -> Result<()> {
+        if let Event::Rotation { early_seconds } = event {
+            self.content.password += 1;
+            let from = time::now() + seconds(early_seconds);
+            for twin in self.twins() {
+                twin.world.accepted_from.push(from);
+            }
+        } else {
+            self.content.settings += 1;
+            self.content.flaw = match event {
+                Event::BadChange(flaw) => Some(flaw),
+                _ => None,
+            };
+        }
+        self.plain.write_sources(self.content).await?;
+        self.protected.write_sources(self.content).await
+    }
+
+    async fn set_image(&self, image: &str) -> Result<()> {
+        self.protected.set_image(image).await?;
+        self.plain.set_image(image).await
+    }
+
+    async fn recreate(&mut self) -> Result<()> {
+        for twin in self.twins() {
+            twin.delete_workload().await?;
+        }
+        let is_empty = |play: &Self| play.protected.pods.is_empty() && play.plain.pods.is_empty();
+        ensure!(
+            self.until(REST_LIMIT, is_empty).await?,
+            "the pods of a deleted workload stay"
+        );
+        let version = self.version;
+        for twin in self.twins() {
+            twin.create_workload(version).await?;
+        }
+        Ok(())
+    }
+
+    fn twins(&mut self) -> [&mut Twin<'a>; 2] {
+        [&mut self.protected, &mut self.plain]
+    }
+
+    fn is_calm(&self) -> bool {
+        time::now() >= self.plain.world.calm_at()
+    }
+
+    fn is_at_rest(&self) -> bool {
+        let last_event = self.occurrences.last().map_or(self.began, |last| last.at);
+        let last = self.protected.timeline.last();
+        let last_change = last.at.max(last_event).max(self.plain.world.calm_at());
+        time::now() >= last_change + QUIET
+            && !last.is_in_flux()
+            && self.protected.is_operator_done()
+    }
+
+    async fn pass(&mut self, span: Duration) -> Result<()> {
+        self.until(span, |_| false).await.map(drop)
+    }
+
+    /// Plays the pods until a condition holds, and returns whether that was within the limit.
+    async fn until(&mut self, limit: Duration, holds: impl Fn(&Self) -> bool) -> Result<bool> {
+        let mut waited = Duration::ZERO;
+        while waited < limit {
+            waited += self.step().await?;
+            if holds(self) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Plays the pods of both twins once, and returns the time that counts towards a wait.
+    async fn step(&mut self) -> Result<Duration> {
+        let before = time::now();
+        sleep(TICK).await;
+        self.site.tend_operator()?;
+        tokio::try_join!(self.protected.step(), self.plain.step())?;
+        let took = time::now().saturating_sub(before);
+        self.lag = self.lag.max(took.saturating_sub(TICK));
+        Ok(took.min(LONGEST_COUNTED_STEP))
+    }
+}
+
+/// Causes an event that is the same for both twins, and that needs no wait.
+async fn disturb(
+    twin: &mut Twin<'_>,
+    event: Event,
+    content: Content,
+    version: Version,
+) -> Result<()> {
+    let now = time::now();
+    let mut pods = twin.pods.iter_mut().filter(|pod| pod.is_on_live_node());
+    match event {
+        Event::Restart => twin.restart().await?,
+        Event::Scale { replicas } => twin.patch_spec(json!({"replicas": replicas})).await?,
+        Event::Revocation => twin.world.oldest_password = content.password,
+        Event::Outage { seconds: count } => twin.world.database_back_at = now + seconds(count),
+        Event::UncleanState => twin.world.needs_recovery = true,
+        Event::NodeLoss => twin.lost_node = Some(NODES[0].to_owned()),
+        Event::StrayCrash => {
+            if let Some(pod) = pods.next() {
+                pod.container.exit(1, now);
+            }
+        }
+        Event::Drain => {
+            if let Some(pod) = pods.next() {
+                pod.evict(&twin.namespace).await?;
+            }
+        }
+        Event::FullCluster => {
+            twin.room = version.replicas - 1;
+            for pod in pods.skip(twin.room) {
+                let path = format!("pods/{}", pod.name);
+                twin.namespace.delete(&path, &Value::Null).await?;
+            }
+        }
+        _ => anyhow::bail!("{event:?} differs between the twins"),
+    }
+    Ok(())
+}

@@ -1,0 +1,221 @@
+//! A played pod: it is bound to a node, reads the sources that it names, and reports its status.
+
+use anyhow::{Context, Result};
+use kube::{ResourceExt, api::DynamicObject};
+use serde_json::{Value, json};
+
+use crate::{
+    api::{Answer, Namespace},
+    container::{Container, SYNC, State},
+    history::{Activity, PodView},
+    manifests::{self, APP, BROKEN_IMAGE, NODES},
+    pod_status,
+    scenario::{Content, Flaw, Kind, Scenario, SourceUse},
+    time::{self, Time},
+    world::{Behaviour, Run, World},
+};
+
+/// Where the controller of a DaemonSet names a pod's node.
+const WANTED_NODE: &str = "/affinity/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution\
+    /nodeSelectorTerms/0/matchFields/0/values/0";
+
+pub struct Pod {
+    pub name: String,
+    pub uid: String,
+    pub node: String,
+    pub container: Container,
+    pub placed_at: Option<Time>,
+    pub deleted_at: Option<Time>,
+    pub lost_at: Option<Time>,
+    /// When the kubelet next updates the files of the volumes.
+    pub refresh_at: Option<Time>,
+    /// Whether it was deleted, and its container has ended.
+    pub has_stopped: bool,
+    pub is_gone: bool,
+    seen_at: Time,
+    image: String,
+    /// The names of its ConfigMap and its Secret.
+    sources: (String, String),
+    /// What it has read last.
+    content: Option<Content>,
+    reported: Value,
+}
+
+impl Pod {
+    pub fn new(object: &DynamicObject, scenario: &Scenario) -> Result<Self> {
+        let (spec, now) = (&object.data["spec"], time::now());
+        let node = spec.pointer(WANTED_NODE).and_then(Value::as_str);
+        let image = spec["containers"][0]["image"].as_str();
+        Ok(Self {
+            name: object.name_any(),
+            uid: object.uid().unwrap_or_default(),
+            node: node.unwrap_or(NODES[0]).to_owned(),
+            container: Container::new(now),
+            placed_at: None,
+            deleted_at: None,
+            lost_at: None,
+            refresh_at: None,
+            has_stopped: false,
+            is_gone: false,
+            seen_at: now,
+            image: image.context("a pod has no image")?.to_owned(),
+            sources: manifests::source_names(spec, scenario.workload.sources)
+                .context("a pod names no sources")?,
+            content: None,
+            reported: Value::Null,
+        })
+    }
+
+    /// Whether a kubelet that answers has the pod, and is not ending it.
+    pub const fn is_on_live_node(&self) -> bool {
+        self.placed_at.is_some() && self.deleted_at.is_none() && self.lost_at.is_none()
+    }
+
+    pub async fn bind(&mut self, namespace: &Namespace) -> Result<()> {
+        let binding = json!({"metadata": self.metadata(), "target": {"name": self.node}});
+        let path = format!("pods/{}/binding", self.name);
+        namespace.create(&path, &binding).await?;
+        let now = time::now();
+        (self.placed_at, self.container) = (Some(now), Container::new(now));
+        Ok(())
+    }
+
+    pub async fn evict(&self, namespace: &Namespace) -> Result<()> {
+        let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction",
+            "metadata": {"name": self.name}});
+        let path = format!("pods/{}/eviction", self.name);
+        namespace.create(&path, &eviction).await.map(drop)
+    }
+
+    /// Lets the container do what is due.
+    pub async fn advance(
+        &mut self,
+        namespace: &Namespace,
+        scenario: &Scenario,
+        world: &mut World,
+    ) -> Result<()> {
+        let (application, now) = (&scenario.application, time::now());
+        if self.placed_at.is_none() || self.lost_at.is_some() {
+            return Ok(());
+        }
+        if let Some(deleted_at) = self.deleted_at {
+            if now >= deleted_at + SYNC {
+                self.container.exit(0, now);
+                self.has_stopped = true;
+            }
+            return Ok(());
+        }
+        if self.container.is_start_due(now) {
+            return self.start(namespace, scenario, world).await;
+        }
+        if self.refresh_at.take_if(|due| now >= *due).is_some() {
+            self.reload(namespace).await?;
+        }
+        let Some(run) = self.container.run().copied() else {
+            self.container.back_off(now);
+            return Ok(());
+        };
+        let behaviour = world.behaviour(application, &run, now);
+        world.needs_recovery &= !(run.is_recovering && behaviour == Behaviour::Works);
+        self.container.observe(behaviour, application, now);
+        Ok(())
+    }
+
+    async fn start(
+        &mut self,
+        namespace: &Namespace,
+        scenario: &Scenario,
+        world: &World,
+    ) -> Result<()> {
+        let (read, now) = (self.read(namespace).await?, time::now());
+        self.content = read.or(self.content);
+        let workload = &scenario.workload;
+        let has_volumes = matches!(workload.sources, SourceUse::Volumes | SourceUse::SubPaths);
+        let is_first_member = matches!(workload.kind, Kind::StatefulSet { first_ordinal, .. }
+            if self.name == format!("{APP}-{first_ordinal}"));
+        match read {
+            None if has_volumes => self.container.fail_to_start(State::Creating, now),
+            Some(content) if content.flaw != Some(Flaw::Uncreatable) => {
+                let first_start = self.container.first_start.unwrap_or(now);
+                let run = Run {
+                    since: now,
+                    content,
+                    is_recovering: world.needs_recovery,
+                    has_broken_image: self.image == BROKEN_IMAGE,
+                    first_member_since: is_first_member.then_some(first_start),
+                    has_logged_in: world.accepts(content.password, now),
+                };
+                self.container.start(run, &scenario.application);
+            }
+            _ => self.container.fail_to_start(State::ConfigError, now),
+        }
+        Ok(())
+    }
+
+    async fn reload(&mut self, namespace: &Namespace) -> Result<()> {
+        let read = self.read(namespace).await?;
+        if let (State::Running(run), Some(content)) = (&mut self.container.state, read) {
+            (run.content, self.content) = (content, read);
+        }
+        Ok(())
+    }
+
+    async fn read(&self, namespace: &Namespace) -> Result<Option<Content>> {
+        let (settings, login) = &self.sources;
+        let settings = namespace.get(&format!("configmaps/{settings}")).await?;
+        let login = namespace.get(&format!("secrets/{login}")).await?;
+        Ok(manifests::content(&settings, login))
+    }
+
+    /// Writes the status if it has changed, and removes a pod that has stopped.
+    pub async fn report(&mut self, namespace: &Namespace) -> Result<()> {
+        let status = match (self.placed_at, self.lost_at) {
+            (None, _) => pod_status::unschedulable(self.seen_at),
+            (Some(_), Some(lost_at)) => pod_status::on_lost_node(lost_at),
+            (Some(placed_at), None) => {
+                pod_status::of_container(&self.container, &self.image, placed_at, self.has_stopped)
+            }
+        };
+        if status != self.reported {
+            let patch = json!({"metadata": self.metadata(), "status": status});
+            let path = format!("pods/{}/status", self.name);
+            self.is_gone |= matches!(namespace.patch(&path, &patch).await?, Answer::Overtaken);
+            self.reported = status;
+        }
+        if self.has_stopped && !self.is_gone {
+            let options = json!({"gracePeriodSeconds": 0, "preconditions": {"uid": self.uid}});
+            let path = format!("pods/{}", self.name);
+            namespace.delete(&path, &options).await?;
+            self.is_gone = true;
+        }
+        Ok(())
+    }
+
+    fn metadata(&self) -> Value {
+        json!({"name": self.name, "uid": self.uid})
+    }
+
+    pub fn view(&self) -> PodView {
+        let container = &self.container;
+        let activity = match container.state {
+            _ if self.lost_at.is_some() => Activity::Lost,
+            _ if self.deleted_at.is_some() => Activity::Terminating,
+            _ if self.placed_at.is_none() => Activity::Pending,
+            _ if container.is_ready => Activity::Ready,
+            _ if container.is_between_runs() => Activity::BetweenRuns,
+            State::Creating => Activity::Creating,
+            State::ConfigError => Activity::Uncreatable,
+            State::Exited(_) | State::BackOff => Activity::Crashed,
+            State::Running(_) if container.has_been_ready => Activity::Unready,
+            State::Running(_) => Activity::Starting,
+        };
+        PodView {
+            name: self.name.clone(),
+            seen_at: self.seen_at,
+            activity,
+            content: self.content,
+            crashes: container.crashes,
+            has_broken_image: self.image == BROKEN_IMAGE,
+        }
+    }
+}

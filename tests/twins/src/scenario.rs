@@ -1,0 +1,235 @@
+//! What a seed stands for: a workload, its application, and events.
+
+use std::fmt;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Scenario {
+    pub seed: u64,
+    pub workload: Workload,
+    pub application: Application,
+    pub steps: Vec<Step>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Workload {
+    pub kind: Kind,
+    pub replicas: usize,
+    /// Whether a disruption budget allows only one unavailable pod.
+    pub has_budget: bool,
+    pub sources: SourceUse,
+    /// Whether the service account lists the Secrets of its pods, so that admission refuses copies.
+    pub refuses_copies: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Kind {
+    Deployment(Strategy),
+    StatefulSet {
+        spelling: Spelling,
+        is_parallel: bool,
+        first_ordinal: usize,
+    },
+    DaemonSet {
+        max_unavailable: usize,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Strategy {
+    /// A surplus pod starts before an old one ends.
+    Surge,
+    NoSurge {
+        max_unavailable: usize,
+    },
+    Recreate,
+}
+
+/// The ways to write a StatefulSet's rolling update, which its controller does not treat alike.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Spelling {
+    Absent,
+    TypeOnly,
+    PartitionZero,
+}
+
+/// How pods use their ConfigMap and their Secret.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum SourceUse {
+    EnvFrom,
+    Variables,
+    Volumes,
+    SubPaths,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Application {
+    pub role: Role,
+    pub database: DatabaseUse,
+    pub start_seconds: u64,
+    /// Whether it reads its volumes again when they change.
+    pub reloads: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Role {
+    Server,
+    /// One of three, which is ready only while two of them run.
+    QuorumMember,
+    /// It has no probe, and exits with 0 after this time of work.
+    Worker {
+        recycle_seconds: u64,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum DatabaseUse {
+    Never,
+    /// It exits if it cannot log in at its start.
+    AtStart,
+    /// It is unready whenever it cannot log in.
+    InProbe,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Step {
+    pub pause: Pause,
+    pub event: Event,
+}
+
+/// What comes before an event.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Pause {
+    Seconds(u64),
+    /// The time until the operator has dealt with all earlier events.
+    UntilRest,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Event {
+    /// The running workload gets its protection, which replaces its pods once.
+    Protection,
+    GoodChange,
+    BadChange(Flaw),
+    /// A new image that works.
+    Release {
+        with_good_change: bool,
+    },
+    BrokenImage,
+    /// The image before the broken one returns.
+    Revert,
+    /// `kubectl rollout restart`.
+    Restart,
+    /// A new password, which the database accepts after this time.
+    Rotation {
+        early_seconds: u64,
+    },
+    /// The database refuses all passwords but the newest.
+    Revocation,
+    /// The database is away. The next events do not wait for its return.
+    Outage {
+        seconds: u64,
+    },
+    /// The next start needs a long recovery, which begins anew if it is interrupted.
+    UncleanState,
+    /// One container crashes once.
+    StrayCrash,
+    /// The oldest pod is evicted.
+    Drain,
+    Scale {
+        replicas: usize,
+    },
+    /// The cluster loses the room for one pod, whose successor stays Pending.
+    FullCluster,
+    /// The kubelet of one pod never answers again.
+    NodeLoss,
+    /// The workload is deleted and applied again.
+    Recreation,
+    /// The operator is killed. The next events do not wait for its return.
+    OperatorStop,
+}
+
+/// What bad settings do to an application.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flaw {
+    Crash,
+    NeverReady,
+    /// Each run works for a while.
+    LateCrash,
+    /// Only a StatefulSet's first member crashes, from some time after its first start.
+    FirstMemberCrash,
+    /// Kubelet cannot create the container.
+    Uncreatable,
+}
+
+impl Flaw {
+    pub const ALL: [Self; 5] = [
+        Self::Crash,
+        Self::NeverReady,
+        Self::LateCrash,
+        Self::FirstMemberCrash,
+        Self::Uncreatable,
+    ];
+}
+
+/// What a pod reads from its ConfigMap and its Secret. Settings and passwords are numbered.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Content {
+    pub settings: u32,
+    pub flaw: Option<Flaw>,
+    pub password: u32,
+}
+
+impl Scenario {
+    pub fn events(&self) -> impl Iterator<Item = Event> {
+        self.steps.iter().map(|step| step.event)
+    }
+
+    pub fn has(&self, wanted: Event) -> bool {
+        self.events().any(|event| event == wanted)
+    }
+}
+
+impl Workload {
+    pub fn has_surplus_pods(&self) -> bool {
+        self.kind == Kind::Deployment(Strategy::Surge)
+    }
+
+    pub const fn is_stateful(&self) -> bool {
+        matches!(self.kind, Kind::StatefulSet { .. })
+    }
+}
+
+impl Application {
+    pub const fn has_probe(&self) -> bool {
+        !matches!(self.role, Role::Worker { .. })
+    }
+
+    /// The number of pods without which the workload is down.
+    pub const fn needed_pods(&self) -> usize {
+        match self.role {
+            Role::QuorumMember => 2,
+            Role::Server | Role::Worker { .. } => 1,
+        }
+    }
+}
+
+impl fmt::Display for Scenario {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(out, "seed {}", self.seed)?;
+        writeln!(out, "  {:?}\n  {:?}", self.workload, self.application)?;
+        for Step { pause, event } in &self.steps {
+            match pause {
+                Pause::Seconds(seconds) => writeln!(out, "  after {seconds} s: {event:?}")?,
+                Pause::UntilRest => writeln!(out, "  at rest: {event:?}")?,
+            }
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Content {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "s{}p{}", self.settings, self.password)?;
+        self.flaw.map_or(Ok(()), |flaw| write!(out, "/{flaw:?}"))
+    }
+}

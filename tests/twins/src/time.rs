@@ -1,0 +1,36 @@
+//! The clock, and the periods that all scenarios share.
+
+use std::time::{Duration, SystemTime};
+
+use jiff::Timestamp;
+
+/// A time since 1970. It is the wall clock, which the API server and the operator use too.
+pub type Time = Duration;
+
+/// The operator divides its long windows by this number.
+pub const TIME_SCALE: u32 = 10;
+pub const SETTLE_TIME: Duration = seconds(1);
+pub const BAKE_TIME: Duration = seconds(10);
+pub const PROGRESS_DEADLINE: Duration = seconds(60);
+pub const PROBE_PERIOD: Duration = seconds(2);
+/// The failed probes in a row after which a pod is unready.
+pub const FAILURE_THRESHOLD: u32 = 2;
+
+pub const fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+pub fn now() -> Time {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
+}
+
+/// Returns a time as Kubernetes writes it, in whole seconds.
+pub fn text(time: Time) -> String {
+    let timestamp = Timestamp::UNIX_EPOCH.saturating_add(time);
+    format!("{:.0}", timestamp.unwrap_or_default())
+}
+
+pub fn parse(text: &str) -> Option<Time> {
+    let timestamp: Timestamp = text.parse().ok()?;
+    Some(timestamp.as_duration().unsigned_abs())
+}

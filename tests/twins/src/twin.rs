@@ -1,0 +1,223 @@
+//! One of a scenario's two workloads, with its namespace, its played pods and its world.
+
+use std::collections::HashSet;
+
+use anyhow::Result;
+use kube::{ResourceExt, api::DynamicObject};
+use serde_json::{Value, json};
+
+use crate::{
+    api::Namespace,
+    container::SYNC,
+    feed::News,
+    history::{Moment, Status, Timeline},
+    manifests::{self, APP, LOGIN, SETTINGS, Version},
+    pod::Pod,
+    scenario::{Content, Scenario},
+    site::Site,
+    time,
+    world::World,
+};
+
+pub struct Twin<'a> {
+    pub namespace: Namespace,
+    pub world: World,
+    /// The oldest pod is the first.
+    pub pods: Vec<Pod>,
+    /// How many pods the cluster has room for.
+    pub room: usize,
+    pub lost_node: Option<String>,
+    pub is_protected: bool,
+    pub timeline: Timeline,
+    site: &'a Site,
+    scenario: &'a Scenario,
+    /// The uids of all pods so far, since news of a pod can arrive after its removal.
+    known_pods: HashSet<String>,
+    /// The status of the config.
+    status: Value,
+    /// The resource versions of the ConfigMap and the Secret.
+    source_versions: [Value; 2],
+}
+
+impl<'a> Twin<'a> {
+    /// Creates the namespace with everything but the workload and its config.
+    pub async fn create(site: &'a Site, scenario: &'a Scenario, suffix: &str) -> Result<Self> {
+        let namespace = Namespace {
+            client: site.client.clone(),
+            name: format!("seed-{}-{suffix}", scenario.seed),
+        };
+        site.feed.take(&namespace.name);
+        let object = json!({"metadata": {"name": namespace.name}});
+        namespace.create("namespaces", &object).await?;
+        let account = manifests::service_account(scenario);
+        namespace.create("serviceaccounts", &account).await?;
+        if scenario.workload.has_budget {
+            let budget = manifests::budget(scenario);
+            namespace.create("poddisruptionbudgets", &budget).await?;
+        }
+        let first = Content::default();
+        let (settings, login) = (manifests::settings(first), manifests::login(first));
+        let sources = [
+            namespace.create("configmaps", &settings).await?.object()?,
+            namespace.create("secrets", &login).await?.object()?,
+        ];
+        Ok(Self {
+            namespace,
+            world: World::default(),
+            pods: Vec::new(),
+            room: usize::MAX,
+            lost_node: None,
+            is_protected: false,
+            timeline: Timeline::default(),
+            site,
+            scenario,
+            known_pods: HashSet::new(),
+            status: Value::Null,
+            source_versions: sources.map(resource_version),
+        })
+    }
+
+    pub async fn protect(&mut self) -> Result<()> {
+        self.is_protected = true;
+        let config = manifests::config(self.scenario);
+        let created = self.namespace.create("distributedconfigs", &config).await;
+        created.map(drop)
+    }
+
+    fn workloads(&self) -> String {
+        let kind = manifests::kind_name(self.scenario.workload.kind);
+        format!("{}s", kind.to_lowercase())
+    }
+
+    pub async fn create_workload(&mut self, version: Version) -> Result<()> {
+        self.world.has_formed = false;
+        let workload = manifests::workload(self.scenario, version, self.is_protected);
+        let created = self.namespace.create(&self.workloads(), &workload).await;
+        created.map(drop)
+    }
+
+    pub async fn delete_workload(&self) -> Result<()> {
+        let path = format!("{}/{APP}", self.workloads());
+        self.namespace.delete(&path, &Value::Null).await.map(drop)
+    }
+
+    pub async fn patch_spec(&self, spec: Value) -> Result<()> {
+        let (path, patch) = (format!("{}/{APP}", self.workloads()), json!({"spec": spec}));
+        self.namespace.patch(&path, &patch).await.map(drop)
+    }
+
+    pub async fn set_image(&self, image: &str) -> Result<()> {
+        let containers = json!([{"name": APP, "image": image}]);
+        let spec = json!({"template": {"spec": {"containers": containers}}});
+        self.patch_spec(spec).await
+    }
+
+    pub async fn restart(&self) -> Result<()> {
+        let annotations = json!({"kubectl.kubernetes.io/restartedAt": time::text(time::now())});
+        let spec = json!({"template": {"metadata": {"annotations": annotations}}});
+        self.patch_spec(spec).await
+    }
+
+    pub async fn write_sources(&mut self, content: Content) -> Result<()> {
+        let sources = [
+            (
+                format!("configmaps/{SETTINGS}"),
+                manifests::settings(content),
+            ),
+            (format!("secrets/{LOGIN}"), manifests::login(content)),
+        ];
+        for ((path, source), version) in sources.iter().zip(&mut self.source_versions) {
+            *version = resource_version(self.namespace.patch(path, source).await?.object()?);
+        }
+        if self.scenario.application.reloads {
+            for pod in &mut self.pods {
+                pod.refresh_at = Some(time::now() + 3 * SYNC);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the status describes the present sources, and the operator is not working on them.
+    pub fn is_operator_done(&self) -> bool {
+        let observed = self.status["observedSources"].as_object();
+        let is_observed = |version: &Value| {
+            observed.is_some_and(|sources| sources.values().any(|seen| seen == version))
+        };
+        let is_current = self.source_versions.iter().all(is_observed);
+        !self.is_protected || (is_current && !Status::read(&self.status).is_reconciling)
+    }
+
+    /// Plays the scheduler and kubelet once.
+    pub async fn step(&mut self) -> Result<()> {
+        for news in self.site.feed.take(&self.namespace.name) {
+            match news {
+                News::Pod(object) => self.see(&object)?,
+                News::PodGone(object) => {
+                    let uid = object.metadata.uid.unwrap_or_default();
+                    self.pods.retain(|pod| pod.uid != uid);
+                }
+                News::Config(mut config) => self.status = config.data["status"].take(),
+            }
+        }
+        self.schedule().await?;
+        let is_running = |pod: &&Pod| pod.container.run().is_some() && pod.lost_at.is_none();
+        self.world.running_pods = self.pods.iter().filter(is_running).count();
+        let ready = self.pods.iter().filter(|pod| pod.container.is_ready);
+        self.world.has_formed |= ready.count() >= self.scenario.workload.replicas;
+        for pod in &mut self.pods {
+            pod.advance(&self.namespace, self.scenario, &mut self.world)
+                .await?;
+        }
+        // Before the reports, so that the operator never knows more than the timeline.
+        let present = self.pods.iter().filter(|pod| !pod.has_stopped);
+        self.timeline.record(Moment {
+            at: time::now(),
+            pods: present.map(Pod::view).collect(),
+            status: Status::read(&self.status),
+        });
+        for pod in &mut self.pods {
+            pod.report(&self.namespace).await?;
+        }
+        self.pods.retain(|pod| !pod.is_gone);
+        Ok(())
+    }
+
+    fn see(&mut self, object: &DynamicObject) -> Result<()> {
+        let uid = object.uid().unwrap_or_default();
+        if self.known_pods.insert(uid.clone()) {
+            self.pods.push(Pod::new(object, self.scenario)?);
+        }
+        let pod = self.pods.iter_mut().find(|pod| pod.uid == uid);
+        if let (Some(pod), Some(_)) = (pod, &object.metadata.deletion_timestamp) {
+            pod.deleted_at.get_or_insert_with(time::now);
+        }
+        Ok(())
+    }
+
+    async fn schedule(&mut self) -> Result<()> {
+        let placed = self.pods.iter().filter(|pod| pod.placed_at.is_some());
+        let free = self.room.saturating_sub(placed.count());
+        let is_waiting = |pod: &&mut Pod| pod.placed_at.is_none() && pod.deleted_at.is_none();
+        for pod in self.pods.iter_mut().filter(is_waiting).take(free) {
+            pod.bind(&self.namespace).await?;
+        }
+        for pod in &mut self.pods {
+            if self.lost_node.as_ref() == Some(&pod.node) {
+                pod.lost_at.get_or_insert_with(time::now);
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes what would keep the operator and the controllers busy.
+    pub async fn remove(&self) -> Result<()> {
+        self.site.feed.unsubscribe(&self.namespace.name);
+        self.delete_workload().await?;
+        let config = format!("distributedconfigs/{APP}");
+        self.namespace.delete(&config, &Value::Null).await.map(drop)
+    }
+}
+
+fn resource_version(mut object: Value) -> Value {
+    object["metadata"]["resourceVersion"].take()
+}
