@@ -168,14 +168,14 @@ fn next_event(dice: &Dice, scenario: &Scenario, left: usize) -> Event {
     let with_good_change = dice.percent(50);
     dice.weighted(&[
         (14 * after_trouble, Event::GoodChange),
-        (20, Event::BadChange(flaw(dice, scenario))),
+        (if left == 1 { 35 } else { 15 }, Event::BadChange(flaw(dice, scenario))),
         (5, Event::Release { with_good_change }),
         (only_if(left > 1, 3 * after_bad_change), Event::BrokenImage),
         (2 * after_revocation, Event::Restart),
         (only_if(uses_database, 8), Event::Rotation { early_seconds }),
         (only_if(can_revoke, 40), Event::Revocation),
         (
-            only_if(uses_database, 7 * after_change),
+            only_if(uses_database, if is_member { 20 } else { 10 } * after_change),
             Event::Outage { seconds },
         ),
         (only_if(can_recover, 7), Event::UncleanState),
@@ -196,7 +196,7 @@ fn flaw(dice: &Dice, scenario: &Scenario) -> Flaw {
         (only_if(has_probe, 2), Flaw::NeverReady),
         (2, Flaw::LateCrash),
         (
-            only_if(scenario.workload.is_stateful(), 4),
+            only_if(scenario.workload.is_stateful(), 8),
             Flaw::FirstMemberCrash,
         ),
         (2, Flaw::Uncreatable),
@@ -209,7 +209,7 @@ fn pause(dice: &Dice, last: Option<Event>, next: Event) -> Pause {
         // A password is revoked only after its successor was due in both twins.
         (_, Event::Revocation) | (Some(Event::Protection), _) => Pause::UntilRest,
         (_, Event::Revert) => Pause::Seconds(dice.pick(&[15, 40])),
-        (Some(Event::Outage { .. }), _) => Pause::Seconds(dice.pick(&[1, 5, 40])),
+        (Some(Event::Outage { .. }), _) => Pause::Seconds(dice.pick(&[1, 1, 5, 40])),
         _ => dice.weighted(&[
             (6, Pause::UntilRest),
             (1, Pause::Seconds(3)),

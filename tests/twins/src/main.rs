@@ -48,7 +48,7 @@ struct Options {
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["from", "seeds"])]
     seed: Vec<u64>,
     /// The number of scenarios that run at once.
-    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u16).range(1..))]
     at_once: u16,
     /// The operator, instead of that of this build.
     #[arg(long)]
