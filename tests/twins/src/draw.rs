@@ -168,14 +168,20 @@ fn next_event(dice: &Dice, scenario: &Scenario, left: usize) -> Event {
     let with_good_change = dice.percent(50);
     dice.weighted(&[
         (14 * after_trouble, Event::GoodChange),
-        (if left == 1 { 35 } else { 15 }, Event::BadChange(flaw(dice, scenario))),
+        (
+            if left == 1 { 35 } else { 15 },
+            Event::BadChange(flaw(dice, scenario)),
+        ),
         (5, Event::Release { with_good_change }),
         (only_if(left > 1, 3 * after_bad_change), Event::BrokenImage),
         (2 * after_revocation, Event::Restart),
         (only_if(uses_database, 8), Event::Rotation { early_seconds }),
         (only_if(can_revoke, 40), Event::Revocation),
         (
-            only_if(uses_database, if is_member { 20 } else { 10 } * after_change),
+            only_if(
+                uses_database,
+                if is_member { 20 } else { 10 } * after_change,
+            ),
             Event::Outage { seconds },
         ),
         (only_if(can_recover, 7), Event::UncleanState),

@@ -78,3 +78,28 @@ impl Exception {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        invariants::tests::{BAD, history, scenario},
+        scenario::Strategy,
+    };
+
+    #[test]
+    fn an_exception_needs_its_event_and_its_violation() {
+        let scenario = scenario(Strategy::Surge);
+        for (event, exception) in [
+            (Event::Restart, None),
+            (Event::Revocation, Some(Exception::SourcesJudgedTogether)),
+            (Event::Recreation, Some(Exception::RecreatedOnBadContent)),
+        ] {
+            let mut history = history(BAD, &[], &[]);
+            history.occurrences[0].event = event;
+            let find = |violation| Exception::find(&scenario, &history, &violation);
+            assert_eq!(find(Violation::BadChangeStays), exception);
+            assert_eq!(find(Violation::GoodChangeLost), None);
+        }
+    }
+}

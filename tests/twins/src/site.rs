@@ -1,4 +1,5 @@
-//! A control plane with Kubernetes' controllers, the chart, and the operator with the chart's rights.
+//! A control plane with Kubernetes' controllers, the chart, and the operator with the chart's
+//! rights.
 
 use std::{
     fs,

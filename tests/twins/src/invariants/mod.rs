@@ -48,6 +48,8 @@ pub enum Violation {
         excess: Duration,
     },
     StaysDown,
+    /// Pods that the twin has are not even created.
+    PodsMissing,
     ReadyPodDeleted {
         pod: String,
     },
@@ -70,7 +72,7 @@ pub enum Violation {
 impl Violation {
     pub const fn invariant(&self) -> Invariant {
         match self {
-            Self::DownLonger { .. } | Self::StaysDown => Invariant::Downtime,
+            Self::DownLonger { .. } | Self::StaysDown | Self::PodsMissing => Invariant::Downtime,
             Self::ReadyPodDeleted { .. }
             | Self::MemberEndedWhileOthersAreDown { .. }
             | Self::StartCutShort { .. }
@@ -153,7 +155,9 @@ impl<'a> End<'a> {
         // A twin with bad settings may serve between two crashes.
         let stays_down = is_down && self.is_rid_of_flaws(self.plain);
         let is_lost = is_twin_well && !has_arrived && !status.names_a_wait();
+        let lacks_pods = is_twin_well && protected.pods.len() < self.plain.serving();
         let checks = [
+            (lacks_pods, Violation::PodsMissing),
             (stays_down, Violation::StaysDown),
             (is_lost, Violation::GoodChangeLost),
             (

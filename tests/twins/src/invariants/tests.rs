@@ -225,3 +225,14 @@ fn a_green_status_has_serving_pods() {
     end.status.has_unhealthy_pods = true;
     assert!(!is_untrue(end));
 }
+
+#[test]
+fn a_workload_has_as_many_pods_as_its_twin() {
+    let judge = |pods| {
+        let plain = [moment(0, &[(Ready, GOOD); 2], "")];
+        let history = history(GOOD, &[moment(0, pods, "RestartFailed")], &plain);
+        violations(&scenario(Strategy::Recreate), &history)
+    };
+    assert_eq!(judge(&[(Ready, OLD), (Ready, OLD)]), []);
+    assert_eq!(judge(&[(Ready, OLD)]), [Violation::PodsMissing]);
+}
