@@ -43,6 +43,7 @@ soak QUORATE_BACKLOG=1000 quorate-tests local_api::backlog::
 soak QUORATE_LATENCY_MS=30 quorate-tests coordination_ local_api:: plugin_coordination::
 soak UPGRADE_FROM=oldest quorate-tests helm_upgrade::
 soak SKEW_BASE=ed73273 quorate-tests skew::
+soak SKEW_BASE=a844831 quorate-tests skew::
 soak PAGES_OF=releases quorate-tests readme::
 soak REQUESTS=5000 quorate-sim-api-server cluster::
 make simulate SEEDS=10000 || failed+=("make simulate SEEDS=10000")

@@ -19,13 +19,13 @@ NAMESPACE = "default"
 PATIENCE_SECONDS = 120
 
 
-def until(what: str, probe: Callable[[], Json]) -> Json:
+def until(what: str, probe: Callable[[], Json], pause: float = 0.1) -> Json:
     """Polls until the probe returns something."""
     deadline = time.monotonic() + PATIENCE_SECONDS
     while not (found := probe()):
         if time.monotonic() > deadline:
             raise TimeoutError(f"waited in vain for {what}")
-        time.sleep(0.1)
+        time.sleep(pause)
     return found
 
 
@@ -44,6 +44,11 @@ def http(url: str, body: Json = None, headers: dict[str, str] | None = None) -> 
         return str(reply.read().decode())
 
 
+def own_address() -> str:
+    """Returns a loopback address that no other process uses, for servers with a fixed port."""
+    return ".".join(map(str, [127, *(os.getpid() + (1 << 16)).to_bytes(3, "big")]))
+
+
 def kubectl(*arguments: str | Path, stdin: str = "") -> str:
     """Runs kubectl."""
     return subprocess.check_output([os.environ["KUBECTL"], *arguments], input=stdin, text=True)
@@ -56,7 +61,8 @@ def get(*arguments: str) -> Json:
 
 def etcd_put(key: str, value: Json) -> int:
     """Writes behind the API server's back. Returns etcd's revision."""
-    pair = {"key": key, "value": json.dumps(value)}
+    # Controllers compare the bytes of a ControllerRevision, which they write without spaces.
+    pair = {"key": key, "value": json.dumps(value, separators=(",", ":"))}
     body = {name: base64.b64encode(text.encode()).decode() for name, text in pair.items()}
     return int(json.loads(http(f"{os.environ['ETCD']}/v3/kv/put", body))["header"]["revision"])
 
@@ -79,11 +85,16 @@ class Programs(ExitStack[None]):
         )
         return json.loads(output)
 
-    def start(self, name: str, program: str, *arguments: str) -> None:
+    def start(
+        self, name: str, program: str, *arguments: str, kubeconfig: Path | None = None
+    ) -> None:
         """Starts a program, whose log gets this name."""
+        environment = os.environ | ({"KUBECONFIG": str(kubeconfig)} if kubeconfig else {})
         command = ["setpriv", "--pdeathsig=KILL", str(self.build / program), *arguments]
         with (self.folder / f"{name}.log").open("w") as log:
-            process = self.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
+            process = self.enter_context(
+                subprocess.Popen(command, stdout=log, stderr=log, env=environment)
+            )
         self.callback(process.kill)
 
     def url(self, name: str, field: str = "address") -> str:
@@ -93,9 +104,11 @@ class Programs(ExitStack[None]):
             f"http://{until(f'{name} to listen', lambda: re.search(pattern, log.read_text()))[1]}"
         )
 
-    def start_operator(self, *options: str) -> None:
+    def start_operator(self, *options: str, kubeconfig: Path | None = None) -> None:
         """Starts the operator."""
-        self.start("operator", "quorate-operator", "--listen=127.0.0.1:0", *options)
+        self.start(
+            "operator", "quorate-operator", "--listen=127.0.0.1:0", *options, kubeconfig=kubeconfig
+        )
 
     def start_sidecar(self, pod: str, configs: str = "web,aborted") -> None:
         """Starts the sidecar of a pod."""

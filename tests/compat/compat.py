@@ -7,7 +7,7 @@ compat.py MESSAGES NAME     records this checkout as a release
 import json
 import subprocess
 import sys
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
@@ -24,11 +24,15 @@ from facts import Facts
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 BUILD = ROOT / "target/debug"
+CRDS = ROOT / "crds"
 RELEASES = HERE / "releases"
 OLDEST = "178283b"
 PROGRAMS = ("kubectl-quorate", "quorate-operator", "quorate-sidecar")
 CRATES = ("quorate_client", "quorate_coordination", "quorate_crds")
 CONTROL_PLANES = 3
+# The seconds between the recording of protected workloads and their replays: during the bake time,
+# during the watch, and after all periods.
+AGES = (0, 300, 86400)
 
 
 def lines(file: Path) -> list[str]:
@@ -53,16 +57,29 @@ def offered(messages: Path) -> Facts:
     return found
 
 
-def on_cluster(script: str, objects: Path) -> str:
-    """Runs record.py or replay.py on a new control plane."""
-    paths = [BUILD / "with-cluster", Path(sys.executable), HERE / script, BUILD, ROOT / "crds"]
-    return subprocess.check_output([*paths, objects], text=True)
+def on_cluster(script: str, *arguments: str | Path) -> str:
+    """Runs a script that records or replays on a new control plane."""
+    paths = [BUILD / "with-cluster", Path(sys.executable), HERE / script, BUILD]
+    return subprocess.check_output([*paths, *arguments], text=True)
 
 
-def replayed(release: str) -> Facts:
-    """Returns what this build shows on the stored objects of a release."""
+def replayed(script: str, *arguments: str | Path) -> Facts:
+    """Returns what this build shows in a replay."""
+    return dict(json.loads(on_cluster(script, *arguments)))
+
+
+def start_replays(pool: ThreadPoolExecutor, release: str) -> list[Future[Facts]]:
+    """Starts the replays of all that a release has stored, the longest first."""
+    workloads = RELEASES / release / "workloads.json"
+    ages = AGES if workloads.exists() else ()
+    replays = [pool.submit(replayed, "replay_workloads.py", workloads, str(age)) for age in ages]
     script = "replay_oldest.py" if release == OLDEST else "replay.py"
-    return dict(json.loads(on_cluster(script, RELEASES / release / "stored.json")))
+    return [*replays, pool.submit(replayed, script, CRDS, RELEASES / release / "stored.json")]
+
+
+def shown(replays: list[Future[Facts]]) -> Facts:
+    """Waits for replays, and returns their facts."""
+    return {subject: own for replay in replays for subject, own in replay.result().items()}
 
 
 def recorded(release: str) -> Facts:
@@ -75,14 +92,14 @@ def check(messages: Path) -> list[str]:
     releases = lines(RELEASES / "order.txt")
     # A replay mostly waits.
     with ThreadPoolExecutor(CONTROL_PLANES) as pool:
-        replays = {release: pool.submit(replayed, release) for release in reversed(releases)}
+        replays = {release: start_replays(pool, release) for release in reversed(releases)}
         now = offered(messages)
     harmless, latest = set(lines(HERE / "harmless.txt")), recorded(releases[-1])
     problems = [f"harmless.txt excuses no loss: {one}" for one in harmless if ": now " not in one]
     for release in releases:
         old, gaps = recorded(release), set(lines(RELEASES / release / "gaps.txt"))
         corrected = facts.outputs_among(lines(RELEASES / release / "corrected.txt"))
-        found = facts.breaks(old, now | replays[release].result()) - harmless - corrected
+        found = facts.breaks(old, now | shown(replays[release])) - harmless - corrected
         verdict = facts.verdict(found, gaps, inherited=facts.breaks(old, latest))
         problems += [f"{release}: {problem}" for problem in verdict]
         print(f"{release}: {len(old)} subjects, {len(gaps)} known gaps, {len(verdict)} problems")
@@ -94,8 +111,11 @@ def add(messages: Path, release: str) -> None:
     if release in lines(RELEASES / "order.txt"):
         sys.exit(f"{release} is recorded already, and a release never changes")
     (RELEASES / release).mkdir(exist_ok=True)
-    on_cluster("record.py", RELEASES / release / "stored.json")
-    facts.write(RELEASES / release / "offered.json", offered(messages) | replayed(release))
+    on_cluster("record.py", CRDS, RELEASES / release / "stored.json")
+    on_cluster("record_workloads.py", RELEASES / release / "workloads.json")
+    with ThreadPoolExecutor(CONTROL_PLANES) as pool:
+        replays = start_replays(pool, release)
+        facts.write(RELEASES / release / "offered.json", offered(messages) | shown(replays))
     with (RELEASES / "order.txt").open("a") as order:
         print(release, file=order)
     commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT)

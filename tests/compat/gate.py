@@ -1,12 +1,11 @@
 """The application of pod `c`, which answers the HTTP gate of features.yaml."""
 
 import json
-import os
 import threading
 from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
 
-from cluster import Programs, kubectl
+from cluster import Programs, kubectl, own_address
 
 PORT = 18466
 
@@ -31,7 +30,7 @@ class Application(ThreadingTCPServer):
     allow_reuse_address = daemon_threads = True
 
     def __init__(self, programs: Programs) -> None:
-        self.address = ".".join(map(str, [127, *(os.getpid() + (1 << 16)).to_bytes(3, "big")]))
+        self.address = own_address()
         super().__init__((self.address, PORT), Handler)
         self.status = 200
         self.requests: list[tuple[str, str]] = []

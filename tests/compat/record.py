@@ -17,11 +17,11 @@ KEYS = 20
 BUILT_IN = ("configmaps", "deployments", "leases", "pods", "rolebindings", "roles", "secrets")
 
 
-def stored() -> dict[str, Json]:
+def stored(built_in: tuple[str, ...] = BUILT_IN, *options: str) -> dict[str, Json]:
     """Returns the namespace's objects by their keys in etcd."""
     custom = [crd["metadata"]["name"] for crd in get("crd")["items"]]
     found = {}
-    for item in get(",".join([*BUILT_IN, *custom]))["items"]:
+    for item in get(",".join([*built_in, *custom]), *options)["items"]:
         group = "quorate.io/" * item["apiVersion"].startswith("quorate.io/")
         resource = f"{group}{item['kind'].lower()}s"
         found[f"/registry/{resource}/{NAMESPACE}/{item['metadata']['name']}"] = item

@@ -39,24 +39,33 @@ READS = (
 OTHERS = ("lint -f objects.yaml", "diff -f objects.yaml", "version --client", "counter get orders")
 
 
-def load(objects: dict[str, Json], crds: Path) -> None:
+def put(objects: dict[str, Json]) -> None:
     """Puts the objects into etcd with their uids, as an upgrade finds them."""
     # Fencing tokens are revisions of etcd, which must not seem to have gone back.
     highest = max(int(item["metadata"].pop("resourceVersion")) for item in objects.values())
     while etcd_put("/padding", None) < highest:
         pass
-    # The control is a field that no CRD has, and that the API server therefore drops.
-    control = f"/registry/quorate.io/distributedqueues/{NAMESPACE}/jobs"
-    objects[control]["spec"]["control"] = 1
     for key, item in objects.items():
         etcd_put(key, item)
-    install(crds)
-    served = stored()
+
+
+def expect_all_fields(objects: dict[str, Json], served: dict[str, Json], dropped: set[str]) -> None:
+    """Checks that the API server keeps every field, except for these findings, and accepts it."""
     before, after = (outputs.of_json("stored", one, exact=True) for one in (objects, served))
     # A null means the same as an absent field.
     before = {subject: own for subject, own in before.items() if own != {"value": None}}
-    expect("dropped fields", breaks(before, after), {f"stored {control} spec control: is gone"})
+    expect("dropped fields", breaks(before, after), dropped)
     kubectl("replace", "--dry-run=server", "-f-", stdin="\n".join(map(json.dumps, served.values())))
+
+
+def load(objects: dict[str, Json], crds: Path) -> None:
+    """Stores the objects, and installs the CRDs."""
+    # The control is a field that no CRD has, and that the API server therefore drops.
+    control = f"/registry/quorate.io/distributedqueues/{NAMESPACE}/jobs"
+    objects[control]["spec"]["control"] = 1
+    put(objects)
+    install(crds)
+    expect_all_fields(objects, stored(), {f"stored {control} spec control: is gone"})
 
 
 class Replay:
