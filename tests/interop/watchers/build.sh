@@ -19,18 +19,6 @@ apt() { # ARGUMENT… of apt-get
   ../../../hack/apt.sh "$@" >"$out/apt.log" 2>&1 || no "apt-get cannot $*: $(tail -1 "$out/apt.log")"
 }
 
-debian() { # FOLDER PACKAGE…: the packages with all that they need, whatever this machine has
-  local debs=$out/debs/$2 package
-  mkdir -p "$debs/partial" "$1"/usr/{bin,sbin,lib,lib64}
-  : >"$debs/nothing"
-  apt -o Dir::State::status="$debs/nothing" -o Dir::Cache::archives="$debs" -o Dir::Cache::pkgcache= \
-    -o Dir::Cache::srcpkgcache= -o APT::Sandbox::User=root --download-only install "${@:2}"
-  for folder in bin sbin lib lib64; do ln -s usr/$folder "$1/$folder"; done
-  for package in "$debs"/*.deb; do
-    dpkg-deb --fsys-tarfile "$package" | tar -x --keep-directory-symlink -C "$1"
-  done
-}
-
 [ "$(id -u)" = 0 ] || no "only a node runs the images of watchers, which needs root"
 command -v apt-get >/dev/null && command -v dpkg-deb >/dev/null || no "the images of watchers are made of Debian's packages, and there is no apt-get"
 echo "Making the images of viper, watchdog and nginx in target/watchers, once: half a minute" >&2
@@ -39,7 +27,7 @@ rm -rf "$out"/{.built,viper,watchdog,nginx,servers,debs}
 (cd viper && ../../../../hack/go.sh viper "half a minute" build -trimpath -buildvcs=false -ldflags="-s -w" \
   -o "$out/viper/viper" .)
 
-debian "$out/watchdog" python3 gunicorn
+../../../hack/debian-tree.sh "$out/watchdog" python3 gunicorn
 if ! python3 -m pip --version >/dev/null 2>&1; then
   echo "Installing for the images of watchers: python3-pip" >&2
   apt install python3-pip
@@ -54,12 +42,12 @@ for module in list(sys.modules.values()):
     if (getattr(module, "__file__", None) or "").endswith(".py"):
         py_compile.compile(module.__file__, invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH)'
 
-debian "$out/nginx" nginx
+../../../hack/debian-tree.sh "$out/nginx" nginx
 
 # One image stands in for those of all recipes, with their users and paths. It has only the programs
 # and their libraries, because packing an image takes the tests long.
 all=$out/debs/all
-debian "$all" haproxy nginx pgbouncer prometheus redis-server busybox-static
+../../../hack/debian-tree.sh "$all" haproxy nginx pgbouncer prometheus redis-server busybox-static
 mkdir -p "$out"/servers/{bin,etc/nginx,run,var/{lib,log,cache}/nginx}
 install -d -m 1777 "$out"/servers/{tmp,prometheus}
 for program in sbin/{haproxy,nginx,pgbouncer} bin/{prometheus,promtool,redis-server,redis-cli}; do

@@ -3,6 +3,7 @@
 //! compares the outages.
 
 mod client;
+mod databases;
 mod manifest;
 mod site;
 mod step;
@@ -65,6 +66,10 @@ impl Drill {
 
     fn stops_operator(&self) -> bool {
         self.steps.iter().any(|step| step.without_operator)
+    }
+
+    fn uses_databases(&self) -> bool {
+        Manifest::of(&self.application).contains(databases::IMAGE)
     }
 
     /// The protected way, and unless the run is quick, that of the plain twin.
@@ -211,6 +216,9 @@ async fn only_good_changes_stay_in_protected_workloads() {
     let Some(cluster) = crate::watchers::cluster().await else {
         return;
     };
+    if drills.iter().any(Drill::uses_databases) {
+        databases::import(&cluster).unwrap();
+    }
     println!("| Change | End | Time | Outage | Plain outage | Plain pods that work |");
     println!("|---|---|---|---|---|---|");
     // A stopped operator would disturb the other drills.

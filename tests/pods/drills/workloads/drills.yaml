@@ -172,3 +172,50 @@
   quick: true
   steps:
   - {change: {listen 8080: listen 8081}, ends: RolledBack, serves: greeting one}
+
+- name: good change, then an alarm of 45 s
+  application: etcd
+  steps:
+  - {change: {'"10000"': '"20000"'}, ends: Published, serves: snapshot-count=20000}
+  # As when its disk is full, the cluster refuses writes, and no member is ready.
+  - run: |
+      kubectl exec etcd-0 -- sh -ec '
+        wget -qO- --post-data "{\"action\": \"ACTIVATE\", \"alarm\": \"NOSPACE\", \"memberID\": 1}" \
+          127.0.0.1:2379/v3/maintenance/alarm
+        sleep 45
+        etcdctl alarm disarm'
+    ends: Kept
+    serves: snapshot-count=20000
+    rollouts: 0
+
+- name: good change with a recovery of 50 s
+  application: postgresql
+  steps:
+  - {change: {4MB: 8MB}, ends: Published, serves: 8MB, rollouts: 1}
+
+- name: no container can be created
+  application: httpd
+  config: {rollout: {bakeTime: 10s, progressDeadline: 30s}}
+  steps:
+  - {change: {"FOLDER: site": "FOLDER: /site"}, ends: RolledBack, serves: greeting one}
+- name: late crash, strategy without parameters
+  application: httpd
+  before: {"replicas: 3": "replicas: 3\n  updateStrategy: {type: RollingUpdate}"}
+  steps:
+  - change: {nobody: httpd-0, "GREETING: one": "GREETING: two"}
+    ends: RolledBack
+    serves: greeting one
+- name: late crash, ordinals from 5
+  application: httpd
+  before: {"replicas: 3": "replicas: 3\n  ordinals: {start: 5}"}
+  steps:
+  - change: {nobody: httpd-5, "GREETING: one": "GREETING: two"}
+    ends: RolledBack
+    serves: greeting one
+- name: good change while the database is away
+  application: httpd
+  before: {StatefulSet: Deployment, "replicas: 3": "replicas: 1"}
+  steps:
+  - {run: kubectl exec deployment/httpd -- touch /database/away, ends: Kept}
+  - {change: {"GREETING: one": "GREETING: two"}, ends: RolledBack, serves: greeting one}
+  - {run: kubectl exec deployment/httpd -- rm /database/away, ends: Published, serves: greeting two}

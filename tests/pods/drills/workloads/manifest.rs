@@ -22,7 +22,7 @@ pub enum Way<'a> {
     PlainNames,
 }
 
-/// The YAML of some sources, followed by that of their workload.
+/// The YAML of some sources and other objects, followed by that of their workload.
 pub struct Manifest(String);
 
 impl Manifest {
@@ -31,9 +31,13 @@ impl Manifest {
         Self(fs::read_to_string(root().join(path)).unwrap())
     }
 
+    pub fn contains(&self, text: &str) -> bool {
+        self.0.contains(text)
+    }
+
     pub fn replace(&mut self, replacements: &BTreeMap<String, String>) {
         for (old, new) in replacements {
-            assert!(self.0.contains(old), "the manifest has no {old:?}");
+            assert!(self.contains(old), "the manifest has no {old:?}");
             self.0 = self.0.replace(old, new);
         }
     }
@@ -67,7 +71,7 @@ impl Manifest {
                 }));
             }
             Way::HashedNames => {
-                for source in &mut items {
+                for source in items.iter_mut().filter(|item| is_source(item)) {
                     workload = with_hashed_name(source, &workload);
                 }
             }
@@ -76,6 +80,10 @@ impl Manifest {
         items.push(workload);
         json!({"apiVersion": "v1", "kind": "List", "items": items})
     }
+}
+
+fn is_source(object: &Value) -> bool {
+    object["kind"] == "ConfigMap" || object["kind"] == "Secret"
 }
 
 /// Renames a source, and returns the workload with the new name in its references.

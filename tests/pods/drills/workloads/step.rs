@@ -39,6 +39,8 @@ pub struct Step {
 pub enum End {
     /// A newer revision is published, and has passed its bake time.
     Published,
+    /// The config is well again, and no pod was replaced.
+    Kept,
     /// A newer revision was taken back.
     RolledBack,
     /// The change waits for a person.
@@ -106,6 +108,10 @@ impl Step {
         if let Some(text) = &self.serves {
             self.check_pods(sites, manifest.replicas(), text)?;
         }
+        ensure!(
+            self.ends != End::Kept || sites[0].view().pod_uids() == before[0].pod_uids(),
+            "a pod was replaced"
+        );
         let rollouts = sites[0].view().versions.len() - before[0].versions.len();
         ensure!(
             self.rollouts.is_none_or(|expected| expected == rollouts),
@@ -119,6 +125,11 @@ impl Step {
             return Ok(());
         }
         let what = format!("the end {:?}", self.ends);
+        if self.ends == End::Kept {
+            return site
+                .until(&what, |view| is_published(view.config()))
+                .map(drop);
+        }
         let view = site.until(&what, |view| End::of(view.config(), before).is_some())?;
         let (end, ready) = (
             End::of(view.config(), before),

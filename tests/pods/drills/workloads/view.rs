@@ -64,6 +64,11 @@ impl View {
             .filter(|pod| pod["metadata"]["deletionTimestamp"].is_null())
     }
 
+    pub fn pod_uids(&self) -> BTreeSet<&str> {
+        let uids = self.pods().map(|pod| pod["metadata"]["uid"].as_str());
+        uids.flatten().collect()
+    }
+
     /// The only config, or null.
     pub fn config(&self) -> &Value {
         self.all("DistributedConfig").next().unwrap_or(&Value::Null)
