@@ -70,7 +70,7 @@ impl Restart<'_> {
             Some((hash, _)) if *hash == head.hash => self.delivered(&mut restart),
             Some((_, at)) if !self.gets_head || self.is_recent(*at) => self.progress(&restart),
             // Somebody went back to an earlier template. That holds for as long as it works.
-            Some(_) if was_delivered && !self.fails() => Held,
+            Some((_, at)) if was_delivered && self.is_earlier(*at) && !self.fails() => Held,
             Some(_) => Pending,
             // Such pods use the sources, which may have been others when they started.
             None if !was_delivered && pods.any(|pod| !pod.has(head)) && self.gets_head => Pending,
@@ -145,6 +145,12 @@ impl Restart<'_> {
         newest
             .and_then(|version| version.template.stamp.clone())
             .unwrap_or_else(|| format!("{}.{}", head.revision, workload.generation))
+    }
+
+    /// Whether content was fixed before the workload got its present template. Otherwise the first
+    /// pod of that template has only just missed a change.
+    fn is_earlier(&self, at: Timestamp) -> bool {
+        self.workload.template_seen_at.duration_since(at).as_secs() >= Times::WATCH_LAG
     }
 
     fn is_recent(&self, at: Timestamp) -> bool {

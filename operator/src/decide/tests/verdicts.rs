@@ -171,6 +171,7 @@ fn content_returns_when_it_may_be_innocent() {
     let cases = vec![
         ("too soon", failed(Surge, 1).after(119).with(&[OLD]), None),
         ("no pod has worked", failed(Surge, 1).after(120).with(&[OLD]), Some(Retried)),
+        ("beside a worker at rest", failed(Surge, 1).after(120).with(&[old(Resting)]), Some(Retried)),
         ("members can spare one", failed(Ordered, 2).after(120).with(&[OLD, OLD]), Some(Retried)),
         ("not while one starts", failed(Ordered, 2).after(120).with(&[OLD, old(Starting(5))]), None),
         ("nothing would serve", failed(Ordered, 1).after(120).with(&[OLD]), None),
@@ -324,5 +325,37 @@ fn refused_pods_make_the_operator_step_aside_once() {
     ] {
         let stamp = stamp(present, refused_for, has_stepped_aside);
         assert_eq!(stamp.as_deref(), expected, "{present} {refused_for:?}");
+    }
+}
+
+#[test]
+fn only_a_return_to_an_earlier_template_holds() {
+    use quorate_crds::RestartState::{Held, Pending};
+    for (fixed_at, expected) in [(shop::PUBLISHED - 60, Held), (shop::PUBLISHED + 1, Pending)] {
+        let mut shop = Shop::new(Recreate, 1);
+        let (now, inputs) = (Timestamp::from_second(shop.now).unwrap(), shop.inputs());
+        let advance = |workload: &_, before| {
+            let restart = Restart {
+                spec: &shop.spec,
+                head: &shop.head,
+                workload,
+                inputs: &inputs,
+                gets_head: true,
+                now,
+            };
+            restart.advance(before)
+        };
+        let without_pods = shop.workload.clone();
+        let delivered = advance(&without_pods, None);
+        let content = (
+            bundle("old").hash(),
+            Timestamp::from_second(fixed_at).unwrap(),
+        );
+        shop.workload.versions = vec![TemplateVersion {
+            template: shop.workload.template.clone(),
+            content: Some(content),
+            ..TemplateVersion::default()
+        }];
+        assert_eq!(advance(&shop.workload, Some(&delivered)).state, expected);
     }
 }

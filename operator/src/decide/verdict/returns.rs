@@ -258,7 +258,7 @@ impl<'a> Aftermath<'a> {
             pinned.filter(|pod| pod.health.is_member || Stage::of(pod) != Stage::Stranded);
         !self.witnesses.is_empty()
             && following.all(|pod| is_steady(pod) && !pods::is_unhealthy(pod))
-            && placed.all(is_steady)
+            && placed.all(|pod| is_steady(pod) || only_recycles(pod))
     }
 
     fn successors(&self) -> impl Iterator<Item = &'a Pod> {
@@ -295,6 +295,14 @@ impl<'a> Aftermath<'a> {
             .most_victims(|victim| victim.has_crashed_anew() && !victim.is_steady(Times::STRAY));
         (fails_too && !have_recovered) || (keep_crashing && self.has_waited())
     }
+}
+
+/// Whether a pod ends after its work, and nothing else has happened to it lately.
+fn only_recycles(pod: &Pod) -> bool {
+    let since = pod.health.listed_at - Times::RECOVERY;
+    matches!(Stage::of(pod), Stage::Ready | Stage::Resting)
+        && pod.health.ends().any(Incident::is_finish)
+        && Exposure { pod, since }.incidents().next().is_none()
 }
 
 /// Whether a pod was down for long on its old files, and has recovered without a restart. Its files
