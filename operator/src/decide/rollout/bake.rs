@@ -8,8 +8,8 @@ use crate::{
     decide::{
         delivery::stamp,
         facts::{
-            Action, BlockReason, Decision, DecisionInput, NoOpReason, Progress, RolloutInputs,
-            Times, Verdict, words::rough_duration,
+            Action, BlockReason, Decision, DecisionInput, Desired, NoOpReason, Progress,
+            RolloutInputs, Times, Verdict, words::rough_duration,
         },
         pods::{self, Exposure, Stage},
         verdict::{
@@ -46,7 +46,18 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     let since = published.head.rollout_state.baking_since?;
     let case = Case::new(context, &published.head);
     let (head, inputs, rollout) = (case.head, case.inputs, &*case.rollout);
+    // Content that was rolled back replaces nothing, so it must not keep the bake time from ending.
+    let is_held = |desired: &Desired| {
+        head.rollout_state
+            .rolled_back
+            .as_ref()
+            .is_some_and(|rollback| {
+                desired.is_known_as(&rollback.hash, rollback.inputs.as_ref())
+                    && inputs.control.retry != Some(rollback.revision)
+            })
+    };
     let has_successor = match context.desired {
+        Ok(desired) if is_held(desired) => false,
         Ok(desired) if !desired.is_known_as(&head.hash, head.inputs.as_ref()) => true,
         Ok(desired) if !desired.is_explained_by(published) => {
             return Some(Action::UpdateProvenance(desired.clone()).into());

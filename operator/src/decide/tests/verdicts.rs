@@ -143,6 +143,23 @@ fn a_bake_ends_by_the_pods_that_ran() {
     }
 }
 
+#[test]
+fn a_bake_ends_while_the_sources_have_rejected_content() {
+    let mut shop = Shop::new(Surge, 2).with(&[NEW, NEW]);
+    shop.sources = "typo";
+    let mut held = shop.head.clone();
+    held.rollout_state.rolled_back = Some(RolledBack {
+        revision: 1,
+        hash: bundle("typo").hash(),
+        inputs: None,
+        reason: String::new(),
+        at: Timestamp::UNIX_EPOCH,
+    });
+    assert!(matches!(shop.action(), Action::Publish(_)));
+    shop.head = held;
+    assert_eq!(shop.step().head.rollout_state.baking_since, None);
+}
+
 /// The workload after the rollback of content that has failed in this way, beside its other pods.
 fn rolled_back(shop: Shop, doing: Doing) -> Shop {
     let state = &shop.workload.state;

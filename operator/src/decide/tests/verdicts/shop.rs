@@ -51,6 +51,8 @@ pub struct Shop {
     /// The content of each pod, and what it does.
     pub pods: Vec<(&'static str, Doing)>,
     pub control: quorate_crds::RolloutControl,
+    /// The content of the sources.
+    pub sources: &'static str,
     pub now: i64,
 }
 
@@ -96,6 +98,7 @@ impl Shop {
             },
             pods: Vec::new(),
             control: quorate_crds::RolloutControl::default(),
+            sources: "new",
             now: PUBLISHED + 100,
         };
         shop.prove("old", 0);
@@ -175,7 +178,7 @@ impl Shop {
         }
     }
 
-    /// The next action, while the sources have the content `new`.
+    /// The next action.
     pub fn action(&self) -> Action {
         let context = DecisionInput {
             spec: &self.spec,
@@ -183,7 +186,7 @@ impl Shop {
             candidate: &ObservedCandidate::Absent,
             log: &self.log,
             is_archiving: false,
-            desired: &Ok(desired(bundle("new"))),
+            desired: &Ok(desired(bundle(self.sources))),
             inputs: &self.inputs(),
         };
         decide(&context).action
