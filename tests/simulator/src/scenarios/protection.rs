@@ -4,7 +4,7 @@
 mod controller;
 mod kubelet;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use quorate_crds::{WorkloadKind, names};
@@ -23,6 +23,7 @@ use crate::{checks::PASSWORD, dice, node::is_ready, trace::Trace, world::World};
 
 const QUIET: Duration = Duration::from_secs(12);
 const DEADLINE: Duration = Duration::from_secs(600);
+const OBSERVATION: Duration = Duration::from_secs(660);
 const BAD: [&str; 4] = ["crashes", "hangs", "crashes late", "leaks"];
 
 /// The workload, and what its people know.
@@ -73,8 +74,7 @@ pub fn run(world: &mut World) {
     team.release(world, json!({"spec": {"containers": [container("last")]}}));
     team.good = edit(world, "good");
     world.run_for(Duration::from_secs(60));
-    let hangs = |pod: &Arc<Value>| sources(world, pod)[0]["quality"] == "hangs";
-    if world.list("Pod").iter().any(hangs) {
+    if !world.list("Pod").iter().all(|pod| is_ready(pod)) {
         team.outwait_hang(world, "hangs");
     }
     team.expect(world, "protection-recovers", "Published");
@@ -252,6 +252,10 @@ impl Team {
 
     fn bad_change(&mut self, world: &mut World) {
         let quality = dice::pick(&BAD);
+        if quality == "leaks" {
+            // A late failure goes back to content that has passed its own observation period.
+            world.run_for(OBSERVATION);
+        }
         let bad = edit(world, quality);
         if dice::chance(0.4) {
             self.change_checksum(world);
