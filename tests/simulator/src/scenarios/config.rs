@@ -115,6 +115,12 @@ pub fn is_reconciled(world: &World) -> Result<(), String> {
         .rolled_back
         .as_ref()
         .map(|last| world.trace.values(&last.hash));
+    let restart = &status["restarts"][0];
+    let pinned = restart["pinned"]
+        .as_i64()
+        .and_then(|pin| world.trace.hash_of(pin));
+    let is_held_on_it =
+        restart["state"] == "Held" && pinned == state.rolled_back.as_ref().map(|last| &last.hash);
     let phases: &[&str] = match () {
         () if is_invalid => &["Failed"],
         () if published == desired
@@ -124,6 +130,9 @@ pub fn is_reconciled(world: &World) -> Result<(), String> {
             &["Published"]
         }
         () if published == desired => &["Published", "Failed", "RolledBack"],
+        // `RolledBack` does not stand over pods that a person has sent back to the rejected
+        // content.
+        () if rolled_back.as_ref() == Some(&desired) && is_held_on_it => &["Failed"],
         () if rolled_back.as_ref() == Some(&desired) => &["RolledBack"],
         () => return Err(format!("{published} is published, not {desired}: {status}")),
     };
