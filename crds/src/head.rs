@@ -384,16 +384,20 @@ impl Head {
                 names::KIND_AGREED_CONTENT,
             ),
         };
+        let workload = config.spec.workload.as_ref();
+        let mut labels =
+            (workload.and_then(|workload| workload.labels.clone())).unwrap_or_default();
+        labels.extend([
+            ("app.kubernetes.io/managed-by".into(), "quorate".into()),
+            (names::LABEL_CONFIG.into(), of),
+            (names::LABEL_KIND.into(), kind.into()),
+        ]);
         Secret {
             metadata: ObjectMeta {
                 name: Some(name),
                 namespace: config.namespace(),
                 annotations: Some(self.annotations()),
-                labels: Some(BTreeMap::from([
-                    ("app.kubernetes.io/managed-by".into(), "quorate".into()),
-                    (names::LABEL_CONFIG.into(), of),
-                    (names::LABEL_KIND.into(), kind.into()),
-                ])),
+                labels: Some(labels),
                 owner_references: owner(config).map(|owner| vec![owner]),
                 ..ObjectMeta::default()
             },

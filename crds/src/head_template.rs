@@ -34,7 +34,7 @@ pub struct HeadMetadata {
 const NAME: &str = "[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?";
 const DNS_LABEL: &str = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
 
-fn labels(_: &mut SchemaGenerator) -> Schema {
+pub(crate) fn labels(_: &mut SchemaGenerator) -> Schema {
     map_of(&json!({"type": "string", "maxLength": 63, "pattern": format!("^({NAME})?$")}))
 }
 

@@ -38,6 +38,55 @@ pub struct HealthState {
     /// When the operator last confirmed the canary step, if that has a time limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub confirmed_at: Option<Timestamp>,
+    /// The sources of a protected workload whose changes were rolled back.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rejected_sources: Vec<RejectedSource>,
+    /// The release of a protected Deployment that has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_release: Option<FailedRelease>,
+    /// The digest of the protected workload's pod spec during the last bake time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub baked_code: Option<String>,
+}
+
+/// A change of one source that was rolled back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RejectedSource {
+    /// The source, such as `configmap/web`.
+    pub source: String,
+    /// A digest of what the pods would see of it.
+    pub digest: String,
+    /// The revision that was rolled back. Sources that failed together have the same.
+    pub revision: i64,
+    /// The time of that rollback.
+    pub since: Timestamp,
+    /// Whether it may reach the pods again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_released: bool,
+    /// For a ConfigMap, the digests of the Secrets that were last tried without it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tried_without: Vec<String>,
+}
+
+/// A pod template that a deploy tool has brought, and whose first pods have failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FailedRelease {
+    /// A digest of the template, without its stamp.
+    pub template: String,
+    /// The revision that was baking.
+    pub revision: i64,
+    /// What has happened.
+    pub cause: RollbackCause,
+    /// The same for people.
+    pub reason: String,
+    /// Since when the Deployment shows the failure in the condition that deploy tools read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub told_at: Option<Timestamp>,
+    /// Whether its pods are kept from getting traffic, because they are ready and fail a gate.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_closed: bool,
 }
 
 /// Some pods at some time.

@@ -113,12 +113,25 @@ pub const MAX_PINNED_NAME: usize = 54;
 /// Annotation of a workload or its pod template, or label of a namespace: "true" protects the
 /// workloads, and "false" exempts one from its namespace's label.
 pub const PROTECT: &str = "quorate.io/protect";
+/// The value of [`PROTECT`] that also gives each change of the pod template a canary.
+pub const PROTECT_RELEASES: &str = "releases";
 /// Annotation of a protected workload's pod template. Each value makes a version of the template.
 pub const STAMP: &str = "quorate.io/stamp";
 /// The stamp of a workload whose pods cannot be created with copies, and so use their sources.
 pub const STAMP_ASIDE: &str = "aside";
 /// Annotation of a pod that uses copies of its sources: the end of their names.
 pub const COPIES: &str = "quorate.io/copies";
+/// Annotation of a version's record: the sources that were absent, or had another name.
+pub const LAYOUT: &str = "quorate.io/layout";
+/// Annotation of a generated config: a digest of the settings that its workload's annotations give.
+pub const SETTINGS: &str = "quorate.io/settings";
+/// Annotation of a Deployment whose release has failed: a digest of that pod template.
+pub const FAILED_TEMPLATE: &str = "quorate.io/failed-template";
+/// Label and readiness gate of the pods that a halted release keeps from getting traffic.
+pub const HALTED: &str = "quorate.io/halted";
+/// The condition of a protected workload whose pods do not run what was applied. It exists only
+/// while it is False.
+pub const ACCEPTED_CONDITION: &str = "quorate.io/Accepted";
 /// Value of [`LABEL_KIND`] on the copy of a ConfigMap or Secret.
 pub const KIND_COPY: &str = "copy";
 /// Type of the Secret with the content of one version of a pod template, immutable.

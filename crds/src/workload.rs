@@ -1,5 +1,7 @@
 //! `spec.workload`: a workload whose pods get copies of their ConfigMaps and Secrets.
 
+use std::collections::BTreeMap;
+
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -22,21 +24,35 @@ pub struct ProtectedWorkload {
     #[schemars(length(min = 1, max = 253), regex(pattern = crate::names::NAME_PATTERN))]
     pub name: String,
 
-    /// Sources that pods use directly, such as configmap/flags or secret/token. Their changes
-    /// restart nothing, and are not taken back. Certificates stay live by default.
+    /// Whether each change of the pod template's spec gets a canary and is halted if it fails. By
+    /// default, only releases that also change a source do.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub releases: bool,
+
+    /// Sources that pods use directly, such as configmap/flags or secret/token, or all. Their
+    /// changes restart nothing, and are not taken back. Certificates stay live by default.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 263), regex(pattern = SOURCE_PATTERN)), extend("x-kubernetes-list-type" = "set"))]
     pub live: Vec<String>,
 
-    /// Sources that are copied although they would stay live by default.
+    /// Sources that are copied although they would stay live by default, or all. A name in either
+    /// list outweighs all in the other.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 263), regex(pattern = SOURCE_PATTERN)), extend("x-kubernetes-list-type" = "set"))]
     pub copied: Vec<String>,
+
+    /// Labels for the copies and for the Secrets that hold the history, at most 16.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "crate::head_template::labels")]
+    pub labels: Option<BTreeMap<String, String>>,
 }
 
-const SOURCE_PATTERN: &str = "^(configmap|secret)/[a-z0-9]([-.a-z0-9]*[a-z0-9])?$";
+const SOURCE_PATTERN: &str = "^(all|(configmap|secret)/[a-z0-9]([-.a-z0-9]*[a-z0-9])?)$";
 
 impl ProtectedWorkload {
+    /// The entry of `live` or `copied` that stands for all sources.
+    pub const ALL: &str = "all";
+
     /// The workload's kind and name.
     #[must_use]
     pub fn reference(&self) -> WorkloadRef {
@@ -52,8 +68,10 @@ impl From<WorkloadRef> for ProtectedWorkload {
         Self {
             kind,
             name,
+            releases: false,
             live: Vec::new(),
             copied: Vec::new(),
+            labels: None,
         }
     }
 }

@@ -99,6 +99,18 @@ const TABLE: &[Row] = &[
          `check-exec` and `notify-exec`"),
     foreign(&["quorate.io/revision", "quorate.io/fencing-token"]),
     foreign(&["quorate.io/protect", "quorate.io/stamp", "quorate.io/copies"]),
+    setting(&["quorate.io/live", "quorate.io/copied"],
+        r"^\s*(all|(configmap|secret)/[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?)\s*$",
+        "must be all, or a list such as configmap/flags,secret/tls"),
+    setting(&["quorate.io/settle-time", "quorate.io/bake-time"],
+        "^([0-9]{1,4}[hms]){1,3}$",
+        "must be a duration such as 30s or 1m30s"),
+    setting(&["quorate.io/gate-http"],
+        "^[1-9][0-9]{0,4}(/[!-~]*)?$",
+        "must be a port and a path, such as 8080/health"),
+    setting(&["quorate.io/labels"],
+        r"^\s*([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?=([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?\s*$",
+        "must be a list of at most 16 labels such as team=shop,tier=web, and none of Quorate's own"),
 ];
 
 /// Annotations that share a line of the manual.
@@ -108,6 +120,9 @@ struct Row {
     is_passed: bool,
     /// The pattern that a value must match, in a syntax that Go and Rust share, and the message.
     form: Option<(&'static str, &'static str)>,
+    /// The same for a setting of protection, or for each item of its list. A wrong value only gets a
+    /// warning.
+    setting: Option<(&'static str, &'static str)>,
     /// The default and the meaning, in Markdown.
     #[cfg_attr(not(test), expect(dead_code, reason = "only the manual has it"))]
     manual: Option<(&'static str, &'static str)>,
@@ -119,7 +134,20 @@ const fn foreign(names: &'static [&'static str]) -> Row {
         names,
         is_passed: false,
         form: None,
+        setting: None,
         manual: None,
+    }
+}
+
+/// Annotations that fill the config of a protected workload: [`crate::protection`].
+const fn setting(
+    names: &'static [&'static str],
+    pattern: &'static str,
+    message: &'static str,
+) -> Row {
+    Row {
+        setting: Some((pattern, message)),
+        ..foreign(names)
     }
 }
 
@@ -184,6 +212,15 @@ pub fn is_known(name: &str) -> bool {
 pub fn variables() -> impl Iterator<Item = &'static str> {
     let rows = TABLE.iter().filter(|row| row.is_passed);
     rows.flat_map(Row::short_names)
+}
+
+/// Returns the settings of protection, each with its pattern and its message.
+pub fn settings() -> impl Iterator<Item = (&'static str, (&'static str, &'static str))> {
+    TABLE.iter().flat_map(|row| {
+        row.names
+            .iter()
+            .filter_map(|name| Some((*name, row.setting?)))
+    })
 }
 
 /// Returns a problem for each annotation whose value lacks the form of its row.

@@ -1,11 +1,16 @@
 //! `spec.workload`: the content of a protected workload, from the sources that its pods use.
 //!
 //! A revision has the file `configmap/NAME/KEY` or `secret/NAME/KEY` for each key of a copied
-//! source. A source without keys is the empty file `configmap/NAME`.
+//! source. A source without keys is the empty file `configmap/NAME`. Text from a ConfigMap's
+//! `binaryData` has the mode 0644.
 
 mod references;
+mod view;
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use quorate_crds::{
     DistributedConfig, File, KeyRef, ProtectedWorkload,
@@ -14,7 +19,8 @@ use quorate_crds::{
 
 use crate::{Keys, Problem, ProblemKind, limits::MAX_FILES};
 
-pub use references::{Reference, Source, Use, is_name, references, uses};
+pub use references::{Reference, Source, Use, is_name, references, uses, uses_within};
+pub use view::View;
 
 /// The most sources of a workload that are read.
 pub const MAX_SOURCES: usize = 64;
@@ -24,6 +30,9 @@ const MAX_NAME: usize = 240;
 
 /// What a file adds to the manifest, beside twice its path.
 const ENTRY_BYTES: usize = 140;
+
+/// The mode of a file that is text, and yet belongs into `binaryData`.
+const BINARY_DATA_MODE: u32 = 0o644;
 
 /// A source that exists.
 #[derive(Clone, Copy, Debug)]
@@ -45,6 +54,8 @@ pub enum Live {
     Token,
     /// A controller owns the Secret, and kubelet updates its files.
     Rotated,
+    /// It is mounted, and the workload replaces no pod by itself.
+    OnDelete,
     /// Quorate delivers it in another way.
     Delivered,
     /// It does not fit into a revision.
@@ -68,6 +79,7 @@ impl fmt::Display for Live {
             Self::Certificate => "certificates are renewed in place",
             Self::Token => "tokens are renewed in place",
             Self::Rotated => "a controller renews it in place",
+            Self::OnDelete => "the strategy OnDelete would keep its changes from the pods",
             Self::Delivered => "another config delivers it",
             Self::TooLarge => "a revision holds at most 1 MiB, 1,024 keys and 64 sources",
             Self::LongName => "its name has more than 240 characters",
@@ -84,6 +96,8 @@ pub struct Content {
     pub live: BTreeMap<Source, Live>,
     /// The missing sources and keys without which no pod can start.
     pub problems: Vec<Problem>,
+    /// The sources that these problems are about.
+    pub incomplete: BTreeSet<Source>,
     /// Whether the change from the published files waits for a person. Those who compare them set
     /// it.
     pub is_held: bool,
@@ -106,13 +120,11 @@ impl Content {
                 (None, Some(Found { keys, .. })) => {
                     let mut required = usage.required_keys.iter();
                     if let Some(key) = required.find(|key| !keys.0.contains_key(*key)) {
-                        content.lacks(&format!("{source} has no key {key:?}"));
+                        content.lacks(source, &format!("has no key {key:?}"));
                     }
                     copied.push((source, keys));
                 }
-                (None, None) if usage.is_required => {
-                    content.lacks(&format!("{source} does not exist"));
-                }
+                (None, None) if usage.is_required => content.lacks(source, "does not exist"),
                 (None, None) => {}
             }
         }
@@ -131,8 +143,17 @@ impl Content {
         content
     }
 
-    fn lacks(&mut self, what: &str) {
-        let reason = format!("{what}, and no pod can start without it");
+    /// Records that a key of a ConfigMap is in its `binaryData`, of which kubelet makes no variable.
+    pub fn mark_as_binary(&mut self, source: &Source, key: &str) {
+        let file = self.bundle.files.get_mut(&format!("{source}/{key}"));
+        if let Some(file) = file.filter(|file| str::from_utf8(&file.bytes).is_ok()) {
+            file.mode = BINARY_DATA_MODE;
+        }
+    }
+
+    fn lacks(&mut self, source: &Source, what: &str) {
+        self.incomplete.insert(source.clone());
+        let reason = format!("{source} {what}, and no pod can start without it");
         self.problems
             .push(Problem::new(ProblemKind::SourceMissing, reason));
     }
@@ -145,7 +166,9 @@ fn live(
     found: Option<Found<'_>>,
 ) -> Option<Live> {
     let name = source.to_string();
-    if workload.live.contains(&name) {
+    let has_all = |list: &[String]| list.iter().any(|entry| entry == ProtectedWorkload::ALL);
+    let is_named_copy = workload.copied.contains(&name);
+    if workload.live.contains(&name) || (has_all(&workload.live) && !is_named_copy) {
         return Some(Live::Chosen);
     }
     if usage.is_replaced || source.is_secret && source.name.ends_with(".quorate") {
@@ -154,7 +177,16 @@ fn live(
     if source.name.len() > MAX_NAME {
         return Some(Live::LongName);
     }
-    let found = found.filter(|_| !workload.copied.contains(&name))?;
+    if is_named_copy {
+        return None;
+    }
+    let by_default = (found.and_then(|found| renewed_in_place(source, usage, found)))
+        .or_else(|| usage.needs_updates.then_some(Live::OnDelete));
+    // A copy of a token would outlive its account.
+    by_default.filter(|reason| *reason == Live::Token || !has_all(&workload.copied))
+}
+
+fn renewed_in_place(source: &Source, usage: &Use, found: Found<'_>) -> Option<Live> {
     let keys = &found.keys.0;
     let is_certificate = |key: &String| {
         key.rsplit_once('.')
@@ -199,7 +231,8 @@ fn files(source: &Source, keys: &Keys) -> Vec<(String, BundleFile)> {
 }
 
 /// The source and the key that a path of a revision stands for.
-fn origin(path: &str) -> Option<(Source, Option<&str>)> {
+#[must_use]
+pub fn origin(path: &str) -> Option<(Source, Option<&str>)> {
     let mut parts = path.splitn(3, '/');
     let source = Source {
         is_secret: parts.next()? == "secret",
@@ -221,10 +254,17 @@ pub fn copies(bundle: &Bundle) -> BTreeMap<Source, Keys> {
     all
 }
 
+/// Whether a key of a revision is text that its ConfigMap has in `binaryData`.
+#[must_use]
+pub fn is_binary_data(bundle: &Bundle, source: &Source, key: &str) -> bool {
+    let file = bundle.files.get(&format!("{source}/{key}"));
+    file.is_some_and(|file| file.mode == BINARY_DATA_MODE)
+}
+
 /// Returns a config that resolves to these files, so that its rules apply as for any config.
 #[must_use]
 pub fn with_files(config: &DistributedConfig, bundle: &Bundle) -> DistributedConfig {
-    let file = |path: &String| {
+    let file = |(path, file): (&String, &BundleFile)| {
         let (source, key) = origin(path)?;
         let copied = key.map(|key| KeyRef {
             name: source.name,
@@ -236,11 +276,12 @@ pub fn with_files(config: &DistributedConfig, bundle: &Bundle) -> DistributedCon
             template: key.is_none().then(String::new),
             config_map_key_ref: copied.clone().filter(|_| !source.is_secret),
             secret_key_ref: copied.filter(|_| source.is_secret),
+            mode: (file.mode == BINARY_DATA_MODE).then_some(BINARY_DATA_MODE.cast_signed()),
             ..File::default()
         })
     };
     let mut config = config.clone();
-    config.spec.files = bundle.files.keys().filter_map(file).collect();
+    config.spec.files = bundle.files.iter().filter_map(file).collect();
     config
 }
 

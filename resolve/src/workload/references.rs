@@ -47,6 +47,7 @@ impl fmt::Display for Source {
 
 /// How a pod uses a source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Use {
     /// Whether the pod cannot start without it.
     pub is_required: bool,
@@ -56,6 +57,19 @@ pub struct Use {
     pub is_read_once: bool,
     /// Whether it is only in volumes that a sidecar replaces.
     pub is_replaced: bool,
+    /// The keys that a container gets; `None` if it gets all.
+    pub only_keys: Option<BTreeSet<String>>,
+    /// Whether only kubelet would bring a change to the pod, because the source is mounted and the
+    /// workload replaces no pod by itself.
+    pub needs_updates: bool,
+}
+
+impl Use {
+    /// Whether a container gets this key.
+    #[must_use]
+    pub fn sees(&self, key: &str) -> bool {
+        self.only_keys.as_ref().is_none_or(|all| all.contains(key))
+    }
 }
 
 /// One place that names a source.
@@ -72,14 +86,26 @@ pub struct Reference {
 /// The sources of a pod or a pod template, and how it uses each.
 #[must_use]
 pub fn uses(pod: &Value) -> BTreeMap<Source, Use> {
+    uses_within(pod, &Value::Null)
+}
+
+/// The same for a pod template of this workload, whose strategy may replace no pod.
+#[must_use]
+pub fn uses_within(pod: &Value, workload: &Value) -> BTreeMap<Source, Use> {
+    let keeps_its_pods = workload["spec"]["updateStrategy"]["type"] == "OnDelete";
     let mut all: BTreeMap<Source, Use> = BTreeMap::new();
-    for Reference { source, usage, .. } in references(pod) {
+    for reference in references(pod) {
+        let (source, mut usage) = (reference.source, reference.usage);
+        usage.needs_updates = keeps_its_pods && !usage.is_read_once;
         match all.get_mut(&source) {
             Some(_) if usage.is_replaced => {}
             Some(known) if !known.is_replaced => {
                 known.is_required |= usage.is_required;
                 known.is_read_once |= usage.is_read_once;
+                known.needs_updates |= usage.needs_updates;
                 known.required_keys.extend(usage.required_keys);
+                let both = known.only_keys.take().zip(usage.only_keys);
+                known.only_keys = both.map(|(earlier, more)| &earlier | &more);
             }
             _ => drop(all.insert(source, usage)),
         }
@@ -92,8 +118,8 @@ pub fn uses(pod: &Value) -> BTreeMap<Source, Use> {
 #[must_use]
 pub fn references(pod: &Value) -> Vec<Reference> {
     let mut found = Vec::new();
-    // `inner` is the object with the name, and `once` and `replaced` are as in `Use`.
-    let mut add = |pointer: String, inner: &Value, is_secret, (once, replaced): (bool, bool)| {
+    // `inner` is the object with the name, and `place` says how its surroundings use the source.
+    let mut add = |pointer: String, inner: &Value, is_secret, place: &Use| {
         let field = if inner.get("secretName").is_some() {
             "secretName"
         } else {
@@ -102,9 +128,10 @@ pub fn references(pod: &Value) -> Vec<Reference> {
         let Some(name) = inner[field].as_str().filter(|name| is_name(name)) else {
             return;
         };
-        let is_required = inner["optional"] != true && !replaced;
+        let is_required = inner["optional"] != true && !place.is_replaced;
         let keys = items(&inner["items"]).map(|(_, item)| item).chain([inner]);
-        let keys = keys.filter_map(|item| item["key"].as_str().filter(|_| is_required));
+        let keys = keys.filter_map(|item| item["key"].as_str());
+        let keys: BTreeSet<_> = keys.map(str::to_owned).collect();
         found.push(Reference {
             pointer: format!("{pointer}/{field}"),
             source: Source {
@@ -113,48 +140,71 @@ pub fn references(pod: &Value) -> Vec<Reference> {
             },
             usage: Use {
                 is_required,
-                required_keys: keys.map(str::to_owned).collect(),
-                is_read_once: once,
-                is_replaced: replaced,
+                required_keys: keys.iter().filter(|_| is_required).cloned().collect(),
+                only_keys: (Some(keys).filter(|keys| !keys.is_empty()))
+                    .or_else(|| place.only_keys.clone()),
+                ..place.clone()
             },
         });
     };
-    let mut by_sub_path = BTreeSet::new();
+    let variables = Use {
+        is_read_once: true,
+        ..Use::default()
+    };
+    let mut mounts = Vec::new();
     for list in ["initContainers", "containers"] {
         for (index, container) in items(&pod["spec"][list]) {
             let at = format!("/spec/{list}/{index}");
             for (number, item) in items(&container["envFrom"]) {
                 for (field, is_secret) in [("configMapRef", false), ("secretRef", true)] {
                     let pointer = format!("{at}/envFrom/{number}/{field}");
-                    add(pointer, &item[field], is_secret, (true, false));
+                    add(pointer, &item[field], is_secret, &variables);
                 }
             }
             for (number, item) in items(&container["env"]) {
                 for (field, is_secret) in [("configMapKeyRef", false), ("secretKeyRef", true)] {
                     let pointer = format!("{at}/env/{number}/valueFrom/{field}");
-                    add(pointer, &item["valueFrom"][field], is_secret, (true, false));
+                    add(pointer, &item["valueFrom"][field], is_secret, &variables);
                 }
             }
-            let mounts = items(&container["volumeMounts"]).map(|(_, mount)| mount);
-            let partial =
-                mounts.filter(|of| of["subPath"].is_string() || of["subPathExpr"].is_string());
-            by_sub_path.extend(partial.filter_map(|mount| mount["name"].as_str()));
+            mounts.extend(items(&container["volumeMounts"]).map(|(_, mount)| mount));
         }
     }
     let replaced = replaced_volumes(pod);
     for (index, volume) in items(&pod["spec"]["volumes"]) {
         let name = volume["name"].as_str().unwrap_or_default();
-        let how = (by_sub_path.contains(name), replaced.contains(name));
+        let own: Vec<_> = mounts
+            .iter()
+            .filter(|mount| mount["name"] == name)
+            .collect();
+        let is_partial =
+            |mount: &&&Value| mount["subPath"].is_string() || mount["subPathExpr"].is_string();
+        let place = Use {
+            is_read_once: own.iter().any(is_partial),
+            is_replaced: replaced.contains(name),
+            // A container that admission adds later may mount a volume that none of these does.
+            only_keys: (own.iter().map(|mount| mounted_key(mount)))
+                .collect::<Option<_>>()
+                .filter(|_| !own.is_empty()),
+            ..Use::default()
+        };
         let at = format!("/spec/volumes/{index}");
         let projected = items(&volume["projected"]["sources"])
             .map(|(number, part)| (format!("{at}/projected/sources/{number}"), part));
         for (at, part) in projected.chain([(at.clone(), volume)]) {
             for (field, is_secret) in [("configMap", false), ("secret", true)] {
-                add(format!("{at}/{field}"), &part[field], is_secret, how);
+                add(format!("{at}/{field}"), &part[field], is_secret, &place);
             }
         }
     }
     found
+}
+
+/// The only key that a mount shows.
+fn mounted_key(mount: &Value) -> Option<String> {
+    let path = mount["subPath"].as_str()?;
+    let is_key = !["", "."].contains(&path) && !path.starts_with("..") && !path.contains('/');
+    is_key.then(|| path.to_owned())
 }
 
 fn items(list: &Value) -> impl Iterator<Item = (usize, &Value)> {

@@ -145,6 +145,129 @@ fn what_is_renewed_in_place_stays_live_by_default() {
 }
 
 #[test]
+fn all_stands_for_the_sources_that_are_not_named() {
+    let all = [
+        ("configmap/web", keys(&[("a", "1")])),
+        ("secret/owned", keys(&[("a", "1")])),
+        ("secret/tls", keys(&[("tls.crt", "")])),
+        (
+            "secret/token",
+            keys(&[("token", ""), ("namespace", ""), ("ca.crt", "")]),
+        ),
+    ];
+    let copied = |workload: Value| {
+        let copied = copies(&content(&workload, &all).bundle).into_keys();
+        copied.map(|source| source.to_string()).collect::<Vec<_>>()
+    };
+    assert_eq!(
+        copied(json!({"copied": ["all"], "live": ["configmap/web"]})),
+        ["secret/owned", "secret/tls"]
+    );
+    assert_eq!(
+        copied(json!({"live": ["all"], "copied": ["secret/tls"]})),
+        ["secret/tls"]
+    );
+}
+
+#[test]
+fn a_workload_that_replaces_no_pod_keeps_its_mounts_live() {
+    let (choices, found) = (
+        config(&json!({})).spec.workload.unwrap(),
+        keys(&[("a", "1")]),
+    );
+    let live = |strategy: &str| {
+        let workload = json!({"spec": {"updateStrategy": {"type": strategy}}});
+        let content = Content::of(&choices, &uses_within(&pod(), &workload), |_| {
+            Some(Found {
+                keys: &found,
+                has_controller: false,
+            })
+        });
+        let live = content
+            .live
+            .into_iter()
+            .filter(|(_, why)| *why == Live::OnDelete);
+        live.map(|(source, _)| source.to_string())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        live("OnDelete"),
+        ["configmap/left", "secret/right", "secret/whole"]
+    );
+    assert!(live("RollingUpdate").is_empty());
+}
+
+#[test]
+fn pods_see_only_the_keys_that_a_container_gets() {
+    let seen = |container: Value, volume: Value| {
+        let volume = json!({"name": "v", "configMap": volume});
+        let pod = json!({"spec": {"containers": [container], "volumes": [volume]}});
+        let usage = uses(&pod).remove(&source("configmap/web")).unwrap();
+        ["a", "b", "c"]
+            .into_iter()
+            .filter(|key| usage.sees(key))
+            .collect::<String>()
+    };
+    let (web, other) = (json!({"name": "web"}), json!({"name": "other"}));
+    let variable =
+        json!([{"valueFrom": {"configMapKeyRef": {"name": "web", "key": "a", "optional": true}}}]);
+    let part = json!({"name": "v", "subPath": "b"});
+    #[rustfmt::skip]
+    let cases = [
+        (json!({"env": variable}), other.clone(), "a"),
+        (json!({"env": variable, "envFrom": [{"configMapRef": web}]}), other, "abc"),
+        (json!({"env": variable, "volumeMounts": [part]}), web.clone(), "ab"),
+        (json!({"volumeMounts": [part, {"name": "v"}]}), web.clone(), "abc"),
+        (json!({"volumeMounts": [{"name": "v", "subPathExpr": "$(A)"}]}), web.clone(), "abc"),
+        (json!({"volumeMounts": [part]}), json!({"name": "web", "items": [{"key": "c", "path": "b"}]}), "c"),
+        (json!({}), web, "abc"),
+    ];
+    for (container, volume, expected) in cases {
+        assert_eq!(seen(container.clone(), volume), expected, "{container}");
+    }
+}
+
+#[test]
+fn a_source_with_a_new_name_takes_the_place_of_its_predecessor() {
+    let text = |value| keys(&[("a", value)]);
+    let old = [
+        ("configmap/app-111", text("1")),
+        ("configmap/log-999", text("2")),
+        ("secret/blue", text("3")),
+    ];
+    let new = [
+        ("configmap/absent", text("")),
+        ("configmap/app-999", text("other")),
+        ("configmap/log-222", text("2")),
+        ("secret/a-tls", keys(&[("tls.crt", "")])),
+        ("secret/green", text("3")),
+    ];
+    let (old, present) = (content(&json!({}), &old), content(&json!({}), &new[1..]));
+    let uses = new
+        .iter()
+        .map(|(name, _)| (source(name), Use::default()))
+        .collect();
+    let (before, now) = (
+        View::new(&old.bundle, &uses, &present),
+        View::new(&present.bundle, &uses, &present),
+    );
+    let shown = before.sources().map(|source| {
+        let origin = before.origin(source).map(|origin| origin.name.as_str());
+        (origin, before.agrees_with(&now, source))
+    });
+    assert_eq!(
+        shown.collect::<Vec<_>>(),
+        [
+            (None, true),
+            (Some("app-111"), false),
+            (Some("log-999"), true),
+            (Some("blue"), true)
+        ]
+    );
+    assert!(!before.has_surplus());
+}
+
+#[test]
 fn sources_that_do_not_fit_stay_live() {
     let (large, long) = (
         "x".repeat(600_000),
@@ -175,7 +298,11 @@ fn a_revision_resolves_and_unpacks_unchanged() {
         ("secret/empty", keys(&[])),
         ("secret/web", keys(&[("app.yaml", "secret")])),
     ];
-    let bundle = content(&json!({}), &all).bundle;
+    let mut content = content(&json!({}), &all);
+    let web = source("configmap/web");
+    content.mark_as_binary(&web, ".env");
+    let bundle = content.bundle;
+    assert!(is_binary_data(&bundle, &web, ".env") && !is_binary_data(&bundle, &web, "app.yaml"));
     let expected: BTreeMap<_, _> = all
         .into_iter()
         .map(|(of, keys)| (source(of), keys))

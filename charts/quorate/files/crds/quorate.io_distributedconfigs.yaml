@@ -1400,10 +1400,12 @@ spec:
                   protection.enabled.
                 properties:
                   copied:
-                    description: Sources that are copied although they would stay live by default.
+                    description: |-
+                      Sources that are copied although they would stay live by default, or all. A name in either
+                      list outweighs all in the other.
                     items:
                       maxLength: 263
-                      pattern: ^(configmap|secret)/[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                      pattern: ^(all|(configmap|secret)/[a-z0-9]([-.a-z0-9]*[a-z0-9])?)$
                       type: string
                     maxItems: 64
                     type: array
@@ -1416,13 +1418,26 @@ spec:
                     - DaemonSet
                     - Rollout
                     type: string
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$
+                      type: string
+                    description: Labels for the copies and for the Secrets that hold the history, at most 16.
+                    maxProperties: 16
+                    type: object
+                    x-kubernetes-validations:
+                    - message: a key is a name of at most 63 letters, digits and -_. with an optional prefix such as example.com/
+                      rule: self.all(key, key.size() <= 253 && key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: 'the keys quorate.io/… and app.kubernetes.io/managed-by belong to Quorate: choose another key'
+                      rule: self.all(key, !key.startsWith('quorate.io/') && key != 'app.kubernetes.io/managed-by')
                   live:
                     description: |-
-                      Sources that pods use directly, such as configmap/flags or secret/token. Their changes
-                      restart nothing, and are not taken back. Certificates stay live by default.
+                      Sources that pods use directly, such as configmap/flags or secret/token, or all. Their
+                      changes restart nothing, and are not taken back. Certificates stay live by default.
                     items:
                       maxLength: 263
-                      pattern: ^(configmap|secret)/[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                      pattern: ^(all|(configmap|secret)/[a-z0-9]([-.a-z0-9]*[a-z0-9])?)$
                       type: string
                     maxItems: 64
                     type: array
@@ -1433,6 +1448,11 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                     type: string
+                  releases:
+                    description: |-
+                      Whether each change of the pod template's spec gets a canary and is halted if it fails. By
+                      default, only releases that also change a source do.
+                    type: boolean
                 required:
                 - kind
                 - name
