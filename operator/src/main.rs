@@ -4,7 +4,7 @@ use std::{fs::File, io::Write};
 
 use anyhow::Context;
 use quorate_coordination::TERMINATION_LOG;
-use quorate_operator::{Settings, compat, options::Options};
+use quorate_operator::{Settings, compat, options::Options, protection};
 use quorate_telemetry::start_log;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -39,6 +39,11 @@ fn run() -> anyhow::Result<()> {
         let client = quorate_client::connect()
             .await
             .context("cannot connect to an API server: set KUBECONFIG, or run in a pod")?;
+        if options.withdraw {
+            let (namespaces, kinds) = (options.namespaces(), &options.workload_kinds);
+            let withdrawn = protection::withdraw_from_all(&client, &namespaces, kinds);
+            return Ok(Box::pin(withdrawn).await?);
+        }
         let listener = tokio::net::TcpListener::bind(options.listen)
             .await
             .with_context(|| format!("--listen {}: cannot listen there", options.listen))?;

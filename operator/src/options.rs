@@ -47,6 +47,11 @@ pub struct Options {
     #[arg(long, env = "QUORATE_PROTECT_WORKLOADS", requires_all = ["webhook", "workload_kinds"])]
     pub protect_workloads: bool,
 
+    /// Remove the waits and verdicts of protection from all workloads of --workload-kinds, and
+    /// exit. The chart runs this after an uninstallation.
+    #[arg(long, requires = "workload_kinds")]
+    pub withdraw: bool,
+
     /// Let the configs of a namespace select the ConfigMaps with a label in all other namespaces.
     /// Repeat it, or separate several by commas.
     #[arg(

@@ -14,7 +14,9 @@
 {{- range include "quorate.protection.kinds" . | splitList "," | compact }}
 {{- $resources = append $resources (printf "%ss" (lower .)) }}
 {{- end }}
-{{- range $subject := ternary (list "workload" "namespace" "pod") list (gt (len $resources) 0) }}
+{{- $subjects := ternary (list "workload" "namespace" "pod" "config") list (gt (len $resources) 0) }}
+{{- if has "deployments" $resources }}{{ $subjects = append $subjects "status" }}{{ end }}
+{{- range $subject := $subjects }}
 {{- with $ }}
 - name: {{ $subject }}-protection.quorate.io
   admissionReviewVersions: [v1]
@@ -30,25 +32,49 @@
   {{- else }}
   sideEffects: None
   rules:
+  {{- if eq $subject "status" }}
+  - {apiGroups: [apps], apiVersions: [v1], resources: [deployments/status], operations: [UPDATE], scope: Namespaced}
+  {{- else if eq $subject "config" }}
+  - {apiGroups: [quorate.io], apiVersions: ["*"], resources: [distributedconfigs], operations: [UPDATE], scope: Namespaced}
+  {{- else }}
   - {apiGroups: [apps], apiVersions: [v1], resources: {{ toJson $resources }}, operations: [CREATE, UPDATE], scope: Namespaced}
+  {{- end }}
   {{- end }}
   {{- if eq $subject "namespace" }}
   namespaceSelector:
-    matchLabels: {quorate.io/protect: "true"}
+    matchExpressions: [{key: quorate.io/protect, operator: In, values: ["true", releases]}]
   {{- end }}
   matchConditions:
   {{- with .Values.operator.namespaces }}
   - name: is-served
     expression: {{ printf "request.namespace in %s" (toJson .) | quote }}
   {{- end }}
+  {{- if ne $subject "pod" }}
+  - name: is-not-by-the-operator
+    expression: request.userInfo.username != '{{ include "quorate.operatorUser" . }}'
+  {{- end }}
   {{- if eq $subject "pod" }}
   - name: has-a-stamp
     expression: object.metadata.?annotations[?'quorate.io/stamp'].hasValue()
-  {{- else }}
+  {{- else if eq $subject "status" }}
+  - name: has-a-failed-release
+    expression: >-
+      oldObject.?status.?conditions.orValue([]).exists(condition,
+      condition.type == 'quorate.io/Accepted' && condition.?reason.orValue('') == 'ReleaseFailed')
+  {{- else if eq $subject "config" }}
+  - name: is-stalled-and-released-by-a-tool
+    expression: >-
+      has(oldObject.spec.workload) &&
+      oldObject.?status.?conditions.orValue([]).exists(condition, condition.type == 'Stalled' && condition.status == 'True') &&
+      (object.metadata.?annotations[?'meta.helm.sh/release-name'].hasValue() || object.metadata.?labels[?'kustomize.toolkit.fluxcd.io/name'].hasValue())
+  {{- else if eq $subject "namespace" }}
   - name: has-no-stamp
     expression: "!object.spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue()"
-  {{- end }}
-  {{- if eq $subject "workload" }}
+  {{- else }}
+  - name: has-no-stamp-or-another-template
+    expression: >-
+      !object.spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue() ||
+      oldObject != null && object.spec.template != oldObject.spec.template
   - name: is-annotated-or-had-a-stamp
     expression: >-
       object.metadata.?annotations[?'quorate.io/protect'].hasValue() ||

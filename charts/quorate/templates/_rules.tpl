@@ -116,14 +116,28 @@
 - apiGroups: [apps]
   resources: [replicasets, controllerrevisions]
   verbs: [get]
-# Makes the copies. A policy restricts this to immutable objects that a version of a template owns.
+# Makes the copies, and deletes old ones before they fill a quota. A policy restricts this to
+# immutable objects that a version of a template owns.
 - apiGroups: [""]
   resources: [configmaps]
-  verbs: [create]
-# Makes the config that an annotation stands for. A policy restricts this to such configs.
+  verbs: [create, delete]
+- apiGroups: [""]
+  resources: [resourcequotas]
+  verbs: [list]
+# Makes and fills the config that an annotation stands for. A policy restricts this to such configs.
 - apiGroups: [quorate.io]
   resources: [distributedconfigs]
-  verbs: [create, delete]
+  verbs: [create, patch, delete]
+{{- range include "quorate.protection.kinds" . | splitList "," | compact }}
+# Shows its verdict on them. A policy restricts this to the conditions of protected workloads.
+- apiGroups: [apps]
+  resources: [{{ lower . }}s/status]
+  verbs: [patch]
+{{- end }}
+# Sees the migrations of a release, so that no pod restarts into half of it.
+- apiGroups: [batch]
+  resources: [jobs]
+  verbs: [list]
 # Reads the label that protects the workloads of a namespace.
 - apiGroups: [""]
   resources: [namespaces]

@@ -36,11 +36,12 @@ spec:
       version.metadata.?labels[?'quorate.io/kind'].orValue('') == 'output' &&
       version.metadata.?ownerReferences.orValue([]).exists(owner, owner.apiVersion.startsWith('quorate.io/') && owner.kind == 'DistributedConfig') &&
       version.?type.orValue('Opaque') in ['Opaque', 'kubernetes.io/tls', 'kubernetes.io/basic-auth', 'kubernetes.io/dockerconfigjson'])
+  # A copy may have further labels and annotations, since other policies demand or add them.
   - name: isCopy
     expression: >-
-      {{ .Values.protection.enabled }} && variables.isSmall && oldObject == null && variables.name.matches('[.]q-[0-9a-f]{10}$') &&
-      variables.written.all(copy, copy.?immutable.orValue(false) && copy.?type.orValue('Opaque') == 'Opaque' && !has(copy.metadata.annotations) &&
-      copy.metadata.?labels.orValue({}) == {'app.kubernetes.io/managed-by': 'quorate', 'quorate.io/kind': 'copy'} &&
+      {{ .Values.protection.enabled }} && variables.isSmall && request.operation != 'UPDATE' && variables.name.matches('[.]q-[0-9a-f]{10}$') &&
+      variables.versions.all(copy, copy.?immutable.orValue(false) && copy.?type.orValue('Opaque') == 'Opaque' &&
+      copy.metadata.?labels[?'app.kubernetes.io/managed-by'].orValue('') == 'quorate' && copy.metadata.?labels[?'quorate.io/kind'].orValue('') == 'copy' &&
       copy.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['ReplicaSet', 'ControllerRevision']))
   - name: isRestored
     expression: >-

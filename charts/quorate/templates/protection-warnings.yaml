@@ -37,11 +37,11 @@ spec:
     expression: >-
       variables.holders.map(holder, holder.?metadata.?annotations[?'quorate.io/protect'].orValue('')).filter(value, value != '')
   - name: isLabelled
-    expression: object.metadata.?labels[?'quorate.io/protect'].orValue('') == 'true'
+    expression: object.metadata.?labels[?'quorate.io/protect'].orValue('') in ['true', 'releases']
   - name: isNamespace
     expression: request.kind.kind == 'Namespace'
   - name: asks
-    expression: "variables.isNamespace ? variables.isLabelled : variables.values.size() > 0 && variables.values[0] == 'true'"
+    expression: "variables.isNamespace ? variables.isLabelled : variables.values.size() > 0 && variables.values[0] in ['true', 'releases']"
   validations:
   {{- if not .Values.protection.enabled }}
   - expression: '!variables.asks'
@@ -51,8 +51,8 @@ spec:
   - expression: '!variables.asks || request.namespace in {{ toJson . }}'
     message: quorate.io/protect has no effect, because this namespace is not in operator.namespaces of Quorate's chart
   {{- end }}
-  - expression: variables.values.all(value, value in ['true', 'false'])
-    message: quorate.io/protect has no effect unless it is "true" or "false"
+  - expression: variables.values.all(value, value in ['true', 'releases', 'false'])
+    message: quorate.io/protect has no effect unless it is "true", "releases" or "false"
   - expression: "variables.isNamespace ? variables.values.size() == 0 : !variables.isLabelled"
     message: quorate.io/protect has no effect here. It is an annotation of a workload, and a label of a namespace
 ---

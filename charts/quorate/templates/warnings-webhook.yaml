@@ -59,7 +59,8 @@ webhooks:
       ['quorate.io/config', 'quorate.io/api'].exists(name, {{ $pod }}.?metadata.?annotations[?name].hasValue()) ||
       {{- end }}
       [dyn(object), {{ $pod }}].exists(holder, holder.?metadata.?labels[?'quorate.io/protect'].hasValue() ||
-      ['', 'ed', 'ion'].exists(end, holder.?metadata.?annotations[?('quorate.io/protect' + end)].hasValue()))
+      ['protect', 'protected', 'protection', 'live', 'copied', 'settle-time', 'bake-time', 'gate-http', 'labels'].exists(name,
+      holder.?metadata.?annotations[?('quorate.io/' + name)].hasValue()))
   {{- end }}
 {{- end }}
 {{- end }}

@@ -206,7 +206,15 @@ impl Inspection<'_> {
             };
             let is_published =
                 desired.is_some_and(|new| new.is_known_as(&head.hash, head.inputs.as_ref()));
+            let namespace = Key::of(self.config).namespace;
+            let lacking = run.findings.lacking.iter();
+            let held = lacking.filter(|lacking| lacking.hold.is_some() || is_at_rest(run));
+            let held: BTreeSet<_> = held
+                .map(|lacking| lacking.source.within(&namespace))
+                .collect();
             let waiting = match run.outcome {
+                _ if !held.is_empty() => held,
+                _ if is_published && content.is_some() => BTreeSet::new(),
                 // A selected ConfigMap waits alone.
                 _ if is_published && self.sources.labelled.is_empty() => BTreeSet::new(),
                 _ if is_published && run.findings.warnings.is_empty() => BTreeSet::new(),

@@ -1,78 +1,297 @@
 //! The desired content of a config with `spec.workload`.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
-use quorate_crds::DistributedConfig;
-use quorate_resolve::{Problem, ProblemKind, Problems, workload::with_files};
-
-use super::{RunError, hold::Screening};
-use crate::{
-    Key, Operator,
-    decide::Desired,
-    observe::ReadError,
-    protection,
-    status::Findings,
-    store::{HeadSnapshot, SourceSnapshot},
+use quorate_crds::{DistributedConfig, head::Bundle};
+use quorate_resolve::{
+    Location, Problem, ProblemKind, Problems,
+    workload::{Content, Source, origin, with_files},
 };
 
-/// Returns the content of the workload's sources, or why it is not published.
-pub(super) async fn desired(
-    operator: &Operator,
-    config: &DistributedConfig,
-    (sources, snapshot): (SourceSnapshot, &HeadSnapshot),
-    findings: &mut Findings,
-) -> Result<Result<Desired, Problems>, RunError> {
-    let (store, key) = (&operator.store, Key::of(config));
-    let problem = |kind, reason: String| Problems(vec![Problem::new(kind, reason)]);
-    if let Some(reason) = protection::refusal(store, config) {
-        return Ok(Err(problem(ProblemKind::SourceInvalid, reason)));
-    }
-    let Some(choices) = &config.spec.workload else {
-        return Ok(Err(Problems(Vec::new())));
-    };
-    let Some(workload) = store.protections.get(&key).workload else {
-        let reason = format!("spec.workload: {} does not exist", choices.reference());
-        return Ok(Err(problem(ProblemKind::SourceMissing, reason)));
-    };
-    let content = sources.of_workload(&key.namespace, choices, &workload.uses);
-    let (problems, files) = (
-        content.problems.clone(),
-        with_files(config, &content.bundle),
-    );
-    let uncopied = content
-        .live
-        .iter()
-        .filter(|(_, reason)| reason.is_unwanted());
-    let warnings: Vec<_> = uncopied
-        .take(8)
-        .map(|(source, reason)| format!("{source} is not protected, because {reason}"))
-        .collect();
-    // What the pods run is the first revision, so that the sources have something to go back to.
-    let running = workload.current().filter(|version| {
-        let is_first = snapshot.head().is_none() && snapshot.log.is_empty();
-        is_first
-            && version
-                .hash()
-                .is_some_and(|hash| *hash != content.bundle.hash())
-    });
-    findings.sources = Some(content);
-    let record = match running {
-        Some(version) => protection::read_record(&operator.client, &key.namespace, version).await,
-        None => Ok(None),
-    };
-    let desired = if let Some(record) = record.map_err(ReadError::Head)? {
-        Ok(Desired::new(record.bundle, None))
-    } else if problems.is_empty() {
-        let screening = Screening {
-            operator,
-            config: &Arc::new(files),
-            sources,
-            findings,
+use super::{RunError, hold::Screening, inspection::Inspection};
+use crate::{
+    Key, Operator,
+    apply::ApplyError,
+    compat,
+    decide::{
+        Desired,
+        facts::Times,
+        sources::{Comparison, Hold, Holds},
+    },
+    observe::{ReadError, pods},
+    protection::{self, Holder},
+    status::{self, Findings},
+    store::{
+        HeadSnapshot, ObservedWorkload, SourceSnapshot,
+        peers::{Peer, Risk},
+    },
+};
+
+/// The content that is to be published, or why there is none.
+type Outcome = (Result<Desired, Problems>, Findings);
+
+/// The sources of a protected workload during one run.
+pub(super) struct Protected<'a> {
+    pub operator: &'a Operator,
+    pub config: &'a DistributedConfig,
+    pub sources: &'a SourceSnapshot,
+    pub snapshot: &'a HeadSnapshot,
+    pub inspection: &'a Inspection<'a>,
+}
+
+impl Protected<'_> {
+    /// Returns the content of the workload's sources, or why it is not published.
+    pub async fn desired(&self) -> Result<Outcome, RunError> {
+        let (store, key) = (&self.operator.store, Key::of(self.config));
+        let Some(choices) = &self.config.spec.workload else {
+            return Ok((Err(Problems(Vec::new())), Findings::default()));
         };
-        screening.desired(snapshot).await?
-    } else {
-        Err(Problems(problems))
-    };
-    findings.warnings.extend(warnings);
-    Ok(desired)
+        let mut peer = Peer {
+            workload: choices.reference(),
+            can_try: false,
+            risk: Risk::Outage,
+            sources: [].into(),
+        };
+        let failure = |kind, reason: String| {
+            (
+                Err(Problems(vec![Problem::new(kind, reason)])),
+                Findings::default(),
+            )
+        };
+        let outcome = if let Some(reason) = protection::refusal(store, self.config) {
+            failure(ProblemKind::SourceInvalid, reason)
+        } else if let Some(workload) = store.protections.get(&key).workload {
+            let present = self
+                .sources
+                .of_workload(&key.namespace, choices, &workload.uses);
+            Box::pin(self.of_workload(&workload, &present, &mut peer)).await?
+        } else {
+            let reason = format!("spec.workload: {} does not exist", choices.reference());
+            failure(ProblemKind::SourceMissing, reason)
+        };
+        for waiting in store.protections.set_peer(&key, peer) {
+            store.queue.add(waiting);
+        }
+        Ok(outcome)
+    }
+
+    async fn of_workload(
+        &self,
+        workload: &ObservedWorkload,
+        present: &Content,
+        peer: &mut Peer,
+    ) -> Result<Outcome, RunError> {
+        let (store, key) = (&self.operator.store, Key::of(self.config));
+        let inputs = pods::rollout_inputs(store, self.config, self.snapshot);
+        store
+            .protections
+            .amend(&key, |known| known.waits_for_peer = false);
+        let (desired, mut findings) = if let Some(head) = self.snapshot.head() {
+            let holder = Holder {
+                operator: self.operator,
+                config: self.config,
+                snapshot: self.snapshot,
+                head,
+                workload,
+                sources: self.sources,
+                inputs: &inputs,
+            };
+            Box::pin(holder.note_waiting_tool()).await;
+            let (desired, mut findings, holds) =
+                Box::pin(self.beside_head(&holder, present)).await?;
+            let lacking = store.protections.get(&key).lacking;
+            *peer = holder.peer(present, &lacking, &holds);
+            findings.lacking = status::lacking_sources(&lacking, &holds);
+            let templates = workload.versions.iter().map(|version| &version.template);
+            let migrated = compat::proofs::with_places(head, templates.chain([&workload.template]));
+            findings.upkeep = migrated.or(findings.upkeep);
+            (desired, findings)
+        } else {
+            Box::pin(self.first(workload, present)).await?
+        };
+        let written =
+            |source: &Source| Some(self.sources.writes.get(&source.within(&key.namespace))?.at);
+        findings.outdated_by = status::outdating_sources(present, &inputs, written);
+        let is_baking = self.snapshot.baking_since().is_some();
+        let warnings = status::workload_warnings(workload, &findings, is_baking);
+        findings.warnings.extend(warnings);
+        Ok((desired, findings))
+    }
+
+    /// What the pods run is the first revision, so that the sources have something to go back to.
+    async fn first(
+        &self,
+        workload: &ObservedWorkload,
+        present: &Content,
+    ) -> Result<Outcome, RunError> {
+        let differs = |hash: &String| *hash != present.bundle.hash();
+        let running = (workload.current())
+            .filter(|version| self.snapshot.log.is_empty() && version.hash().is_some_and(differs));
+        let (client, namespace) = (&self.operator.client, Key::of(self.config).namespace);
+        if let Some(version) = running
+            && let Some(record) = (protection::record::read(client, &namespace, version).await)
+                .map_err(ReadError::Head)?
+        {
+            let mut findings = Findings {
+                sources: Some(present.clone()),
+                ..Findings::default()
+            };
+            let desired = Ok(Desired::new(record.content.bundle, None));
+            return Ok((
+                self.inspection
+                    .screen(self.snapshot, desired, &mut findings)
+                    .await?,
+                findings,
+            ));
+        }
+        self.screen(present.clone(), &present.bundle).await
+    }
+
+    async fn beside_head(
+        &self,
+        holder: &Holder<'_>,
+        present: &Content,
+    ) -> Result<(Result<Desired, Problems>, Findings, Holds), RunError> {
+        let (store, key) = (&self.operator.store, Key::of(self.config));
+        if present.bundle.hash() == holder.head.hash {
+            store.protections.amend(&key, |known| {
+                (known.contents, known.lacking) = Default::default()
+            });
+            let (desired, findings) = self.screen(present.clone(), &present.bundle).await?;
+            return Ok((desired, findings, Holds::new()));
+        }
+        let Some(published) = holder.published().await.map_err(ReadError::Head)? else {
+            store.invalidate_head(&key);
+            return Err(ApplyError::Conflict.into());
+        };
+        let comparison = Comparison::new(present, &published, &holder.workload.uses);
+        let mut held = Box::pin(holder.hold(&comparison))
+            .await
+            .map_err(ReadError::Head)?;
+        let (mut desired, mut findings) =
+            Box::pin(self.without(holder, &comparison, &held.holds)).await?;
+        if let Err(problems) = &desired {
+            let unfit = unfit_sources(problems, present);
+            let later = self.has_later_change(&comparison, &unfit, &held.holds);
+            for source in unfit {
+                held.holds.entry(source).or_insert(Hold::Unfit);
+            }
+            if later
+                && let (Ok(rest), found) =
+                    Box::pin(self.without(holder, &comparison, &held.holds)).await?
+            {
+                (desired, findings) = (Ok(rest), found);
+            }
+        }
+        findings.upkeep = held.upkeep;
+        findings.recheck_after = findings
+            .recheck_after
+            .into_iter()
+            .chain(held.recheck_after)
+            .min();
+        Ok((desired, findings, held.holds))
+    }
+
+    /// Whether a source has changed after those that are unfit. One that changed with them may
+    /// depend on them.
+    fn has_later_change(
+        &self,
+        comparison: &Comparison<'_>,
+        unfit: &BTreeSet<Source>,
+        holds: &Holds,
+    ) -> bool {
+        let key = Key::of(self.config);
+        let lacking = self.operator.store.protections.get(&key).lacking;
+        let written = |source: &Source| {
+            let write = self.sources.writes.get(&source.within(&key.namespace));
+            (write.map(|write| write.at)).or_else(|| Some(lacking.get(source)?.seen_at))
+        };
+        let last_unfit = unfit.iter().filter_map(written).max();
+        let mut others = (comparison.changed())
+            .filter(|source| !unfit.contains(source) && !holds.contains_key(source));
+        others.any(|source| {
+            let both = written(source).zip(last_unfit);
+            both.is_some_and(|(own, unfit)| {
+                own.duration_since(unfit).as_secs() >= Times::NEXT_RELEASE_STEP
+            })
+        })
+    }
+
+    /// The outcome if these sources keep their published content. While only rejected changes are
+    /// left, they are what is desired, so that the status reports them and they can return.
+    async fn without(
+        &self,
+        holder: &Holder<'_>,
+        comparison: &Comparison<'_>,
+        holds: &Holds,
+    ) -> Result<Outcome, RunError> {
+        let mut content = comparison.content.clone();
+        content.bundle = comparison.without(|source| holds.contains_key(source));
+        if content
+            .incomplete
+            .iter()
+            .all(|source| holds.get(source) == Some(&Hold::Unfit))
+        {
+            content.problems.clear();
+        }
+        let has_rejected = holds.values().any(|hold| *hold == Hold::Rejected);
+        let is_change = content.bundle.hash() != holder.head.hash;
+        let wanted = if is_change {
+            content.bundle.clone()
+        } else {
+            comparison.without(|source| {
+                holds
+                    .get(source)
+                    .is_some_and(|hold| *hold != Hold::Rejected)
+            })
+        };
+        let (desired, findings) = self.screen(content, &wanted).await?;
+        let keeps_rollback = has_rejected && is_change;
+        Ok((
+            desired.map(|desired| Desired {
+                keeps_rollback,
+                ..desired
+            }),
+            findings,
+        ))
+    }
+
+    /// Applies the config's rules to the `wanted` files. New pods are to get `content`.
+    async fn screen(&self, content: Content, wanted: &Bundle) -> Result<Outcome, RunError> {
+        let problems = Problems(content.problems.clone());
+        let mut findings = Findings {
+            sources: Some(content),
+            ..Findings::default()
+        };
+        if !problems.0.is_empty() {
+            return Ok((Err(problems), findings));
+        }
+        let screening = Screening {
+            operator: self.operator,
+            config: &Arc::new(with_files(self.config, wanted)),
+            sources: self
+                .sources
+                .with_content(&Key::of(self.config).namespace, wanted),
+            findings: &mut findings,
+        };
+        let desired = Box::pin(screening.desired(self.snapshot)).await?;
+        let desired = Box::pin(
+            self.inspection
+                .screen(self.snapshot, desired, &mut findings),
+        )
+        .await?;
+        Ok((desired, findings))
+    }
+}
+
+/// The sources that these problems are about.
+fn unfit_sources(problems: &Problems, present: &Content) -> BTreeSet<Source> {
+    let named = problems
+        .0
+        .iter()
+        .filter_map(|problem| match &problem.location {
+            Location::File(path, _) => Some(origin(path)?.0),
+            _ => None,
+        });
+    named.chain(present.incomplete.iter().cloned()).collect()
 }

@@ -15,7 +15,7 @@ use super::{
     gate_trial,
     hold::{self, Screening},
     inspection::Inspection,
-    protected,
+    protected::Protected,
     run::Run,
 };
 use crate::{
@@ -72,8 +72,7 @@ pub(super) async fn publish(
         view: snapshot.view.clone(),
     };
     let read = (sources, &unknown, &snapshot);
-    let (desired, mut findings) = desired(operator, config, read).await?;
-    let desired = Box::pin(inspection.screen(&snapshot, desired, &mut findings)).await?;
+    let (desired, mut findings) = Box::pin(desired(&inspection, config, read)).await?;
     let own = desired
         .as_ref()
         .ok()
@@ -111,7 +110,13 @@ pub(super) async fn publish(
         (desired, _) => desired,
     };
     attempt.step("listing pods and their reports");
-    let (decision, inputs) = decide_run(operator, config, &mut snapshot, &desired).await?;
+    let (decision, inputs) = match findings.upkeep.take() {
+        Some(state) => {
+            let inputs = observe::pods::rollout_inputs(store, config, &snapshot);
+            (Action::UpdateRollout(Box::new(state)).into(), inputs)
+        }
+        None => decide_run(operator, config, &mut snapshot, &desired).await?,
+    };
     let publishes = matches!(
         decision.action,
         Action::Publish(_) | Action::Restore { .. } | Action::PublishCandidate
@@ -177,23 +182,24 @@ pub(super) async fn publish(
 
 /// Returns the content of the sources, or why there is none.
 async fn desired(
-    operator: &Operator,
+    inspection: &Inspection<'_>,
     config: &Arc<DistributedConfig>,
     (sources, unknown, snapshot): (SourceSnapshot, &BTreeSet<SourceRef>, &HeadSnapshot),
 ) -> Result<(Result<Desired, Problems>, status::Findings), RunError> {
-    let mut findings = status::Findings::default();
+    let (operator, mut findings) = (inspection.operator, status::Findings::default());
     let unread = unknown_configs(operator, config, unknown);
     let desired =
         if let Some(problems) = unread.or_else(|| observe::selected::denial(operator, config)) {
             Err(problems)
         } else if config.spec.workload.is_some() {
-            Box::pin(protected::desired(
+            let protected = Protected {
                 operator,
                 config,
-                (sources, snapshot),
-                &mut findings,
-            ))
-            .await?
+                sources: &sources,
+                snapshot,
+                inspection,
+            };
+            return Box::pin(protected.desired()).await;
         } else {
             let screening = Screening {
                 operator,
@@ -204,6 +210,7 @@ async fn desired(
             let desired = screening.desired(snapshot).await?;
             Box::pin(compression::screen(operator, config, snapshot, desired)).await?
         };
+    let desired = Box::pin(inspection.screen(snapshot, desired, &mut findings)).await?;
     Ok((desired, findings))
 }
 

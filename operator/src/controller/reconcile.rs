@@ -22,7 +22,7 @@ use crate::{
         ApplyOutcome, BlockReason, NoOpReason, RestoreReason, delivery::pin::named, rollout_of,
     },
     observe::{ReadError, pods},
-    status,
+    protection, status,
     store::{AccessStatus, ObservedCandidate, STATUS_INTERVAL, has_same_spec, shows_failure},
     workloads::pins,
 };
@@ -89,6 +89,9 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
                 tracing::warn!(config = %key, %error, "old log entries stay for now");
             }
         }
+    }
+    if config.spec.workload.is_some() {
+        Box::pin(protection::make_room(operator, &config, &run.snapshot)).await;
     }
     assess_at_rest(operator, &config, &run, attempt.began);
     Ok(Some(next))
@@ -184,7 +187,7 @@ async fn finish(
         run.problems.as_ref(),
     );
     conditions = status::with_waiting_pods(conditions, &store.pods_without_files(&key));
-    let rollout = rollout_of(&config.spec);
+    let (rollout, mut next_verdict) = (rollout_of(&config.spec), None);
     let is_gated = rollout.health_gate().is_some();
     if let Some(head) = run.snapshot.head()
         && (is_gated || head.rollout_state.blamed.is_some() || store.has_pinned_pods(&key))
@@ -197,7 +200,11 @@ async fn finish(
         let restarts = store.delivery(config).restarts;
         conditions = status::with_leftovers(conditions, &restarts, head, &inputs);
         if config.spec.workload.is_some() {
+            conditions = status::with_holds(conditions, &run.findings.lacking);
             conditions = status::with_restart(conditions, restarts.first(), head, &inputs);
+            let verdict = status::workload_verdict(&conditions, head, &inputs);
+            let show = protection::show_verdict(operator, config, verdict);
+            next_verdict = yielding(operator, &key, Box::pin(show)).await;
         }
     }
     let conditions = status::with_start_command(conditions, config, &run.snapshot);
@@ -213,7 +220,11 @@ async fn finish(
     if wait.is_none() {
         store.run_completed(&key);
     }
-    Ok(wait.into_iter().chain(next_volume_refresh).min())
+    Ok(wait
+        .into_iter()
+        .chain(next_volume_refresh)
+        .chain(next_verdict)
+        .min())
 }
 
 /// The time until the next run, as far as it depends on the result of this one.

@@ -4,15 +4,12 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use http::{Method, Request};
 use quorate_crds::{DistributedConfig, Gate};
-use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::gates::{concerned, subject};
 use crate::{
     Key, Operator,
-    api::{ApiError, call},
     decide::{
         delivery::replace::victims_to_evict,
         facts::rollout_of,
@@ -22,6 +19,7 @@ use crate::{
     gates::{Check, GateError, Pods, Readings},
     observe::pods,
     store::{HeadSnapshot, Pod, WorkloadsUnknown, health::Recheck},
+    workloads::stuck::evict,
 };
 
 /// How many pods the gates are asked about in one run.
@@ -108,29 +106,4 @@ async fn recheck(operator: &Operator, key: &Key, gates: &[&Gate], pod: &Pod) {
         failing_since: passes.contains(&false).then(|| before.unwrap_or(at)),
     };
     operator.store.pod_rechecked(key, &pod.uid, recheck);
-}
-
-/// An eviction keeps to the pod's disruption budget, which a deletion would not.
-async fn evict(operator: &Operator, key: &Key, pod: &Pod) -> Result<(), ApiError> {
-    let eviction = json!({
-        "apiVersion": "policy/v1", "kind": "Eviction",
-        "metadata": {"name": pod.name, "namespace": key.namespace},
-        "deleteOptions": {"preconditions": {"uid": pod.uid}},
-    });
-    let path = format!(
-        "/api/v1/namespaces/{}/pods/{}/eviction",
-        key.namespace, pod.name
-    );
-    let request = async {
-        let request = Request::builder().method(Method::POST).uri(path);
-        let request = request.header("content-type", "application/json");
-        let request = request.body(eviction.to_string().into_bytes());
-        let request = request.map_err(kube::Error::HttpError)?;
-        operator.client.request::<Value>(request).await
-    };
-    // Before the call, since a later run must see its result even if this one is given up.
-    operator.store.expire_pods(key);
-    call(|| format!("evict Pod {}", pod.name), request).await?;
-    tracing::info!(config = %key, pod = pod.name, "evicted a pod that stays broken after a rollback");
-    Ok(())
 }

@@ -3,11 +3,15 @@
 //! [`decide`] chooses what is published, in these steps. The first that has an action ends it.
 //!
 //! 1. A foreign head, or `spec.suspend`, blocks everything.
-//! 2. What pods have shown of the published content is recorded, for later rollbacks.
+//! 2. A protected workload's release begins or ends its trial, and what pods have shown of the
+//!    published content is recorded for later rollbacks.
 //! 3. A pin or invalid rules end an active rollout.
 //! 4. A candidate goes on by its strategy, or a published revision by its bake time.
 //! 5. A verdict against the published revision gets its remedy.
 //! 6. The desired content is published, proposed, or held because it was rolled back.
+//!
+//! For a protected workload, [`sources`] first says which content is desired, and admission asks it
+//! the same for each new version of the pod template.
 //!
 //! It runs after every change and every restart, and its result depends on its arguments alone.
 //! docs/design/architecture.md lists the modules below, whose imports run one way.
@@ -19,6 +23,7 @@ pub mod facts;
 mod next_head;
 pub mod pods;
 pub mod rollout;
+pub mod sources;
 mod urgency;
 pub mod verdict;
 
@@ -73,6 +78,18 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
     let active = published.and_then(|head| Some((head, head.head.rollout_state.rollout.as_ref()?)));
     if spec.suspend {
         return decide_suspended(active).into();
+    }
+    if let Some(published) = published.filter(|_| spec.workload.is_some() && spec.pin.is_none())
+        && let Some(action) = Case::new(context, &published.head).advance_release()
+        && let action = archive::guard(context, &published.head, action)
+        && !matches!(action, Action::Block(_))
+    {
+        return if needs_strong_reads(context, &action) {
+            Action::Relist
+        } else {
+            action
+        }
+        .into();
     }
     // The next revision must find that this one is good.
     if let Some(published) = published
@@ -287,6 +304,7 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
         return decide_same_content(&case, published, desired);
     }
     if case.rollout.health_gate().is_some()
+        && !desired.keeps_rollback
         && let Some(state) = rejected::recall(head, desired, context.inputs)
     {
         return Action::UpdateRollout(Box::new(state));
@@ -354,6 +372,7 @@ fn decide_same_content(case: &Case<'_>, published: &PublishedHead, desired: &Des
     {
         let mut state = rollout_state.clone();
         state.rolled_back = None;
+        state.health.rejected_sources.clear();
         (state.health.rejected).retain(|rejected| rejected.standing.has_returned());
         return Action::UpdateRollout(Box::new(state));
     }
@@ -404,7 +423,7 @@ fn propose(context: &DecisionInput<'_>, head: &Head, desired: &Desired) -> Actio
                 proven: Vec::new(),
                 ..head.rollout_state.clone()
             };
-            rejected::begin(&mut state, &candidate.hash);
+            rejected::begin_with(&mut state, &candidate.hash);
             Action::UpdateRollout(Box::new(state))
         }
         _ => Action::DeleteCandidate(version.clone()),

@@ -53,7 +53,7 @@ impl NextHead<'_> {
             Action::Publish(desired) => {
                 let mut head = self.revision(desired.bundle.clone());
                 head.inputs.clone_from(&desired.inputs);
-                rejected::begin(&mut head.rollout_state, &desired.hash);
+                rejected::begin(&mut head.rollout_state, desired);
                 head.changed_by.clone_from(&inputs.changed_by);
                 head
             }
@@ -102,10 +102,15 @@ impl NextHead<'_> {
             | Action::Block(_) => return None,
         };
         // The first content does not bake: no pod, and so no gate, can be healthy before it.
-        let is_change =
-            head.restored.is_none() && before.is_some_and(|before| before.hash != head.hash);
+        let is_release = matches!(action, Action::Publish(_)) && inputs.workload.is_some();
+        let is_change = head.restored.is_none()
+            && before.is_some_and(|before| before.hash != head.hash || is_release);
         if is_change && bake::time(&rollout_of(spec), inputs).is_some() {
             head.rollout_state.baking_since = Some(inputs.now);
+        }
+        let is_baking = |head: &Head| head.rollout_state.baking_since.is_some();
+        if is_baking(&head) || before.is_some_and(is_baking) {
+            head.rollout_state.health.baked_code = inputs.code().cloned();
         }
         // Otherwise a config that keeps changing might never get a good revision.
         if before.is_some_and(|before| before.revision != head.revision && self.is_good(before)) {

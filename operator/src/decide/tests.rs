@@ -89,6 +89,7 @@ fn inputs() -> RolloutInputs {
         pinned: Vec::new(),
         workload: None,
         is_held: false,
+        has_waiting_tool: false,
         evicted: Vec::new(),
         victims: None,
         has_lost_pods: false,

@@ -11,6 +11,7 @@ pub mod logs;
 mod past;
 mod pinned;
 pub mod pods;
+pub mod releases;
 mod reporting_pods;
 mod scope;
 pub mod selected;

@@ -33,13 +33,15 @@ pub(super) fn origin(pod: &PodObject, pin: &str) -> Origin {
             .annotations()
             .get(names::COPIES)
             .map(|suffix| format!("{suffix:.16}")),
+        is_shut_off: pod.labels().contains_key(names::HALTED),
         created_at: creation_timestamp
             .as_ref()
             .map_or(0, |time| time.0.as_second()),
     }
 }
 
-/// Returns `None` for a pod that a protected workload selects, but does not own.
+/// Returns `None` for a pod that a protected workload selects but does not own, and for one that
+/// cannot become ready whatever its content.
 pub(super) fn with_content(
     pod: Pod,
     snapshot: &HeadSnapshot,
@@ -56,7 +58,9 @@ pub(super) fn with_content(
             pod,
         });
     };
-    let version = workload.version_of(origin)?;
+    let version = workload
+        .version_of(origin)
+        .filter(|_| !origin.is_shut_off)?;
     // Without copies, a pod has read the sources, which the head mirrors unless it was restored.
     let mirrors =
         |head: &&Head| head.restored.is_none() && origin.created_at >= head.decided_at.as_second();

@@ -54,7 +54,8 @@ pub fn rollout_inputs(
 ) -> RolloutInputs {
     let key = Key::of(config);
     let mut replicas = store.replicas(&key);
-    let workload = store.protections.get(&key).workload;
+    let protection = store.protections.get(&key);
+    let workload = protection.workload;
     let (evicted, living): (Vec<_>, Vec<_>) =
         (store.pods(&key).into_iter()).partition(|pod| pod.health.lifetime == Lifetime::Evicted);
     let evicted = evicted.into_iter().filter_map(|pod| {
@@ -120,6 +121,7 @@ pub fn rollout_inputs(
         notified_revisions,
         pinned,
         is_held: is_held && workload.is_some(),
+        has_waiting_tool: protection.has_waiting_tool,
         workload,
         last_restart_age: match checks {
             Checks::Awaited(_) => Some(0),

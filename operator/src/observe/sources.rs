@@ -13,7 +13,8 @@ use crate::{
     Key, Operator,
     api::{ApiError, call, found},
     store::{
-        MAX_RUNS_OF_NAMESPACE, SourceChange, SourceContent, SourceSnapshot, is_same_spec, key_of,
+        MAX_RUNS_OF_NAMESPACE, SourceChange, SourceContent, SourceSnapshot, SourceWrite,
+        is_same_spec, key_of,
     },
 };
 
@@ -177,7 +178,12 @@ pub async fn fetch(client: &Client, source: &SourceRef) -> Result<SourceContent,
     Ok(match source.kind {
         SourceKind::ConfigMap => {
             let api: Api<ConfigMap> = Api::namespaced(client.clone(), &source.namespace);
-            content(found(call(name, api.get(&source.name)).await)?, source)
+            let map = found(call(name, api.get(&source.name)).await)?;
+            let binary = map.as_ref().and_then(|map| map.binary_data.as_ref());
+            SourceContent {
+                binary_keys: binary.map(|all| all.keys().cloned().collect()),
+                ..content(map, source)
+            }
         }
         SourceKind::Secret => {
             let api: Api<Secret> = Api::namespaced(client.clone(), &source.namespace);
@@ -198,5 +204,7 @@ where
         keys: Some(Arc::new(Keys::from(&object))),
         has_controller: (object.owner_references().iter()).any(|of| of.controller == Some(true)),
         changed: SourceChange::of(&object, &source.kind.to_string()),
+        write: SourceWrite::of(&object),
+        binary_keys: None,
     })
 }

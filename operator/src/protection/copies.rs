@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use jiff::Timestamp;
 use k8s_openapi::{
     ByteString, NamespaceResourceScope,
     api::core::v1::{ConfigMap, Secret},
@@ -15,18 +14,16 @@ use k8s_openapi::{
 };
 use kube::{
     Api, Client, Resource, ResourceExt,
-    api::{ObjectMeta, PostParams},
+    api::{DeleteParams, ObjectMeta, PostParams},
 };
-use quorate_crds::{
-    head::{Bundle, Head},
-    names,
-};
+use quorate_crds::names;
 use quorate_resolve::{
     Keys,
-    workload::{Source, copies},
+    workload::{Source, copies, is_binary_data},
 };
 use serde::{Serialize, de::DeserializeOwned};
 
+use super::record::{self, Record};
 use crate::{
     api::{ApiError, call, found},
     store::{TemplateKind, TemplateVersion, protections::COPY_INFIX},
@@ -54,54 +51,40 @@ pub fn copy_name(source: &Source, version: &TemplateVersion) -> String {
     format!("{}{COPY_INFIX}{}", source.name, version.suffix())
 }
 
-fn record_name(version: &TemplateVersion) -> String {
-    let name = format!("{:.200}", version.name);
-    format!(
-        "{}.quorate-v{}",
-        name.trim_end_matches(['.', '-']),
-        version.suffix()
-    )
-}
-
-/// Reads and verifies the record of a version. Only the operator may write Secrets of its type.
-pub async fn read_record(
-    client: &Client,
-    namespace: &str,
-    version: &TemplateVersion,
-) -> Result<Option<Head>, ApiError> {
-    let secret: Option<Secret> = get(client, namespace, &record_name(version)).await?;
-    let secret = secret.filter(|secret| secret.type_.as_deref() == Some(names::VERSION_TYPE));
-    Ok(secret.and_then(|secret| Head::from_secret(&secret).ok()))
-}
-
 /// Writes the objects of a version.
 pub struct Copier<'a> {
     pub client: &'a Client,
     pub namespace: &'a str,
     pub kind: TemplateKind,
     pub version: &'a TemplateVersion,
+    /// The labels that the config asks for.
+    pub labels: Option<&'a BTreeMap<String, String>>,
 }
 
 impl Copier<'_> {
     /// Fixes the content of the version, and returns it. If another call was first, that is theirs.
-    pub async fn fix(&self, bundle: Bundle) -> Result<Bundle, CopyError> {
-        let (name, record) = (
-            record_name(self.version),
-            Head::next(None, 1, bundle, Timestamp::now()),
-        );
-        let secret = record.to_version_secret(self.metadata(name.clone(), "version"));
-        if self.create(&secret).await? {
-            return Ok(record.bundle);
+    pub async fn fix(&self, record: Record) -> Result<Record, CopyError> {
+        let name = record::name(self.version);
+        if self
+            .create(&record.to_secret(self.metadata(name.clone(), "version")))
+            .await?
+        {
+            return Ok(record);
         }
-        let theirs = read_record(self.client, self.namespace, self.version).await?;
-        theirs
-            .map(|record| record.bundle)
-            .ok_or(CopyError::Taken(format!("Secret {name}")))
+        let theirs = record::read(self.client, self.namespace, self.version).await?;
+        theirs.ok_or(CopyError::Taken(format!("Secret {name}")))
     }
 
     /// Verifies the copies, and makes those that are missing. Returns their sources.
-    pub async fn ensure(&self, content: &Bundle, are_new: bool) -> Result<Vec<Source>, CopyError> {
-        let ensure = async |(source, keys): (Source, Keys)| {
+    pub async fn ensure(&self, record: &Record, are_new: bool) -> Result<Vec<Source>, CopyError> {
+        let bundle = &record.content.bundle;
+        let ensure = async |(stored, keys): (Source, Keys)| {
+            let source = record
+                .layout
+                .renamed
+                .get(&stored)
+                .unwrap_or(&stored)
+                .clone();
             let metadata = self.metadata(copy_name(&source, self.version), names::KIND_COPY);
             if source.is_secret {
                 let is_same =
@@ -111,16 +94,45 @@ impl Copier<'_> {
             } else {
                 let is_same =
                     |found: &ConfigMap| found.immutable == Some(true) && Keys::from(found) == keys;
-                self.ensure_one(&config_map(metadata, &keys), are_new, is_same)
-                    .await?;
+                let copy = config_map(metadata, &keys, |key| is_binary_data(bundle, &stored, key));
+                self.ensure_one(&copy, are_new, is_same).await?;
             }
             Ok(source)
         };
-        let all: Vec<_> = copies(content).into_iter().map(ensure).collect();
+        let all: Vec<_> = copies(bundle).into_iter().map(ensure).collect();
         stream::iter(all)
             .buffer_unordered(CALLS)
             .try_collect()
             .await
+    }
+
+    /// Deletes the copies and then the record. Returns how many Secrets and ConfigMaps they were.
+    pub async fn discard(&self, record: &Record) -> Result<[i64; 2], ApiError> {
+        let (mut secrets, mut maps) = (1, 0);
+        for stored in copies(&record.content.bundle).into_keys() {
+            let name = copy_name(
+                record.layout.renamed.get(&stored).unwrap_or(&stored),
+                self.version,
+            );
+            if stored.is_secret {
+                self.delete::<Secret>(&name).await?;
+                secrets += 1;
+            } else {
+                self.delete::<ConfigMap>(&name).await?;
+                maps += 1;
+            }
+        }
+        self.delete::<Secret>(&record::name(self.version)).await?;
+        Ok([secrets, maps])
+    }
+
+    async fn delete<K: Object>(&self, name: &str) -> Result<(), ApiError> {
+        let (api, params) = (
+            Api::<K>::namespaced(self.client.clone(), self.namespace),
+            DeleteParams::default(),
+        );
+        let what = || format!("delete {} {}/{name}", K::kind(&()), self.namespace);
+        found(call(what, api.delete(name, &params)).await).map(drop)
     }
 
     async fn ensure_one<K: Object>(
@@ -170,18 +182,16 @@ impl Copier<'_> {
 
     /// A copy has no label of its source, by which other programs would take it for that.
     fn metadata(&self, name: String, kind: &str) -> ObjectMeta {
-        let labels = [
+        let own = [
             ("app.kubernetes.io/managed-by", "quorate"),
             (names::LABEL_KIND, kind),
         ];
+        let mut labels = self.labels.cloned().unwrap_or_default();
+        labels.extend(own.map(|(key, value)| (key.to_owned(), value.to_owned())));
         ObjectMeta {
             name: Some(name),
             namespace: Some(self.namespace.to_owned()),
-            labels: Some(
-                labels
-                    .map(|(key, value)| (key.to_owned(), value.to_owned()))
-                    .into(),
-            ),
+            labels: Some(labels),
             owner_references: Some(vec![OwnerReference {
                 api_version: "apps/v1".to_owned(),
                 kind: format!("{:?}", self.kind),
@@ -195,7 +205,7 @@ impl Copier<'_> {
 }
 
 /// A ConfigMap or a Secret.
-trait Object:
+pub(super) trait Object:
     Resource<DynamicType = (), Scope = NamespaceResourceScope>
     + Clone
     + std::fmt::Debug
@@ -207,7 +217,7 @@ trait Object:
 impl Object for ConfigMap {}
 impl Object for Secret {}
 
-async fn get<K: Object>(
+pub(super) async fn get<K: Object>(
     client: &Client,
     namespace: &str,
     name: &str,
@@ -235,12 +245,14 @@ fn secret(metadata: ObjectMeta, keys: &Keys) -> Secret {
     }
 }
 
-/// Text goes into `data`, from which alone kubelet takes variables.
-fn config_map(metadata: ObjectMeta, keys: &Keys) -> ConfigMap {
+/// Each key stays in its field, because kubelet takes variables only from `data`.
+fn config_map(metadata: ObjectMeta, keys: &Keys, is_binary: impl Fn(&str) -> bool) -> ConfigMap {
     let (mut data, mut binary_data) = (BTreeMap::new(), BTreeMap::new());
     for (key, bytes) in &keys.0 {
         match str::from_utf8(bytes) {
-            Ok(text) if !text.contains('\0') => drop(data.insert(key.clone(), text.to_owned())),
+            Ok(text) if !text.contains('\0') && !is_binary(key) => {
+                drop(data.insert(key.clone(), text.to_owned()))
+            }
             _ => drop(binary_data.insert(key.clone(), ByteString(bytes.clone()))),
         }
     }

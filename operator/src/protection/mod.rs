@@ -7,26 +7,33 @@ pub mod admission;
 pub mod configs;
 mod copies;
 mod events;
+mod holds;
 mod namespaces;
 mod parse;
+pub(crate) mod record;
 mod restart;
+mod room;
+mod verdict;
+mod withdrawal;
 mod workload;
 
 use std::{sync::Arc, time::Duration};
 
 use quorate_crds::{DistributedConfig, ProtectedWorkload, RestartState, head::Head};
 
-pub(crate) use self::copies::read_record;
-pub use self::{namespaces::watch_namespaces, restart::Restarter};
+pub use self::{
+    holds::Holder, namespaces::watch_namespaces, restart::Restarter, room::make_room,
+    verdict::admit_status, withdrawal::withdraw_from_all,
+};
 use crate::{
-    Key, Operator,
-    api::ApiError,
+    Key, Operator, Reason,
+    api::{ApiError, retry_delay},
     decide::{
         facts::{Arrival, Phase, Timeline, Times, proofs, rollout_of},
         verdict::returns,
     },
     observe::pods,
-    store::{Availability, Store, health::Origin, protections::Protection},
+    store::{Availability, ShownVerdict, Store, health::Origin, protections::Protection},
 };
 
 /// How often pods are listed while they are tried, while they are under watch, and while the
@@ -39,6 +46,9 @@ const INTERVALS: [Duration; 3] = [
 
 /// What each pod adds to these.
 const PER_POD: Duration = Duration::from_millis(10);
+
+/// The delay after a write of a workload has met that of its controller.
+const CONFLICT_DELAY: Duration = Duration::from_millis(100);
 
 /// For how long an incident keeps the shortest interval, in seconds.
 const AFTER_INCIDENT: i64 = 65;
@@ -57,6 +67,12 @@ pub fn refusal(store: &Store, config: &DistributedConfig) -> Option<String> {
         "the config {} protects {workload} already: delete one of the two",
         first.name
     ))
+}
+
+/// Whether the status of a config says that its pods fail, as it does during a halt.
+fn is_reported_as_failing(config: &DistributedConfig) -> bool {
+    let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|condition| condition.reason == Reason::PodsFailing.as_str())
 }
 
 /// Reads what has changed of a config's workload and its pods. An idle one costs no call.
@@ -135,6 +151,33 @@ async fn read_workload(operator: &Operator, config: &DistributedConfig) -> Resul
     Ok(())
 }
 
+/// Brings the verdict in the workload's status up to date. Returns when to try again.
+pub async fn show_verdict(
+    operator: &Operator,
+    config: &DistributedConfig,
+    wanted: Option<ShownVerdict>,
+) -> Option<Duration> {
+    let (protections, key) = (&operator.store.protections, Key::of(config));
+    let workload = protections
+        .get(&key)
+        .workload
+        .filter(|workload| workload.shown != wanted)?;
+    let api = workload::Workload {
+        client: &operator.client,
+        namespace: &key.namespace,
+        reference: &workload.reference,
+    };
+    protections.amend(&key, |known| known.is_fresh = false);
+    let shown = verdict::show(&api, Some(&workload.template.digest()), wanted.as_ref()).await;
+    let error = shown.err()?;
+    if error.code() == Some(409) {
+        return Some(CONFLICT_DELAY);
+    }
+    operator.metrics.error(&error);
+    tracing::warn!(config = %key, %error, "a workload does not show its verdict yet");
+    Some(retry_delay(&error, INTERVALS[1]))
+}
+
 /// Has the workload read again, if a read fails or is given up.
 struct Stale<'a>(Option<(&'a Operator, &'a Key)>);
 
@@ -178,7 +221,9 @@ pub fn interval(
     let is_observed = head.previous_hash.is_some()
         && proofs::of_content(head, &head.hash, code).is_some()
         && timeline.phase(Arrival::Stamp { code }) == Phase::Observed;
-    let is_watched = is_observed || returns::is_open(head, times, now);
+    // A tool waits for the next step of a failed release, whose pods may also recover.
+    let is_halted = state.health.failed_release.is_some() && state.baking_since.is_some();
+    let is_watched = is_observed || is_halted || returns::is_open(head, times, now);
     let has_incident = now.as_second() - last_incident < AFTER_INCIDENT;
     let may_change = is_watched || state.rolled_back.is_some();
     let [shortest, watching, longest] = INTERVALS;

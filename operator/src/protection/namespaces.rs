@@ -1,6 +1,6 @@
 //! Follows which namespaces have the label that protects their workloads.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::Namespace;
@@ -9,6 +9,8 @@ use kube::{
 };
 use quorate_client::{Raw, error_chain};
 use quorate_crds::names;
+use quorate_injection::protection::Level;
+use serde_json::Value;
 
 use crate::{
     api::{ApiError, call},
@@ -35,21 +37,23 @@ pub async fn watch_namespaces(client: &Client, served: &[String], protections: &
     }
 }
 
-async fn read_each(client: &Client, served: &[String]) -> Result<BTreeSet<String>, ApiError> {
-    let (api, mut labelled) = (Api::<Namespace>::all(client.clone()), BTreeSet::new());
+async fn read_each(
+    client: &Client,
+    served: &[String],
+) -> Result<BTreeMap<String, Level>, ApiError> {
+    let (api, mut labelled) = (Api::<Namespace>::all(client.clone()), BTreeMap::new());
     for name in served {
         match call(|| format!("get Namespace {name}"), api.get_metadata(name)).await {
-            Ok(read)
-                if read
+            Ok(read) => {
+                let level = read
                     .labels()
                     .get(names::PROTECT)
-                    .is_some_and(|it| it == "true") =>
-            {
-                labelled.insert(name.clone());
+                    .and_then(|value| Level::parse(value));
+                labelled.extend(level.map(|level| (name.clone(), level)));
             }
             // The Role is deleted with its namespace.
             Err(error) if !matches!(error.code(), Some(403 | 404)) => return Err(error),
-            _ => {}
+            Err(_) => {}
         }
     }
     Ok(labelled)
@@ -57,10 +61,10 @@ async fn read_each(client: &Client, served: &[String]) -> Result<BTreeSet<String
 
 async fn watch_all(client: &Client, protections: &Protections) {
     let api: Api<PartialObjectMeta<Namespace>> = Api::all(client.clone());
-    let params = ListParams::default().labels(&format!("{}=true", names::PROTECT));
+    let params = ListParams::default().labels(names::PROTECT);
     let (mut events, mut labelled) = (
         quorate_client::watch(api, params, INTERVAL),
-        BTreeSet::new(),
+        BTreeMap::new(),
     );
     let name = |raw: &Raw<_>| raw.identity().name.clone().unwrap_or_default();
     while let Some(event) = events.next().await {
@@ -70,7 +74,13 @@ async fn watch_all(client: &Client, protections: &Protections) {
         );
         match event {
             Ok(Event::Init) => labelled.clear(),
-            Ok(Event::InitApply(raw) | Event::Apply(raw)) => drop(labelled.insert(name(&raw))),
+            Ok(Event::InitApply(raw) | Event::Apply(raw)) => {
+                let object: Value = serde_json::from_str(raw.json()).unwrap_or_default();
+                let level = object["metadata"]["labels"][names::PROTECT]
+                    .as_str()
+                    .and_then(Level::parse);
+                labelled.insert(name(&raw), level.unwrap_or(Level::Off));
+            }
             Ok(Event::Delete(raw)) => drop(labelled.remove(&name(&raw))),
             Ok(Event::InitDone) => {}
             Err(error) => {

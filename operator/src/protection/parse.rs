@@ -1,13 +1,18 @@
 //! Reads a protected workload and the versions of its pod template. Pure.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use quorate_client::Raw;
 use quorate_crds::{WorkloadKind, WorkloadRef, head::hex, names};
-use quorate_resolve::workload::uses;
+use quorate_injection::protection::Settings;
+use quorate_resolve::workload::{references, uses_within};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
+use super::verdict;
 use crate::{
+    observe::releases,
     store::{ObservedWorkload, TemplateId, TemplateKind, TemplateVersion, Wait},
     workloads::template,
 };
@@ -30,16 +35,20 @@ pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<O
     Some(ObservedWorkload {
         reference: reference.clone(),
         refused_since: state.lacks_pods.then_some(now),
-        bypassed_version: update_revision.filter(|_| may_bypass).map(str::to_owned),
+        update_revision: update_revision.map(str::to_owned),
+        may_bypass_it: may_bypass,
         state,
         generation: object["metadata"]["generation"]
             .as_i64()
             .unwrap_or_default(),
         template: identify(pods),
         template_seen_at: now,
-        uses: uses(pods),
+        uses: uses_within(pods, &object),
         wait: wait(&object).filter(|_| reference.kind == WorkloadKind::Deployment),
         versions: Vec::new(),
+        settings: Settings::of(&object),
+        deployer: releases::deployer(&object["metadata"]),
+        shown: verdict::shown(&object),
     })
 }
 
@@ -51,7 +60,13 @@ pub fn version(object: &Value) -> TemplateVersion {
             .unwrap_or_default()
             .to_owned()
     };
+    let annotated = object["metadata"]["annotations"]["deployment.kubernetes.io/revision"].as_str();
+    let number = (object["revision"].as_i64()).or_else(|| annotated?.parse().ok());
+    let has_none = |field: &str| object[field]["replicas"].as_i64() <= Some(0);
     TemplateVersion {
+        number: number.unwrap_or_default(),
+        is_scaled_down: object.get("data").is_none() && has_none("spec") && has_none("status"),
+        absent: BTreeSet::new(),
         name: text("name"),
         uid: text("uid"),
         template: identify(pod_template(object)),
@@ -96,8 +111,25 @@ pub fn identify(pods: &Value) -> TemplateId {
             without("labels", "pod-template-hash"),
             without("annotations", names::STAMP)
         ])),
-        code: digest(pods["spec"].clone()),
+        spec: digest(pods["spec"].clone()),
+        code: digest(without_names(pods)["spec"].take()),
     }
+}
+
+/// A pod template in which each source is known only by its place.
+fn without_names(pods: &Value) -> Value {
+    let (mut nameless, mut sources) = (pods.clone(), Vec::new());
+    for reference in references(pods) {
+        let known = sources
+            .iter()
+            .position(|source| *source == reference.source);
+        let place = known.unwrap_or(sources.len());
+        sources.extend(known.is_none().then_some(reference.source));
+        if let Some(name) = nameless.pointer_mut(&reference.pointer) {
+            *name = place.into();
+        }
+    }
+    nameless
 }
 
 /// Returns `None` if somebody else manages `minReadySeconds`. A literal 0 in a chart is missing
@@ -166,6 +198,17 @@ mod tests {
             differs(template(json!({"app": "a"}), "1", "y")),
             [false, false, true]
         );
+    }
+
+    #[test]
+    fn a_generated_name_is_no_new_code() {
+        let with = |names: [&str; 2]| {
+            let sources = names.map(|name| json!({"configMapRef": {"name": name}}));
+            identify(&json!({"spec": {"containers": [{"envFrom": sources}]}}))
+        };
+        let (first, renamed) = (with(["app-1", "log"]), with(["app-2", "log"]));
+        assert!(first.code == renamed.code && !first.is_like(&renamed));
+        assert_ne!(first.code, with(["log", "log"]).code);
     }
 
     #[test]

@@ -10,8 +10,9 @@ use quorate_resolve::workload::Content;
 use serde_json::{Value, json};
 
 use super::{
-    copies::{Copier, CopyError, read_record},
-    events, read_workload,
+    CONFLICT_DELAY,
+    copies::{Copier, CopyError},
+    events, is_reported_as_failing, read_workload, record,
     workload::Workload,
 };
 use crate::{
@@ -19,20 +20,21 @@ use crate::{
     api::{ApiError, retry_delay},
     decide::{
         delivery::{
+            halt,
             replace::{Peers, Replacement},
-            stamp::{Restart, Stamp, canary_wait},
+            stamp::{Restart, Stamp},
         },
-        facts::{PinnedPod, RolloutInputs, rollout_of},
+        facts::{PinnedPod, RolloutInputs, Times, rollout_of},
         pods::starts,
         verdict::rejected::NewVersion,
     },
     observe::pods,
-    store::{Availability, HeadSnapshot, ObservedWorkload, TemplateKind},
+    store::{Availability, HeadSnapshot, ObservedWorkload, Pod, TemplateKind},
     workloads::{restart::explain, stuck},
 };
 
-/// The delay after a failed call, and after a conflict.
-const RETRY_INTERVALS: (Duration, Duration) = (Duration::from_secs(10), Duration::from_millis(100));
+/// The delay after a failed call.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The most stamps for one revision. Another controller may keep removing them.
 const MAX_STAMPS: u8 = 3;
@@ -64,6 +66,22 @@ impl Step<'_> {
         let due = self.stamp.as_ref().filter(|stamp| stamp.due_in.is_zero());
         due.map(|stamp| stamp.value.as_str())
     }
+
+    /// Whether a release has only just brought content that may be about to be published. Admission
+    /// has then set the wait.
+    fn is_ahead_of_head(&self) -> bool {
+        let workload = &self.workload;
+        let content = workload.current().and_then(|version| version.hash());
+        let age = self
+            .inputs
+            .seconds_since(workload.template_seen_at)
+            .cast_signed();
+        let is_waiting = workload.wait.is_some_and(|wait| wait.seconds > 0);
+        is_waiting
+            && self.due_stamp().is_none()
+            && content != Some(&self.head.hash)
+            && age < Times::GRACE
+    }
 }
 
 impl Restarter<'_> {
@@ -78,12 +96,12 @@ impl Restarter<'_> {
             .protections
             .amend(&key, |known| known.is_fresh = false);
         if error.code() == Some(409) {
-            return Some(RETRY_INTERVALS.1);
+            return Some(CONFLICT_DELAY);
         }
         self.operator.metrics.error(&error);
         tracing::warn!(config = %key, %error, "a protected workload is not updated yet");
         self.show(explain(&error));
-        Some(retry_delay(&error, RETRY_INTERVALS.0))
+        Some(retry_delay(&error, RETRY_INTERVAL))
     }
 
     async fn take_steps(&self) -> Result<Option<Duration>, ApiError> {
@@ -108,6 +126,7 @@ impl Restarter<'_> {
             self.advance();
         } else {
             self.replace_stuck_pod(&step).await?;
+            self.follow_halt(&step).await?;
         }
         self.repair_copies(&step).await?;
         events::tell_sources(self.operator, self.config, step.head).await?;
@@ -139,6 +158,7 @@ impl Restarter<'_> {
             inputs: &inputs,
             gets_head: sources.bundle.hash() == head.hash
                 || new_version.gets_published(&config.spec, head),
+            live: &sources.live,
             now: store.clock.now(),
         };
         let before = store.delivery(config).restarts;
@@ -200,8 +220,8 @@ impl Restarter<'_> {
             let annotations = json!({names::STAMP: stamp});
             spec["template"] = json!({"metadata": {"annotations": annotations}});
         }
-        let wanted = canary_wait(&rollout_of(&self.config.spec), head, inputs);
-        if wanted != workload.wait.map(|wait| wait.seconds) {
+        let wanted = halt::canary_wait(&rollout_of(&self.config.spec), head, inputs);
+        if wanted != workload.wait.map(|wait| wait.seconds) && !step.is_ahead_of_head() {
             spec["minReadySeconds"] = wanted
                 .filter(|seconds| *seconds > 0)
                 .map_or(Value::Null, Value::from);
@@ -276,6 +296,36 @@ impl Restarter<'_> {
         }
     }
 
+    /// Takes the traffic from the pods of a release that has failed a gate, and has them replaced
+    /// when its halt ends.
+    async fn follow_halt(&self, step: &Step<'_>) -> Result<(), ApiError> {
+        let (operator, key) = (self.operator, Key::of(self.config));
+        if halt::standing(step.head, &step.inputs).is_some_and(|failure| failure.is_closed) {
+            // Admission goes by the status, so an earlier successor would get traffic too.
+            let is_known = is_reported_as_failing(self.config);
+            if let Some(pod) = halt::pod_to_evict(step.head, &step.inputs).filter(|_| is_known)
+                && let Err(error) = stuck::evict(operator, &key, pod).await
+            {
+                tracing::info!(config = %key, %error, "a pod of a halted release keeps its traffic for now");
+            }
+            return Ok(());
+        }
+        let is_shut_off = |pod: &&Pod| {
+            let origin = pod
+                .health
+                .origin
+                .as_deref()
+                .filter(|origin| origin.is_shut_off);
+            !pod.terminating
+                && origin.is_some_and(|origin| step.workload.version_of(origin).is_some())
+        };
+        let pods = operator.store.pods(&key);
+        for pod in pods.iter().filter(is_shut_off) {
+            stuck::delete(operator, &key, pod).await?;
+        }
+        Ok(())
+    }
+
     /// Makes deleted copies again. A pod needs them whenever one of its containers starts.
     async fn repair_copies(&self, step: &Step<'_>) -> Result<(), ApiError> {
         let (client, key) = (&self.operator.client, Key::of(self.config));
@@ -303,9 +353,11 @@ impl Restarter<'_> {
                 namespace: &key.namespace,
                 kind: TemplateKind::of_versions(workload.reference.kind),
                 version,
+                labels: (self.config.spec.workload.as_ref())
+                    .and_then(|choices| choices.labels.as_ref()),
             };
-            if let Some(record) = read_record(client, &key.namespace, version).await? {
-                match copier.ensure(&record.bundle, false).await {
+            if let Some(record) = record::read(client, &key.namespace, version).await? {
+                match copier.ensure(&record, false).await {
                     Err(CopyError::Api(error)) => return Err(error),
                     Err(error) => self.show(error.to_string()),
                     Ok(_) => {}

@@ -10,7 +10,7 @@ use kube::{
 use quorate_crds::WorkloadRef;
 use serde_json::{Value, json};
 
-use super::{copies, parse};
+use super::{parse, record};
 use crate::{
     api::{ApiError, call, found},
     store::{ObservedWorkload, TemplateKind, TemplateVersion},
@@ -66,16 +66,21 @@ impl Workload<'_> {
         }
         let with_content = async |mut version: TemplateVersion| {
             let mut known = before.iter().flat_map(|before| &before.versions);
-            version.content = known
-                .find(|of| of.uid == version.uid)
-                .and_then(|of| of.content.clone());
-            if version.content.is_none() && version.template.stamp.is_some() {
-                let record = copies::read_record(self.client, self.namespace, &version).await?;
-                version.content = record.map(|record| (record.hash, record.decided_at));
+            if let Some(known) = known.find(|known| known.uid == version.uid) {
+                (version.content, version.absent) = (known.content.clone(), known.absent.clone());
+            }
+            if version.content.is_none()
+                && version.template.stamp.is_some()
+                && let Some(record) = record::read(self.client, self.namespace, &version).await?
+            {
+                version.content = Some((record.content.hash, record.content.decided_at));
+                version.absent = record.layout.absent;
             }
             Ok::<_, ApiError>(version)
         };
-        let versions = self.list_versions(&workload).await?;
+        let is_own = |owner: &Value| owner["uid"] == workload.state.uid;
+        let mut versions = self.list_versions(&workload, is_own).await?;
+        follow_controller(&workload, &mut versions);
         let mut all = Vec::new();
         // Each record may have a megabyte.
         for some in versions.chunks(4) {
@@ -85,7 +90,13 @@ impl Workload<'_> {
         Ok(Some(workload))
     }
 
-    async fn list_versions(&self, of: &ObservedWorkload) -> Result<Vec<TemplateVersion>, ApiError> {
+    /// Lists the versions that the workload selects, without their content. `is_wanted` is asked
+    /// about the controller of each.
+    pub async fn list_versions(
+        &self,
+        of: &ObservedWorkload,
+        is_wanted: impl Fn(&Value) -> bool,
+    ) -> Result<Vec<TemplateVersion>, ApiError> {
         let api = api(
             self.client,
             self.namespace,
@@ -94,11 +105,12 @@ impl Workload<'_> {
         let (params, mut all) = (ListParams::default().labels(&of.state.selector), Vec::new());
         let listed = quorate_client::list(&api, &params, |raw| {
             let object: Value = serde_json::from_str(raw.json()).unwrap_or_default();
-            if parse::controller(&object)["uid"] == of.state.uid {
+            if is_wanted(parse::controller(&object)) {
                 let version = parse::version(&object);
                 let has_pods = object["status"]["replicas"].as_i64() > Some(0);
                 let created_at = object["metadata"]["creationTimestamp"].to_string();
-                let rank = (version.template == of.template, has_pods, created_at);
+                let is_current = version.template == of.template;
+                let rank = (is_current, has_pods, version.number, created_at);
                 all.push((std::cmp::Reverse(rank), version));
                 all.sort_by(|one, other| one.0.cmp(&other.0));
                 all.truncate(MAX_VERSIONS);
@@ -137,11 +149,27 @@ impl Workload<'_> {
         self.send(&patch).await.map(drop)
     }
 
+    /// Reads the workload as the API server has it, by quorum.
+    pub async fn get_json(&self) -> Result<Option<Value>, ApiError> {
+        let read = quorate_client::get(self.api(), &self.reference.name);
+        let read = found(call(|| format!("get {}", self.reference), read).await)?;
+        Ok(read.and_then(|raw| serde_json::from_str(raw.json()).ok()))
+    }
+
+    /// Merges a patch into the status.
+    pub async fn patch_status(&self, patch: &Value) -> Result<(), ApiError> {
+        let (name, params, patch) = (&self.reference.name, params(), Patch::Merge(patch));
+        let written = self.text(|all| all.patch_subresource("status", name, &params, &patch));
+        (call(
+            || format!("patch the status of {}", self.reference),
+            written,
+        )
+        .await)
+            .map(drop)
+    }
+
     async fn send(&self, patch: &Patch<Value>) -> Result<String, ApiError> {
-        let params = PatchParams {
-            field_manager: Some(parse::MANAGER.to_owned()),
-            ..PatchParams::default()
-        };
+        let params = params();
         let written = self.text(|all| all.patch(&self.reference.name, &params, patch));
         call(|| format!("patch {}", self.reference), written).await
     }
@@ -155,5 +183,31 @@ impl Workload<'_> {
         self.client
             .request_text(request.map_err(kube::Error::BuildRequest)?)
             .await
+    }
+}
+
+fn params() -> PatchParams {
+    PatchParams {
+        field_manager: Some(parse::MANAGER.to_owned()),
+        ..PatchParams::default()
+    }
+}
+
+/// Gives the version that a StatefulSet's controller has chosen the identity of the template. The
+/// two differ in form if an older API server has written the version.
+fn follow_controller(workload: &ObservedWorkload, versions: &mut [TemplateVersion]) {
+    let is_chosen = |version: &&TemplateVersion| {
+        let is_observed = workload.state.progress.is_some();
+        is_observed
+            && Some(&version.name) == workload.update_revision.as_ref()
+            && version.template.stamp == workload.template.stamp
+    };
+    let Some(chosen) = versions.iter().find(is_chosen).cloned() else {
+        return;
+    };
+    for version in versions {
+        if version.template == chosen.template {
+            version.template = workload.template.clone();
+        }
     }
 }

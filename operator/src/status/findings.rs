@@ -3,8 +3,12 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
-use quorate_crds::{CertificateStatus, DistributedConfig, DistributedConfigStatus, GateTrial};
-use quorate_resolve::workload::{Content, MAX_SOURCES};
+use quorate_crds::{
+    CertificateStatus, DistributedConfig, DistributedConfigStatus, GateTrial, RolloutState,
+};
+use quorate_resolve::workload::{Content, Live, MAX_SOURCES, Source};
+
+use super::LackingSource;
 
 /// The findings of one reconcile.
 #[derive(Clone, Debug, Default)]
@@ -17,6 +21,12 @@ pub struct Findings {
     pub recheck_after: Option<Duration>,
     /// What the sources of a protected workload amount to.
     pub sources: Option<Content>,
+    /// Those of them whose changes the published content lacks.
+    pub lacking: Vec<LackingSource>,
+    /// Its live sources that have changed since a pod was created, each with that time.
+    pub outdated_by: BTreeMap<Source, Timestamp>,
+    /// The state that its head needs before any decision.
+    pub upkeep: Option<RolloutState>,
     /// The sources whose changes are not published.
     pub waiting: Vec<String>,
     /// The certificates that pods have.
@@ -39,9 +49,16 @@ impl Findings {
             .iter()
             .flat_map(|content| &content.live)
             .take(MAX_SOURCES);
-        let live_sources: BTreeMap<_, _> = live
-            .map(|(source, reason)| (source.to_string(), reason.to_string()))
-            .collect();
+        let describe = |(source, reason): (&Source, &Live)| {
+            let is_newer = self.outdated_by.contains_key(source);
+            let age = if is_newer {
+                "; pods are older than its last change"
+            } else {
+                ""
+            };
+            (source.to_string(), format!("{reason}{age}"))
+        };
+        let live_sources: BTreeMap<_, _> = live.map(describe).collect();
         let mut status = DistributedConfigStatus {
             warnings: self.warnings.clone(),
             denied: self.denied.clone(),
@@ -51,7 +68,7 @@ impl Findings {
             gate_trial: self.gate_trial.clone(),
             ..new.or_else(|| config.status.clone())?
         };
-        super::waiting::update(&mut status, config.metadata.generation, now);
+        super::waiting::update(&mut status, &self.lacking, config.metadata.generation, now);
         (Some(&status) != config.status.as_ref()).then_some(status)
     }
 }

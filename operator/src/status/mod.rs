@@ -12,6 +12,7 @@ mod notices;
 mod pods;
 mod protection;
 mod restart_limits;
+mod sources;
 mod unstarted;
 mod waiting;
 mod withheld;
@@ -45,8 +46,13 @@ pub use findings::Findings;
 pub use gates::gate_status;
 pub use health::{with_health, with_untried};
 pub use notices::Notice;
-pub use protection::{on_workload, refusal_event, with_leftovers, with_restart, workload_event};
+pub use protection::{
+    on_workload, refusal_event, with_leftovers, with_restart, workload_event, workload_verdict,
+};
 pub use restart_limits::restart_limits;
+pub use sources::{
+    LackingSource, lacking_sources, outdating_sources, with_holds, workload_warnings,
+};
 pub use unstarted::{with_start_command, with_waiting_pods};
 pub use withheld::withheld;
 

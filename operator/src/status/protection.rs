@@ -10,13 +10,21 @@ use super::{
     ConditionSet,
     conditions::{reconciling, stalled},
     count,
-    events::Draft,
+    events::{Draft, MAX_NOTE_BYTES},
     health::Troubles,
+    truncated,
 };
 use crate::{
     Reason,
-    decide::facts::{RolloutInputs, words::name_list},
+    decide::{
+        delivery::halt,
+        facts::{RolloutInputs, words::name_list},
+    },
+    store::ShownVerdict,
 };
+
+/// The reason of a Deployment's verdict by which the chart's webhook selects its status.
+const RELEASE_FAILED: &str = "ReleaseFailed";
 
 /// Takes `Ready` from a protected workload that does not run the published content yet.
 #[must_use]
@@ -99,6 +107,46 @@ pub fn with_leftovers(
         conditions.message
     );
     stalled(Reason::RestartFailed, message)
+}
+
+/// What the workload itself is to show, while its pods do not run what was applied.
+#[must_use]
+pub fn workload_verdict(
+    conditions: &ConditionSet,
+    head: &Head,
+    inputs: &RolloutInputs,
+) -> Option<ShownVerdict> {
+    let state = &head.rollout_state;
+    let shown = |reason: &str, message: String, failed_template| ShownVerdict {
+        reason: reason.to_owned(),
+        message: truncated(&format!("Quorate: {message}"), MAX_NOTE_BYTES),
+        failed_template,
+    };
+    if let Some(failure) = halt::failure(head, inputs) {
+        let result = match halt::standing(head, inputs) {
+            Some(_) => "the release has failed",
+            None => "the release has failed, and its ConfigMaps and Secrets were taken back",
+        };
+        let message = format!("{result}: {}", failure.reason);
+        return Some(match failure.told_at {
+            Some(_) => shown(RELEASE_FAILED, message, Some(failure.template.clone())),
+            None => shown(Reason::PodsFailing.as_str(), message, None),
+        });
+    }
+    let on_second_try = (state.rejected(&head.hash)).filter(|_| state.baking_since.is_some());
+    let rollback =
+        (state.rolled_back.as_ref()).or(on_second_try.map(|rejected| &rejected.rollback));
+    match rollback {
+        Some(rollback) => {
+            let message = format!(
+                "a change of its ConfigMaps or Secrets was taken back: {}",
+                rollback.reason
+            );
+            Some(shown(Reason::RolledBack.as_str(), message, None))
+        }
+        None => (conditions.stalled)
+            .then(|| shown(conditions.reason.as_str(), conditions.message.clone(), None)),
+    }
 }
 
 /// Counts the pods by the content that they have started on.

@@ -3,6 +3,8 @@
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, WorkloadRef, names};
 
+use quorate_injection::protection::Level;
+
 use crate::{
     decide::delivery::pin::workloads,
     store::{TemplateKind, Templates, WorkloadsUnknown},
@@ -33,7 +35,7 @@ pub fn restart_limits(
     for workload in workloads(&config.name_any(), &config.spec, &templates) {
         let WorkloadRef { kind, name } = &workload;
         let template = templates.get(&(TemplateKind::Workload(*kind), name.clone()));
-        let Some(template) = template.filter(|of| of.marks.protect != Some(true)) else {
+        let Some(template) = template.filter(|of| !of.marks.asks(Level::Off)) else {
             continue;
         };
         let mut outputs = config.spec.outputs.iter();

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use quorate_crds::{CertificateStatus, DistributedConfigStatus};
 
-use super::{MAX_MESSAGE_BYTES, truncated, whole_seconds};
+use super::{LackingSource, MAX_MESSAGE_BYTES, truncated, whole_seconds};
 use crate::Reason;
 
 /// The type of the condition about sources that wait.
@@ -22,6 +22,7 @@ pub(super) fn is_own(condition: &Condition) -> bool {
 /// Brings both conditions in line with the status's waiting sources and certificates.
 pub(super) fn update(
     status: &mut DistributedConfigStatus,
+    lacking: &[LackingSource],
     generation: Option<i64>,
     now: Timestamp,
 ) {
@@ -33,7 +34,7 @@ pub(super) fn update(
         (
             SOURCES_CONDITION,
             Reason::ChangesWaiting,
-            of_sources(status),
+            of_sources(status, lacking),
         ),
         (
             CERTIFICATES_CONDITION,
@@ -57,7 +58,7 @@ pub(super) fn update(
     }
 }
 
-fn of_sources(status: &DistributedConfigStatus) -> Option<String> {
+fn of_sources(status: &DistributedConfigStatus, lacking: &[LackingSource]) -> Option<String> {
     let waiting = &status.waiting_sources;
     let renewed = status
         .certificates
@@ -73,11 +74,14 @@ fn of_sources(status: &DistributedConfigStatus) -> Option<String> {
             )
         },
     );
+    let details = lacking
+        .iter()
+        .map(|lacking| format!("; {}", lacking.describe()));
     (!waiting.is_empty()).then(|| {
         format!(
             "the changes of {} are not published; the condition Ready or status.warnings says why{}",
             waiting.join(", "),
-            ends.collect::<String>()
+            details.chain(ends).collect::<String>()
         )
     })
 }

@@ -134,6 +134,8 @@ pub struct Origin {
     pub pin: Option<i64>,
     /// The suffix of its copies, if it uses any.
     pub copies: Option<String>,
+    /// Whether a halted release has given it a readiness gate that nobody satisfies.
+    pub is_shut_off: bool,
     /// Its creation time, by the API server's clock.
     pub created_at: i64,
 }

@@ -21,6 +21,7 @@ pub mod health;
 mod holds;
 mod inspections;
 mod milestone;
+pub mod peers;
 mod pods;
 pub mod protections;
 mod replicas;
@@ -29,6 +30,7 @@ mod selected;
 mod snapshot;
 mod sources;
 mod stand_down;
+mod versions;
 pub mod volume_pods;
 mod work_queue;
 mod workloads;
@@ -68,7 +70,7 @@ pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
 pub use holds::Verdict;
 pub use inspections::Surveys;
 pub use pods::{Pod, Refuser, Reload, ReplicaReport};
-pub use protections::{ObservedWorkload, Protections, TemplateId, TemplateVersion, Wait};
+pub use protections::Protections;
 pub use replicas::ReplicaListing;
 pub use rollout::{GateState, StepState};
 pub use selected::{Collector, Member, Members, Outdated, Size};
@@ -76,7 +78,8 @@ pub use snapshot::{
     ArchiveFailure, Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead,
     PublishedHead, Version,
 };
-pub use sources::{SourceChange, SourceContent, SourceSnapshot, Unfetched};
+pub use sources::{SourceChange, SourceContent, SourceSnapshot, SourceWrite, Unfetched, Writer};
+pub use versions::{Deployer, ObservedWorkload, ShownVerdict, TemplateId, TemplateVersion, Wait};
 pub use volume_pods::VolumePod;
 pub use work_queue::{MAX_RUNS_OF_NAMESPACE, Priority, WorkQueue};
 pub use workloads::{

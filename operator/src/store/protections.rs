@@ -8,144 +8,17 @@ use std::{
 use jiff::Timestamp;
 use kube::ResourceExt;
 use parking_lot::Mutex;
-use quorate_crds::{DistributedConfig, WorkloadKind, WorkloadRef, head::hex, names};
+use quorate_crds::{DistributedConfig, WorkloadKind, WorkloadRef, head::Bundle};
+use quorate_injection::protection::Level;
 use quorate_resolve::{
     SourceRef,
-    workload::{MAX_SOURCES, Source, Use},
+    workload::{MAX_SOURCES, Source},
 };
-use sha2::{Digest, Sha256};
 use tokio::sync::Notify;
 
-use super::{Template, health::Origin};
+pub use super::versions::{COPY_INFIX, revision_name};
+use super::{ObservedWorkload, TemplateId, peers::Peer};
 use crate::Key;
-
-/// What stands between the name of a source and the suffix in the name of its copy.
-pub const COPY_INFIX: &str = ".q-";
-
-/// A protected workload and the versions of its pod template, as read by quorum.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ObservedWorkload {
-    /// Its kind and name.
-    pub reference: WorkloadRef,
-    /// What is known of it as of any workload.
-    pub state: Template,
-    /// metadata.generation.
-    pub generation: i64,
-    /// Its pod template.
-    pub template: TemplateId,
-    /// When this operator first saw that template.
-    pub template_seen_at: Timestamp,
-    /// Since when the workload has stayed as it is, with pods that cannot be created.
-    pub refused_since: Option<Timestamp>,
-    /// The version with that template, if a StatefulSet's controller may make a pod from an older
-    /// one instead. It does so under `RollingUpdate` without the block `rollingUpdate`.
-    pub bypassed_version: Option<String>,
-    /// The sources of that template.
-    pub uses: BTreeMap<Source, Use>,
-    /// A Deployment's `minReadySeconds`, unless the field is somebody else's.
-    pub wait: Option<Wait>,
-    /// Its ReplicaSets or ControllerRevisions.
-    pub versions: Vec<TemplateVersion>,
-}
-
-/// Identifies a pod template.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TemplateId {
-    /// The stamp.
-    pub stamp: Option<String>,
-    /// A digest of the labels and the other annotations.
-    pub metadata: String,
-    /// A digest of the spec, with its containers and volumes.
-    pub code: String,
-}
-
-impl TemplateId {
-    /// Whether two templates differ at most in their stamps.
-    #[must_use]
-    pub fn is_like(&self, other: &Self) -> bool {
-        (&self.metadata, &self.code) == (&other.metadata, &other.code)
-    }
-
-    /// Whether its pods use their sources, because they were refused with copies.
-    #[must_use]
-    pub fn is_aside(&self) -> bool {
-        self.stamp.as_deref() == Some(names::STAMP_ASIDE)
-    }
-}
-
-/// How long a Deployment waits for each new pod.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wait {
-    /// The present time, in seconds.
-    pub seconds: i64,
-    /// The longest time that its strategy and its deadline allow, in seconds.
-    pub limit: i64,
-    /// The index of the operator's entry for the field in `managedFields`, until it is removed.
-    pub entry: Option<usize>,
-}
-
-/// A ReplicaSet or ControllerRevision.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TemplateVersion {
-    /// metadata.name.
-    pub name: String,
-    /// metadata.uid.
-    pub uid: String,
-    /// Its pod template.
-    pub template: TemplateId,
-    /// The hash of its content and when that was fixed, once its first pod was created.
-    pub content: Option<(String, Timestamp)>,
-}
-
-impl TemplateVersion {
-    /// The end of the names of its copies. The uid keeps them apart from those of a deleted version
-    /// with the same template, which garbage collection is about to remove.
-    #[must_use]
-    pub fn suffix(&self) -> String {
-        format!("{:.10}", hex(&Sha256::digest(&self.uid)))
-    }
-
-    /// The hash of its content.
-    #[must_use]
-    pub fn hash(&self) -> Option<&String> {
-        self.content.as_ref().map(|(hash, _)| hash)
-    }
-}
-
-impl ObservedWorkload {
-    /// The version with the workload's template, once the controller has made it.
-    #[must_use]
-    pub fn current(&self) -> Option<&TemplateVersion> {
-        let same = self
-            .versions
-            .iter()
-            .filter(|of| of.template == self.template);
-        same.max_by_key(|version| version.content.is_some())
-    }
-
-    /// The version that a pod was made from; `None` for the pod of another workload.
-    #[must_use]
-    pub fn version_of(&self, pod: &Origin) -> Option<&TemplateVersion> {
-        self.versions.iter().find(|version| {
-            if self.reference.kind == WorkloadKind::Deployment {
-                pod.owner == version.uid
-            } else {
-                pod.owner == self.state.uid
-                    && version.name == revision_name(&self.reference, &pod.version)
-            }
-        })
-    }
-}
-
-/// The name of the ControllerRevision that a pod's label `controller-revision-hash` stands for.
-#[must_use]
-pub fn revision_name(workload: &WorkloadRef, label: &str) -> String {
-    if workload.kind == WorkloadKind::DaemonSet {
-        format!("{}-{label}", workload.name)
-    } else {
-        label.to_owned()
-    }
-}
 
 /// What a leader knows of the workload of one config.
 #[derive(Clone, Debug, Default)]
@@ -160,6 +33,27 @@ pub struct Protection {
     pub stamps: (i64, u8),
     /// The template for which the operator has stepped aside, until the workload is available.
     pub stepped_aside: Option<TemplateId>,
+    /// Small contents by their hash, while the sources differ from the published one.
+    pub contents: Vec<(String, Arc<Bundle>)>,
+    /// The sources that differ from it.
+    pub lacking: Arc<BTreeMap<Source, Lack>>,
+    /// What the other workloads of the namespace need to know; `None` before the first run.
+    pub peer: Option<Arc<Peer>>,
+    /// Whether a change waits for what one of them makes of it.
+    pub waits_for_peer: bool,
+    /// Whether Helm still waits for a release that is halted.
+    pub has_waiting_tool: bool,
+    /// A digest of the objects that were last compared with the namespace's quotas.
+    pub counted_for_quotas: Option<u64>,
+}
+
+/// Since when the pods lack the change of a source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lack {
+    /// By the source's own record of its changes.
+    pub since: Timestamp,
+    /// When this operator first saw it.
+    pub seen_at: Timestamp,
 }
 
 /// A config with `spec.workload`.
@@ -174,7 +68,7 @@ struct Protector {
 struct Inner {
     configs: BTreeMap<Key, Protector>,
     /// The namespaces with the label; `None` until they are known.
-    labelled: Option<BTreeSet<String>>,
+    labelled: Option<BTreeMap<String, Level>>,
     /// The namespaces in which configs may have to be created or deleted.
     changed: BTreeSet<String>,
 }
@@ -275,6 +169,19 @@ impl Protections {
         }
     }
 
+    /// Records that a version loses its record and its copies.
+    pub fn forget_content(&self, config: &Key, version_uid: &str) {
+        self.amend(config, |known| {
+            let workload = known.workload.as_mut().map(Arc::make_mut);
+            let versions = workload
+                .into_iter()
+                .flat_map(|workload| &mut workload.versions);
+            for version in versions.filter(|version| version.uid == version_uid) {
+                version.content = None;
+            }
+        });
+    }
+
     /// Has all workloads read again.
     pub(super) fn forget_workloads(&self) {
         for known in self.inner.lock().configs.values_mut() {
@@ -292,18 +199,49 @@ impl Protections {
             .collect()
     }
 
-    /// Whether a namespace has the label; `None` while that is not known.
+    /// What the label of a namespace asks for; `None` while that is not known.
     #[must_use]
-    pub fn is_labelled(&self, namespace: &str) -> Option<bool> {
-        Some(self.inner.lock().labelled.as_ref()?.contains(namespace))
+    pub fn label(&self, namespace: &str) -> Option<Level> {
+        let level = self.inner.lock().labelled.as_ref()?.get(namespace).copied();
+        Some(level.unwrap_or(Level::Off))
     }
 
     /// Records all namespaces that have the label.
-    pub fn set_labelled(&self, new: &BTreeSet<String>) {
+    pub fn set_labelled(&self, new: &BTreeMap<String, Level>) {
         let old = self.inner.lock().labelled.replace(new.clone());
-        for namespace in old.unwrap_or_default().symmetric_difference(new) {
+        let old = old.unwrap_or_default();
+        let all = old.keys().chain(new.keys());
+        for namespace in all.filter(|name| old.get(*name) != new.get(*name)) {
             self.touch(namespace);
         }
+    }
+
+    /// What the other configs of a namespace have made of their sources; `None` for one that has
+    /// had no run.
+    #[must_use]
+    pub fn peers_of(&self, config: &Key) -> Vec<Option<Arc<Peer>>> {
+        let inner = self.inner.lock();
+        let others = inner
+            .within(&config.namespace)
+            .filter(|(key, _)| *key != config);
+        others.map(|(_, other)| other.state.peer.clone()).collect()
+    }
+
+    /// Records what a config has made of its sources. Returns the configs that wait for such news.
+    #[must_use]
+    pub fn set_peer(&self, config: &Key, peer: Peer) -> Vec<Key> {
+        let mut inner = self.inner.lock();
+        let known = inner
+            .configs
+            .get_mut(config)
+            .map(|known| &mut known.state.peer);
+        let Some(known) = known.filter(|known| known.as_deref() != Some(&peer)) else {
+            return Vec::new();
+        };
+        *known = Some(Arc::new(peer));
+        let all = inner.within(&config.namespace);
+        let waiting = all.filter(|(key, other)| other.state.waits_for_peer && *key != config);
+        waiting.map(|(key, _)| key.clone()).collect()
     }
 
     /// Has the configs of a namespace compared with what its workloads ask for.

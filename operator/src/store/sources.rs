@@ -8,10 +8,10 @@ use std::{
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-use quorate_crds::{Cause, DistributedConfig, ObjectVersion, ProtectedWorkload};
+use quorate_crds::{Cause, DistributedConfig, ObjectVersion, ProtectedWorkload, head::Bundle};
 use quorate_resolve::{
     Keys, SourceKind, SourceRef, Sources, references,
-    workload::{Content, Found, Source, Use},
+    workload::{Content, Found, Source, Use, copies},
 };
 
 use super::{Inner, Members, Store, config_ref, key_of};
@@ -35,6 +35,10 @@ pub struct SourceSnapshot {
     pub secret_uids: BTreeMap<SourceRef, String>,
     /// The ConfigMaps and Secrets among them that a controller owns.
     pub controlled: BTreeSet<SourceRef>,
+    /// The last write of each ConfigMap and Secret.
+    pub writes: BTreeMap<SourceRef, SourceWrite>,
+    /// The keys that ConfigMaps have in `binaryData`.
+    binary_keys: BTreeMap<SourceRef, Arc<[String]>>,
     /// The versions of the ConfigMaps and Secrets.
     versions: BTreeMap<SourceRef, ObjectVersion>,
     /// One version for all ConfigMaps that the config selects.
@@ -70,13 +74,36 @@ impl SourceSnapshot {
         choices: &ProtectedWorkload,
         uses: &BTreeMap<Source, Use>,
     ) -> Content {
-        Content::of(choices, uses, |source| {
+        let mut content = Content::of(choices, uses, |source| {
             let source = source.within(namespace);
             Some(Found {
                 keys: self.content.keys.get(&source)?.as_deref()?,
                 has_controller: self.controlled.contains(&source),
             })
-        })
+        });
+        for source in uses.keys() {
+            let keys = self.binary_keys.get(&source.within(namespace));
+            for key in keys.into_iter().flat_map(|keys| keys.iter()) {
+                content.mark_as_binary(source, key);
+            }
+        }
+        content
+    }
+
+    /// These sources as they would be if they had the content of a revision.
+    #[must_use]
+    pub fn with_content(&self, namespace: &str, bundle: &Bundle) -> Self {
+        let mut sources = self.clone();
+        for (source, keys) in copies(bundle) {
+            (sources.content.keys).insert(source.within(namespace), Some(Arc::new(keys)));
+        }
+        sources
+    }
+
+    /// The version of a ConfigMap or Secret.
+    #[must_use]
+    pub fn version(&self, source: &SourceRef) -> ObjectVersion {
+        self.versions.get(source).cloned().unwrap_or_default()
     }
 
     /// The versions of a config and of these sources.
@@ -150,6 +177,59 @@ pub struct SourceContent {
     pub changed: Option<SourceChange>,
     /// Whether a controller owns it.
     pub has_controller: bool,
+    /// Its last write.
+    pub write: Option<SourceWrite>,
+    /// The keys of a ConfigMap's `binaryData`, if it has any.
+    pub binary_keys: Option<Arc<[String]>>,
+}
+
+/// The last write of a ConfigMap or Secret.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SourceWrite {
+    /// Its time, by the API server's clock.
+    pub at: Timestamp,
+    /// Who made it.
+    pub writer: Writer,
+}
+
+/// Who has written a source, by the name of the field manager.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Writer {
+    /// Helm, or a program with its library, together with the workloads of a release.
+    Helm,
+    /// The same as a hook, which comes before them and which no rollback restores.
+    HelmHook,
+    /// Argo CD.
+    ArgoCd,
+    /// Anybody else.
+    Other,
+}
+
+impl SourceWrite {
+    /// Reads the last write from an object's managedFields.
+    #[must_use]
+    pub fn of(object: &impl ResourceExt) -> Option<Self> {
+        let (at, manager) = last_write(object)?;
+        let is_hook = object.annotations().contains_key("helm.sh/hook");
+        let writer = match (manager.contains("helm"), is_hook) {
+            (true, true) => Writer::HelmHook,
+            (true, false) => Writer::Helm,
+            (false, _) if manager.starts_with("argocd") => Writer::ArgoCd,
+            (false, _) => Writer::Other,
+        };
+        Some(Self { at, writer })
+    }
+}
+
+/// The time and the field manager of an object's last change. Changes of the status do not count.
+fn last_write(object: &impl ResourceExt) -> Option<(Timestamp, &String)> {
+    let entries = object
+        .managed_fields()
+        .iter()
+        .filter(|entry| entry.subresource.as_deref() != Some("status"));
+    let writes =
+        entries.filter_map(|entry| Some((entry.time.as_ref()?.0, entry.manager.as_ref()?)));
+    writes.max_by_key(|(at, _)| *at)
 }
 
 impl SourceContent {
@@ -164,6 +244,8 @@ impl SourceContent {
         snapshot
             .controlled
             .extend(self.has_controller.then(|| source.clone()));
+        (snapshot.writes).extend(self.write.map(|write| (source.clone(), write)));
+        (snapshot.binary_keys).extend(self.binary_keys.clone().map(|keys| (source.clone(), keys)));
         if let (SourceKind::Secret, Some(uid)) = (source.kind, &self.uid) {
             snapshot.secret_uids.insert(source.clone(), uid.clone());
         }
@@ -190,13 +272,7 @@ impl SourceChange {
     /// Reads the last change from an object's managedFields. Changes of the status do not count.
     #[must_use]
     pub fn of(object: &impl ResourceExt, kind: &str) -> Option<Self> {
-        let entries = object
-            .managed_fields()
-            .iter()
-            .filter(|entry| entry.subresource.as_deref() != Some("status"));
-        let newest =
-            entries.filter_map(|entry| Some((entry.time.as_ref()?.0, entry.manager.as_ref()?)));
-        let (at, manager) = newest.max_by_key(|(at, _)| *at)?;
+        let (at, manager) = last_write(object)?;
         let namespace = object.namespace().unwrap_or_default();
         Some(Self {
             at,

@@ -7,6 +7,7 @@ use std::{
 
 use jiff::Timestamp;
 use quorate_crds::{OutputKind, RestartStatus, WorkloadKind, WorkloadRef};
+use quorate_injection::protection::Level;
 
 use super::{Inner, Priority, Store};
 use crate::Key;
@@ -90,6 +91,8 @@ pub struct Template {
     pub selector: String,
     /// How many pods a workload wants.
     pub desired: usize,
+    /// Whether it replaces none until a person does: it is paused, or its strategy is `OnDelete`.
+    pub is_paused: bool,
     /// How its controller replaces them.
     pub succession: Succession,
     /// Whether its controller has tried to create a pod, and the API server has refused.
@@ -115,9 +118,16 @@ pub struct Template {
 
 /// What a workload says about its protection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Marks {
     /// The value of its annotation, or else of its template's.
-    pub protect: Option<bool>,
+    pub protect: Option<Level>,
+    /// A digest of the settings that its other annotations give.
+    pub settings: Option<u64>,
+    /// Whether its strategy is `OnDelete`.
+    pub keeps_its_pods: bool,
+    /// Whether its status shows a verdict.
+    pub has_verdict: bool,
     /// Whether a controller owns it.
     pub has_controller: bool,
     /// Whether its template has a stamp, and it has `minReadySeconds`.
@@ -127,10 +137,14 @@ pub struct Marks {
 }
 
 impl Marks {
-    /// Whether the workload is to be protected, in a namespace with or without the label.
+    /// Whether the workload is to be protected, in a namespace with this label. The label does not
+    /// begin to protect a workload whose pods only a person replaces.
     #[must_use]
-    pub fn asks(self, is_labelled: bool) -> bool {
-        self.protect.unwrap_or(is_labelled && !self.has_controller)
+    pub fn asks(self, label: Level) -> bool {
+        let has_stamp = self.activity.is_some();
+        let is_exempt = self.has_controller || (self.keeps_its_pods && !has_stamp);
+        let by_label = if is_exempt { Level::Off } else { label };
+        self.protect.unwrap_or(by_label) != Level::Off
     }
 }
 

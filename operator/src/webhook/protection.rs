@@ -5,16 +5,23 @@ use std::{sync::Arc, time::Duration};
 use axum::{Router, body::Body, extract::State, response::IntoResponse, routing::post};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use http::StatusCode;
+use jiff::Timestamp;
 use kube::Client;
 use quorate_resolve::workload::is_name;
 use quorate_telemetry::Category;
 use serde_json::{Value, json};
-use tokio::{sync::Semaphore, time::timeout};
+use tokio::{
+    sync::Semaphore,
+    time::{sleep, timeout},
+};
 
 use super::{MAX_WAITING_BYTES, read_body, respond, review};
 use crate::{
     Operator,
-    protection::admission::{Admission, CopyError},
+    protection::{
+        admission::{Admission, CopyError},
+        admit_status,
+    },
 };
 
 /// The most reviews in progress. Each may hold its parsed request and the sources of a workload.
@@ -23,11 +30,16 @@ const REVIEWS: usize = 8;
 /// A review gives up after this time, just before the API server does.
 const TIME_LIMIT: Duration = Duration::from_millis(9500);
 
+/// How often a review looks whether the first lists of its namespace are complete.
+const LIST_POLL: Duration = Duration::from_millis(50);
+
 /// What a webhook of the chart is called for.
 #[derive(Clone, Copy)]
 enum Subject {
     Pod,
     Workload { is_labelled: bool },
+    Status,
+    Config,
 }
 
 struct Reviewer {
@@ -50,6 +62,8 @@ pub fn routes(operator: Arc<Operator>, client: Client) -> Router {
             "/protect-namespace",
             route(Subject::Workload { is_labelled: true }),
         )
+        .route("/protect-status", route(Subject::Status))
+        .route("/protect-config", route(Subject::Config))
         .with_state(Arc::new(Reviewer {
             operator,
             client,
@@ -90,6 +104,14 @@ impl Reviewer {
         else {
             return Vec::new();
         };
+        // Without its configs, this replica would give new pods content that was rejected.
+        let store = &operator.store;
+        let needs_configs = matches!(subject, Subject::Pod | Subject::Workload { .. });
+        while needs_configs
+            && !(store.is_listed(namespace) && store.protections.label(namespace).is_some())
+        {
+            sleep(LIST_POLL).await;
+        }
         let admission = Admission {
             client: &self.client,
             store: &operator.store,
@@ -98,7 +120,15 @@ impl Reviewer {
         let object = &request["object"];
         match subject {
             Subject::Workload { is_labelled } => {
-                admission.stamp([object, &request["oldObject"]], is_labelled)
+                Box::pin(admission.stamp([object, &request["oldObject"]], is_labelled)).await
+            }
+            Subject::Status => admit_status([object, &request["oldObject"]], Timestamp::now()),
+            Subject::Config => {
+                let name = request["name"].as_str().filter(|name| is_name(name));
+                if let Some(name) = name.filter(|_| request["dryRun"] != true) {
+                    Box::pin(admission.await_current_status(name)).await;
+                }
+                Vec::new()
             }
             Subject::Pod if request["dryRun"] == true => Vec::new(),
             Subject::Pod => admission

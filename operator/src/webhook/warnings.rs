@@ -6,7 +6,10 @@
 
 use http::StatusCode;
 use quorate_crds::{WorkloadKind, names::PROTECT};
-use quorate_injection::{LABEL, Parameters};
+use quorate_injection::{
+    LABEL, Parameters,
+    protection::{Level, Settings},
+};
 use serde_json::{Value, json};
 
 use super::review::{answer, check_size, parse};
@@ -59,13 +62,19 @@ fn of_protection(object: &Value, protected: &[WorkloadKind]) -> Vec<String> {
         .into_iter()
         .filter_map(|holder| annotation(holder, PROTECT).filter(|value| !value.is_empty()))
         .collect();
-    let is_labelled = object["metadata"]["labels"][PROTECT] == "true";
+    let is_on = |value: &str| Level::parse(value).is_some_and(|level| level != Level::Off);
+    let is_labelled = object["metadata"]["labels"][PROTECT]
+        .as_str()
+        .is_some_and(is_on);
     let is_namespace = object["kind"] == "Namespace";
     let (asks, is_misplaced) = if is_namespace {
         (is_labelled, !values.is_empty())
     } else {
         let labels_pods = !pod_of(object)["metadata"]["labels"][PROTECT].is_null();
-        (values.first() == Some(&"true"), is_labelled || labels_pods)
+        (
+            values.first().is_some_and(|value| is_on(value)),
+            is_labelled || labels_pods,
+        )
     };
     let kinds: Vec<String> = protected.iter().map(|kind| format!("{kind:?}")).collect();
     let mut reasons = Vec::new();
@@ -74,8 +83,8 @@ fn of_protection(object: &Value, protected: &[WorkloadKind]) -> Vec<String> {
     } else if asks && !is_namespace && !kinds.iter().any(|kind| object["kind"] == **kind) {
         reasons.push(format!("on this kind. It protects {}", kinds.join(", ")));
     }
-    if values.iter().any(|value| value.parse::<bool>().is_err()) {
-        reasons.push(r#"unless it is "true" or "false""#.to_owned());
+    if values.iter().any(|value| Level::parse(value).is_none()) {
+        reasons.push(r#"unless it is "true", "releases" or "false""#.to_owned());
     }
     if is_misplaced {
         reasons.push("here. It is an annotation of a workload, and a label of a namespace".into());
@@ -88,7 +97,8 @@ fn of_protection(object: &Value, protected: &[WorkloadKind]) -> Vec<String> {
     });
     let misspelt =
         misspelt.then(|| format!("an annotation has no effect: it must be exactly {PROTECT}"));
-    reasons.into_iter().map(warning).chain(misspelt).collect()
+    let warnings = reasons.into_iter().map(warning).chain(misspelt);
+    warnings.chain(Settings::of(object).warnings).collect()
 }
 
 fn of_injection(pod: &Value, parameters: &Parameters) -> Vec<String> {

@@ -1,11 +1,13 @@
-//! Deletes a pod that keeps its workload from going on.
+//! Deletes a pod that keeps its workload from going on, and evicts one that is broken.
 
+use http::{Method, Request};
 use k8s_openapi::api::core::v1 as core;
 use kube::{
     Api,
     api::{DeleteParams, Preconditions},
 };
 use quorate_crds::{DistributedConfig, RestartState, WorkloadKind};
+use serde_json::{Value, json};
 
 use crate::{
     Key, Operator,
@@ -99,5 +101,33 @@ pub async fn replace_pinned(
             delete(operator, &key, pod).await?;
         }
     }
+    Ok(())
+}
+
+/// An eviction keeps to the pod's disruption budget, which a deletion would not.
+///
+/// # Errors
+/// Those of the API server, also if the budget forbids it.
+pub async fn evict(operator: &Operator, key: &Key, pod: &Pod) -> Result<(), ApiError> {
+    let eviction = json!({
+        "apiVersion": "policy/v1", "kind": "Eviction",
+        "metadata": {"name": pod.name, "namespace": key.namespace},
+        "deleteOptions": {"preconditions": {"uid": pod.uid}},
+    });
+    let path = format!(
+        "/api/v1/namespaces/{}/pods/{}/eviction",
+        key.namespace, pod.name
+    );
+    let request = async {
+        let request = Request::builder().method(Method::POST).uri(path);
+        let request = request.header("content-type", "application/json");
+        let request = request.body(eviction.to_string().into_bytes());
+        let request = request.map_err(kube::Error::HttpError)?;
+        operator.client.request::<Value>(request).await
+    };
+    // Before the call, since a later run must see its result even if this one is given up.
+    operator.store.expire_pods(key);
+    call(|| format!("evict Pod {}", pod.name), request).await?;
+    tracing::info!(config = %key, pod = pod.name, "evicted a pod that stays broken after a verdict");
     Ok(())
 }

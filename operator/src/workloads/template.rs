@@ -7,7 +7,8 @@ use k8s_openapi::apimachinery::pkg::{
     util::intstr::IntOrString,
 };
 use kube::core::Selector;
-use quorate_crds::{WorkloadKind, names};
+use quorate_crds::{WorkloadKind, names, rank};
+use quorate_injection::protection::Settings;
 use serde::Deserialize;
 
 use super::variables;
@@ -159,6 +160,7 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
         .map(|selector| selector.to_string())
         .unwrap_or_default();
     template.desired = usize::try_from(desired_pods(&object)).unwrap_or_default();
+    template.is_paused = spec.paused || spec.update_strategy.r#type == "OnDelete";
     template.succession = succession(kind, spec);
     template.lacks_pods = is_observed(&object) && lacks_pods(kind, &object);
     template.first_ordinal = spec.ordinals.start;
@@ -189,14 +191,25 @@ fn marks(workload: &Object, pods: &Metadata) -> Marks {
         status,
         ..
     } = workload;
-    let says = |of: &Metadata| of.annotations.get(names::PROTECT)?.parse().ok();
+    let settings = Settings::read(|name| {
+        [metadata, pods].map(|holder| holder.annotations.get(name).map(String::as_str))
+    });
+    let is_verdict = |condition: &Condition| condition.r#type == names::ACCEPTED_CONDITION;
     let has_stamp = pods.annotations.contains_key(names::STAMP);
     Marks {
-        protect: says(metadata).or_else(|| says(pods)),
+        protect: settings.level,
+        settings: digest_of_settings(&settings.spec),
+        keeps_its_pods: spec.update_strategy.r#type == "OnDelete",
+        has_verdict: status.conditions.iter().flatten().any(is_verdict),
         has_controller: metadata.owner_references.iter().any(|of| of.controller),
         may_wait: has_stamp && spec.min_ready_seconds > 0,
         activity: has_stamp.then_some((metadata.generation, status.ready_replicas)),
     }
+}
+
+/// A digest that all versions of the operator compute alike; `None` for no settings.
+pub fn digest_of_settings(spec: &serde_json::Value) -> Option<u64> {
+    (!spec.is_null()).then(|| rank("settings", &spec.to_string()))
 }
 
 fn desired_pods(Object { spec, status, .. }: &Object) -> i64 {

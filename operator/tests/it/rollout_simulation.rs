@@ -571,6 +571,7 @@ impl Simulation {
             pinned: Vec::new(),
             workload: None,
             is_held: false,
+            has_waiting_tool: false,
             evicted: Vec::new(),
             victims: None,
             has_lost_pods: false,

@@ -67,7 +67,7 @@ async fn the_operator_has_only_what_protection_needs() {
         ("/metadata/name", json!("other")),
         (
             "/metadata/labels",
-            json!({"quorate.io/kind": "copy", "trusted": "yes"}),
+            json!({"app.kubernetes.io/managed-by": "quorate"}),
         ),
         ("/immutable", json!(false)),
     ] {

@@ -1,8 +1,9 @@
 //! How a published revision reaches pods that cannot take new files: by a [`pin`] in their
-//! workload's template, or by the [`stamp`] of a protected workload. [`replace`] says which pods
-//! the operator may end on the way.
+//! workload's template, or by the [`stamp`] of a protected workload. [`halt`] says how long a
+//! Deployment waits with its first new pods, and [`replace`] which pods the operator may end.
 
 pub mod checks;
+pub mod halt;
 pub mod pin;
 pub mod replace;
 pub mod stamp;
@@ -17,7 +18,8 @@ use super::facts::Times;
 use crate::store::Template;
 
 /// How long further changes may join a restart.
-fn settle_time(spec: &DistributedConfigSpec) -> Span {
+#[must_use]
+pub fn settle_time(spec: &DistributedConfigSpec) -> Span {
     let own = spec.restart.as_ref().and_then(|rules| rules.settle_time);
     own.unwrap_or(Times::DEFAULT_SETTLE_TIME)
 }

@@ -4,7 +4,7 @@
 //! content than its template has, or if they cannot be created. So an upgrade that changes template
 //! and sources together makes one rollout.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
 use quorate_crds::{
@@ -14,14 +14,15 @@ use quorate_crds::{
     head::Head,
     names,
 };
+use quorate_resolve::workload::{Live, Source};
 
 use super::{enter, first_sight, follow_progress, last_progress, settle_time};
 use crate::{
     decide::{
-        facts::{PinnedPod, RolloutInputs, Times, proofs, rollout_of, words::name_list},
+        facts::{PinnedPod, RolloutInputs, Times, rollout_of, words::name_list},
         pods::{self, Stage},
     },
-    store::{Availability, ObservedWorkload},
+    store::{Availability, ObservedWorkload, TemplateVersion},
 };
 
 /// A stamp to write.
@@ -45,6 +46,8 @@ pub struct Restart<'a> {
     pub inputs: &'a RolloutInputs,
     /// Whether a new version of the template would get the published content.
     pub gets_head: bool,
+    /// The sources that pods are to use directly.
+    pub live: &'a BTreeMap<Source, Live>,
     /// The current time.
     pub now: Timestamp,
 }
@@ -67,6 +70,12 @@ impl Restart<'_> {
             .and_then(|version| version.content.as_ref())
         {
             _ if workload.template.stamp.is_none() || workload.template.is_aside() => Pending,
+            _ if workload
+                .current()
+                .is_some_and(|version| self.misses_live_source(version)) =>
+            {
+                Pending
+            }
             Some((hash, _)) if *hash == head.hash => self.delivered(&mut restart),
             Some((_, at)) if !self.gets_head || self.is_recent(*at) => self.progress(&restart),
             // Somebody went back to an earlier template. That holds for as long as it works.
@@ -139,12 +148,26 @@ impl Restart<'_> {
     fn stamp_of_head(&self) -> String {
         let (head, workload) = (self.head, self.workload);
         let earlier = workload.versions.iter().filter(|version| {
-            version.hash() == Some(&head.hash) && version.template.is_like(&workload.template)
+            version.hash() == Some(&head.hash)
+                && version.template.is_like(&workload.template)
+                && !self.misses_live_source(version)
         });
         let newest = earlier.max_by_key(|version| version.content.as_ref().map(|(_, at)| *at));
         newest
             .and_then(|version| version.template.stamp.clone())
-            .unwrap_or_else(|| format!("{}.{}", head.revision, workload.generation))
+            .unwrap_or_else(|| {
+                workload
+                    .template
+                    .stamp_for(head.revision, workload.generation)
+            })
+    }
+
+    /// Whether an optional source has arrived that is no part of any content, such as a certificate.
+    fn misses_live_source(&self, version: &TemplateVersion) -> bool {
+        version
+            .absent
+            .iter()
+            .any(|source| self.live.contains_key(source))
     }
 
     /// Whether content was fixed before the workload got its present template. Otherwise the first
@@ -258,21 +281,4 @@ pub fn has_settled(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bo
         }
     };
     is_complete || working_times(head, inputs).min() >= Some(rollout.progress_deadline().seconds())
-}
-
-/// The `minReadySeconds` that a Deployment is to have: the bake time while its first new pods are
-/// tried, and otherwise none. The change may be the end of an outage, so nothing waits beside old
-/// pods that are not ready, or on the way back to content with which this code has worked.
-#[must_use]
-pub fn canary_wait(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<i64> {
-    let workload = inputs.workload.as_ref()?;
-    let wait = workload.wait?;
-    let seconds = pods::bake_time(rollout, rollout.bake_time, &pods::started(head, inputs));
-    let mut old = inputs.staying_pinned().filter(|pod| !pod.has(head));
-    let is_trial = head.rollout_state.baking_since.is_some()
-        && proofs::of_content(head, &head.hash, &workload.template.code).is_none()
-        && seconds_tried(head, inputs) < Some(seconds)
-        && old.all(|old| matches!(Stage::of(&old.pod), Stage::Ready | Stage::Stranded));
-    let seconds = i64::try_from(seconds).unwrap_or(i64::MAX).min(wait.limit);
-    Some(if is_trial { seconds } else { 0 })
 }

@@ -119,6 +119,8 @@ pub struct RolloutInputs {
     pub workload: Option<Arc<ObservedWorkload>>,
     /// Whether somebody holds that workload on an earlier template.
     pub is_held: bool,
+    /// Whether Helm still waits for a release of that workload that is halted.
+    pub has_waiting_tool: bool,
     /// What restarted workloads say about the published revision.
     pub restarts: RestartOutcome,
     /// The seconds since a workload has last been restarting, or about to.

@@ -59,6 +59,10 @@ impl Times {
     pub const CHECKS: u64 = 45;
     /// How long the pods of a protected workload may be refused before the operator steps aside.
     pub const REFUSAL: i64 = 10;
+    /// How long the next step of a release may take to show, after a source or a hook.
+    pub const NEXT_RELEASE_STEP: i64 = 5;
+    /// How long a change waits for the configs that have had no run since the operator's start.
+    pub const FIRST_RUNS: i64 = 30;
 
     /// How long a pod gets to recover on its old files, and all pods must be well before content is
     /// tried again.
@@ -117,6 +121,24 @@ impl Times {
     #[must_use]
     pub fn memory(self) -> i64 {
         self.long(3600)
+    }
+
+    /// How long sources wait for a pending release. A Helm that was killed stays pending.
+    #[must_use]
+    pub fn pending_release(self) -> i64 {
+        self.long(1800)
+    }
+
+    /// How long a deploy tool gets to see that its release has failed, before content is taken back.
+    #[must_use]
+    pub fn tool_answer(self) -> i64 {
+        self.long(30)
+    }
+
+    /// The time in which several changes show that a source keeps changing.
+    #[must_use]
+    pub fn restlessness(self, settle_time: Span) -> i64 {
+        self.long(300).max(6 * settle_time.seconds().cast_signed())
     }
 
     /// The observation of a change that was published at this time.

@@ -21,6 +21,8 @@ pub struct Desired {
     pub provenance: [u8; 32],
     /// The [`secrets_hash`](super::secrets_hash), if the config has the health gate.
     pub secrets: Option<String>,
+    /// Whether it leaves out the rejected changes of other sources, whose rollback then stands.
+    pub keeps_rollback: bool,
 }
 
 impl Desired {
@@ -32,6 +34,7 @@ impl Desired {
             inputs,
             provenance: provenance_hash(&bundle),
             secrets: None,
+            keeps_rollback: false,
             bundle,
         }
     }

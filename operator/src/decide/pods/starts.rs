@@ -111,17 +111,27 @@ impl Starts {
         is_late.then(|| format!("{name} did not become ready within {limit} s"))
     }
 
-    fn limit(&self, pod: &Pod) -> i64 {
-        let health = &pod.health;
-        // A pod with a sidecar gets its old files back, and goes on running.
-        let is_spared = health.origin.is_none() || (self.are_surplus && !health.is_member);
-        let usual = health.usual.or(self.usual).filter(|_| is_spared);
-        let expected = usual.map_or(self.deadline, |usual| {
+    /// The seconds after which the start of a pod is slow, compared with those of its predecessors.
+    #[must_use]
+    pub fn expected(&self, pod: &Pod) -> i64 {
+        let usual = pod.health.usual.or(self.usual);
+        usual.map_or(self.deadline, |usual| {
             usual
                 .seconds
                 .saturating_mul(SLACK)
                 .max(Times::SHORTEST_START)
-        });
+        })
+    }
+
+    fn limit(&self, pod: &Pod) -> i64 {
+        let health = &pod.health;
+        // A pod with a sidecar gets its old files back, and goes on running.
+        let is_spared = health.origin.is_none() || (self.are_surplus && !health.is_member);
+        let expected = if is_spared {
+            self.expected(pod)
+        } else {
+            self.deadline
+        };
         expected.min(self.deadline).max(health.probes.startup) + health.probes.recovery
     }
 }

@@ -325,6 +325,7 @@ fn refused_pods_make_the_operator_step_aside_once() {
             workload,
             inputs: &inputs,
             gets_head: true,
+            live: &BTreeMap::new(),
             now,
         };
         assert_eq!(restart.stamp_for_content(&restart.advance(None)), None);
@@ -358,6 +359,7 @@ fn only_a_return_to_an_earlier_template_holds() {
                 workload,
                 inputs: &inputs,
                 gets_head: true,
+                live: &BTreeMap::new(),
                 now,
             };
             restart.advance(before)

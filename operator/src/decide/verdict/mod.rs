@@ -2,6 +2,7 @@
 //!
 //! 1. A [`Case`] turns what pods, gates and people say into at most one [`Verdict`].
 //! 2. [`Case::remedy`] answers it with the mildest [`Remedy`] that ends the damage.
+//!    A release that has failed is halted first, so that its tool can fail.
 //! 3. [`returns`] says when content that was taken back is tried again.
 //!
 //! Guarantees that a later change does not hide an earlier one: a revision stays under observation
@@ -13,6 +14,7 @@ pub mod gates;
 pub mod good;
 pub mod implied_gates;
 pub mod rejected;
+mod release;
 mod remedy;
 pub mod returns;
 pub mod second_vote;
@@ -91,6 +93,7 @@ impl<'a> Case<'a> {
         self.verdict()
             .or_else(|| rejections::excess(&self.rollout, head, inputs))
             .or_else(|| gates.failure.clone())
+            .or_else(|| self.verdict_of_failed_release())
             .or_else(|| is_late.then(lateness))
     }
 

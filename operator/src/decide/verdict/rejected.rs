@@ -6,7 +6,8 @@
 use jiff::Timestamp;
 use quorate_crds::{
     ContentStanding as Standing, DistributedConfigSpec, PodSet, Proof, RejectedContent,
-    RollbackCause, RolledBack, Rollout, RolloutState, Validation, head::Head, pod_id,
+    RejectedSource, RollbackCause, RolledBack, Rollout, RolloutState, Validation, head::Head,
+    pod_id,
 };
 use quorate_resolve::workload::Content;
 
@@ -170,8 +171,24 @@ pub fn record_alternative(state: &mut RolloutState, now: Timestamp) {
     }
 }
 
+/// Records that the desired content is published. A rollback stands if its sources are left out.
+pub fn begin(state: &mut RolloutState, desired: &Desired) {
+    let standing = state.rolled_back.take().filter(|_| desired.keeps_rollback);
+    begin_with(state, &desired.hash);
+    state.rolled_back = standing;
+    if !desired.keeps_rollback {
+        release_sources(state, |_| true);
+    }
+}
+
+fn release_sources(state: &mut RolloutState, is_meant: impl Fn(&RejectedSource) -> bool) {
+    for source in &mut state.health.rejected_sources {
+        source.is_released |= is_meant(source);
+    }
+}
+
 /// Records that content begins a rollout. Unless it has returned by itself, it begins anew.
-pub fn begin(state: &mut RolloutState, hash: &str) {
+pub fn begin_with(state: &mut RolloutState, hash: &str) {
     state.rolled_back = None;
     let all = &mut state.health.rejected;
     all.retain(|rejected| rejected.rollback.hash != hash || rejected.standing.has_returned());
@@ -186,6 +203,10 @@ pub fn returned(
     code: Option<&String>,
 ) -> RolloutState {
     let mut state = head.rollout_state.clone();
+    if standing == Standing::Excused && release_secrets_first(&mut state) {
+        return state;
+    }
+    let revision = state.rolled_back.as_ref().map(|rollback| rollback.revision);
     amend(&mut state, hash, |rejected| {
         let count = match standing {
             Standing::Excused => &mut rejected.excuses,
@@ -194,13 +215,86 @@ pub fn returned(
         *count = count.saturating_add(1);
         (rejected.standing, rejected.code) = (standing, code.cloned());
     });
+    if standing == Standing::Retried {
+        // The sources of an earlier rollback have not earned this try.
+        release_sources(&mut state, |source| Some(source.revision) == revision);
+        let earlier = latest_withheld(&state).and_then(|revision| of_revision(&state, revision));
+        state.rolled_back = earlier.map(|rejected| rejected.rollback.clone());
+    }
     state
 }
 
-fn amend(state: &mut RolloutState, hash: &str, change: impl FnOnce(&mut RejectedContent)) {
+/// When pods fail on the old content, a password may have been revoked. So the newest Secrets are
+/// tried once without the ConfigMaps that were rejected. Returns whether they are.
+fn release_secrets_first(state: &mut RolloutState) -> bool {
+    let is_secret = |rejected: &RejectedSource| rejected.source.starts_with("secret/");
+    let all = state.health.rejected_sources.iter_mut();
+    let (mut secrets, mut maps): (Vec<_>, Vec<_>) = all
+        .filter(|rejected| !rejected.is_released)
+        .partition(|rejected| is_secret(rejected));
+    let digests: Vec<_> = secrets.iter().map(|secret| secret.digest.clone()).collect();
+    let is_untried = !digests.is_empty() && maps.iter().any(|map| map.tried_without != digests);
+    if is_untried {
+        for secret in &mut secrets {
+            secret.is_released = true;
+        }
+        for map in &mut maps {
+            map.tried_without.clone_from(&digests);
+        }
+    }
+    is_untried
+}
+
+/// The last rollback that still keeps a source from the pods.
+#[must_use]
+pub fn latest_withheld(state: &RolloutState) -> Option<i64> {
+    let all = state.health.rejected_sources.iter();
+    all.filter(|rejected| !rejected.is_released)
+        .map(|rejected| rejected.revision)
+        .max()
+}
+
+/// What is remembered of the content of a revision.
+fn of_revision(state: &RolloutState, revision: i64) -> Option<&RejectedContent> {
+    let mut all = state.health.rejected.iter();
+    all.rfind(|rejected| rejected.rollback.revision == revision)
+}
+
+/// Makes the rollback of a revision that of other content, which has the same rejected sources
+/// beside later changes. It is then reported, retried and excused as the first one would be.
+pub fn carry_over(state: &mut RolloutState, revision: i64, hash: &str) {
+    let first = of_revision(state, revision).cloned();
+    let last = state.rolled_back.take();
+    let rollback = (last.clone().filter(|last| last.revision == revision))
+        .or_else(|| Some(first.as_ref()?.rollback.clone()))
+        .or(last);
+    let moved = |rollback: RolledBack| RolledBack {
+        inputs: rollback.inputs.filter(|_| rollback.hash == hash),
+        hash: hash.to_owned(),
+        ..rollback
+    };
+    state.rolled_back = rollback.map(moved);
+    let Some(first) = first.filter(|first| first.rollback.hash != hash) else {
+        return;
+    };
+    let all = &mut state.health.rejected;
+    all.retain(|other| {
+        let is_earlier_copy = other.rollback.revision == revision && *other != first;
+        !is_earlier_copy && other.rollback.hash != hash
+    });
+    let rollback = moved(first.rollback.clone());
+    all.insert(0, RejectedContent { rollback, ..first });
+    all.truncate(MAX_CONTENTS);
+}
+
+/// Changes what is remembered of some content, and of all that its rollback was carried over to.
+fn amend(state: &mut RolloutState, hash: &str, change: impl Fn(&mut RejectedContent)) {
     state.rolled_back = None;
-    let mut all = state.health.rejected.iter_mut();
-    if let Some(rejected) = all.find(|rejected| rejected.rollback.hash == hash) {
+    let revision = state
+        .rejected(hash)
+        .map(|rejected| rejected.rollback.revision);
+    let all = state.health.rejected.iter_mut();
+    for rejected in all.filter(|rejected| Some(rejected.rollback.revision) == revision) {
         rejected.retry_at = None;
         change(rejected);
     }

@@ -11,6 +11,8 @@ use crate::decide::{
 /// What the operator does about a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Remedy {
+    /// It keeps a Deployment's rollout where it is, while the old pods serve.
+    Halt,
     /// It publishes the content of this good revision again.
     TakeBack(i64),
     /// It keeps the content, and says why.
@@ -32,8 +34,22 @@ impl Case<'_> {
     /// The remedy for a verdict on the published revision.
     #[must_use]
     pub fn remedy(&self, verdict: &Verdict) -> Remedy {
+        let remedy = self.remedy_without_halt(verdict);
+        if self.is_halted(verdict, remedy) {
+            Remedy::Halt
+        } else {
+            remedy
+        }
+    }
+
+    fn remedy_without_halt(&self, verdict: &Verdict) -> Remedy {
         let (head, log, inputs) = (self.head, self.context.log, self.inputs);
         let choices = good::choices(&self.rollout, head, log, inputs);
+        let is_only_new_code =
+            inputs.workload.is_some() && head.previous_hash.as_ref() == Some(&head.hash);
+        if is_only_new_code && choices.is_empty() {
+            return Remedy::Report(Obstacle::OtherCode);
+        }
         let (Some(&newest), Some(&safest)) = (choices.first(), choices.last()) else {
             return Remedy::Report(Obstacle::NoGoodRevision);
         };
@@ -80,9 +96,29 @@ impl Case<'_> {
     #[must_use]
     pub fn act_on(&self, verdict: Verdict) -> Action {
         let remedy = self.remedy(&verdict);
+        if let Some(record) = self.record_failed_release(&verdict, remedy) {
+            return if self.inputs.relisted {
+                record
+            } else {
+                Action::Relist
+            };
+        }
         let kept =
             |why: &str| Action::Block(BlockReason::Kept(format!("{}; {why}", verdict.reason)));
         match remedy {
+            Remedy::Halt => kept(
+                "the release is halted, and the old pods keep serving: correct it, or take it back \
+                 by `helm rollback` or `kubectl rollout undo`; `kubectl quorate retry` judges it \
+                 again, and `promote --force` lets it through",
+            ),
+            Remedy::Report(Obstacle::OtherCode)
+                if self.head.previous_hash.as_ref() == Some(&self.head.hash) =>
+            {
+                kept(
+                    "Quorate takes no pod template back: correct the release, or take it back by `helm \
+                 rollback` or `kubectl rollout undo`",
+                )
+            }
             Remedy::Report(Obstacle::OtherCode) => kept(
                 "the containers or volumes changed too, and the last good content may not suit \
                  them: correct the release, or take all of it back by `helm rollback` or `kubectl \

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use quorate_crds::{Placement, Proof, RestartState, RestartStatus, StartUp};
+use quorate_injection::protection::Settings;
 use serde_json::{from_value, json};
 
 use super::super::*;
@@ -13,7 +14,7 @@ use crate::{
         facts::PinnedPod,
     },
     store::{
-        Availability, ObservedWorkload, Succession, Template, TemplateId,
+        Availability, Deployer, ObservedWorkload, Succession, Template, TemplateId,
         health::{Exit, ExitCause, FirstReady, Incident, Origin, PodHealth, Probes, Start},
     },
 };
@@ -91,10 +92,14 @@ impl Shop {
                 },
                 template_seen_at: time(PUBLISHED),
                 refused_since: None,
-                bypassed_version: None,
+                update_revision: None,
+                may_bypass_it: false,
                 uses: BTreeMap::new(),
                 wait: None,
                 versions: Vec::new(),
+                settings: Settings::default(),
+                deployer: Deployer::default(),
+                shown: None,
             },
             pods: Vec::new(),
             control: quorate_crds::RolloutControl::default(),

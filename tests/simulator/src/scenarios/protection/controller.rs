@@ -86,11 +86,14 @@ impl Controller {
         }
         let pods = world.list("Pod");
         let ready = pods.iter().filter(|pod| is_ready(pod)).count();
-        let status = json!({
+        let mut status = json!({
             "observedGeneration": workload["metadata"]["generation"], "replicas": pods.len(),
             "updatedReplicas": pods.iter().filter(|pod| version(pod) == current).count(),
             "readyReplicas": ready, "availableReplicas": ready,
         });
+        if let Some(conditions) = workload["status"].get("conditions") {
+            status["conditions"] = conditions.clone();
+        }
         if status != workload["status"] {
             world.api(self.shape.kind()).set_status("web", status);
         }

@@ -1,0 +1,98 @@
+{{- /*
+After an uninstallation, removes what a canary or a halt has left on protected workloads. It runs once the operator is
+gone, which would put that back, and so it has rights of its own for that time.
+*/}}
+{{- $kinds := include "quorate.protection.kinds" . }}
+{{- if and $kinds .Values.rbac.create }}
+{{- $name := printf "%s-withdrawal" (include "quorate.fullname" .) }}
+{{- $hook := dict "helm.sh/hook" "post-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  {{- include "quorate.annotations" (list . (merge (dict "helm.sh/hook-weight" "0") $hook)) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+automountServiceAccountToken: false
+{{- range $namespace := .Values.operator.namespaces | default (list "") }}
+{{- $role := ternary "ClusterRole" "Role" (empty $namespace) }}
+{{- with $ }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $role }}
+metadata:
+  name: {{ $name }}
+  {{- with $namespace }}
+  namespace: {{ . }}
+  {{- end }}
+  {{- include "quorate.annotations" (list . (merge (dict "helm.sh/hook-weight" "0") $hook)) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+rules:
+{{- range splitList "," $kinds }}
+- {apiGroups: [apps], resources: [{{ lower . }}s], verbs: [get, list{{ if eq . "Deployment" }}, patch{{ end }}]}
+- {apiGroups: [apps], resources: [{{ lower . }}s/status], verbs: [patch]}
+{{- end }}
+- {apiGroups: [""], resources: [pods], verbs: [list, delete]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $role }}Binding
+metadata:
+  name: {{ $name }}
+  {{- with $namespace }}
+  namespace: {{ . }}
+  {{- end }}
+  {{- include "quorate.annotations" (list . (merge (dict "helm.sh/hook-weight" "1") $hook)) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ $role }}, name: {{ $name }}}
+subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace }}}]
+{{- end }}
+{{- end }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  {{- include "quorate.annotations" (list . (merge (dict "helm.sh/hook-weight" "2") $hook)) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  backoffLimit: 2
+  activeDeadlineSeconds: 180
+  template:
+    metadata:
+      labels:
+        {{- include "quorate.labels" . | nindent 8 }}
+        app.kubernetes.io/component: withdrawal
+    spec:
+      restartPolicy: Never
+      serviceAccountName: {{ $name }}
+      automountServiceAccountToken: true
+      enableServiceLinks: false
+      securityContext:
+        {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      {{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" }}
+      {{- with get $.Values $field }}
+      {{ $field }}:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- end }}
+      containers:
+      - name: withdrawal
+        image: {{ include "quorate.image" (list . .Values.image) }}
+        imagePullPolicy: {{ .Values.image.pullPolicy }}
+        args:
+        - --withdraw
+        - --workload-kinds={{ $kinds }}
+        {{- range .Values.operator.namespaces }}
+        - --namespace={{ . }}
+        {{- end }}
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          {{- toYaml .Values.securityContext | nindent 10 }}
+        resources:
+          {{- toYaml .Values.resources | nindent 10 }}
+{{- end }}

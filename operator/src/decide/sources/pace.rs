@@ -1,0 +1,182 @@
+//! Paces restarts: one workload tries a shared change first, and one trial ends before the next.
+//!
+//! Guarantees that each wait ends. Only a ConfigMap that has failed elsewhere waits for a person,
+//! because a Secret may be about to be revoked.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use quorate_crds::{DistributedConfigSpec, ObjectVersion, WorkloadRef, head::Head};
+use quorate_resolve::workload::Source;
+
+use super::Hold;
+use crate::{
+    decide::{
+        delivery::{halt, settle_time},
+        facts::{RolloutInputs, Times, proofs, rollout_of},
+        pods::{self, Exposure, Stage, stage::running_for},
+    },
+    store::{
+        Log, ObservedWorkload, Succession,
+        peers::{Outcome, Peer, Risk, Stance},
+    },
+};
+
+/// This many changes in a short time show that a source keeps changing.
+const RESTLESS_CHANGES: i64 = 5;
+
+/// A protected workload with its published revision.
+pub struct Pace<'a> {
+    /// The config's spec.
+    pub spec: &'a DistributedConfigSpec,
+    /// The published revision.
+    pub head: &'a Head,
+    /// The workload.
+    pub workload: &'a ObservedWorkload,
+    /// Its pods.
+    pub inputs: &'a RolloutInputs,
+}
+
+/// The change of a source that other workloads may use too.
+pub struct SharedChange<'a> {
+    /// The source.
+    pub source: &'a Source,
+    /// Its version.
+    pub version: ObjectVersion,
+    /// The keys that have changed.
+    pub keys: BTreeSet<String>,
+    /// When the operator first saw it.
+    pub seen_at: Timestamp,
+}
+
+impl Pace<'_> {
+    /// Whether a pod serves. Without one, a change can only help, and waits for nothing.
+    #[must_use]
+    pub fn is_serving(&self) -> bool {
+        let mut all = self.inputs.staying_pinned();
+        all.any(|pinned| matches!(Stage::of(&pinned.pod), Stage::Ready | Stage::Resting))
+    }
+
+    fn restarts(&self) -> bool {
+        let state = &self.workload.state;
+        let is_stopped = self.spec.suspend || self.spec.pin.is_some() || self.inputs.is_aside();
+        !is_stopped && !state.is_paused && state.desired > 0
+    }
+
+    /// Whether the workload can be the first to try a change.
+    #[must_use]
+    pub fn can_try(&self) -> bool {
+        self.restarts() && self.is_serving()
+    }
+
+    /// What a bad change would cost the workload.
+    #[must_use]
+    pub fn risk(&self) -> Risk {
+        match self.workload.state.succession {
+            Succession::Surge => Risk::SurplusPod,
+            Succession::Recreate => Risk::Outage,
+            _ if self.workload.state.desired > 1 => Risk::OnePod,
+            _ => Risk::Outage,
+        }
+    }
+
+    /// How far the published content has come.
+    #[must_use]
+    pub fn outcome(&self) -> Outcome {
+        let (head, inputs, state) = (self.head, self.inputs, &self.head.rollout_state);
+        if state.baking_since.is_none() {
+            let proof = proofs::with_any_code(head, &head.hash);
+            return proof.map_or(Outcome::Untried, |_| Outcome::Passed);
+        }
+        let has_failed = state.rejected(&head.hash).is_some()
+            || halt::standing(head, inputs).is_some()
+            || pods::of_head(&rollout_of(self.spec), head, inputs)
+                .blame()
+                .is_some();
+        match (has_failed, self.restarts()) {
+            (true, _) => Outcome::Failed,
+            (false, true) => Outcome::Baking,
+            (false, false) => Outcome::Untried,
+        }
+    }
+
+    /// Why a change waits for another workload. `peers` has `None` for each that is not known yet.
+    #[must_use]
+    pub fn hold_for_peers(
+        &self,
+        change: &SharedChange<'_>,
+        peers: &[Option<&Peer>],
+    ) -> Option<Hold> {
+        let age = self.inputs.seconds_since(change.seen_at);
+        let is_overdue = age >= rollout_of(self.spec).progress_deadline().seconds();
+        let uses_it = |stance: &&Stance| {
+            let keys = stance.only_keys.as_ref();
+            keys.is_none_or(|keys| !keys.is_disjoint(&change.keys))
+        };
+        let sharing = peers.iter().flatten().filter_map(|peer| {
+            let stance = peer.sources.get(change.source).filter(uses_it)?;
+            let is_current = stance.version == change.version;
+            Some((
+                *peer,
+                if is_current {
+                    stance.outcome
+                } else {
+                    Outcome::Lacking
+                },
+            ))
+        });
+        let sharing: Vec<_> = sharing.collect();
+        let first_with = |wanted: Outcome| -> Option<WorkloadRef> {
+            let found = sharing.iter().find(|(_, outcome)| *outcome == wanted);
+            found.map(|(peer, _)| peer.workload.clone())
+        };
+        if first_with(Outcome::Passed).is_some() {
+            return None;
+        }
+        if let Some(workload) = first_with(Outcome::Failed) {
+            return (!is_overdue || !change.source.is_secret).then_some(Hold::RejectedBy(workload));
+        }
+        if is_overdue {
+            return None;
+        }
+        if age.cast_signed() < Times::FIRST_RUNS && peers.contains(&None) {
+            return Some(Hold::Pioneer(None));
+        }
+        let able =
+            (sharing.iter()).filter(|(peer, outcome)| peer.can_try && *outcome == Outcome::Lacking);
+        let safest = able.map(|(peer, _)| (peer.risk, &peer.workload)).min();
+        let goes_first = safest
+            .filter(|other| !self.can_try() || *other < (self.risk(), &self.workload.reference));
+        let pioneer = first_with(Outcome::Baking).or_else(|| Some(goes_first?.1.clone()))?;
+        Some(Hold::Pioneer(Some(pioneer)))
+    }
+
+    /// Whether changes come so fast that the present trial must end first. A trial that goes badly
+    /// does not hold them, since one may be the correction.
+    #[must_use]
+    pub fn is_restless(&self, log: &Log) -> bool {
+        let (head, inputs) = (self.head, self.inputs);
+        let window = inputs.times.restlessness(settle_time(self.spec));
+        let recent = || {
+            let all = log.iter().filter(|(revision, _)| **revision > 1);
+            all.filter(|(_, entry)| inputs.seconds_since(entry.time).cast_signed() < window)
+        };
+        let Some((first, _)) = recent().next() else {
+            return false;
+        };
+        // Each rollback follows a change that a person is likely to correct.
+        let rollbacks = recent()
+            .filter(|(_, entry)| entry.restored.is_some())
+            .count();
+        let changes = head.revision - first + 1 - 2 * i64::try_from(rollbacks).unwrap_or_default();
+        let starts = pods::starts(&rollout_of(self.spec), head, inputs);
+        let goes_well = |Exposure { pod, .. }: &Exposure<'_>| match Stage::of(pod) {
+            Stage::Ready | Stage::Resting | Stage::Stranded | Stage::Preparing => true,
+            Stage::Starting => running_for(pod) < starts.expected(pod),
+            Stage::Unready | Stage::Crashing | Stage::Uncreatable => false,
+        };
+        changes >= RESTLESS_CHANGES
+            && self.outcome() == Outcome::Baking
+            && pods::started(head, inputs).iter().all(goes_well)
+    }
+}

@@ -1,0 +1,238 @@
+//! Leads a pod to the copies of its version.
+
+use std::collections::BTreeSet;
+
+use quorate_crds::{DistributedConfig, WorkloadKind, WorkloadRef, names};
+use quorate_resolve::workload::{Source, is_name, references};
+use serde_json::{Value, json};
+
+use super::{Admission, annotate, content::NewTemplate, reference};
+use crate::{
+    api::{ApiError, call, found},
+    decide::delivery::halt,
+    protection::{
+        copies::{Copier, CopyError, copy_name},
+        is_reported_as_failing,
+        parse::{self, controller, pod_template},
+        record::{self, Layout, Record},
+        workload,
+    },
+    store::{
+        ObservedWorkload, TemplateId, TemplateKind, TemplateVersion, protections::revision_name,
+    },
+};
+
+impl Admission<'_> {
+    /// The operations that lead a pod to the copies of its version. The first pod makes them.
+    ///
+    /// # Errors
+    /// [`CopyError`]. The pod then uses its sources.
+    pub async fn lead_to_copies(&self, pod: &Value) -> Result<Vec<Value>, CopyError> {
+        let is_done = pod["metadata"]["annotations"].get(names::COPIES).is_some();
+        let Some((kind, name)) = version_of(pod).filter(|(_, name)| !is_done && is_name(name))
+        else {
+            return Ok(Vec::new());
+        };
+        let mut stored = self.stored_version(kind, &name).await?;
+        let template = parse::identify(pod_template(&stored));
+        let is_protected = template.stamp.is_some() && !template.is_aside();
+        let Some(workload) = reference(controller(&stored)).filter(|_| is_protected) else {
+            return Ok(Vec::new());
+        };
+        let config = self.config(&workload);
+        if config.is_none() && !self.asks(&workload).await? {
+            return Ok(Vec::new());
+        }
+        let (api, now) = (self.workload(&workload), self.store.clock.now());
+        let (mut read, mut moves) = (None, Vec::new());
+        if workload.kind == WorkloadKind::StatefulSet {
+            read = Box::pin(api.get(now)).await?;
+        }
+        if let Some(set) = &read {
+            // Its controller also makes pods from versions before the current one.
+            if set.template.is_aside() {
+                return Ok(Vec::new());
+            }
+            if let Some(current) = Box::pin(self.bypassed_version(set, &template)).await? {
+                moves = move_to(&parse::version(&current));
+                stored = current;
+            }
+        }
+        let version = parse::version(&stored);
+        let known = record::read(self.client, self.namespace, &version).await?;
+        let are_new = known.is_none();
+        if read.is_none() && (are_new || config.is_none()) {
+            read = Box::pin(api.get(now)).await?;
+        }
+        let choices = match &read {
+            Some(read) => Some(self.choices(read, config.as_deref())),
+            None => config
+                .as_ref()
+                .and_then(|config| config.spec.workload.clone()),
+        };
+        let copier = Copier {
+            client: self.client,
+            namespace: self.namespace,
+            kind,
+            version: &version,
+            labels: choices.as_ref().and_then(|choices| choices.labels.as_ref()),
+        };
+        let record = match (known, &read) {
+            (Some(record), _) => record,
+            (None, Some(read)) => {
+                let first = self.first_record((read, config.as_deref()), pod_template(&stored));
+                copier.fix(Box::pin(first).await?).await?
+            }
+            (None, None) => return Ok(Vec::new()),
+        };
+        let copied = Box::pin(copier.ensure(&record, are_new)).await?;
+        let is_renamed = |source| copied.contains(source) || record.layout.absent.contains(source);
+        let references = references(pod);
+        let renamed = || {
+            let all = references.iter();
+            all.filter(|reference| !reference.usage.is_replaced && is_renamed(&reference.source))
+        };
+        // This list is replaced as a whole, so it comes before the changes within it.
+        let mut operations =
+            keep_in_use(pod, &renamed().map(|reference| &reference.source).collect());
+        operations.extend(renamed().map(|reference| {
+            let name = copy_name(&reference.source, &version);
+            json!({"op": "replace", "path": reference.pointer, "value": name})
+        }));
+        operations.push(annotate(("", pod), names::COPIES, version.suffix().into()));
+        operations.extend(moves);
+        if let Some(config) = &config
+            && Box::pin(self.is_shut_off(config, (&version.template, &record))).await?
+        {
+            operations.extend(shut_off(pod));
+        }
+        Ok(operations)
+    }
+
+    /// A ReplicaSet or ControllerRevision; null if there is none of that name.
+    async fn stored_version(&self, kind: TemplateKind, name: &str) -> Result<Value, ApiError> {
+        let read = quorate_client::get(workload::api(self.client, self.namespace, kind), name);
+        let read = found(call(|| format!("get {kind:?} {name}"), read).await)?;
+        let stored = read.and_then(|raw| serde_json::from_str(raw.json()).ok());
+        Ok(stored.unwrap_or_default())
+    }
+
+    /// The current version of a StatefulSet, if its controller has made a pod from one that differs
+    /// only in its stamp. Such a pod would get rejected content again, however often it is deleted.
+    async fn bypassed_version(
+        &self,
+        set: &ObservedWorkload,
+        of_pod: &TemplateId,
+    ) -> Result<Option<Value>, ApiError> {
+        let is_outdated = *of_pod != set.template && of_pod.is_like(&set.template);
+        let name = set.update_revision.as_ref().filter(|_| set.may_bypass_it);
+        let Some(name) =
+            name.filter(|name| is_outdated && set.template.stamp.is_some() && is_name(name))
+        else {
+            return Ok(None);
+        };
+        let stored = self
+            .stored_version(TemplateKind::ControllerRevision, name)
+            .await?;
+        let is_current = controller(&stored)["uid"] == set.state.uid
+            && parse::identify(pod_template(&stored)) == set.template;
+        Ok(is_current.then_some(stored))
+    }
+
+    /// Whether a workload without a config asks for one. Its first pod may come before that.
+    async fn asks(&self, reference: &WorkloadRef) -> Result<bool, ApiError> {
+        let read = self.workload(reference).get(self.store.clock.now()).await?;
+        Ok(read.is_some_and(|read| read.state.marks.asks(self.label())))
+    }
+
+    /// Fixes the content of a version, for its first pod.
+    async fn first_record(
+        &self,
+        (workload, config): (&ObservedWorkload, Option<&DistributedConfig>),
+        pods: &Value,
+    ) -> Result<Record, CopyError> {
+        let template = NewTemplate::of(workload, pods);
+        let choice = self.choose(&template, config).await?;
+        let layout = Layout::of(&choice.bundle, &template.uses, &choice.present);
+        Ok(Record::new(choice.bundle, layout))
+    }
+
+    /// Whether the pods of a version are to get no traffic, because its release has failed a gate.
+    async fn is_shut_off(
+        &self,
+        config: &DistributedConfig,
+        (template, record): (&TemplateId, &Record),
+    ) -> Result<bool, ApiError> {
+        if !is_reported_as_failing(config) {
+            return Ok(false);
+        }
+        let head = self.head(config).await?;
+        Ok(head.is_some_and(|head| {
+            let failure = halt::of_template(&head, &template.digest());
+            head.hash == record.content.hash && failure.is_some_and(|failure| failure.is_closed)
+        }))
+    }
+}
+
+/// The operations that name each source in a volume that no container mounts. Kubelet ignores such
+/// a volume, and cleaners of unused objects see that the source is in use.
+fn keep_in_use(pod: &Value, sources: &BTreeSet<&Source>) -> Vec<Value> {
+    let volume = |(number, source): (usize, &&Source)| {
+        let name = format!("quorate-source-{number}");
+        if source.is_secret {
+            json!({"name": name, "secret": {"secretName": source.name, "optional": true}})
+        } else {
+            json!({"name": name, "configMap": {"name": source.name, "optional": true}})
+        }
+    };
+    append(
+        pod,
+        "volumes",
+        sources.iter().enumerate().map(volume).collect(),
+    )
+}
+
+/// The operations that keep a pod from becoming ready. Refusing it instead would make an autoscaler
+/// scale down.
+fn shut_off(pod: &Value) -> Vec<Value> {
+    let label = format!("/metadata/labels/{}", names::HALTED.replace('/', "~1"));
+    let mut operations = append(
+        pod,
+        "readinessGates",
+        vec![json!({"conditionType": names::HALTED})],
+    );
+    operations.push(json!({"op": "add", "path": label, "value": "true"}));
+    operations
+}
+
+/// The operation that extends a list in the spec of a pod.
+fn append(pod: &Value, field: &str, items: Vec<Value>) -> Vec<Value> {
+    if items.is_empty() {
+        return Vec::new();
+    }
+    let present = pod["spec"][field].as_array().into_iter().flatten().cloned();
+    let all: Vec<_> = present.chain(items).collect();
+    vec![json!({"op": "add", "path": format!("/spec/{field}"), "value": all})]
+}
+
+/// The object that stores the template of a pod.
+fn version_of(pod: &Value) -> Option<(TemplateKind, String)> {
+    let owner = controller(pod);
+    if owner["kind"] == "ReplicaSet" {
+        return Some((TemplateKind::ReplicaSet, owner["name"].as_str()?.to_owned()));
+    }
+    let label = pod["metadata"]["labels"]["controller-revision-hash"].as_str()?;
+    Some((
+        TemplateKind::ControllerRevision,
+        revision_name(&reference(owner)?, label),
+    ))
+}
+
+/// The operations that make the pod of a StatefulSet one of this version.
+fn move_to(version: &TemplateVersion) -> Vec<Value> {
+    let stamp = format!("/metadata/annotations/{}", names::STAMP.replace('/', "~1"));
+    vec![
+        json!({"op": "add", "path": "/metadata/labels/controller-revision-hash", "value": version.name}),
+        json!({"op": "add", "path": stamp, "value": version.template.stamp}),
+    ]
+}

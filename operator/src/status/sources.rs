@@ -1,0 +1,152 @@
+//! Computes what the status says of a protected workload's single sources.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use quorate_crds::WorkloadKind;
+use quorate_resolve::workload::{Content, Live, Source};
+
+use super::{
+    ConditionSet, Findings,
+    conditions::{reconciling, stalled},
+    whole_seconds,
+};
+use crate::{
+    Reason,
+    decide::{
+        facts::RolloutInputs,
+        sources::{Hold, Holds},
+    },
+    store::{ObservedWorkload, protections::Lack},
+};
+
+/// The most sources that get a warning of each kind.
+const MAX_WARNINGS: usize = 8;
+
+/// A source whose change the published content lacks.
+#[derive(Clone, Debug)]
+pub struct LackingSource {
+    /// The source.
+    pub source: Source,
+    /// Since when.
+    pub since: Timestamp,
+    /// Why, unless the reason is one of the whole config.
+    pub hold: Option<Hold>,
+}
+
+impl LackingSource {
+    /// Says what the pods lack, since when, and why.
+    pub(super) fn describe(&self) -> String {
+        let retry = "`kubectl quorate retry` tries it anyway";
+        let why = match &self.hold {
+            None => String::new(),
+            Some(Hold::Rejected) => ", because it was taken back".to_owned(),
+            Some(Hold::Unfit) => ", because it is held".to_owned(),
+            Some(Hold::PendingRelease) => ", because its release has yet to reach the workload".to_owned(),
+            Some(Hold::FailedRelease) => {
+                format!(", because its release has failed: it waits until it is written again, and {retry}")
+            }
+            Some(Hold::Pioneer(None)) => ", because another workload may try it first".to_owned(),
+            Some(Hold::Pioneer(Some(workload))) => format!(", because {workload} tries it first"),
+            Some(Hold::RejectedBy(workload)) => {
+                format!(", because the pods of {workload} have failed with it: correct it, or {retry}")
+            }
+            Some(Hold::Restless) => {
+                ", because it keeps changing, and the present trial ends first: list it under `live` if \
+                 the pods need no restart for it"
+                    .to_owned()
+            }
+        };
+        let (source, since) = (&self.source, whole_seconds(self.since));
+        format!("the pods lack the change of {source} since {since}{why}")
+    }
+}
+
+/// Joins what is known of the sources that differ from the published content.
+#[must_use]
+pub fn lacking_sources(lacking: &BTreeMap<Source, Lack>, holds: &Holds) -> Vec<LackingSource> {
+    let all = lacking.iter().map(|(source, lack)| LackingSource {
+        source: source.clone(),
+        since: lack.since,
+        hold: holds.get(source).cloned(),
+    });
+    all.collect()
+}
+
+/// Takes `Ready` from a config while a change of one of its sources waits.
+#[must_use]
+pub fn with_holds(conditions: ConditionSet, lacking: &[LackingSource]) -> ConditionSet {
+    let held = || lacking.iter().filter(|lacking| lacking.hold.is_some());
+    if held().next().is_none() || conditions.ready != Some(true) {
+        return conditions;
+    }
+    let needs_person = |lacking: &LackingSource| {
+        matches!(
+            lacking.hold,
+            Some(Hold::FailedRelease | Hold::RejectedBy(_))
+        )
+    };
+    let reasons: Vec<_> = held().map(LackingSource::describe).collect();
+    let message = format!("{}, but {}", conditions.message, reasons.join("; "));
+    if held().any(needs_person) {
+        stalled(Reason::RestartBlocked, message)
+    } else {
+        reconciling(Reason::RolloutProgressing, message)
+    }
+}
+
+/// The live sources that were written after a pod was created, each with that time.
+pub fn outdating_sources(
+    content: &Content,
+    inputs: &RolloutInputs,
+    written: impl Fn(&Source) -> Option<Timestamp>,
+) -> BTreeMap<Source, Timestamp> {
+    let origins = (inputs.staying_pinned()).filter_map(|pinned| pinned.pod.health.origin.as_ref());
+    let oldest = origins
+        .map(|origin| origin.created_at)
+        .min()
+        .unwrap_or(i64::MAX);
+    let live = content
+        .live
+        .iter()
+        .filter(|(_, reason)| **reason != Live::Delivered);
+    let written = live.filter_map(|(source, _)| Some((source.clone(), written(source)?)));
+    written.filter(|(_, at)| at.as_second() > oldest).collect()
+}
+
+/// What is not protected as its owner may think.
+#[must_use]
+pub fn workload_warnings(
+    workload: &ObservedWorkload,
+    findings: &Findings,
+    is_baking: bool,
+) -> Vec<String> {
+    let live = || findings.sources.iter().flat_map(|content| &content.live);
+    let uncopied = (live().filter(|(_, reason)| reason.is_unwanted()))
+        .map(|(source, reason)| format!("{source} is not protected, because {reason}"));
+    let is_renewed = |(source, reason): &(&Source, &Live)| {
+        matches!(reason, Live::Certificate | Live::Rotated)
+            && findings.outdated_by.contains_key(source)
+    };
+    let outdated = live().filter(is_renewed).map(|(source, _)| {
+        format!(
+            "pods are older than the last change of {source}, which restarts nothing: if they read it \
+             only once, restart them, and add it to the annotation quorate.io/copied or to \
+             spec.workload.copied"
+        )
+    });
+    let cannot_wait =
+        is_baking && workload.reference.kind == WorkloadKind::Deployment && workload.wait.is_none();
+    let unwaited = cannot_wait.then(|| {
+        format!(
+            "the manifest of {} sets minReadySeconds, so its rollout neither waits for a canary nor \
+             can be halted",
+            workload.reference
+        )
+    });
+    (uncopied.take(MAX_WARNINGS))
+        .chain(outdated.take(MAX_WARNINGS))
+        .chain(unwaited)
+        .chain(workload.settings.warnings.iter().cloned())
+        .collect()
+}
