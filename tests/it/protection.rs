@@ -1,11 +1,14 @@
 //! Protected workloads on a real API server with its controllers, the chart and the operator's own
 //! rights. No node runs the pods, so tests report them ready. tests/pods/drills has real ones.
 
+mod governance;
+mod releases;
 mod rights;
+mod sources;
 
 use std::{fs, process::Command};
 
-use quorate_crds::names::{COPIES, PROTECT, STAMP};
+use quorate_crds::names::{ACCEPTED_CONDITION, COPIES, PROTECT, STAMP};
 use quorate_harness::{
     Cluster,
     helm::{Helm, chart},
@@ -241,11 +244,56 @@ fn report(env: &TestEnv<'_>, pod: &Value, is_ready: bool) {
 
 /// Applies the Deployment `web`, and returns its pod when that is known to work.
 async fn running(env: &TestEnv<'_>) -> Value {
-    env.apply(&workload("Deployment", "web").to_string());
-    let pod = new_pod(env, "web", &[]).await;
+    running_as(env, &workload("Deployment", "web")).await
+}
+
+/// The same for any workload with one pod.
+async fn running_as(env: &TestEnv<'_>, workload: &Value) -> Value {
+    env.apply(&workload.to_string());
+    let pod = new_pod(env, name_of(workload), &[]).await;
     report(env, &pod, true);
-    env.reason("deployment-web", "Published").await;
+    let kind = workload["kind"].as_str().unwrap().to_lowercase();
+    env.reason(&format!("{kind}-{}", name_of(workload)), "Published")
+        .await;
     pod
+}
+
+/// A workload whose changes settle and bake within seconds.
+fn hurried(kind: &str, name: &str) -> Value {
+    let mut workload = workload(kind, name);
+    workload["metadata"]["annotations"] =
+        json!({PROTECT: "true", "quorate.io/settle-time": "1s", "quorate.io/bake-time": "2s"});
+    workload
+}
+
+fn set_password(env: &TestEnv<'_>, password: &str) {
+    let path = format!("/api/v1/namespaces/{}/secrets/web", env.namespace);
+    let patch = json!({"stringData": {"password": password}});
+    env.cluster.merge(&path, &patch).unwrap();
+}
+
+/// The password that a pod reads.
+fn password(env: &TestEnv<'_>, pod: &Value) -> String {
+    let reference = &pod["spec"]["initContainers"][0]["envFrom"][0]["secretRef"];
+    let (name, decoded) = (
+        reference["name"].as_str().unwrap(),
+        "--template={{base64decode .data.password}}",
+    );
+    env.kubectl(&["get", "secret", name, decoded]).unwrap()
+}
+
+/// Waits until a workload shows a verdict with this reason, or none.
+async fn until_verdict(
+    env: &TestEnv<'_>,
+    (kind, name): (&str, &str),
+    reason: Option<&str>,
+) -> Value {
+    let shows =
+        |workload: &Value| condition(workload, ACCEPTED_CONDITION)["reason"].as_str() == reason;
+    let found = env
+        .cluster
+        .until((kind, &env.namespace, name), "the verdict", shows);
+    found.await.unwrap()
 }
 
 async fn until_event(env: &TestEnv<'_>, kind: &str, reason: &str) {
@@ -281,10 +329,13 @@ async fn each_kind_gets_copies_for_every_reference() {
         );
         let spec = pod["spec"].to_string();
         assert_eq!(spec.matches(&format!("\"{copy}\"")).count(), 6, "{spec}");
-        assert!(
-            !spec.contains("\"web\"") && spec.contains("\"secretName\":\"tls\""),
-            "{spec}"
-        );
+        assert!(spec.contains("\"secretName\":\"tls\""), "{spec}");
+        // Only volumes that no container mounts name the sources, for cleaners of unused objects.
+        let volumes = pod["spec"]["volumes"].as_array().unwrap().iter();
+        let unmounted = volumes.filter(|volume| volume.to_string().contains("\"web\""));
+        let unmounted: Vec<_> = unmounted.map(|volume| &volume["name"]).collect();
+        assert_eq!(unmounted, ["quorate-source-0", "quorate-source-1"]);
+        assert_eq!(spec.matches("\"web\"").count(), 2, "{spec}");
         for resource in ["configmap", "secret"] {
             let (copy, source) = (env.get(resource, &copy), env.get(resource, "web"));
             assert_eq!(
@@ -384,12 +435,15 @@ async fn a_bad_change_waits_as_a_canary_and_goes_back() {
     })
     .await;
 
-    // The release has not brought that content, so it goes back when it fails again.
+    // The release has not brought that content, so it goes back when its halt is aborted.
     env.kubectl(&["rollout", "resume", "deployment/web"])
         .unwrap();
     let released = new_pod(&env, "web", &[&first, &second, &canary, &restarted]).await;
     assert_eq!(reads(&env, &released).1, "bad");
     report(&env, &released, false);
+    env.reason("deployment-web", "PodsFailing").await;
+    env.kubectl(&["annotate", "dcfg/deployment-web", "quorate.io/abort=4"])
+        .unwrap();
     let repaired = new_pod(
         &env,
         "web",
@@ -573,6 +627,8 @@ async fn an_annotation_without_effect_gets_a_warning() {
     of_another_name["metadata"]["annotations"] = json!({"quorate.io/protected": "true"});
     let namespace =
         json!({"apiVersion": "v1", "kind": "Namespace", "metadata": deployment["metadata"]});
+    let mut wrong_time = deployment.clone();
+    wrong_time["metadata"]["annotations"]["quorate.io/bake-time"] = json!("60");
     for (object, text) in [
         (&cron_job, "on this kind"),
         (&misspelt, "unless it is"),
@@ -592,6 +648,7 @@ async fn an_annotation_without_effect_gets_a_warning() {
         );
     }
     assert!(warnings(&of_another_name).contains("must be exactly"));
+    assert!(warnings(&wrong_time).contains("quorate.io/bake-time has no effect"));
     assert_eq!(warnings(&deployment), "");
     let without_switch = Helm::new(None).unwrap().template(&[]).unwrap();
     assert!(

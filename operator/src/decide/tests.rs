@@ -1,4 +1,5 @@
 mod replaced_pods;
+mod sources;
 mod verdicts;
 
 use std::collections::{BTreeMap, BTreeSet};

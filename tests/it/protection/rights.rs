@@ -44,6 +44,37 @@ async fn the_operator_has_only_what_protection_needs() {
         ]),
     );
 
+    let status = |name, patch| run(&["patch", name, "--subresource=status", "-p", patch]);
+    let verdict =
+        r#"{"status": {"conditions": [{"type": "quorate.io/Accepted", "status": "False"}]}}"#;
+    status("deployment/web", verdict).unwrap();
+    assert_denied("verdicts", status("deployment/plain", verdict));
+    for other in [
+        r#"{"status": {"conditions": [{"type": "Available", "status": "Unknown"}]}}"#,
+        r#"{"status": {"observedGeneration": 99}}"#,
+        r#"{"metadata": {"annotations": {"other": "1"}}}"#,
+    ] {
+        assert_denied("verdicts", status("deployment/web", other));
+    }
+
+    let fill = |spec: &str| {
+        run(&[
+            "patch",
+            "dcfg/deployment-web",
+            "--type=merge",
+            "-p",
+            &format!(r#"{{"spec": {spec}}}"#),
+        ])
+    };
+    fill(r#"{"rollout": {"gates": [{"name": "a", "http": {"port": 80}}]}}"#).unwrap();
+    for other in [
+        r#"{"rollout": {"gates": [{"name": "a", "http": {"url": "http://a.example/"}}]}}"#,
+        r#"{"workload": {"name": "plain"}}"#,
+        r#"{"pin": {"revision": 1}}"#,
+    ] {
+        assert_denied("protection", fill(other));
+    }
+
     let unprotected = new_pod(&env, "plain", &[]).await;
     assert_denied("protection", run(&["delete", "pod", name_of(&unprotected)]));
     assert_denied("protection", run(&["delete", "pod", name_of(&pod)]));

@@ -1,6 +1,8 @@
 //! The verdicts and remedies of a protected workload, as tables. Each row has a neighbour that
 //! differs in one fact, and ends otherwise.
 
+mod pace;
+mod releases;
 mod shop;
 
 use quorate_crds::{
@@ -330,14 +332,20 @@ fn refused_pods_make_the_operator_step_aside_once() {
         };
         assert_eq!(restart.stamp_for_content(&restart.advance(None)), None);
         let stamp = restart.stamp_for_refusal(has_stepped_aside)?;
-        Some(format!("{} in {} s", stamp.value, stamp.due_in.as_secs()))
+        let is_of_head = stamp.value == restart.workload.template.stamp_for(2, 1);
+        let value = if is_of_head {
+            "the head's"
+        } else {
+            &stamp.value
+        };
+        Some(format!("{value} in {} s", stamp.due_in.as_secs()))
     };
     for (present, refused_for, has_stepped_aside, expected) in [
         ("2", None, false, None),
         ("2", Some(4), false, Some("aside in 6 s")),
         ("2", Some(10), false, Some("aside in 0 s")),
         ("aside", None, true, None),
-        ("aside", Some(10), true, Some("2.1 in 0 s")),
+        ("aside", Some(10), true, Some("the head's in 0 s")),
         ("2", Some(10), true, None),
         ("aside", Some(10), false, None),
     ] {

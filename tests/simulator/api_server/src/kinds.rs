@@ -27,6 +27,7 @@ const BUILT_IN: &[(&str, &str, bool, &[&str])] = &[
     ("v1", "Pod", true, &["status.phase", "spec.nodeName"]),
     ("v1", "Node", true, &[]),
     ("v1", "Namespace", true, &[]),
+    ("v1", "ResourceQuota", true, &[]),
     ("events.k8s.io/v1", "Event", false, &[]),
     ("coordination.k8s.io/v1", "Lease", false, &[]),
     ("apps/v1", "Deployment", true, &[]),

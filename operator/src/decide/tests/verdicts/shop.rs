@@ -14,7 +14,8 @@ use crate::{
         facts::PinnedPod,
     },
     store::{
-        Availability, Deployer, ObservedWorkload, Succession, Template, TemplateId,
+        Availability, Deployer, GateState, ObservedWorkload, Succession, Template, TemplateId,
+        TemplateVersion, Wait,
         health::{Exit, ExitCause, FirstReady, Incident, Origin, PodHealth, Probes, Start},
     },
 };
@@ -55,6 +56,8 @@ pub struct Shop {
     /// The content of the sources.
     pub sources: &'static str,
     pub now: i64,
+    pub has_waiting_tool: bool,
+    pub gates: BTreeMap<String, GateState>,
 }
 
 fn time(second: i64) -> Timestamp {
@@ -105,6 +108,8 @@ impl Shop {
             control: quorate_crds::RolloutControl::default(),
             sources: "new",
             now: PUBLISHED + 100,
+            has_waiting_tool: false,
+            gates: BTreeMap::new(),
         };
         shop.prove("old", 0);
         shop
@@ -145,6 +150,27 @@ impl Shop {
         self
     }
 
+    /// The content has come with another template, which waits as a Deployment does.
+    pub fn by_a_tool(mut self) -> Self {
+        let version = |template: &TemplateId, content, number| TemplateVersion {
+            template: template.clone(),
+            content: Some((bundle(content).hash(), time(PUBLISHED))),
+            uid: content.into(),
+            number,
+            ..TemplateVersion::default()
+        };
+        let old = version(&self.workload.template, "old", 1);
+        self.workload.template.metadata = "checksum".into();
+        self.workload.versions = vec![old, version(&self.workload.template, "new", 2)];
+        let is_rolling = self.workload.state.succession != Succession::Recreate;
+        self.workload.wait = Some(Wait {
+            seconds: 60,
+            limit: if is_rolling { 300 } else { 0 },
+            entry: None,
+        });
+        self
+    }
+
     pub fn aborted(mut self) -> Self {
         self.control.abort = Some(self.head.revision);
         self
@@ -178,6 +204,8 @@ impl Shop {
             pinned: ordinals.zip(&self.pods).map(pinned).collect(),
             workload: Some(Arc::new(self.workload.clone())),
             control: self.control,
+            has_waiting_tool: self.has_waiting_tool,
+            gates: self.gates.clone(),
             now: time(self.now),
             ..inputs()
         }
