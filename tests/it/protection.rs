@@ -218,28 +218,28 @@ async fn replaced(env: &TestEnv<'_>, pod: &Value, others: &[&Value]) -> Value {
     .await
 }
 
-/// Reports as kubelet does that a pod is ready, or keeps crashing.
-fn report(env: &TestEnv<'_>, pod: &Value, is_ready: bool) {
+/// The patch by which kubelet says that a pod is ready, or keeps crashing.
+fn status(is_ready: bool) -> Value {
     let now = format!("{:.0}", jiff::Timestamp::now());
     let ready = json!({"type": "Ready", "status": if is_ready { "True" } else { "False" }, "lastTransitionTime": now});
     let mut container = json!({"name": "app", "image": "none", "imageID": "", "ready": is_ready, "restartCount": 0,
         "state": {"running": {"startedAt": now}}});
     if !is_ready {
-        container["restartCount"] = json!(1);
+        container["restartCount"] = json!(2);
         container["state"] = json!({"waiting": {"reason": "CrashLoopBackOff"}});
         container["lastState"] =
             json!({"terminated": {"exitCode": 1, "startedAt": now, "finishedAt": now}});
     }
-    let status =
-        json!({"phase": "Running", "conditions": [ready], "containerStatuses": [container]});
+    json!({"status": {"phase": "Running", "conditions": [ready], "containerStatuses": [container]}})
+}
+
+fn report(env: &TestEnv<'_>, pod: &Value, is_ready: bool) {
     let path = format!(
         "/api/v1/namespaces/{}/pods/{}/status",
         env.namespace,
         name_of(pod)
     );
-    env.cluster
-        .merge(&path, &json!({"status": status}))
-        .unwrap();
+    env.cluster.merge(&path, &status(is_ready)).unwrap();
 }
 
 /// Applies the Deployment `web`, and returns its pod when that is known to work.

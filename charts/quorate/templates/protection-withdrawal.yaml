@@ -1,9 +1,11 @@
 {{- /*
 After an uninstallation, removes what a canary or a halt has left on protected workloads. It runs once the operator is
 gone, which would put that back, and so it has rights of its own for that time.
+
+Without a cluster it is left out, because `helm template | kubectl apply` would grant these rights for good.
 */}}
 {{- $kinds := include "quorate.protection.kinds" . }}
-{{- if and $kinds .Values.rbac.create }}
+{{- if and $kinds .Values.rbac.create (.Capabilities.APIVersions.Has "v1/Pod") }}
 {{- $name := printf "%s-withdrawal" (include "quorate.fullname" .) }}
 {{- $hook := dict "helm.sh/hook" "post-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
 apiVersion: v1

@@ -186,17 +186,16 @@ fn suspension_wait(config: &DistributedConfig) -> Option<&'static str> {
 /// Runs `retry`.
 ///
 /// # Errors
-/// Fails when no rollout was rolled back, and no pod has fallen back.
+/// Fails when nothing was rolled back, halted or held, and no pod has fallen back.
 pub async fn retry(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
     let ConfigTarget { cluster, name, .. } = target;
     let config = cluster.config(name).await?;
     let head = revision_store::head_annotations(cluster, name).await?;
     let revision = match (
         rolled_back(&config, &head.unwrap_or_default()),
-        left_by_pods(&config),
+        stopped(&config),
     ) {
-        (Err(_), Some(published)) => {
-            let effect = format!("the pods on older content get revision {published} again");
+        (Err(_), Some((published, effect))) => {
             let intent = Intent {
                 effect: Box::new(move |_| effect.clone()),
                 ..retry_intent(published)
@@ -214,11 +213,29 @@ pub async fn retry(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
     report(target, change, goal, follow).await
 }
 
-/// The published revision, if pods have fallen back from it.
-fn left_by_pods(config: &DistributedConfig) -> Option<i64> {
+/// The published revision and what a retry does, if something has stopped without a rollback.
+fn stopped(config: &DistributedConfig) -> Option<(i64, String)> {
     let status = config.status.as_ref()?;
-    let mut reasons = status.conditions.iter().map(|one| one.reason.as_str());
-    (status.revision).filter(|_| reasons.any(|reason| reason == "FellBack"))
+    let (revision, is_protected) = (status.revision?, config.spec.workload.is_some());
+    let has_reason = |reason| {
+        status
+            .conditions
+            .iter()
+            .any(|condition| condition.reason == reason)
+    };
+    let effect = if has_reason("FellBack") {
+        format!("the pods on older content get revision {revision} again")
+    } else if is_protected && has_reason("PodsFailing") && status.baking_since.is_some() {
+        "the release is judged again".to_owned()
+    } else if is_protected && has_reason("RestartBlocked") && !status.waiting_sources.is_empty() {
+        format!(
+            "the changes of {} are tried",
+            status.waiting_sources.join(", ")
+        )
+    } else {
+        return None;
+    };
+    Some((revision, effect))
 }
 
 pub(super) fn retry_intent(revision: i64) -> Intent {

@@ -1,5 +1,7 @@
 //! A release that fails is halted, and the tool that deployed it fails.
 
+use std::{thread, time::Duration};
+
 use quorate_crds::names::HALTED;
 use quorate_harness::test_env::condition;
 use serde_json::{Value, json};
@@ -115,4 +117,109 @@ async fn pods_that_fail_a_gate_get_no_traffic_and_a_withdrawal_frees_them() {
     let plain = new_pod(&env, "web", &[&first, &canary, &successor]).await;
     assert_eq!(plain["spec"]["readinessGates"], Value::Null);
     env.kubectl(&["delete", "deployment", "web"]).unwrap();
+}
+
+/// Reports the new pods of a namespace while a command runs: those with a bad mode crash.
+fn with_kubelet<T: Send>(env: &TestEnv<'_>, command: impl FnOnce() -> T + Send) -> T {
+    let path = format!("/api/v1/namespaces/{}/pods", env.namespace);
+    thread::scope(|scope| {
+        let running = scope.spawn(command);
+        while !running.is_finished() {
+            let pods = env.cluster.list("pod", &env.namespace).unwrap();
+            for pod in pods
+                .iter()
+                .filter(|pod| pod["status"]["phase"] == "Pending")
+            {
+                let status = status(reads(env, pod).1 != "bad");
+                // The pod may be gone.
+                let _ = env
+                    .cluster
+                    .merge(&format!("{path}/{}/status", name_of(pod)), &status);
+            }
+            thread::park_timeout(Duration::from_millis(200));
+        }
+        running.join().unwrap()
+    })
+}
+
+/// Writes a chart whose Deployment has a checksum of its ConfigMap, and returns its folder.
+fn chart_with(env: &TestEnv<'_>, spec: &Value, has_config: bool) -> String {
+    let (chart, mode) = (env.path("chart"), "{{ .Values.mode }}");
+    fs::create_dir_all(chart.join("templates")).unwrap();
+    let mut web = hurried("Deployment", "web");
+    web["spec"]["template"]["metadata"]["annotations"] = json!({"checksum": mode});
+    (web["spec"].as_object_mut().unwrap()).extend(spec.as_object().unwrap().clone());
+    let config = has_config.then(|| {
+        web["metadata"]["annotations"] = Value::Null;
+        let spec = json!({"workload": {"kind": "Deployment", "name": "web"}, "rollout": {"bakeTime": "2s"}});
+        json!({"apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig", "metadata": {"name": "deployment-web"}, "spec": spec})
+    });
+    let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "web"}, "data": {"mode": mode}});
+    let files = [
+        (
+            "Chart",
+            json!({"apiVersion": "v2", "name": "web", "version": "0.1.0"}),
+        ),
+        ("templates/web", web),
+        ("templates/map", map),
+    ];
+    for (name, object) in files
+        .into_iter()
+        .chain(config.map(|config| ("templates/config", config)))
+    {
+        fs::write(chart.join(format!("{name}.yaml")), object.to_string()).unwrap();
+    }
+    chart.display().to_string()
+}
+
+/// `CORRECTIONS` says how often each chart gets a bad value and its correction.
+#[tokio::test(flavor = "multi_thread")]
+async fn helm_fails_for_a_bad_value_and_no_old_verdict_fails_its_correction() {
+    let fixture = fixture().await;
+    let kubeconfig = fixture.cluster.kubeconfig(0);
+    let (helm_4, helm_3) = (
+        Helm::new(Some(&kubeconfig)).unwrap(),
+        Helm::version_3(Some(&kubeconfig)).unwrap(),
+    );
+    let in_place =
+        json!({"replicas": 2, "strategy": {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}});
+    let rolls_back = ["--rollback-on-failure", "--timeout=2m"];
+    let rounds = std::env::var("CORRECTIONS").map_or(1, |rounds| rounds.parse().unwrap());
+    let story = async |(helm, on_failure): (&Helm, [&str; 2]), spec: Value, has_config| {
+        let env = with_sources(&fixture.cluster);
+        env.kubectl(&["delete", "configmap", "web"]).unwrap();
+        let chart = chart_with(&env, &spec, has_config);
+        let upgrade = |mode: &str, flags: [&str; 2]| {
+            let mode = format!("--set=mode={mode}");
+            let line = [
+                "upgrade",
+                "--install",
+                "web",
+                &chart,
+                "-n",
+                &env.namespace,
+                &mode,
+                flags[0],
+                flags[1],
+            ];
+            with_kubelet(&env, || helm.run(&line).map_err(|error| error.to_string()))
+        };
+        let mut good = String::new();
+        for round in 0..=rounds {
+            if round > 0 {
+                let failure = upgrade("bad", on_failure).unwrap_err();
+                assert!(failure.contains("has been rolled back"), "{failure}");
+                let has_waited = failure.contains("context deadline exceeded");
+                assert_eq!(has_waited, on_failure != rolls_back, "{failure}");
+                assert_eq!(env.get("configmap", "web")["data"]["mode"], good);
+            }
+            good = format!("good-{round}");
+            upgrade(&good, ["--wait", "--timeout=2m"]).unwrap();
+            env.reason("deployment-web", "Published").await;
+        }
+    };
+    story((&helm_4, rolls_back), json!({}), false).await;
+    story((&helm_4, rolls_back), in_place, false).await;
+    story((&helm_4, rolls_back), json!({}), true).await;
+    story((&helm_3, ["--atomic", "--timeout=15s"]), json!({}), false).await;
 }
