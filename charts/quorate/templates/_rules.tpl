@@ -132,7 +132,7 @@
 # Shows its verdict on them. A policy restricts this to the conditions of protected workloads.
 - apiGroups: [apps]
   resources: [{{ lower . }}s/status]
-  verbs: [patch]
+  verbs: [get, patch]
 {{- end }}
 # Sees the migrations of a release, so that no pod restarts into half of it.
 - apiGroups: [batch]

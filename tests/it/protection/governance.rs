@@ -35,12 +35,7 @@ async fn all_objects_carry_the_labels_and_old_ones_give_way_to_a_quota() {
 
     env.kubectl(&["create", "quota", "objects", "--hard=secrets=12"])
         .unwrap();
-    let is_counted = |quota: &Value| quota["status"]["used"]["secrets"].is_string();
-    let quota = ("resourcequota", env.namespace.as_str(), "objects");
-    env.cluster
-        .until(quota, "its usage", is_counted)
-        .await
-        .unwrap();
+    env.kubectl(&["wait", "quota/objects", "--for=jsonpath={.status.used.secrets}"]).unwrap();
     for mode in ["third", "fourth"] {
         change(mode).await;
     }

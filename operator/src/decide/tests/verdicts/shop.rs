@@ -147,6 +147,9 @@ impl Shop {
 
     pub fn release(mut self, code: &str) -> Self {
         self.workload.template.code = code.into();
+        if let Some(current) = self.workload.versions.last_mut() {
+            current.template = self.workload.template.clone();
+        }
         self
     }
 
