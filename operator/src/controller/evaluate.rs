@@ -59,7 +59,8 @@ pub(super) async fn decide_run(
         };
         let decision = decide(&context);
         if let Some(progress) = &decision.progress
-            && let Some(mut step_state) = pods::current_step(store, config, snapshot)
+            && let Some(mut step_state) =
+                pods::current_step(store, config, snapshot).or_else(|| store.step_state(&key))
         {
             step_state.baking_since = progress.baking_since;
             store.keep_step_state(&key, step_state.clone());

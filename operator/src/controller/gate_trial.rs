@@ -82,10 +82,11 @@ async fn run(
             GateError::NoPods => GateError::Inconclusive("there is no ready pod to ask".into()),
             other => other,
         });
-        let has_failed = !matches!(result, Ok(_) | Err(GateError::Inconclusive(_)));
+        let has_failed = result.as_ref().is_err_and(GateError::is_failure);
         let state = GateState {
             failures: has_failed.into(),
             last: Some((Timestamp::now(), result)),
+            ..GateState::default()
         };
         gates.extend(gate_status(gate, &state));
     }
@@ -104,7 +105,7 @@ async fn ask(operator: &Operator, key: &Key, gate: &Gate, ready: &[&Pod]) -> Gat
     let all = Pods {
         changed,
         baseline,
-        warm_up: Duration::ZERO,
+        ..Pods::default()
     };
     let (pods, readings) = (concerned(gate, all), Readings::default());
     let check = Check {

@@ -50,6 +50,7 @@ fn subjects(config: &DistributedConfig, snapshot: &HeadSnapshot, inputs: &Rollou
         changed: pods.iter().map(|one| subject(one.pod)).collect(),
         baseline: baseline(snapshot, inputs),
         warm_up: if has_started { warm_up } else { Duration::ZERO },
+        outlives_baseline: inputs.workload.is_some(),
     }
 }
 

@@ -200,6 +200,10 @@ async fn finish(
             conditions = status::with_restart(conditions, restarts.first(), head, &inputs);
         }
     }
+    if let Some(head) = run.snapshot.head().filter(|_| !rollout.gates.is_empty()) {
+        let inputs = pods::rollout_inputs(store, config, &run.snapshot);
+        conditions = status::with_grounds(conditions, config, head, &inputs);
+    }
     let conditions = status::with_start_command(conditions, config, &run.snapshot);
     let report = Report {
         run: Some(run),

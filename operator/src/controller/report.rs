@@ -146,6 +146,12 @@ pub(super) async fn write_status(
             .zip(inputs.as_ref())
         {
             events.extend(status::health_warning(&newest, head, inputs, now));
+            events.extend(status::grounds_event(
+                &newest,
+                report.conditions,
+                (head, inputs),
+                now,
+            ));
         }
         events.extend(report.warnings(&newest, now));
         events.extend(

@@ -31,7 +31,7 @@ use self::{
     facts::Verdict,
     rollout::{RolloutOutcome, bake, records::Confirmation},
     verdict::{
-        Case, archive, fallback, good,
+        Case, archive, comparisons, fallback, good,
         rejected::{self, Rollback},
         returns, second_vote,
     },
@@ -105,8 +105,10 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
         },
         (None, _, None) => decide_without_head(context).into(),
         (_, Some((published, active)), None) => decide_active_rollout(context, published, active),
-        (Some(published), None, None) => bake::decide(context, published)
-            .unwrap_or_else(|| decide_with_head(context, published).into()),
+        (Some(published), None, None) => bake::decide(context, published).unwrap_or_else(|| {
+            let case = Case::new(context, &published.head);
+            comparisons::observe(&case, decide_with_head(context, published))
+        }),
     };
     if needs_strong_reads(context, &decision.action) {
         return Decision {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use http::{HeaderMap, HeaderValue, Request, StatusCode, header::USER_AGENT};
+use http::{HeaderMap, HeaderValue, Request, StatusCode, header::USER_AGENT, response::Parts};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
 use hyper_rustls::HttpsConnector;
@@ -57,10 +57,10 @@ impl Caller {
     ) -> Result<(StatusCode, Vec<u8>), GateError> {
         let mut body = Vec::new();
         let sink = |part: &[u8]| body.extend_from_slice(part);
-        let status = self
+        let head = self
             .stream(url, request, (MAX_RESPONSE_BYTES, sink))
             .await?;
-        Ok((status, body))
+        Ok((head.status, body))
     }
 
     /// Passes the body to `sink` as it arrives, and fails beyond `limit` bytes.
@@ -69,7 +69,7 @@ impl Caller {
         url: &str,
         request: Outgoing,
         (limit, mut sink): (usize, impl FnMut(&[u8]) + Send),
-    ) -> Result<StatusCode, GateError> {
+    ) -> Result<Parts, GateError> {
         let host = without_parameters(url);
         let Ok(mut request) = request else {
             return Err(GateError::Address { host });
@@ -80,8 +80,8 @@ impl Caller {
         let response = async {
             let response = self.client.request(request).await;
             let response = response.map_err(|error| describe_failure(&error))?;
-            let status = response.status();
-            let mut body = Limited::new(response.into_body(), limit);
+            let (head, body) = response.into_parts();
+            let mut body = Limited::new(body, limit);
             while let Some(frame) = body.frame().await {
                 let frame = frame.map_err(|_| {
                     format!("the response is interrupted or longer than {limit} bytes")
@@ -90,7 +90,7 @@ impl Caller {
                     sink(part);
                 }
             }
-            Ok::<_, String>(status)
+            Ok::<_, String>(head)
         };
         match tokio::time::timeout(self.timeout, response).await {
             Ok(answer) => answer.map_err(|reason| GateError::Unreachable { host, reason }),

@@ -1,8 +1,8 @@
 //! Checks the gates of a rollout that ask somebody: an address, Prometheus, or the pods.
 //!
-//! Users choose the addresses. So the operator follows no redirects, limits time and size of a
-//! response, and reveals nothing of it except the status code, the pods' counts of requests and, if
-//! allowed, the value of a query.
+//! Users choose the addresses. So the operator follows no redirect to another server, limits time
+//! and size of a response, and reveals nothing of it except the status code, the pods' counts of
+//! requests and, if allowed, the value of a query.
 //!
 //! Calls the addresses of gates, and the API server for their credentials.
 
@@ -108,6 +108,12 @@ pub enum GateError {
     /// The pods that have the revision fail more of their requests than the others.
     #[error("{0}")]
     Worse(String),
+    /// They may, but it is too early to tell. This is no failure, and prolongs the bake time.
+    #[error("the errors may be a burst; {0}")]
+    Suspect(String),
+    /// Their requests fail, and no other pod shows whether the revision is the cause.
+    #[error("requests fail, and no pod without the revision shows why; {0}")]
+    Failing(String),
     /// The check says nothing about the revision. This is no failure.
     #[error("{0}")]
     Inconclusive(String),
@@ -149,6 +155,17 @@ pub enum GateError {
         /// What the request met.
         problem: String,
     },
+}
+
+impl GateError {
+    /// Whether it counts against the gate's `failureLimit`.
+    #[must_use]
+    pub const fn is_failure(&self) -> bool {
+        !matches!(
+            self,
+            Self::Inconclusive(_) | Self::Suspect(_) | Self::Failing(_)
+        )
+    }
 }
 
 /// An HTTP client for gates.

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use sha2::{Digest, Sha256};
 
 use super::volumes::PodSpec;
-use crate::store::health::{Exit, ExitCause, Incident, Lifetime, PodHealth, Probes};
+use crate::store::health::{Exit, ExitCause, Incident, Lifetime, PodHealth, Probes, Readiness};
 
 /// How the names of injected containers begin. They are not the application.
 const INJECTED: &str = "quorate-";
@@ -61,6 +61,7 @@ struct Probe {
     timeout_seconds: i32,
     failure_threshold: i32,
     success_threshold: i32,
+    tcp_socket: Option<serde::de::IgnoredAny>,
 }
 
 impl Default for Probe {
@@ -71,6 +72,7 @@ impl Default for Probe {
             timeout_seconds: 1,
             failure_threshold: 3,
             success_threshold: 1,
+            tcp_socket: None,
         }
     }
 }
@@ -269,6 +271,10 @@ fn add_probes(probes: &mut Probes, container: &Container, state: Option<&Contain
     if let Some(probe) = container.readiness_probe {
         let recovery = i64::from(probe.period_seconds) * i64::from(probe.success_threshold);
         probes.recovery = probes.recovery.max(recovery);
+        let readiness = probe
+            .tcp_socket
+            .map_or(Readiness::Answer, |_| Readiness::Port);
+        probes.readiness = probes.readiness.max(readiness);
     }
     if let Some(probe) = container.startup_probe {
         probes.startup = probes

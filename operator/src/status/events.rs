@@ -365,7 +365,7 @@ pub(super) struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    const fn normal(revision: i64, reason: &'a str, note: &'a str) -> Self {
+    pub const fn normal(revision: i64, reason: &'a str, note: &'a str) -> Self {
         Self {
             revision,
             type_: "Normal",
@@ -387,7 +387,7 @@ impl<'a> Draft<'a> {
         Self { step, ..self }
     }
 
-    fn build(self, config: &DistributedConfig, now: Timestamp) -> Event {
+    pub fn build(self, config: &DistributedConfig, now: Timestamp) -> Event {
         self.about(config.object_ref(&()), now)
     }
 

@@ -43,7 +43,7 @@ pub fn gate_status(gate: &Gate, state: &GateState) -> Option<GateStatus> {
     let error = result.as_ref().err();
     let text = error.map(|error| truncated(&error.to_string(), MAX_NOTE_BYTES));
     let (inconclusive, message) = match error {
-        Some(GateError::Inconclusive(_)) => (text, None),
+        Some(error) if !error.is_failure() => (text, None),
         _ => (None, text),
     };
     Some(GateStatus {

@@ -7,6 +7,7 @@ mod delivery;
 mod events;
 mod findings;
 mod gates;
+mod grounds;
 mod health;
 mod notices;
 mod pods;
@@ -43,6 +44,7 @@ pub use events::{
 };
 pub use findings::Findings;
 pub use gates::gate_status;
+pub use grounds::{grounds_event, with_grounds};
 pub use health::{with_health, with_untried};
 pub use notices::Notice;
 pub use protection::{on_workload, refusal_event, with_leftovers, with_restart, workload_event};

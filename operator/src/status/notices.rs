@@ -18,8 +18,11 @@ const BEFORE_OUTPUT: [&str; 3] = ["the pre-publish check", "a reload hook", "fai
 /// What a webhook hears.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Notice {
-    /// The sentence that chat tools show.
+    /// The sentence that chat tools show, with the entities that Slack expects.
     pub text: String,
+    /// The same for tools that know no entities.
+    #[serde(skip)]
+    pub plain_text: String,
     /// `RolledBack`, `Held` or `Recovered`.
     pub event: &'static str,
     /// The config's namespace.
@@ -29,17 +32,16 @@ pub struct Notice {
 }
 
 impl Notice {
-    fn new(key: &Key, event: &'static str, message: &str) -> Self {
+    pub(crate) fn new(key: &Key, event: &'static str, message: &str) -> Self {
         let ends = BEFORE_OUTPUT.map(|words| Some(message.find(words)? + words.len()));
         let end = ends.into_iter().flatten().min().unwrap_or(message.len());
         let message: String = message[..end].chars().take(MAX_CHARACTERS).collect();
         // Chat tools would make links and mentions of these.
-        let text = (message.replace('&', "&amp;").replace('<', "&lt;"))
-            .replace('>', "&gt;")
-            .replace('@', "@\u{200b}")
-            .replace("](", "]\u{200b}(");
+        let inert = (message.replace('@', "@\u{200b}")).replace("](", "]\u{200b}(");
+        let text = format!("Quorate: {key}: {inert}");
         Self {
-            text: format!("Quorate: {key}: {text}"),
+            text: (text.replace('&', "&amp;").replace('<', "&lt;")).replace('>', "&gt;"),
+            plain_text: text.replace('<', "<\u{200b}"),
             event,
             namespace: key.namespace.clone(),
             config: key.name.clone(),

@@ -174,6 +174,18 @@ pub enum Lifetime {
     Evicted,
 }
 
+/// What the readiness of a pod shows, from least to most.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Readiness {
+    /// Only that its containers run.
+    #[default]
+    Unprobed,
+    /// That a port is open.
+    Port,
+    /// That the application answers a request or a command.
+    Answer,
+}
+
 /// The times of a pod's slowest probes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Probes {
@@ -188,6 +200,8 @@ pub struct Probes {
     /// The fewest and the most seconds after which a liveness probe ends a container that does not
     /// pass it.
     pub fatal: Option<(i64, i64)>,
+    /// What the most telling readiness probe shows.
+    pub readiness: Readiness,
 }
 
 /// The end of a container, or a time in which the containers were not ready.

@@ -34,6 +34,25 @@ pub struct GateState {
     pub failures: u32,
     /// The time and the result of the last check.
     pub last: Option<(Timestamp, GateResult)>,
+    /// Whether it has found that the pods without the revision clearly fail more.
+    pub is_better: bool,
+}
+
+impl GateState {
+    /// Why the last check has not passed.
+    #[must_use]
+    pub fn error(&self) -> Option<&GateError> {
+        self.last.as_ref()?.1.as_ref().err()
+    }
+
+    /// Whether the last check has found that the revision's requests fail.
+    #[must_use]
+    pub fn is_suspect(&self) -> bool {
+        matches!(
+            self.error(),
+            Some(GateError::Suspect(_) | GateError::Failing(_) | GateError::Worse(_))
+        )
+    }
 }
 
 impl Store {
@@ -82,11 +101,13 @@ impl Store {
             return;
         };
         known.checking.remove(gate);
+        let is_better = known.readings.is_better(gate);
         let gate = known.gates.entry(gate.to_owned()).or_default();
-        gate.failures = if matches!(result, Ok(_) | Err(GateError::Inconclusive(_))) {
-            0
-        } else {
+        gate.is_better = is_better;
+        gate.failures = if result.as_ref().is_err_and(GateError::is_failure) {
             gate.failures.saturating_add(1)
+        } else {
+            0
         };
         gate.last = Some((Timestamp::now(), result));
         self.queue.add(key.clone());

@@ -711,6 +711,7 @@ impl Simulation {
                         GateState {
                             failures,
                             last: Some((self.now, answer)),
+                            ..GateState::default()
                         },
                     );
                 }

@@ -2,6 +2,7 @@
 //! workload's template, or by the [`stamp`] of a protected workload. [`replace`] says which pods
 //! the operator may end on the way.
 
+mod canary_time;
 pub mod checks;
 pub mod pin;
 pub mod replace;

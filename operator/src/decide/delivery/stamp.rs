@@ -15,7 +15,9 @@ use quorate_crds::{
     names,
 };
 
-use super::{enter, first_sight, follow_progress, last_progress, settle_time};
+use super::{
+    canary_time::canary_seconds, enter, first_sight, follow_progress, last_progress, settle_time,
+};
 use crate::{
     decide::{
         facts::{PinnedPod, RolloutInputs, Times, proofs, rollout_of, words::name_list},
@@ -268,6 +270,7 @@ pub fn canary_wait(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Op
     let workload = inputs.workload.as_ref()?;
     let wait = workload.wait?;
     let seconds = pods::bake_time(rollout, rollout.bake_time, &pods::started(head, inputs));
+    let seconds = canary_seconds(seconds, inputs);
     let mut old = inputs.staying_pinned().filter(|pod| !pod.has(head));
     let is_trial = head.rollout_state.baking_since.is_some()
         && proofs::of_content(head, &head.hash, &workload.template.code).is_none()

@@ -13,8 +13,9 @@ use crate::{
         },
         pods::{self, Exposure, Stage},
         verdict::{
-            Case,
+            Case, comparisons,
             gates::{Bake, GateResults},
+            implied_gates::with_implied,
             returns,
         },
     },
@@ -97,10 +98,20 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
         seconds,
         pods: &witnesses,
     };
-    let mut gates = bake.evaluate(&rollout.gates, inputs);
-    // What a gate says before the first new pod runs, it says of the old content.
+    let is_late = inputs.seconds_since(since) >= seconds + rollout.progress_deadline().seconds();
+    let mut gates = bake.evaluate(&rollout.gates, is_late, inputs);
+    // What a gate says before the first new pod runs, it says of the old content. Only a comparison
+    // has a use for that.
     if inputs.workload.is_some() && stamp::seconds_tried(head, inputs).is_none() {
-        gates.due.clear();
+        let all = with_implied(&rollout.gates, inputs);
+        let reads_metrics = |name: &String| {
+            all.iter()
+                .any(|gate| gate.name == *name && gate.metrics.is_some())
+        };
+        let is_pod_expected = inputs.seconds_since(since) < rollout.progress_deadline().seconds();
+        gates
+            .due
+            .retain(|name| is_pod_expected && reads_metrics(name));
     }
     let mut excused = None;
     if let Some(gate) = rollout.health_gate() {
@@ -118,7 +129,9 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
         let why = "it stays, since the last good content has failed too: look for another cause";
         format!("{}; {why}", verdict.reason)
     });
-    let kept = excused.or_else(|| lack_of_pods(&case, since, time));
+    let kept = excused
+        .or_else(|| lack_of_pods(&case, since, time))
+        .or_else(|| comparisons::unexplained_failure(&case));
     let verdict = case.verdict_while_baking(&bake, &gates);
     let remedy = verdict.map(|verdict| case.act_on(verdict));
     let action = match remedy.or(kept.map(|reason| Action::Block(BlockReason::Kept(reason)))) {

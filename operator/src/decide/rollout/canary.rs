@@ -258,7 +258,7 @@ impl RunningStep<'_> {
             seconds,
             pods: &pods,
         };
-        let mut results = bake.evaluate(&self.rollout.gates, self.inputs);
+        let mut results = bake.evaluate(&self.rollout.gates, self.is_late(), self.inputs);
         if let Some(gate) = self.rollout.health_gate() {
             results.add_health(gate, &self.health);
         }

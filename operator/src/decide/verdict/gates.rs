@@ -6,7 +6,7 @@ use quorate_crds::{Gate, RollbackCause};
 use super::implied_gates::with_implied;
 use crate::{
     decide::{
-        facts::{RolloutInputs, Verdict, words::name_list},
+        facts::{RolloutInputs, Times, Verdict, words::name_list},
         pods::Finding,
     },
     gates::GateError,
@@ -59,9 +59,9 @@ impl GateResults {
 }
 
 impl Bake<'_> {
-    /// Evaluates the last result of each gate.
+    /// Evaluates the last result of each gate. A suspect one holds the revision until it `is_late`.
     #[must_use]
-    pub fn evaluate(&self, gates: &[Gate], inputs: &RolloutInputs) -> GateResults {
+    pub fn evaluate(&self, gates: &[Gate], is_late: bool, inputs: &RolloutInputs) -> GateResults {
         let remaining = self
             .seconds
             .saturating_sub(inputs.seconds_since(self.since));
@@ -79,8 +79,8 @@ impl Bake<'_> {
                     .has_unready_pods
                     .then(|| format!("not ready: {unready}"))
             } else {
-                results.recheck_after = results.recheck_after.min(self.interval(gate));
-                self.evaluate_external(gate, inputs, &mut results)
+                results.recheck_after = results.recheck_after.min(self.interval(gate, inputs));
+                self.evaluate_external(gate, is_late, inputs, &mut results)
             };
             results
                 .unmet
@@ -89,9 +89,13 @@ impl Bake<'_> {
         results
     }
 
-    /// The seconds between two checks. A verdict on metrics needs several, even in a short time.
-    fn interval(&self, gate: &Gate) -> u64 {
+    /// The seconds between two checks. A verdict on metrics needs several, even in a short time,
+    /// and the old pods of a protected workload may be gone after the settle time.
+    fn interval(&self, gate: &Gate, inputs: &RolloutInputs) -> u64 {
+        let is_settling = inputs.workload.is_some()
+            && inputs.seconds_since(self.since) < Times::DEFAULT_SETTLE_TIME.seconds();
         match (&gate.metrics, gate.interval) {
+            (Some(_), None) if is_settling => 1,
             (Some(_), None) => (self.seconds / 10).clamp(1, 5),
             _ => gate.interval().seconds(),
         }
@@ -101,17 +105,27 @@ impl Bake<'_> {
     fn evaluate_external(
         &self,
         gate: &Gate,
+        is_late: bool,
         inputs: &RolloutInputs,
         results: &mut GateResults,
     ) -> Option<String> {
         let state = inputs.gates.get(&gate.name).cloned().unwrap_or_default();
-        let is_old = |at| inputs.seconds_since(at) >= self.interval(gate);
+        let is_old = |at| inputs.seconds_since(at) >= self.interval(gate, inputs);
         let is_over = results.remaining == 0;
         let end = self.since.as_second().saturating_add_unsigned(self.seconds);
         let (reason, is_due) = match state.last.filter(|(at, _)| *at >= self.since) {
             None if gate.needs_pods() => (WITHOUT_PODS.into(), true),
             None => ("no result yet".into(), true),
-            Some((at, Ok(_) | Err(GateError::Inconclusive(_)))) => {
+            Some((at, Err(error @ (GateError::Suspect(_) | GateError::Failing(_)))))
+                if !is_late =>
+            {
+                (error.to_string(), is_old(at))
+            }
+            Some((
+                at,
+                Ok(_)
+                | Err(GateError::Inconclusive(_) | GateError::Suspect(_) | GateError::Failing(_)),
+            )) => {
                 if is_over && at.as_second() >= end {
                     return None;
                 }

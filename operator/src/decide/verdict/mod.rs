@@ -8,6 +8,7 @@
 //! beside a candidate, and a late failure goes back to content that has passed its own observation.
 
 pub mod archive;
+pub mod comparisons;
 pub mod fallback;
 pub mod gates;
 pub mod good;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use nom_openmetrics::{Family, Sample, parser::family};
 use quorate_crds::MetricsGate;
 
-use super::judge::Count;
+use super::count::Count;
 
 /// The longest line that is read, in bytes. Longer ones are skipped.
 const MAX_LINE: usize = 8 << 10;
@@ -96,6 +96,15 @@ const PROBES: [&str; 11] = [
     "prometheus",
 ];
 
+/// How a request has ended, from good to bad.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Outcome {
+    Success,
+    Redirect,
+    Refusal,
+    Error,
+}
+
 /// The totals of one pod, by the name of their counter.
 pub type Totals = BTreeMap<String, Count>;
 
@@ -181,24 +190,30 @@ impl Page {
             return;
         };
         for sample in parse(&line).iter().flat_map(|family| &family.samples) {
-            let (is_request, is_error) = match &self.requests {
-                Some(requests) if !self.errors.is_empty() => (
-                    requests.matches(sample),
-                    self.errors.iter().any(|errors| errors.matches(sample)),
-                ),
+            let (is_request, outcome) = match &self.requests {
+                Some(requests) if !self.errors.is_empty() => {
+                    let is_error = self.errors.iter().any(|errors| errors.matches(sample));
+                    (requests.matches(sample), is_error.then_some(Outcome::Error))
+                }
                 Some(requests) if !requests.matches(sample) => continue,
                 None if is_overhead(sample) => continue,
-                _ => match has_failed(sample) {
-                    Some(has_failed) => (true, has_failed),
+                _ => match outcome(sample) {
+                    Some(outcome) => (true, Some(outcome)),
                     None => continue,
                 },
             };
+            let is_error = outcome == Some(Outcome::Error);
             let name = self.requests.as_ref().map_or(name, |of| of.name.as_str());
             let has_room = self.totals.len() < MAX_COUNTERS || self.totals.contains_key(name);
             if (is_request || is_error) && has_room && sample.number().is_finite() {
                 let total = self.totals.entry(name.to_owned()).or_default();
                 total.requests += if is_request { sample.number() } else { 0.0 };
-                total.errors += if is_error { sample.number() } else { 0.0 };
+                match outcome {
+                    Some(Outcome::Error) => total.errors += sample.number(),
+                    Some(Outcome::Refusal) => total.refusals += sample.number(),
+                    Some(Outcome::Redirect) => total.redirects += sample.number(),
+                    Some(Outcome::Success) | None => {}
+                }
                 self.has_errors |= is_error;
             }
         }
@@ -262,21 +277,42 @@ fn is_overhead(sample: &Sample<'_>) -> bool {
         || has("direction", "outbound")
 }
 
-/// Whether a series counts errors of the server; `None` if it has no status.
-fn has_failed(sample: &Sample<'_>) -> Option<bool> {
-    let by_grpc = |code: &str| {
-        let code = code.replace('_', "").to_ascii_lowercase();
-        let mut failures = GRPC_FAILURES.iter();
-        failures.any(|(number, name)| code == *number || code == *name)
-    };
-    let grpc = label(sample, &GRPC_LABELS).map(|code| by_grpc(code));
+/// How the requests of a series have ended; `None` if it has no status.
+fn outcome(sample: &Sample<'_>) -> Option<Outcome> {
+    let grpc = label(sample, &GRPC_LABELS).map(|code| of_grpc(code));
     let statuses = sample.labels().iter();
     let mut statuses = statuses.filter(|label| STATUS_LABELS.contains(&label.name));
     let http = statuses.find_map(|label| match label.value.as_bytes() {
-        [class @ b'1'..=b'5', _, _] => Some(*class == b'5'),
-        [class] if label.name.ends_with("_class") => Some(*class == b'5'),
-        _ => sample.name().contains("rpc").then(|| by_grpc(&label.value)),
+        // The client has the answer already.
+        b"304" => Some(Outcome::Success),
+        [class @ b'1'..=b'5', _, _] => Some(of_class(*class)),
+        [class] if label.name.ends_with("_class") => Some(of_class(*class)),
+        _ if sample.name().contains("rpc") => Some(of_grpc(&label.value)),
+        // Proxies count in this way what has got no answer.
+        b"0" | b"000" => Some(Outcome::Refusal),
+        _ => None,
     });
     // gRPC answers its errors with the HTTP status 200.
     http.max(grpc)
+}
+
+const fn of_class(class: u8) -> Outcome {
+    match class {
+        b'5' => Outcome::Error,
+        b'4' => Outcome::Refusal,
+        b'3' => Outcome::Redirect,
+        _ => Outcome::Success,
+    }
+}
+
+fn of_grpc(code: &str) -> Outcome {
+    let code = code.replace('_', "").to_ascii_lowercase();
+    let mut failures = GRPC_FAILURES.iter();
+    if failures.any(|(number, name)| code == *number || code == *name) {
+        Outcome::Error
+    } else if ["", "0", "ok"].contains(&code.as_str()) {
+        Outcome::Success
+    } else {
+        Outcome::Refusal
+    }
 }

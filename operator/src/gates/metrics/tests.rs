@@ -1,10 +1,5 @@
 use std::fs;
 
-use proptest::{
-    prelude::Rng,
-    test_runner::{RngAlgorithm, TestRng},
-};
-
 use super::*;
 
 const COUNTER: &str = "http_requests_total";
@@ -132,161 +127,23 @@ fn real_pages_are_recognised() {
     }
 }
 
-/// A canary and two other pods, which are read every five seconds.
-struct Replay {
-    history: History,
-    totals: [Count; 3],
-    now: Instant,
-    rules: MetricsGate,
-    warm_up: Duration,
-}
-
-impl Replay {
-    fn new(is_default: bool) -> Self {
-        let gate = if is_default {
-            r#"{"tolerance": 10}"#
-        } else {
-            "{}"
-        };
-        Self {
-            history: History::default(),
-            totals: Default::default(),
-            now: Instant::now(),
-            rules: rules(gate),
-            warm_up: Duration::from_secs(if is_default { 20 } else { 0 }),
-        }
-    }
-
-    fn answer(&self, pod: usize) -> (&'static str, Answer) {
-        let totals = [(COUNTER.to_owned(), self.totals[pod])].into();
-        (["a", "b", "c"][pod], Ok((totals, false)))
-    }
-
-    fn check(&mut self, changed: &Answers<'_>, baseline: &Answers<'_>) -> GateResult {
-        self.history
-            .record([changed, baseline], self.warm_up, self.now);
-        self.now += Duration::from_secs(5);
-        self.history.result([changed, baseline], &self.rules)
-    }
-
-    /// Adds errors and requests to each pod, and checks.
-    fn serve(&mut self, more: [(u32, u32); 3]) -> GateResult {
-        for (total, (errors, requests)) in self.totals.iter_mut().zip(more) {
-            total.errors += f64::from(errors);
-            total.requests += f64::from(requests);
-        }
-        self.check(&vec![self.answer(0)], &vec![self.answer(1), self.answer(2)])
-    }
-
-    /// Serves the same for some checks, and describes the last result.
-    fn repeat(&mut self, checks: usize, more: [(u32, u32); 3]) -> String {
-        let results: Vec<_> = (0..checks).map(|_| self.serve(more)).collect();
-        format!("{:?}", results.last().unwrap())
-    }
-}
-
 #[test]
-fn no_data_is_no_verdict() {
-    let says = |text: String, part: &str| assert!(text.contains(part), "{text}");
-    let (broken, sound) = ([(50, 50), (0, 50), (0, 50)], [(0, 50); 3]);
-    says(
-        Replay::new(false).repeat(5, broken),
-        "Worse(\"http_requests_total: 200 of 200",
-    );
-    says(Replay::new(false).repeat(4, broken), "may be a burst");
-    says(Replay::new(false).repeat(9, [(50, 50); 3]), "Ok(");
-    says(
-        Replay::new(false).repeat(9, [(1, 1), (0, 1), (0, 1)]),
-        "too little traffic",
-    );
-    let mut replay = Replay::new(false);
-    says(replay.repeat(9, sound), "Ok(");
-    let silent = vec![("a", Err("it is closed".to_owned()))];
-    let result = replay.check(&silent, &vec![replay.answer(1)]);
-    assert_eq!(
-        result,
-        Err(GateError::Inconclusive("pod a: it is closed".into()))
-    );
-    // A restart resets the counters, and errors may begin late.
-    replay.repeat(40, sound);
-    replay.totals[0] = Count::default();
-    says(replay.repeat(2, sound), "Ok(");
-    says(replay.repeat(8, broken), "Worse");
-    let mut replay = Replay::new(false);
-    says(
-        format!("{:?}", replay.check(&vec![replay.answer(0)], &vec![])),
-        "has no baseline",
-    );
-}
-
-fn chance(random: &mut TestRng) -> f64 {
-    f64::from(random.next_u32()) / f64::from(u32::MAX)
-}
-
-/// Replays one rollout of a noisy application, and returns whether it is rolled back.
-///
-/// Each pod gets 10 to 200 requests a second, of which up to 2 % fail. That share differs by half
-/// between pods and between intervals. One interval in 50 begins a burst of up to 50 % in one pod,
-/// and one in 20 has an outage of all. A pod that starts fails half its requests for up to 30 s.
-fn is_rolled_back(random: &mut TestRng, added: f64, is_default: bool, checks: u32) -> bool {
-    let (rate, usual) = (50.0 * 20_f64.powf(chance(random)), 0.02 * chance(random));
-    let own = [(); 3].map(|()| usual * (0.5 + chance(random)));
-    let cold = if is_default {
-        30.0 * chance(random)
-    } else {
-        0.0
-    };
-    let (mut replay, mut bursts) = (Replay::new(is_default), [0.0; 3]);
-    (0..=checks).any(|check| {
-        let outage = if chance(random) < 0.05 {
-            0.3 * chance(random)
-        } else {
-            0.0
-        };
-        let more = [0, 1, 2].map(|pod| {
-            let mut burst = std::mem::take(&mut bursts[pod]);
-            if chance(random) < 0.02 {
-                burst = 0.5 * chance(random);
-                bursts[pod] = if chance(random) < 0.5 { burst } else { 0.0 };
-            }
-            let mut share = own[pod] * (0.5 + chance(random)) + burst + outage;
-            if pod == 0 {
-                share += added
-                    + if f64::from(check * 5) < cold {
-                        0.5
-                    } else {
-                        0.0
-                    };
-            }
-            // The gaps between failures are geometric, which spares a draw for each request.
-            let requests = (rate * (0.5 + chance(random))).floor();
-            let (mut errors, mut served) = (0.0, 0.0);
-            loop {
-                served += (chance(random).ln() / (-share.min(0.99)).ln_1p()).floor() + 1.0;
-                if served > requests {
-                    break Count { requests, errors };
-                }
-                errors += 1.0;
-            }
-        });
-        replay.totals = [0, 1, 2].map(|pod| replay.totals[pod] + more[pod]);
-        matches!(replay.serve([(0, 0); 3]), Err(GateError::Worse(_)))
-    })
-}
-
-#[test]
-fn noise_passes_and_added_errors_do_not() {
-    for (added, is_default, checks, allowed) in [
-        (0.0, false, 12, 0..=10),
-        (0.0, false, 60, 0..=10),
-        (0.05, false, 12, 950..=1000),
-        (0.0, true, 12, 0..=10),
-        (0.3, true, 12, 950..=1000),
+fn answers_that_are_no_success_are_told_apart() {
+    for (name, label, expected) in [
+        (COUNTER, "code=\"204\"", [0, 0, 0]),
+        (COUNTER, "code=\"304\"", [0, 0, 0]),
+        (COUNTER, "code=\"302\"", [1, 0, 0]),
+        (COUNTER, "code=\"4xx\"", [0, 1, 0]),
+        (COUNTER, "response_code=\"0\"", [0, 1, 0]),
+        (COUNTER, "code=\"503\"", [0, 0, 1]),
+        (COUNTER, "code=\"200\",grpc_status=\"\"", [0, 0, 0]),
+        (COUNTER, "code=\"200\",grpc_status=\"16\"", [0, 1, 0]),
+        ("grpc_server_handled_total", "grpc_code=\"OK\"", [0, 0, 0]),
     ] {
-        let mut random = TestRng::from_seed(RngAlgorithm::XorShift, b"seed of a replay");
-        let rollouts = (0..1000).map(|_| is_rolled_back(&mut random, added, is_default, checks));
-        let rolled_back = rollouts.filter(|is_it| *is_it).count();
-        println!("{added} more, default {is_default}, {checks} checks: {rolled_back} of 1000");
-        assert!(allowed.contains(&rolled_back));
+        let mut page = Page::new(&rules("{}"));
+        page.feed(format!("{name}{{{label}}} 1").as_bytes());
+        let count = page.finish().0[name];
+        let found = [count.redirects, count.refusals, count.errors];
+        assert_eq!(found.map(|part| u8::from(part > 0.0)), expected, "{label}");
     }
 }

@@ -3,6 +3,8 @@
 //! Calls that address, through the guard of [`crate::egress`]. The address is a credential for most
 //! chat tools, so no message names it.
 
+mod formats;
+
 use std::{convert::Infallible, fmt, str::FromStr, time::Duration};
 
 use http::{Request, Uri, header};
@@ -12,6 +14,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+use self::formats::Format;
 use crate::{egress::describe_failure, gates::GateClient, status::Notice};
 
 /// The most notices that wait. Further ones are dropped, and stay in the events.
@@ -101,8 +104,7 @@ impl Notifier {
 /// Repeats a request only if it is known to have had no effect.
 async fn deliver(gates: &GateClient, url: &Uri, notice: &Notice) -> Result<(), String> {
     let client = gates.plain_client().map_err(|error| error.to_string())?;
-    // Strings: serializing them cannot fail.
-    let body = serde_json::to_vec(notice).unwrap_or_default();
+    let body = Format::of(url).body(notice).to_string();
     let mut problem = String::new();
     for wait in ATTEMPTS {
         sleep(Duration::from_secs(wait)).await;

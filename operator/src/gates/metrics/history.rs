@@ -1,0 +1,249 @@
+//! Turns the readings of one gate into intervals, and these into its result. Pure.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use quorate_crds::MetricsGate;
+use tokio::time::Instant;
+
+use super::{
+    count::{Count, Interval},
+    judge::{Series, Verdict},
+    page::Totals,
+};
+use crate::gates::{GateError, GateResult};
+
+/// The most counters of a gate, whatever names the pods come up with.
+const MAX_SERIES: usize = 16;
+
+/// The default of `tolerance`, in percentage points.
+const TOLERANCE: f64 = 2.0;
+
+/// The totals of a pod, and whether it lacks the gate's counters of errors.
+pub type Answer = Result<(Totals, bool), String>;
+
+/// The answers of some pods, with their names.
+pub type Answers<'p> = Vec<(&'p str, Answer)>;
+
+/// What one check has read.
+pub struct Round<'a> {
+    /// The answers of the pods that have the revision.
+    pub changed: &'a Answers<'a>,
+    /// Those of the others.
+    pub baseline: &'a Answers<'a>,
+    /// How long the errors of a pod that has the revision do not count.
+    pub warm_up: Duration,
+    /// Whether the comparison goes on without the others.
+    pub outlives_baseline: bool,
+    /// The time of the check.
+    pub now: Instant,
+}
+
+/// What the checks of one gate have read.
+#[derive(Debug, Default)]
+pub struct History {
+    pods: BTreeMap<String, Reading>,
+    counters: BTreeMap<String, Counter>,
+    has_been_better: bool,
+}
+
+/// What the last check has read of a pod.
+#[derive(Debug)]
+struct Reading {
+    first_asked: Instant,
+    at: Instant,
+    totals: Option<Totals>,
+}
+
+#[derive(Debug, Default)]
+struct Counter {
+    series: Series,
+    /// The same with the groups exchanged, and without a warm-up, in which successes are real too.
+    reversed: Series,
+}
+
+/// By how much the counters of a group have grown since the last check.
+#[derive(Default)]
+struct Growth {
+    all: Totals,
+    /// The part of the pods that had warmed up.
+    warm: Totals,
+}
+
+impl History {
+    /// Adds the interval since the last check.
+    pub fn record(&mut self, round: &Round<'_>) {
+        let mut before = std::mem::take(&mut self.pods);
+        let changed = self.grow(&mut before, round.changed, round);
+        let baseline = self.grow(&mut before, round.baseline, round).all;
+        let names: BTreeSet<_> = changed.all.keys().chain(baseline.keys()).collect();
+        for name in names {
+            if self.counters.len() >= MAX_SERIES && !self.counters.contains_key(name) {
+                continue;
+            }
+            let count = |totals: &Totals| totals.get(name).copied().unwrap_or_default();
+            let Counter { series, reversed } = self.counters.entry(name.clone()).or_default();
+            if round.baseline.is_empty() {
+                if round.outlives_baseline && changed.warm.contains_key(name) {
+                    series.push_alone(count(&changed.warm));
+                }
+            } else if !baseline.is_empty() {
+                series.push(Interval {
+                    changed: count(&changed.warm),
+                    baseline: count(&baseline),
+                });
+                if !changed.all.contains_key(name) {
+                    continue;
+                }
+                reversed.push(Interval {
+                    changed: count(&baseline),
+                    baseline: count(&changed.all),
+                });
+                // Other failures in place of the errors are no improvement.
+                self.has_been_better |= reversed.is_clearly_worse()
+                    && reversed.last().seen(Count::with_refusals).excess() > 0.0;
+            }
+        }
+    }
+
+    fn grow(
+        &mut self,
+        before: &mut BTreeMap<String, Reading>,
+        answers: &Answers<'_>,
+        round: &Round<'_>,
+    ) -> Growth {
+        let mut growth = Growth::default();
+        for (pod, answer) in answers {
+            let old = before.remove(*pod);
+            let new = Reading {
+                first_asked: old.as_ref().map_or(round.now, |old| old.first_asked),
+                at: round.now,
+                totals: answer.as_ref().ok().map(|(totals, _)| totals.clone()),
+            };
+            if let Some(old) = &old {
+                let is_warm = old.at - old.first_asked >= round.warm_up;
+                for (name, more) in new.since(old) {
+                    let warm = is_warm.then_some(&mut growth.warm);
+                    for sum in warm.into_iter().chain([&mut growth.all]) {
+                        let count = sum.entry(name.clone()).or_default();
+                        *count = *count + more;
+                    }
+                }
+            }
+            self.pods.insert((*pod).to_owned(), new);
+        }
+        growth
+    }
+
+    /// Whether the others have clearly failed more than the pods that have the revision.
+    pub const fn has_been_better(&self) -> bool {
+        self.has_been_better
+    }
+
+    /// The gravest verdict of a counter, with its numbers.
+    fn gravest(&self, rules: &MetricsGate) -> Option<(Verdict, String)> {
+        let tolerance = rules.tolerance.unwrap_or(TOLERANCE) / 100.0;
+        let all = self.counters.iter();
+        let all =
+            all.map(|(name, Counter { series, .. })| (series.verdict(tolerance), name, series));
+        let compared = all.filter(|(.., series)| series.total().changed.seconds > 0.0);
+        let requests = |series: &Series| series.total().changed.requests;
+        let (verdict, name, series) = compared.max_by(|(a, _, series_a), (b, _, series_b)| {
+            (a.cmp(b)).then(requests(series_a).total_cmp(&requests(series_b)))
+        })?;
+        let Interval { changed, baseline } = series.total();
+        let (what, with, without) = if series.has_collapsed(tolerance) {
+            let successes = |count: Count| count.strictly().successes();
+            ("succeeded", successes(changed), successes(baseline))
+        } else {
+            ("failed", changed.errors, baseline.errors)
+        };
+        let text = format!(
+            "{name}: {with:.0} of {:.0} requests {what} with the revision, and {without:.0} of {:.0} without it",
+            changed.requests, baseline.requests
+        );
+        Some((verdict, text))
+    }
+
+    /// What all checks say, of which this is the last.
+    pub fn result(&self, round: &Round<'_>, rules: &MetricsGate) -> GateResult {
+        let Round {
+            changed, baseline, ..
+        } = *round;
+        let read = || {
+            changed
+                .iter()
+                .filter_map(|(_, answer)| answer.as_ref().ok())
+        };
+        let lacks_errors = read().all(|(_, lacks)| *lacks);
+        let silence = silence(changed).or_else(|| silence(baseline));
+        let counter = read().find_map(|(totals, _)| totals.keys().next());
+        let remembers = |counter: &Counter| counter.series.total().baseline.seconds > 0.0;
+        let has_memory = round.outlives_baseline && self.counters.values().any(remembers);
+        let reason = match (self.gravest(rules), silence, counter) {
+            (Some((Verdict::Worse, text)), ..) => return Err(GateError::Worse(text)),
+            (Some((Verdict::Failing, text)), None, Some(_)) => {
+                return Err(GateError::Failing(text));
+            }
+            (Some((Verdict::Suspect | Verdict::Failing, text)), ..) => {
+                return Err(GateError::Suspect(text));
+            }
+            (_, Some(silence), _) => silence,
+            _ if changed.is_empty() => "no ready pod has the revision".to_owned(),
+            (Some((_, text)), ..) if has_memory && self.counters.values().any(Counter::is_down) => {
+                format!("most requests fail with and without the revision; {text}")
+            }
+            // A counter of errors often appears with the first one, but it may also be misspelt.
+            (Some((Verdict::Sound, text)), ..) if lacks_errors => {
+                format!("no series matches metrics.errors so far; {text}")
+            }
+            (Some((Verdict::Sound, text)), ..) => return Ok(Some(text)),
+            (.., None) if rules.requests.is_some() => {
+                "no series matches metrics.requests so far, or none has a label of the status"
+                    .into()
+            }
+            (.., None) => "the pods have no usual counter of requests with a status so far: name \
+                           one in metrics.requests"
+                .into(),
+            (.., Some(name)) if baseline.is_empty() && !has_memory => {
+                format!("no ready pod lacks the revision, so {name} has no baseline")
+            }
+            (Some((Verdict::Open, text)), ..) => format!("too little traffic or time; {text}"),
+            (None, _, Some(name)) => format!("{name} is found, and has yet to be compared"),
+        };
+        Err(GateError::Inconclusive(reason))
+    }
+}
+
+impl Counter {
+    /// Whether both groups fail so much that their likeness shows nothing.
+    fn is_down(&self) -> bool {
+        let Interval { changed, baseline } = self.series.last();
+        changed.share() > 0.5 && baseline.share() > 0.5
+    }
+}
+
+impl Reading {
+    /// By how much each counter has grown.
+    fn since<'r>(&'r self, earlier: &'r Self) -> impl Iterator<Item = (&'r String, Count)> {
+        let seconds = (self.at - earlier.at).as_secs_f64();
+        let both = self.totals.iter().zip(&earlier.totals);
+        both.flat_map(move |(new, old)| {
+            new.iter().filter_map(move |(name, new)| {
+                // A series appears with its first request.
+                let old = old.get(name).copied().unwrap_or_default();
+                Some((name, new.since(old, seconds)?))
+            })
+        })
+    }
+}
+
+/// Why a group says nothing, if none of its pods answers.
+fn silence(answers: &Answers<'_>) -> Option<String> {
+    let (pod, answer) = answers.first()?;
+    let all_fail = answers.iter().all(|(_, answer)| answer.is_err());
+    let problem = answer.as_ref().err().filter(|_| all_fail)?;
+    Some(format!("pod {pod}: {problem}"))
+}

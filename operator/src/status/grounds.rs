@@ -1,0 +1,144 @@
+//! Says in a line what has judged a change, and what could not.
+
+use jiff::Timestamp;
+use k8s_openapi::api::events::v1::Event;
+use quorate_crds::{DistributedConfig, Gate, GateStatus, Strategy, head::Head};
+
+use super::{ConditionSet, events::Draft, gates::statuses};
+use crate::{
+    Reason,
+    decide::{
+        facts::{RolloutInputs, rollout_of},
+        pods,
+        verdict::implied_gates::with_implied,
+    },
+    store::health::Readiness,
+};
+
+/// What has judged a change, and what has not.
+#[derive(Default)]
+struct Grounds {
+    judges: Vec<String>,
+    gaps: Vec<String>,
+}
+
+impl Grounds {
+    /// There are none for the first revision, a rollback, or a change that no pod has.
+    fn of(config: &DistributedConfig, head: &Head, inputs: &RolloutInputs) -> Option<Self> {
+        let rollout = rollout_of(&config.spec);
+        let is_change = head.previous_hash.is_some() && head.restored.is_none();
+        if !is_change
+            || rollout.gates.is_empty()
+            || pods::of_head(&rollout, head, inputs).is_untried()
+        {
+            return None;
+        }
+        let mut readers = pods::readers(head, inputs);
+        readers.extend(pods::started(head, inputs));
+        let probes = readers.iter().map(|reader| reader.pod.health.probes);
+        let readiness = probes.map(|probes| probes.readiness).min()?;
+        let mut grounds = Self::default();
+        if inputs.control.force_promote == Some(head.revision) {
+            grounds
+                .judges
+                .push("a person, with `promote --force`".into());
+            return Some(grounds);
+        }
+        if rollout.health_gate().is_some() {
+            grounds.add_health(readiness);
+        }
+        let shown = config.status.as_ref().map(|status| status.gates.as_slice());
+        let mut checks = statuses(config, shown.unwrap_or_default(), Some(inputs));
+        // The steps of a Canary come before the publication.
+        checks.retain(|check| {
+            rollout.strategy == Strategy::Canary
+                || check.checked_at.0.as_second() >= head.decided_at.as_second()
+        });
+        let gates = with_implied(&rollout.gates, inputs);
+        for gate in gates.iter().filter(|gate| gate.pods_ready.is_none()) {
+            grounds.add_gate(gate, checks.iter().find(|check| check.name == gate.name));
+        }
+        if inputs.workload.is_some() && !gates.iter().any(Gate::compares) {
+            let gap = "error rates (the pods declare no metrics)";
+            grounds.gaps.push(gap.into());
+        }
+        Some(grounds)
+    }
+
+    fn add_health(&mut self, readiness: Readiness) {
+        self.judges.push("crashes".into());
+        match readiness {
+            Readiness::Unprobed => self.gaps.push("readiness (the pods have no probe)".into()),
+            Readiness::Port => self
+                .judges
+                .push("a readiness probe that only opens a port".into()),
+            Readiness::Answer => self.judges.push("the readiness probe".into()),
+        }
+    }
+
+    fn add_gate(&mut self, gate: &Gate, check: Option<&GateStatus>) {
+        let obstacle = check.map_or(Some("it has not been checked"), |check| {
+            check.inconclusive.as_deref().or(check.message.as_deref())
+        });
+        let name = format!("gate {}", gate.name);
+        // The numbers after the reason change with each check, and are in `status.gates`.
+        match obstacle.and_then(|obstacle| obstacle.split("; ").next()) {
+            Some(reason) => self.gaps.push(format!("{name} ({reason})")),
+            None => self.judges.push(name),
+        }
+    }
+
+    fn line(&self) -> String {
+        let (judges, gaps) = (joined(&self.judges, "and"), joined(&self.gaps, "or"));
+        match (self.judges.is_empty(), self.gaps.is_empty()) {
+            (true, _) => format!("not judged by {gaps}"),
+            (false, true) => format!("judged by {judges}"),
+            (false, false) => format!("judged by {judges}, but not by {gaps}"),
+        }
+    }
+}
+
+fn joined(items: &[String], conjunction: &str) -> String {
+    match items {
+        [first @ .., last] if !first.is_empty() => {
+            format!("{} {conjunction} {last}", first.join(", "))
+        }
+        _ => items.concat(),
+    }
+}
+
+fn is_green(conditions: &ConditionSet) -> bool {
+    conditions.ready == Some(true) && conditions.reason == Reason::Published
+}
+
+/// Adds to the message of a config that is ready what its last change rests on.
+#[must_use]
+pub fn with_grounds(
+    mut conditions: ConditionSet,
+    config: &DistributedConfig,
+    head: &Head,
+    inputs: &RolloutInputs,
+) -> ConditionSet {
+    if is_green(&conditions)
+        && let Some(grounds) = Grounds::of(config, head, inputs)
+    {
+        conditions.message += &format!("; {}", grounds.line());
+    }
+    conditions
+}
+
+/// The event that says the same, when the change of a protected workload has ended its bake time.
+#[must_use]
+pub fn grounds_event(
+    config: &DistributedConfig,
+    conditions: &ConditionSet,
+    (head, inputs): (&Head, &RolloutInputs),
+    now: Timestamp,
+) -> Option<Event> {
+    let was_baking = config.status.as_ref()?.baking_since.is_some();
+    let is_due = was_baking && head.rollout_state.baking_since.is_none() && is_green(conditions);
+    let workload = &inputs.workload.as_ref().filter(|_| is_due)?.reference;
+    let line = Grounds::of(config, head, inputs)?.line();
+    let note = format!("{workload} runs the change; {line}");
+    Some(Draft::normal(head.revision, "Judged", &note).build(config, now))
+}
