@@ -58,6 +58,7 @@ export function Rollout({ status, rollout, pods, history }) {
     </dl>
     <${Steps} rollout=${rollout} history=${history} status=${status} />
     <${PodMap} pods=${pods} />
+    <${Grounds} ...${status} />
     ${table("Gates", GATES, gates)}
     ${table("Outputs", OUTPUTS, status.outputs)}
     ${table("Restarts", RESTARTS, status.restarts)}
@@ -87,6 +88,12 @@ function Attention(status) {
     outcome === "Failed" && html`<${Notice} tone="bad">${failure}<//>`,
     holds.map((text) => text && html`<${Notice}>${sentence(text)}<//>`),
   ];
+}
+
+/** What has judged the last change, as the message of a config that is ready says. */
+function Grounds({ ready, message }) {
+  if (ready !== "True" || !message?.includes("judged by")) return null;
+  return html`<p class="muted message">${sentence(message)}</p>`;
 }
 
 function canaryStage({ pause, pods, among, bakeTime }) {

@@ -548,3 +548,38 @@ async fn a_comparison_without_data_is_inconclusive() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_redirect_of_metrics_is_followed_within_its_server() {
+    for (location, expected, requests) in [
+        ("/metrics/", "http_requests_total has no baseline", 2),
+        ("http://127.0.0.1:PORT/metrics/", "has no baseline", 2),
+        ("http://localhost:PORT/metrics/", "/metrics answered 307", 1),
+        ("/metrics", "only 3 redirects", 4),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (port, mut asked) = (listener.local_addr().unwrap().port(), 0);
+        let location = location.replace("PORT", &port.to_string());
+        let server = async {
+            loop {
+                let (mut stream, mut request) = (listener.accept().await.unwrap().0, Vec::new());
+                while !request.ends_with(b"\r\n\r\n") {
+                    request.push(stream.read_u8().await.unwrap());
+                }
+                asked += 1;
+                let response = if request.starts_with(b"GET /metrics/ ") {
+                    "HTTP/1.0 200 OK\r\n\r\nhttp_requests_total{code=\"200\"} 1".to_owned()
+                } else {
+                    format!("HTTP/1.0 307 X\r\nLocation: {location}\r\n\r\n")
+                };
+                stream.write_all(response.as_bytes()).await.unwrap();
+            }
+        };
+        let result = tokio::select! {
+            result = check(json!({"metrics": {"port": port}}), json!({})) => result,
+            never = server => never,
+        };
+        assert_says(&result, expected);
+        assert_eq!(asked, requests, "{location}");
+    }
+}

@@ -1,6 +1,7 @@
 //! The verdicts and remedies of a protected workload, as tables. Each row has a neighbour that
 //! differs in one fact, and ends otherwise.
 
+mod comparisons;
 mod shop;
 
 use quorate_crds::{

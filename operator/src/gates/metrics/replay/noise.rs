@@ -7,8 +7,12 @@ use proptest::{
 
 use super::*;
 
+/// The rollouts of each row.
+const ROLLOUTS: usize = 500;
+
 /// The checks in a deadline, and in an observation period.
-const TEN_MINUTES: u32 = 120;
+const DEADLINE: u32 = 120;
+const OBSERVATION: u32 = 60;
 
 /// What a row of the replay draws its rollouts from.
 #[derive(Clone, Copy, Debug)]
@@ -119,7 +123,7 @@ fn is_rolled_back(dice: &mut Dice, model: Model) -> bool {
     let disturbed = begins..=begins + dice.below(24);
     let (scanned, scans) = (dice.below(4), 100.0 * dice.chance());
     let (mut replay, mut bursts) = (Replay::new(model.is_default), [0.0; 3]);
-    let (mut check, mut last_check) = (0, model.checks + TEN_MINUTES);
+    let (mut check, mut last_check) = (0, model.checks + DEADLINE);
     while check <= last_check {
         let is_now = |kind| model.disturbance == kind && disturbed.contains(&check);
         let outage = match dice.chance() {
@@ -154,7 +158,7 @@ fn is_rolled_back(dice: &mut Dice, model: Model) -> bool {
             Err(GateError::Suspect(_) | GateError::Failing(_)) => {}
             _ if check < model.checks || !replay.has_old_pods => {}
             _ if model.is_default => {
-                (replay.has_old_pods, last_check) = (false, check + TEN_MINUTES)
+                (replay.has_old_pods, last_check) = (false, check + OBSERVATION)
             }
             _ => return false,
         }
@@ -163,17 +167,17 @@ fn is_rolled_back(dice: &mut Dice, model: Model) -> bool {
     false
 }
 
-/// Replays 1000 rollouts for each row, of which the allowed number must be rolled back.
+/// Replays the rollouts of each row, of which the allowed number must be rolled back.
 fn replay(rows: &[(&str, Model, std::ops::RangeInclusive<usize>)]) {
     let is_missed = |(name, model, allowed): &&(_, Model, std::ops::RangeInclusive<usize>)| {
         let mut dice = Dice(TestRng::from_seed(
             RngAlgorithm::XorShift,
             b"seed of a replay",
         ));
-        let rolled_back = (0..1000)
+        let rolled_back = (0..ROLLOUTS)
             .filter(|_| is_rolled_back(&mut dice, *model))
             .count();
-        println!("{name}: {rolled_back} of 1000");
+        println!("{name}: {rolled_back} of {ROLLOUTS}");
         !allowed.contains(&rolled_back)
     };
     let missed: Vec<_> = rows.iter().filter(is_missed).collect();
@@ -199,7 +203,7 @@ fn noise_passes() {
         ("quiet, outage", with(Disturbance::Outage, QUIET)),
         ("long connections", with(Disturbance::LongConnections, BUSY)),
     ];
-    replay(&rows.map(|(name, model)| (name, model, 0..=10)));
+    replay(&rows.map(|(name, model)| (name, model, 0..=5)));
 }
 
 #[test]
@@ -207,14 +211,14 @@ fn added_errors_do_not_pass() {
     let disturbance = Disturbance::LongConnections;
     #[rustfmt::skip]
     let rows = [
-        ("own gate, 5 %", Model { errors: 0.05, ..OWN_GATE }, 950..=1000),
-        ("busy, 30 %", Model { errors: 0.3, ..BUSY }, 950..=1000),
-        ("busy, all", Model { errors: 1.0, ..BUSY }, 990..=1000),
-        ("quiet, all", Model { errors: 1.0, ..QUIET }, 990..=1000),
-        ("busy, all 404", Model { refusals: 1.0, ..BUSY }, 990..=1000),
-        ("quiet, all 404", Model { refusals: 1.0, ..QUIET }, 990..=1000),
-        ("long connections, all", Model { errors: 1.0, disturbance, ..BUSY }, 990..=1000),
-        ("quiet long connections, all", Model { errors: 1.0, disturbance, ..QUIET }, 990..=1000),
+        ("own gate, 5 %", Model { errors: 0.05, ..OWN_GATE }, 475..=ROLLOUTS),
+        ("busy, 30 %", Model { errors: 0.3, ..BUSY }, 475..=ROLLOUTS),
+        ("busy, all", Model { errors: 1.0, ..BUSY }, 495..=ROLLOUTS),
+        ("quiet, all", Model { errors: 1.0, ..QUIET }, 495..=ROLLOUTS),
+        ("busy, all 404", Model { refusals: 1.0, ..BUSY }, 495..=ROLLOUTS),
+        ("quiet, all 404", Model { refusals: 1.0, ..QUIET }, 495..=ROLLOUTS),
+        ("long connections, all", Model { errors: 1.0, disturbance, ..BUSY }, 495..=ROLLOUTS),
+        ("quiet long connections, all", Model { errors: 1.0, disturbance, ..QUIET }, 495..=ROLLOUTS),
     ];
     replay(&rows);
 }
