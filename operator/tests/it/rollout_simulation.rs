@@ -712,6 +712,7 @@ impl Simulation {
                         GateState {
                             failures,
                             last: Some((self.now, answer)),
+                            ..GateState::default()
                         },
                     );
                 }

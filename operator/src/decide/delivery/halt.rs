@@ -5,7 +5,7 @@
 
 use quorate_crds::{FailedRelease, Rollout, head::Head};
 
-use super::stamp::seconds_tried;
+use super::{canary_time::canary_seconds, stamp::seconds_tried};
 use crate::{
     decide::{
         facts::{PinnedPod, RolloutInputs, Times, proofs},
@@ -116,6 +116,7 @@ pub fn canary_wait(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Op
         return Some(wait.limit);
     }
     let seconds = pods::bake_time(rollout, rollout.bake_time, &pods::started(head, inputs));
+    let seconds = canary_seconds(seconds, inputs);
     let rest = i64::try_from(seconds).unwrap_or(i64::MAX).min(wait.limit);
     Some(if tried < Some(seconds) { rest } else { 0 })
 }
