@@ -286,12 +286,14 @@ policies:
     exemptUsers: []
   heads:
     # Only the operator may write and delete published Secrets (heads), candidates and log entries.
+    # The verb `erase` on configs allows deleting log entries too, for `kubectl quorate erase`.
     enabled: true
     # User names that may do so too, such as that of a backup tool.
     exemptUsers: []
   references:
     # Writing a config requires `get` on every Secret it references; sharing it with accounts or
-    # namespaces requires `get` on its published Secret.
+    # namespaces requires `get` on its published Secret. Commands on the config of a protected
+    # workload require `patch` on that workload.
     enabled: true
     # User names without this requirement. Everybody who can make them write a config can read every
     # Secret.

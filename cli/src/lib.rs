@@ -121,6 +121,7 @@ pub async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) 
         Command::Rollback(options) => rollback::rollback(of_config(&options.name), options).await,
         Command::Undo(options) => rollback::undo(of_config(&options.name), options).await,
         Command::Protect(options) => commands::protect::run(cluster, printer, options).await,
+        Command::Erase(options) => commands::erase::run(cluster, printer, options).await,
         Command::Import(options) => import::run(cluster, printer, options).await,
         Command::Adopt(options) => adopt::run(cluster, printer, options).await,
         Command::Dashboard(args) => commands::dashboard::run(cluster, &options.target, args).await,

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{Api, ApiResource, DynamicObject};
-use quorate_crds::DistributedConfig;
+use quorate_crds::{DistributedConfig, Phase, head::Head};
+use quorate_resolve::{Sources, references};
 
 use crate::{
     cluster::{Cluster, call},
@@ -59,6 +60,37 @@ impl Awaited {
         }
         Ok(None)
     }
+}
+
+/// Whether the operator has found that the spec and the sources, as they are now, give this
+/// revision. That holds across versions, which may render the same values in other forms.
+///
+/// # Errors
+/// Fails when the API server does.
+pub async fn gives(cluster: &Cluster, config: &DistributedConfig, head: &Head) -> Result<bool> {
+    let Some(status) = config.status.as_ref().filter(|status| {
+        status.phase == Some(Phase::Published)
+            && status.hash.as_ref() == Some(&head.hash)
+            && status.reported_generation() >= config.metadata.generation
+            && status.waiting_sources.is_empty()
+            && status
+                .conditions
+                .iter()
+                .any(|condition| condition.type_ == "Ready" && condition.status == "True")
+    }) else {
+        return Ok(false);
+    };
+    // The status of an older operator may name no source.
+    let mut named = references(config, &Sources::default()).into_iter();
+    if !named.all(|source| status.observed_sources.contains_key(&source.to_string())) {
+        return Ok(false);
+    }
+    for (source, observed) in &status.observed_sources {
+        if version(cluster, source).await?.as_ref() != Some(observed) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 fn is_at_least(observed: &str, wanted: &str) -> bool {

@@ -15,6 +15,7 @@ pub mod change;
 mod conversions;
 pub mod cost;
 mod document;
+pub mod failure;
 mod file_rules;
 mod files;
 pub mod files_from;

@@ -110,6 +110,10 @@
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
+# Keeps the end of a failed pod's log in a Secret, because a rollback deletes that pod.
+- apiGroups: [""]
+  resources: [pods/log]
+  verbs: [get]
 {{- end }}
 {{- if .Values.protection.enabled }}
 # (protection.enabled) Reads the stored template of a new pod, which says what is copied for it.

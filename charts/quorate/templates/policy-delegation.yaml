@@ -56,4 +56,61 @@ spec:
   {{- end }}
 ---
 {{ include "quorate.policyBinding" (list . "delegation") }}
+---
+# Commands on the config of a protected workload replace its pods or choose their content, and so
+# does the end of that config. They need the rights that would have this effect without Quorate.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "quorate.fullname" . }}-commands
+  {{- include "quorate.annotations" (list .) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [quorate.io], apiVersions: ["*"], operations: [UPDATE, DELETE], resources: [distributedconfigs]}
+  matchConditions:
+  - name: protects-a-workload
+    expression: has(oldObject.spec.workload)
+  - name: not-by-a-controller
+    expression: '!({{ include "quorate.isController" . }})'
+  - name: not-exempt
+    expression: '!(request.userInfo.username in {{ append (.Values.policies.references.exemptUsers | default list) (include "quorate.operatorUser" .) | toJson }})'
+  variables:
+  {{- range $name, $verb := dict "mayPatch" "patch" "mayDelete" "delete" }}
+  - name: {{ $name }}
+    expression: >-
+      authorizer.group('apps').resource(oldObject.spec.workload.kind.lowerAscii() + 's')
+      .namespace(request.namespace).name(oldObject.spec.workload.name).check('{{ $verb }}').allowed()
+  {{- end }}
+  - name: commands
+    expression: >-
+      ['abort', 'retry', 'promote', 'force-promote', 'allow'].filter(command, object != null &&
+      !(object.metadata.?annotations[?('quorate.io/' + command)].orValue('') in ['', oldObject.metadata.?annotations[?('quorate.io/' + command)].orValue('')]))
+  validations:
+  - expression: >-
+      object == null || !('abort' in variables.commands) && !('retry' in variables.commands) &&
+      object.metadata.?annotations[?'quorate.io/paused'] == oldObject.metadata.?annotations[?'quorate.io/paused'] &&
+      object.spec.?workload == oldObject.spec.?workload || variables.mayPatch
+    message: >-
+      this config protects a workload that you may not patch, so you cannot abort, retry or pause its changes, or change
+      spec.workload: ask for this right, or let somebody who has it do so
+    reason: Forbidden
+  # An approver needs no other right.
+  - expression: variables.commands.size() == 0 || variables.mayPatch || authorizer.requestResource.check('resume').allowed()
+    message: >-
+      this config protects a workload that you may not patch, so promoting or allowing a change requires the verb resume on
+      distributedconfigs: ask for one of these rights
+    reason: Forbidden
+  # An owner that does not exist has the config deleted.
+  - expression: >-
+      object != null && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences || variables.mayPatch || variables.mayDelete
+    message: >-
+      this config protects a workload that you may neither patch nor delete, so you cannot delete the config or change its
+      owners: ask for one of these rights
+    reason: Forbidden
+---
+{{ include "quorate.policyBinding" (list . "commands") }}
 {{- end }}

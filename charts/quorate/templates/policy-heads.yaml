@@ -41,9 +41,15 @@ spec:
   variables:
   - name: secret
     expression: 'object == null ? oldObject : object'
+  - name: isErasable
+    expression: >-
+      request.operation == 'DELETE' && request.?name.orValue('') != '' &&
+      oldObject.type in ['quorate.io/revision', 'quorate.io/version', 'quorate.io/failure']
   validations:
-  # Unchanged updates are allowed: they encrypt Secrets with a new key.
+  # The past can be erased by name, with Quorate's own verb. Unchanged updates are allowed too: they
+  # encrypt Secrets with a new key.
   - expression: >-
+      variables.isErasable && authorizer.group('quorate.io').resource('distributedconfigs').namespace(request.namespace).check('erase').allowed() ||
       request.operation == 'UPDATE' && object.?data == oldObject.?data && object.?immutable == oldObject.?immutable &&
       object.metadata.?annotations == oldObject.metadata.?annotations && object.metadata.?labels == oldObject.metadata.?labels &&
       object.metadata.?finalizers == oldObject.metadata.?finalizers &&
@@ -52,8 +58,9 @@ spec:
     messageExpression: >-
       'Secret ' + variables.secret.metadata.?name.orValue('') +
       (variables.secret.type.startsWith('quorate.io/') ? ' is of type ' + variables.secret.type : ' has a reserved name') +
+      (variables.isErasable ? ', whose deletion requires the verb erase on distributedconfigs: ask somebody with the ClusterRole admin to run `kubectl quorate erase`' :
       ', which only Quorate\'s operator may write and delete: change or delete the DistributedConfig ' +
-      variables.secret.metadata.?labels[?'quorate.io/config'].orValue('that owns it') + ' instead{{ include "quorate.recoveryHint" . }}'
+      variables.secret.metadata.?labels[?'quorate.io/config'].orValue('that owns it') + ' instead') + '{{ include "quorate.recoveryHint" . }}'
     reason: Forbidden
 ---
 {{ include "quorate.policyBinding" (list . "heads") }}

@@ -46,4 +46,18 @@ rules:
 - apiGroups: [quorate.io]
   resources: [distributedconfigs]
   verbs: [get, list, watch, patch, resume]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ include "quorate.fullname" . }}-eraser
+  {{- include "quorate.annotations" (list .) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+# Deletes history that holds an old password. policies.heads requires `erase` beside that `delete`.
+- apiGroups: [quorate.io]
+  resources: [distributedconfigs]
+  verbs: [erase]
 {{- end }}

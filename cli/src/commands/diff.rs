@@ -46,7 +46,7 @@ pub struct RevisionDiff {
 }
 
 /// The differences of one file.
-#[derive(Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FileDiff {
     /// Path of the file.

@@ -3,7 +3,8 @@
 //!
 //! The published Secret (head) stores this provenance without values. The command gets the values
 //! by resolving the layers with the user's own permissions, and shows them only if the result is
-//! identical to the head. Values from Secrets are never shown.
+//! identical to the head, or if the operator confirms that these layers give the head. Values from
+//! Secrets are never shown.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +21,7 @@ use crate::{
     cluster::Cluster,
     exit::{CliError, Exit, Result},
     format::{Cell, Style, Tone, table},
-    options, pointer,
+    observed, options, pointer,
     printer::{Printer, note},
     resolver::resolve,
     revision_store, sources,
@@ -117,7 +118,12 @@ pub(super) async fn fetch(cluster: &Cluster, name: &str, prefix: &str) -> Result
         return Ok(of_workload(&config, head?.as_ref(), prefix));
     }
     let sources = sources::fetch_all(cluster, &config).await;
-    explain(&config, head, sources, prefix)
+    // After the sources, so that it is false if one has changed before it was read.
+    let is_confirmed = match (&head, &sources) {
+        (Ok(Some(head)), Ok(_)) => observed::gives(cluster, &config, head).await?,
+        _ => false,
+    };
+    explain(&config, head, sources, prefix, is_confirmed)
 }
 
 /// The files of a protected workload are keys of its sources, and there are no values.
@@ -151,11 +157,13 @@ async fn head(cluster: &Cluster, config: &DistributedConfig) -> Result<Option<He
     .await
 }
 
+/// `is_confirmed` is whether the operator has found that the sources give the head.
 fn explain(
     config: &DistributedConfig,
     head: Result<Option<Head>>,
     sources: Result<Sources>,
     prefix: &str,
+    is_confirmed: bool,
 ) -> Result<Explanation> {
     let published = head.as_ref().ok().and_then(Option::as_ref);
     let mut files = copied_files(config, published, sources.as_ref().ok());
@@ -178,6 +186,13 @@ fn explain(
                 {
                     (Some(merged), None)
                 }
+                Ok((_, merged)) if is_confirmed => (
+                    Some(merged),
+                    Some(format!(
+                        "another version of Quorate rendered revision {} from these layers, so its files may have these values in another form",
+                        head.revision
+                    )),
+                ),
                 Ok(_) => (
                     None,
                     Some(format!(
@@ -479,7 +494,8 @@ mod tests {
 
     #[test]
     fn values_and_layers_are_shown_without_secrets() {
-        let explanation = explain(&config(), Ok(Some(head())), Ok(sources("8443")), "").unwrap();
+        let explanation =
+            explain(&config(), Ok(Some(head())), Ok(sources("8443")), "", false).unwrap();
         assert_eq!(explanation.note, None);
         let text = text(PLAIN, &explanation);
         assert_eq!(
@@ -508,8 +524,14 @@ mod tests {
     #[test]
     fn a_key_selects_its_subtree_or_enclosing_list() {
         let keys = |prefix: &str| -> Vec<String> {
-            let explanation =
-                explain(&config(), Ok(Some(head())), Ok(sources("8443")), prefix).unwrap();
+            let explanation = explain(
+                &config(),
+                Ok(Some(head())),
+                Ok(sources("8443")),
+                prefix,
+                false,
+            )
+            .unwrap();
             explanation.keys.into_iter().map(|key| key.key).collect()
         };
         assert_eq!(keys("/db"), ["/db/password", "/db/user"]);
@@ -522,7 +544,7 @@ mod tests {
     fn values_are_shown_only_if_pods_read_them() {
         let assert_hidden = |sources: Result<Sources>, reason: &str| {
             let explanation =
-                explain(&config(), Ok(Some(head())), sources, "/server/port").unwrap();
+                explain(&config(), Ok(Some(head())), sources, "/server/port", false).unwrap();
             assert!(
                 explanation
                     .note
@@ -553,8 +575,14 @@ mod tests {
     #[test]
     fn without_a_head_the_layers_are_explained() {
         let forbidden = CliError::new("get Secret shop/web.quorate: forbidden (403)");
-        let explanation =
-            explain(&config(), Err(forbidden.clone()), Ok(sources("8443")), "").unwrap();
+        let explanation = explain(
+            &config(),
+            Err(forbidden.clone()),
+            Ok(sources("8443")),
+            "",
+            false,
+        )
+        .unwrap();
         assert_eq!((explanation.revision, explanation.keys.len()), (None, 5));
         assert!(explanation.note.unwrap().contains("not what pods read"));
         assert_eq!(
@@ -562,7 +590,8 @@ mod tests {
                 &config(),
                 Err(forbidden.clone()),
                 Err(CliError::new("x")),
-                ""
+                "",
+                false
             ),
             Err(forbidden)
         );

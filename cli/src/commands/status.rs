@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use crate::{
     cluster::{Cluster, list_readable},
-    commands::rollback::inputs,
+    commands::{rejected::RejectedChange, rollback::inputs},
     delivery::DeliveryView,
     exit::{Exit, Result},
     format::{Cell, Fields, Style, Tone, age, count, printable, short_hash, table},
@@ -184,6 +184,9 @@ pub struct StatusDetail {
     /// The revision that was rolled back last.
     #[serde(flatten, serialize_with = "crate::compat::keys::rolled_back")]
     pub rolled_back: Option<RolledBack>,
+    /// Its difference from the published content, and the log of a pod that failed with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rejected_change: Option<RejectedChange>,
     /// The reports of the pods, rejections first.
     pub replicas: Vec<PodStatus>,
     /// Outputs, restarts, pins and live sources.
@@ -210,6 +213,7 @@ impl StatusDetail {
             status: StatusView::of(config),
             conditions: config.status.clone().unwrap_or_default().conditions,
             rolled_back: head.rollout_state.rolled_back.clone(),
+            rejected_change: None,
             replicas: pods,
             delivery: DeliveryView::of(config),
         }
@@ -263,11 +267,18 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &options::StatusA
 
 async fn show(cluster: &Cluster, printer: Printer, name: &str) -> Result {
     let config = cluster.config(name).await?;
-    let detail = StatusDetail::of(
+    let mut detail = StatusDetail::of(
         &config,
         &head_annotations(cluster, name).await,
         &replicas(cluster, name).await,
     );
+    if let Some(rollback) = &detail.rolled_back {
+        let change = Box::pin(RejectedChange::read(cluster, &config, rollback)).await;
+        for text in &change.notes {
+            note(text);
+        }
+        detail.rejected_change = Some(change);
+    }
     printer.print(&detail, |style| {
         detail_text(style, &detail, Timestamp::now())
     })?;
@@ -418,9 +429,12 @@ pub fn describe_rollback(style: Style, rolled_back: &RolledBack, now: Timestamp)
 pub fn detail_text(style: Style, detail: &StatusDetail, now: Timestamp) -> String {
     let status = &detail.status;
     let mut text = summary(style, status, now);
-    if let Some(rolled_back) = &detail.rolled_back {
+    // The message of a protected workload has said that, in the words of its sources.
+    let is_told = status.workload.is_some() && status.phase == Some(Phase::RolledBack);
+    if let Some(rolled_back) = detail.rolled_back.as_ref().filter(|_| !is_told) {
         text += &format!("\n{}\n", describe_rollback(style, rolled_back, now));
     }
+    text.extend((detail.rejected_change.as_ref()).map(|change| change.text(style)));
     if !detail.conditions.is_empty() {
         let rows: Vec<Vec<Cell>> = detail
             .conditions

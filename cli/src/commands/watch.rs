@@ -287,7 +287,8 @@ async fn print_reason(cluster: &Cluster, name: &str, config: &DistributedConfig)
         .await
         .ok()
         .flatten()
-        .and_then(|head| head.rollout_state.rolled_back);
+        .and_then(|head| head.rollout_state.rolled_back)
+        .filter(|_| config.spec.workload.is_none());
     let what = format!("DistributedConfig {}/{name}", cluster.namespace);
     if ConfigOutcome::of(config) == ConfigOutcome::Ready {
         let mut conditions = config.status.iter().flat_map(|status| &status.conditions);

@@ -222,6 +222,7 @@ impl Command {
             ) => false,
             Self::Adopt(_)
             | Self::Protect(_)
+            | Self::Erase(_)
             | Self::Lock(LockCommand::Release(_) | LockCommand::Prune(_))
             | Self::Recovery(_)
             | Self::Counter(_)

@@ -15,6 +15,7 @@ use std::{ffi::OsString, path::PathBuf};
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use quorate_crds::Span;
+use quorate_resolve::SourceKind;
 
 use crate::exit::Exit;
 pub use cluster_quorum::{ClusterQuorumCommand, Members, MembersChange, MembersForget, MembersOf};
@@ -112,6 +113,8 @@ pub enum Command {
     Resume(ConfigFollowArgs),
     /// Show what quorate.io/protect would cover in a workload; --apply sets that annotation.
     Protect(ProtectArgs),
+    /// Delete earlier values of a Secret from copies and history: exit code 3 if some are in use.
+    Erase(EraseArgs),
     /// Print a config that publishes the keys of a ConfigMap or Secret, or create it.
     Import(ImportArgs),
     /// Switch a workload from a mounted ConfigMap or Secret to a config; a preview without --apply.
@@ -227,6 +230,20 @@ pub struct StatusArgs {
     /// progress.
     #[arg(long, conflicts_with = "watch")]
     pub exit_code: bool,
+}
+
+/// Arguments of erase.
+#[derive(Args, Clone, Debug)]
+pub struct EraseArgs {
+    /// secret/NAME. Its current values stay.
+    #[arg(value_parser = secret_name)]
+    pub secret: String,
+}
+
+fn secret_name(text: &str) -> Result<String, &'static str> {
+    let source = text.parse::<Source>().ok();
+    let secret = source.filter(|source| source.kind == SourceKind::Secret);
+    Ok(secret.ok_or("expected secret/NAME")?.name)
 }
 
 /// Arguments of dashboard.

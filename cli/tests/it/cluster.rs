@@ -1,6 +1,7 @@
 //! Runs the plugin on a real API server, with objects as the operator would store them.
 
 mod protect;
+mod renderer;
 
 use std::{
     fs,

@@ -81,7 +81,7 @@ function Diff({ path }) {
   `;
 }
 
-function File({ path, change, secret, mode, binary, diff = "" }) {
+export function File({ path, change, secret, mode, binary, diff = "" }) {
   // The first two lines name the file.
   const [lines, more] = useFirst(diff.split("\n").slice(2, -1), 400);
   const notes = [

@@ -18,8 +18,10 @@ import {
   useClock,
 } from "../ui.js";
 import { PodMap } from "./pods.js";
+import { Rejected } from "./rejected.js";
 
-export function Rollout({ status, rollout, pods, history }) {
+export function Rollout({ path, status, rollout, pods, history }) {
+  const isTakenBack = status.workload && status.phase === "RolledBack";
   const { candidate, pods: counts } = status;
   const [last] = history;
   const author = last?.changedBy?.split(" (")[0];
@@ -34,6 +36,7 @@ export function Rollout({ status, rollout, pods, history }) {
     `;
   return html`
     <${Attention} ...${status} />
+    ${isTakenBack && status.rolledBack && html`<${Rejected} path=${path} status=${status} />`}
     <dl class="stats">
       <${Stat}
         label="Published revision"
@@ -56,7 +59,7 @@ export function Rollout({ status, rollout, pods, history }) {
         ${last ? html`<${Ago} time=${last.time} />` : "Never"}
       <//>
     </dl>
-    <${Steps} rollout=${rollout} history=${history} status=${status} />
+    ${!isTakenBack && html`<${Steps} rollout=${rollout} history=${history} status=${status} />`}
     <${PodMap} pods=${pods} />
     ${table("Gates", GATES, gates)}
     ${table("Outputs", OUTPUTS, status.outputs)}
@@ -69,7 +72,7 @@ export function Rollout({ status, rollout, pods, history }) {
 function Attention(status) {
   const { outcome, phase, ready, message, unmet, rolledBack, pinned, suspended, paused } = status;
   const failure =
-    phase === "RolledBack" && rolledBack
+    phase === "RolledBack" && rolledBack && !status.workload
       ? html`
           <strong>
             ${`Revision ${rolledBack.revision} was rolled back `}

@@ -23,7 +23,7 @@ use crate::{
     decide::{ApplyOutcome, Desired, NoOpReason, RestoreReason},
     observe::ReadError,
     revisions,
-    status::Findings,
+    status::{Change, Findings},
     store::{HeadSnapshot, ObservedHead},
 };
 
@@ -214,10 +214,14 @@ impl Inspection<'_> {
                 _ if is_at_rest(run) => self.changed(head, &survey, content),
                 _ => BTreeSet::new(),
             };
-            Ok::<_, RunError>((waiting, self.certificates(&survey, content).await?))
+            let held = content.filter(|_| !is_published);
+            let change = held.map(|content| Change::between(&survey, &content.bundle));
+            let certificates = self.certificates(&survey, content).await?;
+            Ok::<_, RunError>((waiting, certificates, change))
         };
         let (waiting, certificates) = match described.await {
-            Ok((waiting, certificates)) => {
+            Ok((waiting, certificates, change)) => {
+                run.findings.change = change.unwrap_or_default();
                 let names = waiting.iter().take(MAX_WAITING).map(ToString::to_string);
                 (names.collect(), certificates)
             }

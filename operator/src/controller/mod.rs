@@ -6,6 +6,7 @@ mod agreed;
 mod compression;
 mod deliver;
 mod evaluate;
+mod failed_pod;
 mod failure;
 mod first_assessments;
 mod gate_trial;

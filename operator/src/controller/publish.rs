@@ -11,6 +11,7 @@ use quorate_telemetry::Category;
 use super::{
     RunError, compression,
     evaluate::decide_run,
+    failed_pod,
     failure::Attempt,
     gate_trial,
     hold::{self, Screening},
@@ -23,7 +24,8 @@ use crate::{
     apply::{Applier, archive_published, emit_events},
     decide::{Action, ApplyOutcome, Desired, RestoreReason},
     observe::{self, ReadError, View},
-    protection, revisions, status,
+    protection, revisions,
+    status::{self, Change, Wording},
     store::{HeadSnapshot, ObservedCandidate, ObservedHead, SourceSnapshot, key_of},
 };
 
@@ -56,13 +58,9 @@ pub(super) async fn publish(
     attempt.step("writing the log and events");
     Box::pin(archive_published(operator, config, &mut snapshot)).await?;
     // These events come before the next step, which may replace the state they are derived from.
-    emit_events(
-        operator,
-        config,
-        status::rollout_events(config, &snapshot, Timestamp::now()),
-    )
-    .await
-    .map_err(RunError::Report)?;
+    let events = status::rollout_events(config, &snapshot, Timestamp::now());
+    let events = Wording::of(config, &Change::default()).events(snapshot.head(), events);
+    (emit_events(operator, config, events).await).map_err(RunError::Report)?;
     attempt.step(super::run_error::RESOLVING);
     let for_agreed = config.spec.agreement.as_ref().map(|_| sources.clone());
     let inspection = Inspection {
@@ -214,6 +212,7 @@ async fn annotate(
     (inspection, desired): (&Inspection<'_>, Option<&Desired>),
     mut run: Run,
 ) -> Run {
+    failed_pod::keep(operator, config, &run.snapshot, &inspection.sources).await;
     inspection.describe(&mut run, desired).await;
     let doubts = config.spec.rollout.iter().flat_map(Rollout::doubts);
     run.findings

@@ -177,7 +177,7 @@ async fn finish(
     let next_volume_refresh = refresh_volumes(operator, config, &run.snapshot)
         .await
         .map_err(RunError::Report)?;
-    let mut conditions = status::conditions(
+    let mut conditions = status::Wording::of(config, &run.findings.change).conditions(
         &run.outcome,
         &run.snapshot,
         run.progress.as_ref(),

@@ -59,8 +59,10 @@ impl Report<'_> {
     fn events(&self, config: &DistributedConfig, now: Timestamp) -> Vec<Event> {
         let outcome = self.run.map(|run| &run.outcome);
         let mut events = status::publication_events(config, outcome, self.snapshot(), now);
-        if let Some(snapshot) = self.snapshot() {
-            events.extend(status::rollout_events(config, snapshot, now));
+        if let Some(run) = self.run {
+            let of_rollout = status::rollout_events(config, &run.snapshot, now);
+            let wording = status::Wording::of(config, &run.findings.change);
+            events.extend(wording.events(run.snapshot.head(), of_rollout));
         }
         events
     }

@@ -69,7 +69,10 @@ impl Workload<'_> {
             version.content = known
                 .find(|of| of.uid == version.uid)
                 .and_then(|of| of.content.clone());
-            if version.content.is_none() && version.template.stamp.is_some() {
+            // The record of a version that returns may have been erased meanwhile.
+            let has_returned = version.template == workload.template
+                && before.is_some_and(|before| before.template != workload.template);
+            if (version.content.is_none() || has_returned) && version.template.stamp.is_some() {
                 let record = copies::read_record(self.client, self.namespace, &version).await?;
                 version.content = record.map(|record| (record.hash, record.decided_at));
             }

@@ -1,9 +1,10 @@
 //! Computes the conditions Ready, Reconciling and Stalled.
 
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, Phase, RolledBack, head::Head, names};
+use quorate_crds::{DistributedConfig, Phase, head::Head};
 use quorate_resolve::{ProblemKind, Problems, SourceKind, SourceRef};
 
+use super::{Change, Wording};
 use crate::{
     Reason,
     decide::{ApplyOutcome, BlockReason, NoOpReason, RestoreReason, facts::Progress},
@@ -28,76 +29,83 @@ pub struct ConditionSet {
     pub message: String,
 }
 
-/// The conditions that follow from a run's outcome. `progress` and `problems` belong to the active
-/// rollout.
-#[must_use]
+/// The conditions of a config without a protected workload.
+#[cfg(test)]
 pub fn conditions(
     outcome: &ApplyOutcome,
     snapshot: &HeadSnapshot,
     progress: Option<&Progress>,
     problems: Option<&Problems>,
 ) -> ConditionSet {
-    let head = match &snapshot.observed {
-        ObservedHead::Owned(PublishedHead { head, .. }) => Some(head),
-        _ => None,
-    };
-    let current_state = current_state(head.map(|head| head.revision));
-    let revision = head.map_or(0, |head| head.revision);
-    match outcome {
-        ApplyOutcome::NoOp(NoOpReason::Current | NoOpReason::Progressing)
-        | ApplyOutcome::Published { .. }
-            if snapshot.baking_since().is_some() =>
-        {
-            // The run that publishes has the progress of the candidate.
-            let progress = progress.filter(|_| matches!(outcome, ApplyOutcome::NoOp(_)));
-            let waits = progress.map_or("baking", |progress| &progress.message);
-            let message = format!("revision {revision} is published; {waits}");
-            match problems {
-                Some(problems) => invalid(problems, &message),
-                None => reconciling(Reason::RolloutProgressing, message),
+    Wording::Revisions.conditions(outcome, snapshot, progress, problems)
+}
+
+impl Wording<'_> {
+    /// The conditions that follow from a run's outcome. `progress` and `problems` belong to the
+    /// active rollout.
+    #[must_use]
+    pub fn conditions(
+        &self,
+        outcome: &ApplyOutcome,
+        snapshot: &HeadSnapshot,
+        progress: Option<&Progress>,
+        problems: Option<&Problems>,
+    ) -> ConditionSet {
+        let head = match &snapshot.observed {
+            ObservedHead::Owned(PublishedHead { head, .. }) => Some(head),
+            _ => None,
+        };
+        let current_state = self.stays(head.map(|head| head.revision));
+        let revision = head.map_or(0, |head| head.revision);
+        match outcome {
+            ApplyOutcome::NoOp(NoOpReason::Current | NoOpReason::Progressing)
+            | ApplyOutcome::Published { .. }
+                if snapshot.baking_since().is_some() =>
+            {
+                // The run that publishes has the progress of the candidate.
+                let progress = progress.filter(|_| matches!(outcome, ApplyOutcome::NoOp(_)));
+                let waits = progress.map_or("baking", |progress| &progress.message);
+                let message = format!("{}; {waits}", self.is_published(revision));
+                match problems {
+                    Some(problems) => invalid(problems, &message),
+                    None => reconciling(Reason::RolloutProgressing, message),
+                }
             }
-        }
-        ApplyOutcome::NoOp(NoOpReason::Current)
-        | ApplyOutcome::Published { restored: None, .. } => {
-            let message = format!("revision {revision} is published");
-            // The layers may have become invalid during the rollout that has just ended.
-            match problems {
-                Some(problems) => invalid(problems, &message),
-                None => ready(Reason::Published, message),
+            ApplyOutcome::NoOp(NoOpReason::Current)
+            | ApplyOutcome::Published { restored: None, .. } => {
+                let message = self.is_published(revision);
+                // The layers may have become invalid during the rollout that has just ended.
+                match problems {
+                    Some(problems) => invalid(problems, &message),
+                    None => ready(Reason::Published, message),
+                }
             }
+            ApplyOutcome::Published {
+                restored: Some(reason),
+                ..
+            } => restored(reason, head, self),
+            ApplyOutcome::NoOp(NoOpReason::Pinned(pin)) if *pin == revision => ready(
+                Reason::Pinned,
+                format!("revision {revision} is pinned by spec.pin"),
+            ),
+            ApplyOutcome::NoOp(NoOpReason::Pinned(pin)) => pinned(revision, *pin),
+            ApplyOutcome::NoOp(NoOpReason::Suspended) => ConditionSet {
+                ready: Some(head.is_some()),
+                ..ready(
+                    Reason::Suspended,
+                    format!("spec.suspend is true: {current_state}"),
+                )
+            },
+            ApplyOutcome::NoOp(NoOpReason::Progressing) | ApplyOutcome::Continue => {
+                progressing(snapshot, progress, problems, &current_state)
+            }
+            ApplyOutcome::Blocked(reason) => blocked(reason, head, self),
         }
-        ApplyOutcome::Published {
-            restored: Some(reason),
-            ..
-        } => restored(reason, head, &current_state),
-        ApplyOutcome::NoOp(NoOpReason::Pinned(pin)) if *pin == revision => ready(
-            Reason::Pinned,
-            format!("revision {revision} is pinned by spec.pin"),
-        ),
-        ApplyOutcome::NoOp(NoOpReason::Pinned(pin)) => pinned(revision, *pin),
-        ApplyOutcome::NoOp(NoOpReason::Suspended) => ConditionSet {
-            ready: Some(head.is_some()),
-            ..ready(
-                Reason::Suspended,
-                format!("spec.suspend is true: {current_state}"),
-            )
-        },
-        ApplyOutcome::NoOp(NoOpReason::Progressing) | ApplyOutcome::Continue => {
-            progressing(snapshot, progress, problems, &current_state)
-        }
-        ApplyOutcome::Blocked(reason) => blocked(reason, revision, &current_state),
     }
 }
 
-/// The published revision, as a part of messages.
-fn current_state(published: Option<i64>) -> String {
-    published.map_or("nothing is published yet".to_owned(), |revision| {
-        format!("revision {revision} stays published")
-    })
-}
-
 /// The conditions after the content of an older revision was published again.
-fn restored(reason: &RestoreReason, head: Option<&Head>, current_state: &str) -> ConditionSet {
+fn restored(reason: &RestoreReason, head: Option<&Head>, wording: &Wording<'_>) -> ConditionSet {
     let revision = head.map_or(0, |head| head.revision);
     let source = head.and_then(|head| head.restored).unwrap_or_default();
     match reason {
@@ -116,27 +124,38 @@ fn restored(reason: &RestoreReason, head: Option<&Head>, current_state: &str) ->
         ),
         RestoreReason::Rejected(_) => {
             match head.and_then(|head| head.rollout_state.rolled_back.as_ref()) {
-                Some(entry) => rolled_back(entry, current_state),
-                None => stalled(Reason::RolledBack, current_state.to_owned()),
+                Some(entry) => stalled(Reason::RolledBack, wording.rollback(head, entry)),
+                None => stalled(Reason::RolledBack, wording.stays(Some(revision))),
             }
         }
     }
 }
 
 /// The conditions if the desired state cannot be reached.
-fn blocked(reason: &BlockReason, revision: i64, current_state: &str) -> ConditionSet {
+fn blocked(reason: &BlockReason, head: Option<&Head>, wording: &Wording<'_>) -> ConditionSet {
+    let revision = head.map(|head| head.revision);
+    let (current_state, published) = (
+        wording.stays(revision),
+        wording.is_published(revision.unwrap_or_default()),
+    );
     match reason {
-        BlockReason::Invalid(problems) => invalid(problems, current_state),
-        BlockReason::RolledBack(entry) => rolled_back(entry, current_state),
+        BlockReason::Invalid(problems) => {
+            let mut conditions = invalid(problems, &current_state);
+            if conditions.reason == Reason::Invalid(ProblemKind::SourceMissing) {
+                conditions.message.extend(wording.deletion());
+            }
+            conditions
+        }
+        BlockReason::RolledBack(entry) => stalled(Reason::RolledBack, wording.rollback(head, entry)),
         BlockReason::NoGoodRevision(reason) => stalled(
             Reason::Rejected,
             format!(
-                "revision {revision} is published, but {reason}; there is no earlier revision to roll back to"
+                "{published}, but {reason}; there is no earlier revision to roll back to"
             ),
         ),
         BlockReason::Kept(reason) => stalled(
             Reason::PodsFailing,
-            format!("revision {revision} is published, but {reason}"),
+            format!("{published}, but {reason}"),
         ),
         BlockReason::RolloutInvalid(problems) => stalled(
             Reason::RolloutInvalid,
@@ -182,21 +201,6 @@ fn pinned(revision: i64, source: i64) -> ConditionSet {
     ready(
         Reason::Pinned,
         format!("revision {revision} has the content of revision {source}, as pinned by spec.pin"),
-    )
-}
-
-/// The conditions after a rollback.
-fn rolled_back(entry: &RolledBack, current_state: &str) -> ConditionSet {
-    let RolledBack {
-        revision, reason, ..
-    } = entry;
-    let remedy = format!(
-        "correct the change in its source, or try it again with `kubectl quorate retry`, which annotates the config with {}={revision}",
-        names::RETRY
-    );
-    stalled(
-        Reason::RolledBack,
-        format!("{current_state}: revision {revision} was rolled back: {reason}; {remedy}"),
     )
 }
 
@@ -300,7 +304,7 @@ pub fn run_failed(
     error: &dyn std::fmt::Display,
 ) -> ConditionSet {
     let revision = config.status.as_ref().and_then(|status| status.revision);
-    let current_state = current_state(revision);
+    let current_state = Wording::of(config, &Change::default()).stays(revision);
     let location = source
         .map(|source| referring_items(config, source))
         .unwrap_or_default();

@@ -17,6 +17,8 @@ pub struct Findings {
     pub recheck_after: Option<Duration>,
     /// What the sources of a protected workload amount to.
     pub sources: Option<Content>,
+    /// How these sources differ from the published content, while they are held back.
+    pub change: super::Change,
     /// The sources whose changes are not published.
     pub waiting: Vec<String>,
     /// The certificates that pods have.

@@ -15,6 +15,7 @@ mod restart_limits;
 mod unstarted;
 mod waiting;
 mod withheld;
+mod wording;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};
@@ -34,7 +35,9 @@ use crate::{
     store::{AccessStatus, HeadSnapshot, LogEntry, ObservedHead, PublishedHead, config_ref},
 };
 
-pub use conditions::{ConditionSet, conditions, run_failed};
+#[cfg(test)]
+use conditions::conditions;
+pub use conditions::{ConditionSet, run_failed};
 pub use delivery::DeliveryInputs;
 pub use events::layer_warnings;
 pub use events::{
@@ -49,6 +52,7 @@ pub use protection::{on_workload, refusal_event, with_leftovers, with_restart, w
 pub use restart_limits::restart_limits;
 pub use unstarted::{with_start_command, with_waiting_pods};
 pub use withheld::withheld;
+pub use wording::{Change, Wording};
 
 /// The limit for a condition's message, in bytes.
 const MAX_MESSAGE_BYTES: usize = 8 * 1024;

@@ -173,9 +173,8 @@ pub fn refusal_event(
         .as_ref()
         .map(|of| of.reference().to_string());
     let note = format!(
-        "{} does not use this content, and runs the last good one: revision {} was rolled back: {}",
+        "{} does not use this content, because the change was taken back: {}",
         workload.unwrap_or_default(),
-        entry.revision,
         entry.reason
     );
     let step = config.metadata.uid.clone().unwrap_or_default();

@@ -132,7 +132,7 @@ impl Content {
     }
 
     fn lacks(&mut self, what: &str) {
-        let reason = format!("{what}, and no pod can start without it");
+        let reason = format!("{what}, and the pods require it");
         self.problems
             .push(Problem::new(ProblemKind::SourceMissing, reason));
     }

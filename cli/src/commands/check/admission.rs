@@ -41,7 +41,8 @@ const POLICIES: &[&str] = &[
 const UNREACHABLE: &str = r#"failed calling webhook "sidecar-injection.quorate.io""#;
 
 /// The options of the operator that need further rights, and the policies that restrict these.
-const OF_OPTIONS: [(&str, &str); 3] = [
+const OF_OPTIONS: [(&str, &str); 4] = [
+    ("--protect-workloads", "commands"),
     ("--protect-workloads", "protection"),
     ("--workload-kinds", "restarts"),
     ("--refresh-volumes", "volume-refresh"),

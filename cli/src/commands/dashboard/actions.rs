@@ -69,14 +69,21 @@ impl Action {
 /// The user's rights on one config. They only hide buttons: the API server decides on each change.
 #[derive(Clone, Copy, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[allow(clippy::struct_excessive_bools, reason = "independent rights")]
 pub struct Rights {
     patch: bool,
+    /// Whether the user may patch the protected workload, or there is none.
+    #[serde(skip)]
+    patch_workload: bool,
     resume: bool,
     pub get_head: bool,
 }
 
 impl Rights {
-    pub async fn review(cluster: &Cluster, name: &str) -> std::result::Result<Self, ApiError> {
+    pub async fn review(
+        cluster: &Cluster,
+        config: &DistributedConfig,
+    ) -> std::result::Result<Self, ApiError> {
         let may = |verb: &str, (group, resource, name): (&str, &str, &str)| {
             let attributes = ResourceAttributes {
                 namespace: Some(cluster.namespace.clone()),
@@ -91,6 +98,14 @@ impl Rights {
                 Box::pin(is_allowed(cluster, attributes, None)),
             )
         };
+        let patch_workload = match &config.spec.workload {
+            Some(workload) => {
+                let resource = format!("{:?}s", workload.reference().kind).to_lowercase();
+                may("patch", ("apps", &resource, &workload.reference().name)).await?
+            }
+            None => true,
+        };
+        let name = config.metadata.name.as_deref().unwrap_or_default();
         let (config, head) = (
             ("quorate.io", "distributedconfigs", name),
             names::head_name(name),
@@ -102,12 +117,13 @@ impl Rights {
         )?;
         Ok(Self {
             patch,
+            patch_workload,
             resume,
             get_head,
         })
     }
 
-    /// Follows RBAC, and the chart's policies `pauses` and `references`.
+    /// Follows RBAC, and the chart's policies `pauses`, `references` and `commands`.
     fn allow(self, config: &DistributedConfig, patch: &Value) -> bool {
         let mut steps = config
             .spec
@@ -119,7 +135,8 @@ impl Rights {
             .any(|command| patch["metadata"]["annotations"][command].is_string());
         let pins = patch["spec"]["pin"].is_object();
         let approves = (advances || pins) && steps.any(|step| step.pause.is_some());
-        self.patch && (self.resume || !approves) && (self.get_head || !pins)
+        let may_steer = self.patch_workload || (advances && self.resume);
+        self.patch && may_steer && (self.resume || !approves) && (self.get_head || !pins)
     }
 }
 

@@ -18,8 +18,9 @@ use serde_json::{Value, json};
 use super::{actions, config::ConfigPage, lists, live};
 use crate::{
     cluster::{Cluster, call},
-    commands::{diff, explain},
+    commands::{diff, explain, rejected::RejectedChange},
     exit::{CliError, Exit, Result},
+    revision_store::head_annotations,
 };
 
 /// The cluster and the namespaces that the dashboard shows.
@@ -60,6 +61,7 @@ pub fn routes(scope: Arc<Scope>) -> Router {
         .route("/api/configs/{namespace}/{name}", get(config))
         .route("/api/configs/{namespace}/{name}/values", get(values))
         .route("/api/configs/{namespace}/{name}/diff", get(compare))
+        .route("/api/configs/{namespace}/{name}/rejected", get(rejected))
         .route("/api/configs/{namespace}/{name}/actions", post(act))
         .with_state(scope)
 }
@@ -150,6 +152,16 @@ async fn compare(Named(cluster, name): Named, sides: Query<Sides>) -> Result<Res
     let (from, to) = (side(&sides.from)?, side(&sides.to)?);
     let difference = Box::pin(diff::fetch(&cluster, &name, from, to)).await?;
     Ok(respond(&json!(difference)))
+}
+
+async fn rejected(Named(cluster, name): Named) -> Result<Response> {
+    let config = cluster.config(&name).await?;
+    let head = head_annotations(&cluster, &name).await?.unwrap_or_default();
+    let change = match &head.rollout_state.rolled_back {
+        Some(rollback) => Box::pin(RejectedChange::read(&cluster, &config, rollback)).await,
+        None => RejectedChange::default(),
+    };
+    Ok(respond(&json!(change)))
 }
 
 async fn act(

@@ -24,6 +24,7 @@ const FILES: &[(&str, &str)] = files![
     "views/coordination.js",
     "views/history.js",
     "views/pods.js",
+    "views/rejected.js",
     "views/rollout.js",
     "views/values.js",
     "vendor/hooks.js",

@@ -119,9 +119,10 @@ impl ConfigPage {
         }
     }
 
-    async fn read_unwatched(&mut self, version: Option<String>) -> Result<()> {
+    async fn read_unwatched(&mut self, config: &DistributedConfig) -> Result<()> {
+        let version = config.resource_version();
         if self.next_review <= Instant::now() {
-            self.rights = Rights::review(&self.cluster, &self.name).await?;
+            self.rights = Rights::review(&self.cluster, config).await?;
             (self.next_review, self.head_read_for) = (Instant::now() + REVIEW_INTERVAL, None);
         }
         if !self.rights.get_head {
@@ -158,7 +159,7 @@ impl Page for ConfigPage {
         if !(self.reports.is_settled() && self.pods.is_settled()) {
             return None;
         }
-        let read = Box::pin(self.read_unwatched(config.resource_version())).await;
+        let read = Box::pin(self.read_unwatched(&config)).await;
         let mut problems = [
             self.config.problems(),
             self.reports.problems(),

@@ -223,6 +223,12 @@ async fn preview(
         names::HEAD_TYPE,
     )
     .await?;
+    let bundle = match live.zip(head.as_ref()) {
+        Some((live, head)) if Box::pin(is_other_form(cluster, live, head, &bundle)).await? => {
+            head.bundle.clone()
+        }
+        _ => bundle,
+    };
     (preview.effect, preview.message) = effect(config, head.as_ref(), &bundle.hash());
     let mut denial = None;
     if let (Effect::RolledOut, Some(head)) = (preview.effect, &head) {
@@ -266,6 +272,25 @@ async fn preview(
         Err(error) => note(&format!("pods are not shown: {error}")),
     }
     Ok(preview)
+}
+
+/// Whether these files are the published ones, which another version has rendered in another form.
+async fn is_other_form(
+    cluster: &Cluster,
+    live: &DistributedConfig,
+    head: &Head,
+    files: &Bundle,
+) -> Result<bool> {
+    if files.hash() == head.hash || live.spec.workload.is_some() {
+        return Ok(false);
+    }
+    // The manifests may replace sources that the user cannot read.
+    let Ok(stored) = sources::fetch_all(cluster, live).await else {
+        return Ok(false);
+    };
+    let today = resolve_change(live, &stored, None);
+    Ok(today.is_ok_and(|today| today.bundle.hash() == files.hash())
+        && crate::observed::gives(cluster, live, head).await?)
 }
 
 /// Notes the warnings about a change, and returns why it would be held as an accident.

@@ -277,6 +277,40 @@ async fn commands_take_a_workload_for_its_config() {
 }
 
 #[tokio::test]
+async fn the_dashboard_gets_the_rejected_change() {
+    let env = TestEnv::with_workload("rejected").await;
+    env.protect().await;
+    let at = jiff::Timestamp::UNIX_EPOCH;
+    let bad = Head::next(None, 4, env.resolve_bundle(1, "hunter3"), at);
+    env.create(bad.to_log_secret(&env.config)).await;
+    let containers = json!([{"name": "app", "log": "port 1 is closed"}]);
+    let failed = json!({"hash": bad.hash, "name": "front-1", "containers": containers});
+    env.kubectl(&format!(
+        "create secret generic web.quorate-failure --type=quorate.io/failure --from-file=failure.json={}",
+        env.file(&failed.to_string())
+    ));
+    let (_dashboard, mut lines) = env.follow("dashboard");
+    let url = lines.next_line().await.unwrap().unwrap();
+    let (_, url) = url.split_once("http://").unwrap();
+    let (address, token) = url.split_once("/#token=").unwrap();
+    // The control: the log is that of other content.
+    for (hash, has_log) in [(bad.hash.as_str(), true), ("sha256:4444", false)] {
+        let rollback = json!({"revision": 4, "hash": hash, "reason": "crashed", "at": at});
+        env.set_rolled_back(serde_json::from_value(rollback).unwrap())
+            .await;
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        let request = format!(
+            "GET /api/configs/rejected/web/rejected HTTP/1.0\r\nhost: {address}\r\nauthorization: Bearer {token}\r\n\r\n"
+        );
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let page = line_with(stream, "containers").await;
+        assert_contains(&page, &["-port: 8443", "+port: 1", "db.env"]);
+        assert_eq!(page.contains("port 1 is closed"), has_log, "{page}");
+        assert!(!page.contains("hunter"), "{page}");
+    }
+}
+
+#[tokio::test]
 async fn watch_waits_for_the_config_and_the_workload() {
     let env = TestEnv::with_workload("awaited").await;
     let watch = "watch deploy/front --timeout=1s";

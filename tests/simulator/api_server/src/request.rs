@@ -59,6 +59,10 @@ impl Target {
             all => ("", all),
         };
         let part = |index| parts.get(index).copied().unwrap_or_default();
+        // No kubelet serves logs.
+        if part(2) == "log" {
+            return Err(Status::not_found(path));
+        }
         let query: BTreeMap<_, _> = form_urlencoded::parse(query.as_bytes())
             .into_owned()
             .collect();

@@ -1,0 +1,334 @@
+//! Keeps the end of a failed pod's log, before the rollback has its workload delete that pod.
+//!
+//! Guarantees that the text reaches only the Secret `NAME.quorate-failure`, and that a rollback
+//! waits at most [`TIME_LIMIT`] for it.
+
+use std::time::Duration;
+
+use futures::{AsyncReadExt, future::join_all};
+use k8s_openapi::{
+    ByteString,
+    api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, Secret},
+};
+use kube::{
+    Api, Client, Resource, ResourceExt,
+    api::{LogParams, ObjectMeta, PostParams},
+};
+use quorate_crds::{DistributedConfig, names};
+use quorate_resolve::{
+    SourceKind, Sources,
+    failure::{self, FailedContainer, FailedPod, excerpt},
+};
+use tokio::time::{Instant, timeout_at};
+
+use crate::{
+    Key, Operator,
+    api::{ApiError, call, found},
+    observe::pods,
+    store::HeadSnapshot,
+};
+
+/// How long the reads and the write may take together, and how long kubelet may take of that.
+const TIME_LIMIT: Duration = Duration::from_secs(3);
+const LOG_TIME_LIMIT: Duration = Duration::from_secs(2);
+
+const MAX_CONTAINERS: usize = 3;
+
+/// The most lines and bytes that are read of a log.
+const MAX_LINES: i64 = 100;
+const MAX_READ_BYTES: u32 = 256 << 10;
+
+/// Keeps the log after a rollback that the status does not show yet. A failure is only logged.
+pub(super) async fn keep(
+    operator: &Operator,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+    sources: &Sources,
+) {
+    let shown = config.status.as_ref().and_then(|status| status.rolled_back);
+    let rollback = (snapshot.head()).and_then(|head| head.rollout_state.rolled_back.as_ref());
+    let Some(rollback) = rollback.filter(|rollback| Some(rollback.revision) != shown) else {
+        return;
+    };
+    // Pods with a sidecar stay, and so do their logs.
+    let inputs = pods::rollout_inputs(&operator.store, config, snapshot);
+    let tried = (inputs.pinned.iter())
+        .filter(|pinned| pinned.hash.as_ref() == Some(&rollback.hash))
+        .map(|pinned| &pinned.pod);
+    let worst = tried.max_by_key(|pod| (!pod.terminating, !pod.ready, pod.health.crashes()));
+    let Some(pod) = worst else {
+        return;
+    };
+    let secrets = (sources.keys.iter())
+        .filter(|(source, _)| source.kind == SourceKind::Secret)
+        .filter_map(|(_, keys)| keys.as_ref())
+        .flat_map(|keys| keys.0.values().map(Vec::as_slice));
+    let keeper = Keeper {
+        client: &operator.client,
+        config,
+        secrets: secrets.collect(),
+        began: Instant::now(),
+    };
+    let kept = keeper.keep(&pod.name, &rollback.hash);
+    let problem = match timeout_at(keeper.began + TIME_LIMIT, Box::pin(kept)).await {
+        Ok(Ok(())) => return,
+        Ok(Err(error)) => error.to_string(),
+        Err(error) => error.to_string(),
+    };
+    tracing::info!(config = %Key::of(config), pod = pod.name, problem, "the log of a failed pod is not kept");
+}
+
+struct Keeper<'a> {
+    client: &'a Client,
+    config: &'a DistributedConfig,
+    /// The values of the Secrets among the config's sources.
+    secrets: Vec<&'a [u8]>,
+    began: Instant,
+}
+
+impl Keeper<'_> {
+    async fn keep(&self, name: &str, hash: &str) -> Result<(), ApiError> {
+        let pods: Api<Pod> = Api::namespaced(self.client.clone(), &Key::of(self.config).namespace);
+        let pod = found(call(|| format!("get Pod {name}"), pods.get(name)).await)?;
+        let status = pod.and_then(|pod| pod.status).unwrap_or_default();
+        let statuses = [status.init_container_statuses, status.container_statuses];
+        let statuses: Vec<_> = statuses.into_iter().flatten().flatten().collect();
+        let read = suspects(&statuses).map(|status| self.last_words(&pods, name, status));
+        let mut containers = join_all(read).await;
+        containers.retain(|container| !container.log.is_empty() || !container.message.is_empty());
+        if containers.is_empty() {
+            return Ok(());
+        }
+        let failed = FailedPod {
+            hash: hash.to_owned(),
+            name: name.to_owned(),
+            containers,
+        };
+        self.store(&failed).await
+    }
+
+    async fn last_words(
+        &self,
+        pods: &Api<Pod>,
+        pod: &str,
+        status: &ContainerStatus,
+    ) -> FailedContainer {
+        let state = status.state.clone().unwrap_or_default();
+        let has_restarted = state.running.is_some() && crash(status).is_some();
+        let read = async {
+            let log = read_log(pods, pod, &status.name, has_restarted).await?;
+            if log.is_empty() && crash(status).is_some() {
+                // The container may have started again since its status was read.
+                return read_log(pods, pod, &status.name, !has_restarted).await;
+            }
+            Ok(log)
+        };
+        let log = match timeout_at(self.began + LOG_TIME_LIMIT, read).await {
+            Ok(read) => read.map_err(|error| error.to_string()),
+            Err(error) => Err(error.to_string()),
+        };
+        let log = log.unwrap_or_else(|problem| {
+            tracing::info!(config = %Key::of(self.config), pod, problem, "the log of a failed pod cannot be read");
+            Vec::new()
+        });
+        let message = match crash(status) {
+            Some(crash) => crash.message.clone(),
+            None => state.waiting.and_then(|waiting| waiting.message),
+        };
+        let log = excerpt(&log, &self.secrets);
+        let message = excerpt(message.unwrap_or_default().as_bytes(), &self.secrets);
+        FailedContainer {
+            name: status.name.clone(),
+            // With `FallbackToLogsOnError`, the message is the log.
+            message: if log.contains(&message) {
+                String::new()
+            } else {
+                message
+            },
+            log,
+        }
+    }
+
+    /// Replaces the Secret of an earlier rollback, and no other Secret of that name.
+    async fn store(&self, failed: &FailedPod) -> Result<(), ApiError> {
+        let key = Key::of(self.config);
+        let secrets: Api<Secret> = Api::namespaced(self.client.clone(), &key.namespace);
+        let mut secret = secret(self.config, failed);
+        let (name, params) = (secret.name_any(), PostParams::default());
+        let earlier = found(call(|| format!("get Secret {name}"), secrets.get(&name)).await)?;
+        let write = || format!("write Secret {name}");
+        match earlier.filter(|earlier| earlier.type_ == secret.type_) {
+            Some(earlier) => {
+                secret.metadata.resource_version = earlier.metadata.resource_version;
+                call(write, secrets.replace(&name, &params, &secret)).await?
+            }
+            None => call(write, secrets.create(&params, &secret)).await?,
+        };
+        Ok(())
+    }
+}
+
+async fn read_log(
+    pods: &Api<Pod>,
+    pod: &str,
+    container: &str,
+    previous: bool,
+) -> kube::Result<Vec<u8>> {
+    let params = LogParams {
+        container: Some(container.to_owned()),
+        previous,
+        tail_lines: Some(MAX_LINES),
+        limit_bytes: Some(MAX_READ_BYTES.into()),
+        ..LogParams::default()
+    };
+    let stream = pods.log_stream(pod, &params).await?;
+    let (mut bounded, mut log) = (Box::pin(stream.take(MAX_READ_BYTES.into())), Vec::new());
+    let read = bounded.read_to_end(&mut log).await;
+    read.map(|_| log).map_err(kube::Error::ReadEvents)
+}
+
+/// The last end of a container, unless it has done its work.
+fn crash(status: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+    let mut states = status.state.iter().chain(&status.last_state);
+    let end = states.find_map(|state| state.terminated.as_ref())?;
+    (end.exit_code != 0 || !status.ready).then_some(end)
+}
+
+/// The containers that have crashed, or else the unready ones, or else those that run.
+fn suspects(statuses: &[ContainerStatus]) -> impl Iterator<Item = &ContainerStatus> {
+    let suspicion = |status: &ContainerStatus| {
+        let state = status.state.as_ref();
+        let is_running = state.is_some_and(|state| state.running.is_some());
+        let waiting = state.and_then(|state| state.waiting.as_ref());
+        let has_reason = waiting.is_some_and(|waiting| waiting.message.is_some());
+        let is_unready = !status.ready && (is_running || has_reason);
+        (crash(status).is_some(), is_unready, is_running)
+    };
+    let gravest = statuses.iter().map(suspicion).max().unwrap_or_default();
+    let is_suspect = move |status: &&ContainerStatus| match gravest {
+        (true, ..) => suspicion(status).0,
+        (_, true, _) => suspicion(status).1,
+        _ => suspicion(status).2,
+    };
+    statuses.iter().filter(is_suspect).take(MAX_CONTAINERS)
+}
+
+fn secret(config: &DistributedConfig, failed: &FailedPod) -> Secret {
+    let labels = [
+        ("app.kubernetes.io/managed-by", "quorate".to_owned()),
+        (names::LABEL_CONFIG, config.name_any()),
+        (names::LABEL_KIND, "failure".to_owned()),
+    ];
+    // Strings: serializing them cannot fail.
+    let json = serde_json::to_vec(failed).unwrap_or_default();
+    Secret {
+        metadata: ObjectMeta {
+            name: Some(failure::secret_name(&config.name_any())),
+            namespace: config.namespace(),
+            labels: Some(labels.map(|(key, value)| (key.to_owned(), value)).into()),
+            owner_references: config.owner_ref(&()).map(|owner| vec![owner]),
+            ..ObjectMeta::default()
+        },
+        type_: Some(failure::TYPE.to_owned()),
+        data: Some([(failure::KEY.to_owned(), ByteString(json))].into()),
+        ..Secret::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{convert::Infallible, sync::Arc};
+
+    use http::{Method, Request, Response};
+    use kube::client::Body;
+    use parking_lot::Mutex;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn container(name: &str, ready: bool, state: &Value, last: &Value) -> Value {
+        json!({"name": name, "ready": ready, "state": state, "lastState": last,
+            "image": "", "imageID": "", "restartCount": 0})
+    }
+
+    /// Returns what is stored for a pod. Each log names its container and run, and has a password.
+    async fn kept(containers: &[Value], kubelet_hangs: bool) -> Vec<[String; 3]> {
+        let pod = json!({"status": {"containerStatuses": containers}}).to_string();
+        let stored = Arc::new(Mutex::new(None));
+        let written = Arc::clone(&stored);
+        let service = tower::service_fn(move |request: Request<Body>| {
+            let (pod, written) = (pod.clone(), Arc::clone(&written));
+            async move {
+                let uri = request.uri().to_string();
+                let (code, body) = if request.method() == Method::POST {
+                    let body = request.into_body().collect_bytes().await.unwrap();
+                    *written.lock() = Some(serde_json::from_slice::<Secret>(&body).unwrap());
+                    (201, "{}".to_owned())
+                } else if let Some((_, rest)) = uri.split_once("container=") {
+                    if kubelet_hangs {
+                        std::future::pending::<()>().await;
+                    }
+                    let name = rest.split('&').next().unwrap();
+                    let run = ["current", "previous"][usize::from(uri.contains("previous=true"))];
+                    (200, format!("{run} {name} hunter2"))
+                } else if uri.contains("/pods/") {
+                    (200, pod)
+                } else {
+                    let status = json!({"status": "Failure", "reason": "NotFound", "code": 404});
+                    (404, status.to_string())
+                };
+                let response = Response::builder().status(code);
+                Ok::<_, Infallible>(response.body(Body::from(body.into_bytes())).unwrap())
+            }
+        });
+        let config = json!({"metadata": {"name": "web", "namespace": "shop"}, "spec": {}});
+        let keeper = Keeper {
+            client: &Client::new(service, "shop"),
+            config: &serde_json::from_value(config).unwrap(),
+            secrets: vec![b"hunter2"],
+            began: Instant::now(),
+        };
+        keeper.keep("web-1", "sha256:1").await.unwrap();
+        assert!(keeper.began.elapsed() < TIME_LIMIT);
+        let data = stored.lock().take().and_then(|secret| secret.data);
+        let failed = data.map(|data| serde_json::from_slice(&data[failure::KEY].0).unwrap());
+        let containers = failed.map(|failed: FailedPod| failed.containers);
+        let texts = |kept: FailedContainer| [kept.name, kept.message, kept.log];
+        containers.into_iter().flatten().map(texts).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_failed_run_of_the_failed_container_is_kept() {
+        let (none, running) = (json!({}), json!({"running": {}}));
+        let waiting = json!({"waiting": {"message": "back-off"}});
+        let crashed = json!({"terminated": {"exitCode": 3, "message": "bad hunter2"}});
+        let done = json!({"terminated": {"exitCode": 0}});
+        let others = [
+            container("init", true, &done, &crashed),
+            container("proxy", true, &running, &none),
+        ];
+        for (state, last, message, log) in [
+            (&waiting, &crashed, "bad «redacted»", "current"),
+            (&crashed, &none, "bad «redacted»", "current"),
+            (&running, &crashed, "bad «redacted»", "previous"),
+            (&running, &none, "", "current"),
+            (&waiting, &none, "back-off", "current"),
+        ] {
+            let all = [&others[..], &[container("app", false, state, last)]].concat();
+            let log = format!("{log} app «redacted»");
+            assert_eq!(kept(&all, false).await, [["app", message, &log]]);
+        }
+        // After a failed gate, every running container is a witness.
+        let expected = [["proxy", "", "current proxy «redacted»"]];
+        assert_eq!(kept(&others, false).await, expected);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_kubelet_that_hangs_costs_only_the_log() {
+        let crashed = json!({"terminated": {"exitCode": 3, "message": "bad"}});
+        let with_message = [container("app", false, &crashed, &json!({}))];
+        assert_eq!(kept(&with_message, true).await, [["app", "bad", ""]]);
+        let silent = [container("app", false, &json!({"running": {}}), &json!({}))];
+        assert!(kept(&silent, true).await.is_empty());
+    }
+}
