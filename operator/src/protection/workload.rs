@@ -66,7 +66,10 @@ impl Workload<'_> {
         }
         let with_content = async |mut version: TemplateVersion| {
             let mut known = before.iter().flat_map(|before| &before.versions);
-            if let Some(known) = known.find(|known| known.uid == version.uid) {
+            // The record of a version that returns may have been erased meanwhile.
+            let has_returned = version.template == workload.template
+                && before.is_some_and(|before| before.template != workload.template);
+            if let Some(known) = known.find(|known| known.uid == version.uid && !has_returned) {
                 (version.content, version.absent) = (known.content.clone(), known.absent.clone());
             }
             if version.content.is_none()

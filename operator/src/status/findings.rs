@@ -27,6 +27,8 @@ pub struct Findings {
     pub outdated_by: BTreeMap<Source, Timestamp>,
     /// The state that its head needs before any decision.
     pub upkeep: Option<RolloutState>,
+    /// How these sources differ from the published content, while they are held back.
+    pub change: super::Change,
     /// The sources whose changes are not published.
     pub waiting: Vec<String>,
     /// The certificates that pods have.

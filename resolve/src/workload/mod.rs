@@ -153,7 +153,7 @@ impl Content {
 
     fn lacks(&mut self, source: &Source, what: &str) {
         self.incomplete.insert(source.clone());
-        let reason = format!("{source} {what}, and no pod can start without it");
+        let reason = format!("{source} {what}, and the pods require it");
         self.problems
             .push(Problem::new(ProblemKind::SourceMissing, reason));
     }
