@@ -222,8 +222,11 @@ impl Inspection<'_> {
                 _ if is_at_rest(run) => self.changed(head, &survey, content),
                 _ => BTreeSet::new(),
             };
-            let held = content.filter(|_| !is_published);
-            let change = held.map(|content| Change::between(&survey, &content.bundle));
+            let unpublished = content.filter(|_| !is_published);
+            let change = unpublished.map(|content| {
+                let files = desired.map_or(&content.bundle, |desired| &desired.bundle);
+                Change::between(&survey, files).as_seen(&run.findings.lacking)
+            });
             let certificates = self.certificates(&survey, content).await?;
             Ok::<_, RunError>((waiting, certificates, change))
         };

@@ -17,7 +17,7 @@ use quorate_resolve::{
     workload::{Source, copies},
 };
 
-use super::{MAX_NOTE_BYTES, truncated};
+use super::{LackingSource, MAX_NOTE_BYTES, truncated};
 use crate::{Reason, decide::facts::words::name_list};
 
 /// How the sources of a protected workload differ from the published content.
@@ -66,6 +66,15 @@ impl Change {
             }
         }
         change
+    }
+
+    /// Leaves out the sources in which pods would see no difference, and the earlier names of those
+    /// that were renamed.
+    #[must_use]
+    pub fn as_seen(mut self, lacking: &[LackingSource]) -> Self {
+        let is_lacking = |source: &Source| lacking.iter().any(|lacking| lacking.source == *source);
+        self.keys.retain(|source, _| lacking.is_empty() || is_lacking(source));
+        self
     }
 
     fn add(&mut self, source: &Source, key: &str) {
