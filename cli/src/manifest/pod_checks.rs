@@ -3,12 +3,15 @@
 //! What admission denies is a problem. All else is a warning, because the cluster may have objects
 //! that the files lack.
 
+use std::collections::BTreeSet;
+
 use kube::core::{Selector, SelectorExt};
 use quorate_crds::{DistributedConfig, ProtectedWorkload, WorkloadRef, names::RESTART_ON};
 use quorate_injection::{
     InjectionProblem, LABEL, Parameters, Request, files, inject,
     parameters::SETTINGS,
     platform,
+    protection::Settings,
     request::{PREFIX, list},
 };
 use quorate_resolve::{SourceKind, SourceRef, Sources, required};
@@ -51,6 +54,7 @@ pub fn check(manifests: &Manifests, allow_missing: bool) -> PodFindings {
     for template in &templates {
         checker.admission(template, &mut found);
         found.warnings.extend(checker.unknown_configs(template));
+        found.warnings.extend(ignored_settings(template));
         for config in checker.beside(template.owner) {
             let pair = config.decoded.as_ref().map(|decoded| Pair {
                 template,
@@ -75,6 +79,31 @@ pub fn check(manifests: &Manifests, allow_missing: bool) -> PodFindings {
         let configs = checker.configs.iter();
         let warnings = configs.flat_map(|config| checker.unknown_workloads(config));
         found.warnings.extend(warnings);
+    }
+    found
+}
+
+/// The settings of protection whose values the operator would ignore.
+fn ignored_settings(template: &Template<'_>) -> Vec<Finding> {
+    let (owner, mut found) = (template.owner, Vec::new());
+    if !["Deployment", "StatefulSet", "DaemonSet"].contains(&owner.text(&["kind"])) {
+        return found;
+    }
+    let workload = owner.node.value();
+    let holders = [&workload, &template.pod].into_iter();
+    let annotations = holders.filter_map(|holder| holder["metadata"]["annotations"].as_object());
+    let names: BTreeSet<&str> = annotations.flatten().map(|(name, _)| &**name).collect();
+    for name in names {
+        let field = ["metadata", "annotations", name];
+        let values = [Some(owner.text(&field)), template.annotation(name).as_str()];
+        let alone = Settings::read(|asked| if asked == name { values } else { [None; 2] });
+        found.extend(alone.warnings.into_iter().map(|reason| {
+            if owner.text(&field).is_empty() {
+                template.at_annotation(name, reason)
+            } else {
+                owner.finding(&field, reason)
+            }
+        }));
     }
     found
 }

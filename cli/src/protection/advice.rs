@@ -2,10 +2,10 @@
 
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, OutputKind, names::PROTECT};
+use quorate_injection::protection::{Level, Settings};
 use quorate_resolve::workload::{Reference, references};
 use serde_json::Value;
 
-use super::annotated;
 use crate::manifest::pods::volume_annotation;
 
 const HOOKS: [&str; 4] = ["http", "signal", "command", "exec"];
@@ -30,7 +30,8 @@ pub fn gaps(config: &DistributedConfig, workload: &Value, is_restarted: bool) ->
         return Vec::new();
     }
     let template = &workload["spec"]["template"];
-    let variables = variables(config, template).filter(|_| annotated(workload) != Some(true));
+    let is_protected = Settings::of(workload).level > Some(Level::Off);
+    let variables = variables(config, template).filter(|_| !is_protected);
     let checksum = checksum(&config.name_any(), template, is_restarted);
     checksum.into_iter().chain(variables).collect()
 }

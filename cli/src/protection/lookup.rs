@@ -5,8 +5,9 @@ use std::time::Duration;
 use futures::StreamExt;
 use kube::{ResourceExt, api::ListParams, runtime::watcher::Event};
 use quorate_crds::{DistributedConfig, WorkloadRef};
+use quorate_injection::protection::Level;
 
-use super::{Support, argument, describe, is_requested, read};
+use super::{Support, argument, describe, read, requested_level};
 use crate::{
     cluster::{Cluster, list_views},
     exit::{CliError, Result},
@@ -50,12 +51,17 @@ fn protects(config: &DistributedConfig, workload: &WorkloadRef) -> bool {
 
 /// The oldest config that a user has written goes before the one that the workload owns.
 fn choose(configs: Vec<DistributedConfig>, workload: &WorkloadRef) -> Option<DistributedConfig> {
-    let kind = format!("{:?}", workload.kind);
     configs.into_iter().min_by_key(|config| {
-        let mut owners = config.owner_references().iter();
-        let is_created = owners.any(|owner| owner.kind == kind && owner.name == workload.name);
+        let is_created = is_generated(config, workload);
         (is_created, config.creation_timestamp(), config.name_any())
     })
+}
+
+/// Whether the operator has made a config from the annotations of this workload.
+pub fn is_generated(config: &DistributedConfig, workload: &WorkloadRef) -> bool {
+    let kind = format!("{:?}", workload.kind);
+    let mut owners = config.owner_references().iter();
+    owners.any(|owner| owner.kind == kind && owner.name == workload.name)
 }
 
 async fn require(
@@ -67,7 +73,7 @@ async fn require(
         return Ok(config);
     }
     let (what, argument) = (describe(cluster, workload), argument(workload));
-    if !is_requested(cluster, &read(cluster, workload).await?).await? {
+    if requested_level(cluster, &read(cluster, workload).await?).await? == Level::Off {
         return Err(CliError::not_found(format!(
             "{what} is not protected: `kubectl quorate protect {argument}` shows what that would do, and --apply does it"
         )));

@@ -11,10 +11,14 @@ use kube::{
     api::{ApiResource, DynamicObject, GroupVersionKind},
 };
 use quorate_client::ApiError;
-use quorate_crds::{ProtectedWorkload, WorkloadRef, names::PROTECT};
+use quorate_crds::{
+    ProtectedWorkload, WorkloadRef,
+    names::{PROTECT, STAMP},
+};
+use quorate_injection::protection::{Level, Settings};
 use quorate_resolve::{
     Keys,
-    workload::{Content, Found, MAX_SOURCES, Source, Use},
+    workload::{Content, Found, MAX_SOURCES, Source, Use, uses_within},
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -55,15 +59,14 @@ pub async fn read(cluster: &Cluster, workload: &WorkloadRef) -> Result<Value> {
     Ok(serde_json::json!(object))
 }
 
-/// What the annotation of a workload, or else that of its pod template, says.
-pub fn annotated(workload: &Value) -> Option<bool> {
-    let of = |object: &Value| {
-        object["metadata"]["annotations"][PROTECT]
-            .as_str()?
-            .parse()
-            .ok()
-    };
-    of(workload).or_else(|| of(&workload["spec"]["template"]))
+/// Whether the pod template of a workload has been protected.
+pub fn has_stamp(workload: &Value) -> bool {
+    !workload["spec"]["template"]["metadata"]["annotations"][STAMP].is_null()
+}
+
+/// Whether a workload replaces no pod by itself.
+pub fn keeps_its_pods(workload: &Value) -> bool {
+    workload["spec"]["updateStrategy"]["type"] == "OnDelete"
 }
 
 /// Returns the reference to the controller that owns a workload.
@@ -72,26 +75,31 @@ pub fn controller(workload: &Value) -> Option<&Value> {
     owners.iter().find(|owner| owner["controller"] == true)
 }
 
-/// Whether an annotation or the namespace's label asks for the protection of a workload. A
-/// namespace that the user may not read counts as having no label.
-pub async fn is_requested(cluster: &Cluster, workload: &Value) -> Result<bool> {
-    if let Some(is_requested) = annotated(workload) {
-        return Ok(is_requested);
+/// What an annotation, or else the namespace's label, asks for a workload. A namespace that the
+/// user may not read counts as having no label.
+pub async fn requested_level(cluster: &Cluster, workload: &Value) -> Result<Level> {
+    if let Some(level) = Settings::of(workload).level {
+        return Ok(level);
+    }
+    if !follows_its_namespace(workload) {
+        return Ok(Level::Off);
     }
     let (api, name) = (
         Api::<Namespace>::all(cluster.client.clone()),
         &cluster.namespace,
     );
     match call(&format!("get Namespace {name}"), api.get_metadata(name)).await {
-        Err(error) if error.code() == Some(403) => Ok(false),
+        Err(error) if error.code() == Some(403) => Ok(Level::Off),
         namespace => {
-            let is_labelled = namespace?
-                .labels()
-                .get(PROTECT)
-                .is_some_and(|it| it == "true");
-            Ok(is_labelled && controller(workload).is_none())
+            let namespace = namespace?;
+            let label = namespace.labels().get(PROTECT);
+            Ok((label.and_then(|value| Level::parse(value))).unwrap_or(Level::Off))
         }
     }
+}
+
+fn follows_its_namespace(workload: &Value) -> bool {
+    controller(workload).is_none() && (has_stamp(workload) || !keeps_its_pods(workload))
 }
 
 /// Whether an operator protects the workloads of a namespace.
@@ -157,9 +165,16 @@ impl Support {
 }
 
 /// A source that exists.
+#[derive(Clone, Default)]
 pub struct Stored {
     pub keys: Arc<Keys>,
+    /// The keys in a ConfigMap's `binaryData`.
+    pub binary_keys: Vec<String>,
     pub has_controller: bool,
+    /// Whether it has `reloader.stakater.com/match: "true"`.
+    pub is_matched_by_reloader: bool,
+    /// Whether it has `reloader.stakater.com/ignore: "true"`.
+    pub is_ignored_by_reloader: bool,
 }
 
 /// The sources of a pod template, read with the user's permissions.
@@ -172,10 +187,10 @@ pub struct Inventory {
 }
 
 impl Inventory {
-    /// Reads the sources of a pod template.
-    pub async fn read(cluster: &Cluster, template: &Value) -> Result<Self> {
+    /// Reads the sources of a workload's pod template.
+    pub async fn read(cluster: &Cluster, workload: &Value) -> Result<Self> {
         let mut all = Self {
-            uses: quorate_resolve::workload::uses(template),
+            uses: uses_within(&workload["spec"]["template"], workload),
             ..Self::default()
         };
         for source in all.uses.keys().take(MAX_SOURCES) {
@@ -195,12 +210,18 @@ impl Inventory {
         for (source, usage) in &mut uses {
             usage.is_required &= !self.forbidden.contains_key(source);
         }
-        Content::of(workload, &uses, |source| {
+        let mut content = Content::of(workload, &uses, |source| {
             self.stored.get(source).map(|stored| Found {
                 keys: &stored.keys,
                 has_controller: stored.has_controller,
             })
-        })
+        });
+        for (source, stored) in &self.stored {
+            for key in &stored.binary_keys {
+                content.mark_as_binary(source, key);
+            }
+        }
+        content
     }
 }
 
@@ -213,8 +234,12 @@ async fn read_source(
         Keys: for<'a> From<&'a K>,
     {
         let mut owners = object.owner_references().iter();
+        let is_marked = |key| (object.annotations().get(key)).is_some_and(|value| value == "true");
         Stored {
             keys: Arc::new(Keys::from(object)),
+            binary_keys: Vec::new(),
+            is_matched_by_reloader: is_marked("reloader.stakater.com/match"),
+            is_ignored_by_reloader: is_marked("reloader.stakater.com/ignore"),
             has_controller: owners.any(|owner| owner.controller == Some(true)),
         }
     }
@@ -225,13 +250,27 @@ async fn read_source(
     } else {
         let maps = Api::namespaced(cluster.client.clone(), &cluster.namespace);
         let map = call(&what, maps.get_opt(&source.name)).await?;
-        map.as_ref().map(stored::<ConfigMap>)
+        map.as_ref().map(|map: &ConfigMap| Stored {
+            binary_keys: (map.binary_data.iter().flat_map(BTreeMap::keys).cloned()).collect(),
+            ..stored(map)
+        })
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_label_leaves_on_delete_alone_until_it_has_a_stamp() {
+        let workload = |strategy: &str, stamp: Option<&str>| {
+            serde_json::json!({"spec": {"updateStrategy": {"type": strategy},
+                "template": {"metadata": {"annotations": {STAMP: stamp}}}}})
+        };
+        assert!(follows_its_namespace(&workload("RollingUpdate", None)));
+        assert!(!follows_its_namespace(&workload("OnDelete", None)));
+        assert!(follows_its_namespace(&workload("OnDelete", Some("1"))));
+    }
 
     #[test]
     fn the_operator_of_the_namespace_needs_the_flag() {

@@ -2,14 +2,18 @@
 
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, ProtectedWorkload};
-use quorate_resolve::{Sources, workload::with_files};
+use quorate_injection::protection::{Level, Settings};
+use quorate_resolve::{
+    Sources,
+    workload::{Live, with_files},
+};
 use serde_json::Value;
 
 use crate::{
     cluster::Cluster,
     exit::{CliError, Result},
     manifest::objects::Manifests,
-    protection::{self, Inventory, Stored},
+    protection::{self, Inventory, Stored, lookup},
 };
 
 /// Returns the config's workload, if the manifests have it. `namespace` is their default.
@@ -48,23 +52,28 @@ pub async fn expand(
     workload: Option<Value>,
     given: &Sources,
 ) -> Result<(DistributedConfig, Sources)> {
+    let target = protected.reference();
+    // The annotations in the manifests will fill a generated config anew.
+    let annotated = (workload.as_ref()).filter(|_| lookup::is_generated(config, &target));
+    let annotated = annotated.map(|workload| Settings::of(workload).choices(&target, Level::Off));
+    let protected = annotated.as_ref().unwrap_or(protected);
     let workload = match workload {
         Some(workload) => workload,
-        None => protection::read(cluster, &protected.reference()).await?,
+        None => protection::read(cluster, &target).await?,
     };
-    let mut inventory = Inventory::read(cluster, &workload["spec"]["template"]).await?;
+    let mut inventory = Inventory::read(cluster, &workload).await?;
+    let live = inventory.content(protected).live;
     let mut sources = Sources::default();
     for source in inventory.uses.keys() {
         let reference = source.within(&cluster.namespace);
         if let Some(Some(keys)) = given.keys.get(&reference) {
-            let old = inventory.stored.get(source);
             let stored = Stored {
                 keys: keys.clone(),
-                has_controller: old.is_some_and(|old| old.has_controller),
+                ..inventory.stored.get(source).cloned().unwrap_or_default()
             };
             inventory.stored.insert(source.clone(), stored);
         } else if let Some(error) = inventory.forbidden.get(source)
-            && !protected.live.contains(&source.to_string())
+            && live.get(source) != Some(&Live::Chosen)
         {
             return Err(CliError::new(error.to_string()));
         }

@@ -1,21 +1,22 @@
 //! What protection cannot judge in a workload, and what it costs there. Pure.
 
-use quorate_crds::{WorkloadKind, names::STAMP};
+use quorate_crds::WorkloadKind;
 use quorate_injection::request::list;
 use quorate_resolve::workload::{Content, copies, references};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::protection::controller;
+use super::dependencies;
+use crate::protection::{controller, has_stamp, keeps_its_pods};
 
 /// A warning, with a reason for scripts.
 #[derive(Debug, Serialize)]
 pub struct Caveat {
-    reason: &'static str,
+    pub reason: &'static str,
     pub message: String,
 }
 
-fn caveat(reason: &'static str, message: impl Into<String>) -> Caveat {
+pub fn caveat(reason: &'static str, message: impl Into<String>) -> Caveat {
     Caveat {
         reason,
         message: message.into(),
@@ -34,14 +35,13 @@ pub fn of(kind: WorkloadKind, workload: &Value, content: &Content) -> Vec<Caveat
         reloader(workload),
         owner(workload),
         copied_sources(template, content),
-        template["metadata"]["annotations"][STAMP]
-            .is_null()
-            .then(|| {
-                caveat(
-                    "ReplacesPods",
-                    "turning protection on replaces the pods once",
-                )
-            }),
+        dependencies::of_the_webhook(kind, workload),
+        (!has_stamp(workload) && !keeps_its_pods(workload)).then(|| {
+            caveat(
+                "ReplacesPods",
+                "turning protection on replaces the pods once",
+            )
+        }),
     ];
     missing.chain(others.into_iter().flatten()).collect()
 }
@@ -59,7 +59,7 @@ fn readiness(template: &Value) -> Option<Caveat> {
         return None;
     };
     let message = format!(
-        "{gap}, so a pod that runs but does not work counts as healthy: add a probe that makes a request, or a gate in a config with spec.workload"
+        "{gap}, so a pod that runs but does not work counts as healthy: add a probe that makes a request, or a gate such as quorate.io/gate-http: 8080/health"
     );
     Some(caveat(reason, message))
 }
@@ -80,7 +80,7 @@ fn waits_for_a_person(workload: &Value) -> Option<Caveat> {
     } else if strategy["type"] == "OnDelete" {
         (
             "OnDelete",
-            "with the strategy OnDelete, a change reaches a pod, and is judged, only when you delete that pod",
+            "with the strategy OnDelete, mounted sources stay live, and a change of a copied source reaches a pod, and is judged, only when you delete that pod",
         )
     } else if strategy["rollingUpdate"]["partition"].as_i64() > Some(0) {
         (
@@ -121,7 +121,7 @@ fn first_batch(kind: WorkloadKind, workload: &Value) -> Option<Caveat> {
     } else if kind == WorkloadKind::Deployment {
         let seconds = workload["spec"]["minReadySeconds"].as_u64().unwrap_or(0);
         let message = format!(
-            "{}, so the first new pods get {seconds} s as a canary, and not the bake time: apply the manifest without that field, or with a higher value",
+            "{}, so the first new pods get {seconds} s as a canary, and not the bake time, and a failing release is not halted: apply the manifest without that field, or with a higher value",
             owner_of_min_ready(workload)?
         );
         caveat("NoCanaryWait", message)
@@ -180,6 +180,7 @@ fn reloader(workload: &Value) -> Option<Caveat> {
     let (key, _) = annotations.flatten().find(|(key, value)| {
         let name = key.split_once("reloader.stakater.com/");
         name.is_some_and(|(_, name)| ["auto", "search", "reload"].contains(&name))
+            && !key.contains(".exclude.")
             && *value != "false"
     })?;
     let message = format!("Reloader restarts the workload too: remove the annotation {key}");
@@ -208,7 +209,7 @@ fn copied_sources(template: &Value, content: &Content) -> Option<Caveat> {
         !usage.is_read_once && !usage.is_replaced && copied.contains_key(&reference.source)
     })?;
     let message = format!(
-        "the files of copied sources such as {} no longer change in running pods, so an application that reloads them gets restarts instead: spec.workload.live exempts a source",
+        "the files of copied sources such as {} no longer change in running pods, so an application that reloads them gets restarts instead: the annotation quorate.io/live or spec.workload.live exempts a source",
         updated.source
     );
     Some(caveat("NoReloads", message))
@@ -216,7 +217,10 @@ fn copied_sources(template: &Value, content: &Content) -> Option<Caveat> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_crds::WorkloadKind::{DaemonSet, Deployment, StatefulSet};
+    use quorate_crds::{
+        WorkloadKind::{DaemonSet, Deployment, StatefulSet},
+        names::STAMP,
+    };
     use serde_json::json;
 
     use super::*;

@@ -1,14 +1,27 @@
 //! `protect`: shows what `quorate.io/protect` covers in a workload, and sets it.
 
 mod caveats;
+mod dependencies;
+mod refusals;
+mod reloader;
+mod time_limit;
 
 use kube::{ResourceExt, api::Patch};
-use quorate_crds::{ProtectedWorkload, WorkloadKind, WorkloadRef, names::PROTECT};
+use quorate_crds::{
+    DistributedConfig, WorkloadKind, WorkloadRef,
+    names::{PROTECT, PROTECT_RELEASES},
+};
+use quorate_injection::protection::{Level, Settings};
 use quorate_resolve::workload::{Content, Source, Use};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use self::caveats::Caveat;
+use self::{
+    caveats::{Caveat, caveat},
+    refusals::Copies,
+    reloader::Translation,
+    time_limit::AddedTime,
+};
 use crate::{
     cluster::{Cluster, call},
     exit::{Exit, Result},
@@ -29,12 +42,18 @@ struct Coverage {
     name: String,
     /// Whether an annotation, a label or a config asks for protection.
     requested: bool,
+    /// Whether each change of the pod template gets a canary.
+    releases: bool,
     /// Whether this command has set the annotation.
     changed: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     config: Option<String>,
     operator: Support,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    added_time: Option<AddedTime>,
     sources: Vec<SourceRow>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reloader: Option<Translation>,
     warnings: Vec<Caveat>,
 }
 
@@ -62,28 +81,46 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &ProtectArgs) -> 
     let workload = &options.workload;
     let object = protection::read(cluster, workload).await?;
     let config = lookup::find(cluster, workload).await?;
-    let chosen = config.as_ref().and_then(|of| of.spec.workload.clone());
-    let chosen = chosen.unwrap_or_else(|| ProtectedWorkload::from(workload.clone()));
-    let inventory = Inventory::read(cluster, &object["spec"]["template"]).await?;
+    let settings = Settings::of(&object);
+    let level = protection::requested_level(cluster, &object).await?;
+    let spec = match &config {
+        Some(config) => json!(config.spec),
+        None => settings.config_spec(workload, level),
+    };
+    let chosen = (config.as_ref()).and_then(|config| config.spec.workload.clone());
+    let chosen = chosen.unwrap_or_else(|| settings.choices(workload, level));
+    let inventory = Inventory::read(cluster, &object).await?;
     let content = inventory.content(&chosen);
     let row = |(source, usage)| source_row(source, usage, &inventory, &content);
     let sources: Vec<SourceRow> = inventory.uses.iter().map(row).collect();
+    let added_time = AddedTime::of(workload.kind, &object, &spec);
+    let copies = Copies::of(&chosen, &inventory, &content);
+    let mut warnings = ignored_settings(&settings, config.as_ref(), workload);
+    warnings.extend(copies.refusals(cluster, config.is_none()).await);
+    warnings.extend(added_time.and_then(AddedTime::caveat));
+    warnings.extend(caveats::of(workload.kind, &object, &content));
     let applies = options.apply || printer.dry_run;
+    // The workload's annotation outweighs that of its pod template, and the namespace's label.
+    let value = match level {
+        Level::Releases => PROTECT_RELEASES,
+        Level::Off | Level::Sources => "true",
+    };
     let coverage = Coverage {
         namespace: cluster.namespace.clone(),
         kind: workload.kind,
         name: workload.name.clone(),
-        requested: applies
-            || config.is_some()
-            || protection::is_requested(cluster, &object).await?,
-        changed: applies && object["metadata"]["annotations"][PROTECT] != "true",
+        requested: applies || config.is_some() || level != Level::Off,
+        releases: chosen.releases,
+        changed: applies && object["metadata"]["annotations"][PROTECT] != value,
         config: config.map(|config| config.name_any()),
         operator: Support::read(cluster).await?,
-        warnings: caveats::of(workload.kind, &object, &content),
+        added_time,
         sources,
+        reloader: Translation::of(&object, &inventory, value),
+        warnings,
     };
     if coverage.changed {
-        annotate(cluster, workload, &object).await?;
+        annotate(cluster, workload, &object, value).await?;
     }
     printer.print(&coverage, |style| coverage.text(style))?;
     if !printer.output.is_text() && coverage.operator != Support::Enabled {
@@ -102,8 +139,29 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &ProtectArgs) -> 
     Ok(Exit::Ok)
 }
 
-async fn annotate(cluster: &Cluster, workload: &WorkloadRef, seen: &Value) -> Result<()> {
-    let metadata = json!({"uid": seen["metadata"]["uid"], "annotations": {PROTECT: "true"}});
+fn ignored_settings(
+    settings: &Settings,
+    config: Option<&DistributedConfig>,
+    workload: &WorkloadRef,
+) -> Vec<Caveat> {
+    let own = config.filter(|config| !lookup::is_generated(config, workload));
+    let outweighed = own.filter(|_| !settings.spec.is_null()).map(|config| {
+        let name = config.name_any();
+        format!(
+            "the settings in the annotations have no effect, because the config {name} has its own"
+        )
+    });
+    let messages = settings.warnings.iter().cloned().chain(outweighed);
+    (messages.map(|message| caveat("IgnoredSetting", message))).collect()
+}
+
+async fn annotate(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+    seen: &Value,
+    value: &str,
+) -> Result<()> {
+    let metadata = json!({"uid": seen["metadata"]["uid"], "annotations": {PROTECT: value}});
     let (params, patch) = (
         command_params(),
         Patch::Merge(json!({"metadata": metadata})),
@@ -148,12 +206,21 @@ impl Coverage {
             None => "off".into(),
         };
         fields.add("Protection", state);
+        let canaries = if self.releases {
+            "for changes of sources, and of the pod template"
+        } else {
+            "for changes of sources; with the value releases, also of the pod template"
+        };
+        fields.add("Canary", canaries);
         let tone = match self.operator {
             Support::Enabled => Tone::Good,
             Support::Unknown => Tone::Busy,
             Support::Disabled | Support::Unavailable | Support::Missing => Tone::Bad,
         };
         fields.add("Operator", style.paint(tone, self.operator.text()));
+        if let Some(added_time) = self.added_time {
+            fields.add("Time limit", added_time.advice());
+        }
         let row = |row: &SourceRow| {
             let tone = match row.state {
                 SourceState::Copied => Tone::Good,
@@ -167,6 +234,9 @@ impl Coverage {
         let mut text = fields.text(style);
         if !rows.is_empty() {
             text += &format!("\n{}", table(style, &["SOURCE", "STATE", "REASON"], &rows));
+        }
+        if let Some(translation) = &self.reloader {
+            text += &translation.text(style);
         }
         if !self.warnings.is_empty() {
             text += &format!("\n{}\n", style.paint(Tone::Strong, "Warnings:"));

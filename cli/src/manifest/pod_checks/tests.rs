@@ -310,6 +310,30 @@ fn variables_of_an_output_need_protection() {
     finds(&[output, secret], "", &[]);
     let protected = ("quorate.io/restart-on: web", "quorate.io/protect: \"true\"");
     finds(&[output, all, protected], "", &[]);
+    let releases = (protected.0, "quorate.io/protect: releases");
+    finds(&[output, all, releases], "", &[]);
+    let exempt = (protected.0, "quorate.io/protect: \"false\"");
+    finds(&[output, all, exempt], "", &expected);
+}
+
+#[test]
+fn a_wrong_setting_of_protection_gets_a_warning_at_its_line() {
+    let own = |annotation| ("quorate.io/restart-on: web", annotation);
+    let of_pods = |annotation| ("config: web", annotation);
+    let good = [
+        own("quorate.io/bake-time: 2m"),
+        of_pods("config: web\n        quorate.io/live: secret/tls"),
+    ];
+    finds(&good, "", &[]);
+    let wrong = [
+        own("quorate.io/bake-time: soon"),
+        of_pods("config: web\n        quorate.io/live: tls"),
+    ];
+    let expected = [
+        "f:18:39: warning: Deployment front: quorate.io/bake-time has no effect",
+        "f:25:9: warning: Deployment front: quorate.io/live has no effect",
+    ];
+    finds(&wrong, "", &expected);
 }
 
 #[test]

@@ -208,6 +208,104 @@ async fn undo_after_a_rollback_changes_nothing() {
 }
 
 #[tokio::test]
+async fn protect_reads_settings_and_keeps_the_level_of_releases() {
+    let env = TestEnv::with_workload("settings").await;
+    let show = "protect deploy/front";
+    let before = ["secret/web-db      Copied", "add 1m5s to Helm's --timeout"];
+    let output = env.says(show, 0, &before).await;
+    assert!(!output.out.contains("Reloader"), "{output:?}");
+    env.kubectl("annotate deployment/front quorate.io/live=secret/web-db quorate.io/bake-time=5m");
+    env.kubectl("annotate deployment/front quorate.io/gate-http=nowhere");
+    env.kubectl("annotate deployment/front reloader.stakater.com/search=true");
+    env.kubectl("annotate secret/tls reloader.stakater.com/match=true");
+    let after = [
+        "secret/web-db      Live",
+        "add 5m5s to Helm's --timeout",
+        "quorate.io/gate-http has no effect",
+        r#"quorate.io/copied: "secret/tls""#,
+    ];
+    env.says(show, 0, &after).await;
+
+    env.kubectl("label namespace settings quorate.io/protect=releases");
+    for changed in ["changed: true", "changed: false"] {
+        let apply = format!("{show} --apply -oyaml");
+        env.says(&apply, 0, &[changed, "releases: true"]).await;
+        let annotation = env.front(r".metadata.annotations.quorate\.io/protect");
+        assert_eq!(annotation, "releases");
+    }
+    env.protect().await;
+    let outweighed = ["secret/web-db      Copied", "the config web has its own"];
+    env.says(show, 0, &outweighed).await;
+}
+
+const TEAM_POLICY: &str = r"
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: governed}
+spec:
+  matchConstraints:
+    namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: governed}}
+    resourceRules: [{apiGroups: [''], apiVersions: [v1], operations: [CREATE], resources: [configmaps]}]
+  validations: [{expression: 'object.metadata.?labels.?team.hasValue()', message: a team is required}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: governed}
+spec: {policyName: governed, validationActions: [Deny]}
+";
+
+#[tokio::test]
+async fn protect_finds_what_would_refuse_its_copies() {
+    let env = TestEnv::with_workload("governed").await;
+    let show = "protect deploy/front";
+    let is_refused = async |more: &str| {
+        let reasons = format!("{show} -ojsonpath={{.warnings[*].reason}}{more}");
+        let reasons = env.says(&reasons, 0, &["NoReloads"]).await.out;
+        reasons.contains("CopyRefused") || reasons.contains("Quota")
+    };
+    assert!(!is_refused("").await);
+    env.apply(TEAM_POLICY);
+    let enforced = async { while !is_refused("").await {} };
+    let enforced = tokio::time::timeout(quorate_harness::wait::DEADLINE, enforced);
+    enforced.await.expect("the policy refuses no copy");
+    let refusal = ["a team is required", "quorate.io/labels"];
+    env.says(show, 0, &refusal).await;
+
+    env.kubectl("create serviceaccount viewer");
+    env.kubectl("create role viewer --verb=get,list --resource=distributedconfigs.quorate.io,configmaps,deployments");
+    env.kubectl("create rolebinding viewer --role=viewer --serviceaccount=governed:viewer");
+    let viewer = env.run_as(&env.kubeconfig_of("viewer"), show).await;
+    assert_contains(&viewer.err, &["no copy was tried"]);
+    assert!(!viewer.out.contains("refuses"), "{viewer:?}");
+
+    env.kubectl("annotate deployment/front quorate.io/labels=team=shop");
+    assert!(!is_refused("").await);
+    assert!(!is_refused(" --dry-run=server").await);
+
+    env.kubectl("create quota objects --hard=secrets=20");
+    let count = |used: u8| {
+        let status =
+            json!({"status": {"hard": {"secrets": "20"}, "used": {"secrets": used.to_string()}}});
+        env.kubectl(&format!(
+            "patch quota/objects --subresource=status --type=merge -p {status}"
+        ));
+    };
+    count(6);
+    assert!(!is_refused("").await);
+    count(18);
+    let tight = ["the quota objects has room for 2 more secrets"];
+    env.says(show, 0, &tight).await;
+    let stored = [
+        "get",
+        "configmaps,secrets",
+        "-lquorate.io/kind=copy",
+        "-oname",
+    ];
+    let stored = cluster::kubectl(&env.cluster.kubectl_path(), &env.kubeconfig, &stored);
+    assert_eq!(stored.unwrap(), "");
+}
+
+#[tokio::test]
 async fn commands_take_a_workload_for_its_config() {
     let env = TestEnv::with_workload("by-workload").await;
     env.says(
