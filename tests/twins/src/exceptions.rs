@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use crate::{
-    history::{History, Occurrence},
-    invariants::{Invariant, Violation},
+    history::{History, Occurrence, PodView},
+    invariants::Violation,
     scenario::{Event, Scenario},
-    time::seconds,
+    time::{BAKE_TIME, seconds},
 };
 
 /// The shortest window of the operator, which is the time for which a pod may be unready.
@@ -15,10 +15,8 @@ const SHORTEST_WINDOW: Duration = seconds(10);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Exception {
-    /// One hash covers all sources, so rejected settings keep a later password from the pods.
-    SourcesJudgedTogether,
-    /// New containers have met bad settings before any verdict. No old content is known to suit
-    /// them, so the failure is only reported.
+    /// New containers have met bad settings before any verdict, or within their bake time. No old
+    /// content is known to suit them, so the release is halted or reported, and its pods stay.
     ReleaseWithBadContent,
     /// A recreated workload starts on the sources as they are.
     RecreatedOnBadContent,
@@ -31,8 +29,7 @@ pub enum Exception {
 }
 
 impl Exception {
-    pub const ALL: [Self; 6] = [
-        Self::SourcesJudgedTogether,
+    pub const ALL: [Self; 5] = [
         Self::ReleaseWithBadContent,
         Self::RecreatedOnBadContent,
         Self::CopiesRefused,
@@ -47,18 +44,14 @@ impl Exception {
 
     fn covers(self, scenario: &Scenario, history: &History, violation: &Violation) -> bool {
         let keeps_bad_content = *violation == Violation::BadChangeStays;
-        let is_downtime = violation.invariant() == Invariant::Downtime;
         let mut over_bad_content =
             (history.occurrences.iter()).filter(|occurrence| occurrence.content.flaw.is_some());
         match self {
-            Self::SourcesJudgedTogether => {
-                let is_blocked = |occurrence: &Occurrence| occurrence.event == Event::Revocation;
-                (is_downtime || keeps_bad_content) && over_bad_content.any(is_blocked)
-            }
             Self::ReleaseWithBadContent => {
                 let is_unjudged_release = |occurrence: &Occurrence| {
                     let status = &history.protected.at(occurrence.at).status;
-                    matches!(occurrence.event, Event::Release { .. }) && !status.is_rolled_back()
+                    (is_release(occurrence) && !status.is_rolled_back())
+                        || joins_a_release(history, occurrence)
                 };
                 keeps_bad_content && over_bad_content.any(is_unjudged_release)
             }
@@ -79,11 +72,30 @@ impl Exception {
     }
 }
 
+const fn is_release(occurrence: &Occurrence) -> bool {
+    matches!(occurrence.event, Event::Release { .. } | Event::Downgrade)
+}
+
+/// Whether this is a bad change that came before a pod of the last release had worked for the bake
+/// time.
+fn joins_a_release(history: &History, change: &Occurrence) -> bool {
+    let mut earlier = (history.occurrences.iter()).filter(|earlier| earlier.at < change.at);
+    let Some(release) = earlier.rfind(|earlier| is_release(earlier)) else {
+        return false;
+    };
+    let works = |pod: &PodView| pod.seen_at >= release.at && pod.serves();
+    let mut since = history.protected.between(release.at, change.at).iter();
+    let first = since.find(|moment| moment.pods.iter().any(works));
+    matches!(change.event, Event::BadChange(_))
+        && first.is_none_or(|first| change.at <= first.at + BAKE_TIME + history.lag)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
-        invariants::tests::{BAD, history, scenario},
+        history::Activity,
+        invariants::tests::{BAD, OLD, history, moment, scenario},
         scenario::Strategy,
     };
 
@@ -92,7 +104,7 @@ mod tests {
         let scenario = scenario(Strategy::Surge);
         for (event, exception) in [
             (Event::Restart, None),
-            (Event::Revocation, Some(Exception::SourcesJudgedTogether)),
+            (Event::Revocation, None),
             (Event::Recreation, Some(Exception::RecreatedOnBadContent)),
         ] {
             let mut history = history(BAD, &[], &[]);
@@ -101,5 +113,28 @@ mod tests {
             assert_eq!(find(Violation::BadChangeStays), exception);
             assert_eq!(find(Violation::GoodChangeLost), None);
         }
+    }
+
+    #[test]
+    fn a_bad_change_is_a_part_of_a_release_only_in_its_bake_time() {
+        let find = |second| {
+            let mut history = history(BAD, &[moment(5, &[(Activity::Ready, OLD)], "")], &[]);
+            history.occurrences[0].at = seconds(second);
+            let release = Occurrence {
+                at: seconds(0),
+                event: Event::Release {
+                    with_good_change: false,
+                },
+                content: OLD,
+            };
+            history.occurrences.insert(0, release);
+            Exception::find(
+                &scenario(Strategy::Surge),
+                &history,
+                &Violation::BadChangeStays,
+            )
+        };
+        let joined = Some(Exception::ReleaseWithBadContent);
+        assert_eq!([3, 14, 16].map(find), [joined, joined, None]);
     }
 }

@@ -5,8 +5,9 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::{
-    scenario::{Content, Event},
+    scenario::{Content, Defect, Event},
     time::Time,
+    tool::Wait,
 };
 
 #[derive(Clone, Debug, Default)]
@@ -17,6 +18,8 @@ pub struct History {
     pub occurrences: Vec<Occurrence>,
     pub protected: Timeline,
     pub plain: Timeline,
+    /// The tool's waits for the protected twin.
+    pub waits: Vec<Wait>,
     /// The pods that the operator has ended.
     pub endings: Vec<Ending>,
     /// Whether a pod was created without an answer of the webhook.
@@ -67,7 +70,8 @@ pub struct PodView {
     /// What the pod has read last.
     pub content: Option<Content>,
     pub crashes: u32,
-    pub has_broken_image: bool,
+    pub image: String,
+    pub defect: Option<Defect>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -79,6 +83,8 @@ pub enum Activity {
     /// It runs, and has never been ready.
     Starting,
     Ready,
+    /// It works, and a readiness gate keeps requests from it.
+    Gated,
     /// It runs, has been ready, and is not now.
     Unready,
     /// A worker has exited with 0, and waits for its next run.
@@ -130,6 +136,10 @@ impl Status {
         self.reason == "RolledBack"
     }
 
+    pub fn is_halted(&self) -> bool {
+        self.reason == "PodsFailing"
+    }
+
     /// A rollback is a verdict, and waits for nothing.
     pub fn names_a_wait(&self) -> bool {
         self.ready == Some(false) && !self.reason.is_empty() && !self.is_rolled_back()
@@ -143,6 +153,11 @@ impl PodView {
 
     pub fn is_same_pod(&self, other: &Self) -> bool {
         (&self.name, self.seen_at) == (&other.name, other.seen_at)
+    }
+
+    /// Whether neither its settings nor its template are bad.
+    pub fn is_sound(&self) -> bool {
+        !self.has_flaw() && self.defect.is_none()
     }
 
     pub fn has_flaw(&self) -> bool {
@@ -159,6 +174,17 @@ impl Moment {
     pub fn live_pods(&self) -> impl Iterator<Item = &PodView> {
         use Activity::{Lost, Pending, Terminating};
         (self.pods.iter()).filter(|pod| !matches!(pod.activity, Pending | Terminating | Lost))
+    }
+
+    /// Whether all pods serve with this content, and the operator has nothing left to judge.
+    pub fn is_settled_on(&self, content: Content) -> bool {
+        let is_well =
+            |pod: &PodView| pod.serves() && pod.is_sound() && pod.content == Some(content);
+        let status = &self.status;
+        status.is_green()
+            && !status.is_baking
+            && !status.is_reconciling
+            && self.pods.iter().all(is_well)
     }
 
     /// Whether a pod is on its way in or out.
@@ -203,12 +229,6 @@ impl Timeline {
 }
 
 impl History {
-    /// Returns what the sources hold at the end.
-    pub fn newest(&self) -> Content {
-        let last = self.occurrences.last();
-        last.map(|last| last.content).unwrap_or_default()
-    }
-
     /// Returns for how long a condition held for a twin, since the events began.
     pub fn time_with(&self, timeline: &Timeline, holds: impl Fn(&Moment) -> bool) -> Duration {
         let moments = timeline.between(self.began, self.ended);

@@ -17,6 +17,7 @@ mod report;
 mod scenario;
 mod site;
 mod time;
+mod tool;
 mod twin;
 mod world;
 

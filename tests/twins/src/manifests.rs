@@ -1,32 +1,38 @@
 //! The objects of a scenario, and how a played kubelet reads them.
 
 use k8s_openapi::api::core::v1::Secret;
-use quorate_crds::names::PROTECT;
+use quorate_crds::names::{PROTECT, PROTECT_RELEASES};
 use serde_json::{Value, json};
 
 use crate::{
-    scenario::{Content, Flaw, Kind, Scenario, SourceUse, Spelling, Strategy},
+    scenario::{Content, Defect, Delivery, Flaw, Kind, Scenario, SourceUse, Spelling, Strategy},
     time::{BAKE_TIME, FAILURE_THRESHOLD, PROBE_PERIOD, PROGRESS_DEADLINE, SETTLE_TIME},
 };
 
 /// The name of the workload, its config, its service account and its container.
 pub const APP: &str = "app";
-pub const SETTINGS: &str = "settings";
+const SETTINGS: &str = "settings";
 pub const LOGIN: &str = "login";
 pub const NODES: [&str; 3] = ["node-0", "node-1", "node-2"];
-pub const BROKEN_IMAGE: &str = "app:broken";
+pub const OVERRIDES: &str = "overrides";
+const BROKEN_IMAGE: &str = "app:broken";
+const MODE: &str = "MODE";
 
 /// What events change in a workload.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Version {
     pub replicas: usize,
     pub release: u32,
+    pub defect: Option<Defect>,
+    /// The number of the settings that a checksum or a generated name stands for.
+    pub settings: u32,
 }
 
-impl Version {
-    pub fn image(self) -> String {
-        format!("app:{}", self.release)
-    }
+/// The names of the sources that a pod's container gets.
+pub struct SourceNames {
+    pub settings: String,
+    pub login: String,
+    pub optional: Option<String>,
 }
 
 pub const fn kind_name(kind: Kind) -> &'static str {
@@ -37,9 +43,26 @@ pub const fn kind_name(kind: Kind) -> &'static str {
     }
 }
 
-pub fn settings(content: Content) -> Value {
+/// The name of the ConfigMap that has these settings.
+pub fn settings_name(delivery: Delivery, settings: u32) -> String {
+    match delivery {
+        Delivery::GeneratedNames => format!("{SETTINGS}-{settings}"),
+        Delivery::OptionalSource if settings > 0 => OVERRIDES.to_owned(),
+        _ => SETTINGS.to_owned(),
+    }
+}
+
+/// The name of the ConfigMap that the pods of a version require.
+pub fn required_name(delivery: Delivery, version: Version) -> String {
+    match delivery {
+        Delivery::GeneratedNames => settings_name(delivery, version.settings),
+        _ => SETTINGS.to_owned(),
+    }
+}
+
+pub fn settings(name: &str, content: Content) -> Value {
     let flaw = content.flaw.map(|flaw| format!("{flaw:?}"));
-    json!({"metadata": {"name": SETTINGS},
+    json!({"metadata": {"name": name},
         "data": {"SERIAL": content.settings.to_string(), "FLAW": flaw.unwrap_or("none".into())}})
 }
 
@@ -60,23 +83,60 @@ pub fn content(settings: &Value, login: Value) -> Option<Content> {
     })
 }
 
-/// Returns the names of the ConfigMap and the Secret that a pod uses.
-pub fn source_names(spec: &Value, sources: SourceUse) -> Option<(String, String)> {
+/// Returns the sources of a pod. Like kubelet, it ignores volumes that are not mounted.
+pub fn source_names(spec: &Value, sources: SourceUse) -> Option<SourceNames> {
+    let container = &spec["containers"][0];
+    let mounted = |name: &str| {
+        items(&container["volumeMounts"]).find(|mount| mount["name"] == name)?;
+        items(&spec["volumes"]).find(|volume| volume["name"] == name)
+    };
     let (settings, login) = match sources {
         SourceUse::EnvFrom => (
-            "/containers/0/envFrom/0/configMapRef/name",
-            "/containers/0/envFrom/1/secretRef/name",
+            &container["envFrom"][0]["configMapRef"]["name"],
+            &container["envFrom"][1]["secretRef"]["name"],
         ),
         SourceUse::Variables => (
-            "/containers/0/env/0/valueFrom/configMapKeyRef/name",
-            "/containers/0/env/2/valueFrom/secretKeyRef/name",
+            &container["env"][0]["valueFrom"]["configMapKeyRef"]["name"],
+            &container["env"][2]["valueFrom"]["secretKeyRef"]["name"],
         ),
-        SourceUse::Volumes | SourceUse::SubPaths => {
-            ("/volumes/0/configMap/name", "/volumes/1/secret/secretName")
-        }
+        SourceUse::Volumes | SourceUse::SubPaths => (
+            &mounted(SETTINGS)?["configMap"]["name"],
+            &mounted(LOGIN)?["secret"]["secretName"],
+        ),
     };
-    let name = |path| Some(spec.pointer(path)?.as_str()?.to_owned());
-    name(settings).zip(name(login))
+    let mut maps = items(&container["envFrom"]).map(|entry| &entry["configMapRef"]);
+    let optional = maps.find(|map| map["optional"] == true);
+    Some(SourceNames {
+        settings: settings.as_str()?.to_owned(),
+        login: login.as_str()?.to_owned(),
+        optional: optional.and_then(|map| Some(map["name"].as_str()?.to_owned())),
+    })
+}
+
+pub fn defect(spec: &Value) -> Option<Defect> {
+    let container = &spec["containers"][0];
+    let is_bad = |variable: &Value| variable["name"] == MODE && variable["value"] == "bad";
+    let variable = (items(&container["env"]).any(is_bad)).then_some(Defect::Variable);
+    ((container["image"] == BROKEN_IMAGE).then_some(Defect::Image)).or(variable)
+}
+
+/// Whether a readiness gate keeps a pod from being ready.
+pub fn is_gated(pod: &Value) -> bool {
+    items(&pod["spec"]["readinessGates"]).any(|gate| {
+        let mut conditions = items(&pod["status"]["conditions"]);
+        !conditions.any(|met| met["type"] == gate["conditionType"] && met["status"] == "True")
+    })
+}
+
+pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+pub fn image(version: Version) -> String {
+    match version.defect {
+        Some(Defect::Image) => BROKEN_IMAGE.to_owned(),
+        _ => format!("app:{}", version.release),
+    }
 }
 
 pub fn service_account(scenario: &Scenario) -> Value {
@@ -98,10 +158,14 @@ pub fn budget(scenario: &Scenario) -> Value {
 pub fn config(scenario: &Scenario) -> Value {
     let [settle, bake, deadline] =
         [SETTLE_TIME, BAKE_TIME, PROGRESS_DEADLINE].map(|span| format!("{}s", span.as_secs()));
+    let mut workload = json!({"kind": kind_name(scenario.workload.kind), "name": APP});
+    if scenario.workload.releases.are_guarded {
+        workload["releases"] = true.into();
+    }
     json!({"apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig",
     "metadata": {"name": APP},
     "spec": {
-        "workload": {"kind": kind_name(scenario.workload.kind), "name": APP},
+        "workload": workload,
         "restart": {"settleTime": settle},
         "rollout": {"bakeTime": bake, "progressDeadline": deadline},
     }})
@@ -129,9 +193,23 @@ pub fn workload(scenario: &Scenario, version: Version, is_protected: bool) -> Va
         }
     };
     spec["selector"] = json!({"matchLabels": labels});
-    spec["template"] = json!({"metadata": {"labels": labels}, "spec": pod(scenario, version)});
-    let annotations = is_protected.then(|| json!({PROTECT: "true"}));
+    spec["template"] = template(scenario, version);
+    let level = if scenario.workload.releases.are_guarded {
+        PROTECT_RELEASES
+    } else {
+        "true"
+    };
+    let annotations = is_protected.then(|| json!({PROTECT: level}));
     json!({"metadata": {"name": APP, "annotations": annotations}, "spec": spec})
+}
+
+/// As a patch, it keeps the annotations that others have written.
+pub fn template(scenario: &Scenario, version: Version) -> Value {
+    let mut metadata = json!({"labels": {"app": APP}});
+    if scenario.workload.releases.settings == Delivery::Checksum {
+        metadata["annotations"] = json!({"checksum/settings": version.settings.to_string()});
+    }
+    json!({"metadata": metadata, "spec": pod(scenario, version)})
 }
 
 fn deployment_strategy(strategy: Strategy) -> Value {
@@ -155,7 +233,9 @@ fn stateful_strategy(spelling: Spelling) -> Value {
 }
 
 fn pod(scenario: &Scenario, version: Version) -> Value {
-    let mut container = json!({"name": APP, "image": version.image()});
+    let releases = scenario.workload.releases;
+    let settings = &required_name(releases.settings, version);
+    let mut container = json!({"name": APP, "image": image(version)});
     if scenario.application.has_probe() {
         container["readinessProbe"] = json!({"exec": {"command": ["ready"]},
             "periodSeconds": PROBE_PERIOD.as_secs(), "failureThreshold": FAILURE_THRESHOLD});
@@ -166,13 +246,13 @@ fn pod(scenario: &Scenario, version: Version) -> Value {
     let (field, references) = match scenario.workload.sources {
         SourceUse::EnvFrom => (
             "envFrom",
-            json!([{"configMapRef": {"name": SETTINGS}}, {"secretRef": {"name": LOGIN}}]),
+            json!([{"configMapRef": {"name": settings}}, {"secretRef": {"name": LOGIN}}]),
         ),
         SourceUse::Variables => (
             "env",
             json!([
-                variable("configMapKeyRef", SETTINGS, "SERIAL"),
-                variable("configMapKeyRef", SETTINGS, "FLAW"),
+                variable("configMapKeyRef", settings, "SERIAL"),
+                variable("configMapKeyRef", settings, "FLAW"),
                 variable("secretKeyRef", LOGIN, "PASSWORD"),
             ]),
         ),
@@ -187,10 +267,70 @@ fn pod(scenario: &Scenario, version: Version) -> Value {
         ),
     };
     container[field] = references;
+    let mut append = |list: &str, entry: Value| {
+        container[list] = items(&container[list]).cloned().chain([entry]).collect();
+    };
+    if releases.settings == Delivery::OptionalSource {
+        let optional = json!({"name": OVERRIDES, "optional": true});
+        append(
+            "envFrom",
+            json!({"prefix": "OVERRIDE_", "configMapRef": optional}),
+        );
+    }
+    if releases.are_guarded {
+        let is_bad = version.defect == Some(Defect::Variable);
+        append(
+            "env",
+            json!({"name": MODE, "value": if is_bad { "bad" } else { "good" }}),
+        );
+    }
     let volumes = (field == "volumeMounts").then(|| {
-        json!([{"name": SETTINGS, "configMap": {"name": SETTINGS}},
+        json!([{"name": SETTINGS, "configMap": {"name": settings}},
             {"name": LOGIN, "secret": {"secretName": LOGIN}}])
     });
     json!({"containers": [container], "volumes": volumes, "serviceAccountName": APP,
         "automountServiceAccountToken": false, "tolerations": [{"operator": "Exists"}]})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::invariants::tests::scenario;
+
+    #[test]
+    fn kubelet_reads_only_what_the_container_gets() {
+        let mut scenario = scenario(Strategy::Surge);
+        scenario.workload.sources = SourceUse::Volumes;
+        let mut spec = pod(&scenario, Version::default());
+        let unmounted = json!({"name": "quorate-source-0", "configMap": {"name": "other"}});
+        (spec["volumes"].as_array_mut().unwrap()).insert(0, unmounted);
+        let names = source_names(&spec, SourceUse::Volumes).unwrap();
+        assert_eq!((&*names.settings, names.optional), (SETTINGS, None));
+        scenario.workload.releases.settings = Delivery::OptionalSource;
+        let names = source_names(&pod(&scenario, Version::default()), SourceUse::Volumes);
+        assert_eq!(names.unwrap().optional.unwrap(), OVERRIDES);
+    }
+
+    #[test]
+    fn a_pod_has_the_defect_of_its_version() {
+        let mut scenario = scenario(Strategy::Surge);
+        scenario.workload.releases.are_guarded = true;
+        for given in [None, Some(Defect::Image), Some(Defect::Variable)] {
+            let version = Version {
+                defect: given,
+                ..Version::default()
+            };
+            assert_eq!(defect(&pod(&scenario, version)), given);
+        }
+    }
+
+    #[test]
+    fn a_readiness_gate_needs_its_condition() {
+        let mut pod = json!({});
+        assert!(!is_gated(&pod));
+        pod["spec"]["readinessGates"] = json!([{"conditionType": "gate"}]);
+        assert!(is_gated(&pod));
+        pod["status"]["conditions"] = json!([{"type": "gate", "status": "True"}]);
+        assert!(!is_gated(&pod));
+    }
 }

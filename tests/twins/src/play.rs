@@ -9,10 +9,11 @@ use tokio::time::sleep;
 use crate::{
     history::{History, Occurrence},
     invariants,
-    manifests::{BROKEN_IMAGE, NODES, Version},
-    scenario::{Content, Event, Pause, Role, Scenario},
+    manifests::{self, NODES, Version},
+    scenario::{Content, Defect, Event, Pause, Role, Scenario},
     site::Site,
     time::{self, SETTLE_TIME, Time, seconds},
+    tool::{self, Outcome, Purpose, Wait},
     twin::Twin,
     world::FIRST_MEMBER_CRASH,
 };
@@ -35,7 +36,10 @@ struct Play<'a> {
     plain: Twin<'a>,
     content: Content,
     version: Version,
+    /// The highest number that settings have had, which a rollback does not lower.
+    last_settings: u32,
     occurrences: Vec<Occurrence>,
+    waits: Vec<Wait>,
     began: Time,
     /// The longest time that one step of the played kubelet was late.
     lag: Duration,
@@ -50,8 +54,10 @@ pub async fn play(site: &Site, scenario: &Scenario) -> Result<History> {
         content: Content::default(),
         version: Version {
             replicas: scenario.workload.replicas,
-            release: 0,
+            ..Version::default()
         },
+        last_settings: 0,
+        waits: Vec::new(),
         occurrences: Vec::new(),
         began: time::now(),
         lag: Duration::ZERO,
@@ -70,17 +76,77 @@ impl<'a> Play<'a> {
                 Pause::Seconds(count) => self.pass(seconds(count)).await?,
                 Pause::UntilRest => _ = self.until(REST_LIMIT, Self::is_at_rest).await?,
             }
-            let at = time::now();
+            let (at, before) = (time::now(), (self.version, self.content));
+            let is_undisturbed = self.is_undisturbed();
             self.cause(step.event).await?;
-            self.occurrences.push(Occurrence {
-                at,
-                event: step.event,
-                content: self.content,
-            });
+            self.record(at, step.event);
+            let template = |version| manifests::template(self.scenario, version);
+            let is_release = template(self.version) != template(before.0);
+            if self.scenario.workload.releases.has_tool && is_release {
+                self.follow_release(before, is_undisturbed).await?;
+            }
         }
         self.until(REST_LIMIT, Self::is_calm).await?;
         self.await_end().await?;
         self.history()
+    }
+
+    fn record(&mut self, at: Time, event: Event) {
+        let content = self.content;
+        self.occurrences.push(Occurrence { at, event, content });
+    }
+
+    /// Plays the tool. It watches the protected twin, and its rollback goes to both, so that they
+    /// keep the same manifests.
+    async fn follow_release(
+        &mut self,
+        before: (Version, Content),
+        is_undisturbed: bool,
+    ) -> Result<()> {
+        let has_settings = self.content.settings != before.1.settings;
+        let purpose = Purpose::Release {
+            settings: has_settings.then_some(self.content.settings),
+            is_bad: self.version.defect.is_some() || self.content.flaw.is_some(),
+            is_undisturbed,
+        };
+        if self.await_rollout(purpose).await? == Outcome::Succeeded {
+            return Ok(());
+        }
+        let at = time::now();
+        (self.version, self.content) = before;
+        self.write_sources().await?;
+        self.set_template().await?;
+        self.record(at, Event::Rollback);
+        self.await_rollout(Purpose::Rollback).await.map(drop)
+    }
+
+    async fn await_rollout(&mut self, purpose: Purpose) -> Result<Outcome> {
+        let (began, mut waited) = (time::now(), Duration::ZERO);
+        let outcome = loop {
+            match tool::look(&self.protected.read_workload().await?) {
+                Some(outcome) => break outcome,
+                None if waited >= tool::TIME_LIMIT => break Outcome::TimedOut,
+                None => waited += self.step().await?,
+            }
+        };
+        self.waits.push(Wait {
+            began,
+            ended: time::now(),
+            image: manifests::image(self.version),
+            purpose,
+            outcome,
+        });
+        Ok(outcome)
+    }
+
+    /// Whether nothing but a release itself could keep its pods from working.
+    fn is_undisturbed(&self) -> bool {
+        let (world, last) = (&self.protected.world, self.protected.timeline.last());
+        self.is_calm()
+            && !world.needs_recovery
+            && self.protected.room == usize::MAX
+            && self.protected.is_operator_done()
+            && last.is_settled_on(self.content)
     }
 
     async fn set_up(&mut self) -> Result<()> {
@@ -112,12 +178,8 @@ impl<'a> Play<'a> {
         let (mut waited, mut held) = (Duration::ZERO, Duration::ZERO);
         while held < hold && (waited < END_LIMIT || !held.is_zero()) {
             let counted = self.step().await?;
-            let end = invariants::End {
-                scenario: self.scenario,
-                newest: self.content,
-                protected: self.protected.timeline.last(),
-                plain: self.plain.timeline.last(),
-            };
+            let twins = [&self.protected.timeline, &self.plain.timeline];
+            let end = invariants::End::after(self.scenario, &self.occurrences, twins);
             let is_well = self.protected.is_operator_done() && end.is_settled();
             held = if is_well {
                 held + counted
@@ -137,6 +199,7 @@ impl<'a> Play<'a> {
             occurrences: self.occurrences.clone(),
             protected: self.protected.timeline.clone(),
             plain: self.plain.timeline.clone(),
+            waits: self.waits.clone(),
             endings: audit.endings,
             has_missed_webhook: audit.has_missed_webhook,
             operator_absence: self.site.absence_since(self.began),
@@ -145,7 +208,17 @@ impl<'a> Play<'a> {
     }
 
     async fn cause(&mut self, event: Event) -> Result<()> {
+        let has_template = self
+            .scenario
+            .workload
+            .releases
+            .settings
+            .changes_the_template();
         match event {
+            Event::GoodChange | Event::BadChange(_) if has_template => {
+                self.change_sources(event).await?;
+                self.set_template().await?;
+            }
             Event::Protection => {
                 self.protected.protect().await?;
                 self.plain.restart().await?;
@@ -160,10 +233,16 @@ impl<'a> Play<'a> {
                     self.change_sources(Event::GoodChange).await?;
                 }
                 self.version.release += 1;
-                self.set_image(&self.version.image()).await?;
+                self.set_template().await?;
             }
-            Event::BrokenImage => self.set_image(BROKEN_IMAGE).await?,
-            Event::Revert => self.set_image(&self.version.image()).await?,
+            Event::Downgrade => {
+                self.version.release = self.version.release.saturating_sub(1);
+                self.set_template().await?;
+            }
+            Event::BrokenImage => self.set_defect(Some(Defect::Image)).await?,
+            Event::BadVariable => self.set_defect(Some(Defect::Variable)).await?,
+            Event::Revert => self.set_defect(None).await?,
+            Event::OrphaningRecreation => self.recreate_over_pods().await?,
             Event::Recreation => self.recreate().await?,
             Event::OperatorStop => {
                 let is_stopped = |play: &Self| play.site.stop_operator();
@@ -190,19 +269,45 @@ impl<'a> Play<'a> {
                 twin.world.accepted_from.push(from);
             }
         } else {
-            self.content.settings += 1;
+            self.last_settings += 1;
+            (self.content.settings, self.version.settings) =
+                (self.last_settings, self.last_settings);
             self.content.flaw = match event {
                 Event::BadChange(flaw) => Some(flaw),
                 _ => None,
             };
         }
+        self.write_sources().await
+    }
+
+    async fn write_sources(&mut self) -> Result<()> {
         self.plain.write_sources(self.content).await?;
         self.protected.write_sources(self.content).await
     }
 
-    async fn set_image(&self, image: &str) -> Result<()> {
-        self.protected.set_image(image).await?;
-        self.plain.set_image(image).await
+    async fn set_defect(&mut self, defect: Option<Defect>) -> Result<()> {
+        self.version.defect = defect;
+        self.set_template().await
+    }
+
+    async fn set_template(&self) -> Result<()> {
+        self.protected.set_template(self.version).await?;
+        self.plain.set_template(self.version).await
+    }
+
+    async fn recreate_over_pods(&mut self) -> Result<()> {
+        for twin in self.twins() {
+            twin.orphan_pods().await?;
+        }
+        let mut waited = Duration::ZERO;
+        while !(self.protected.read_workload().await?.is_null()
+            && self.plain.read_workload().await?.is_null())
+        {
+            ensure!(waited < REST_LIMIT, "a deleted workload stays");
+            waited += self.step().await?;
+        }
+        self.protected.adopt_pods(self.version).await?;
+        self.plain.adopt_pods(self.version).await
     }
 
     async fn recreate(&mut self) -> Result<()> {
@@ -278,6 +383,7 @@ async fn disturb(
     match event {
         Event::Restart => twin.restart().await?,
         Event::Scale { replicas } => twin.patch_spec(json!({"replicas": replicas})).await?,
+        Event::UnusedKey => twin.write_unused_key(version).await?,
         Event::Revocation => twin.world.oldest_password = content.password,
         Event::Outage { seconds: count } => twin.world.database_back_at = now + seconds(count),
         Event::UncleanState => twin.world.needs_recovery = true,

@@ -8,9 +8,9 @@ use crate::{
     api::{Answer, Namespace},
     container::{Container, SYNC, State},
     history::{Activity, PodView},
-    manifests::{self, APP, BROKEN_IMAGE, NODES},
+    manifests::{self, APP, NODES, SourceNames},
     pod_status,
-    scenario::{Content, Flaw, Kind, Scenario, SourceUse},
+    scenario::{Content, Defect, Flaw, Kind, Scenario, SourceUse},
     time::{self, Time},
     world::{Behaviour, Run, World},
 };
@@ -32,10 +32,12 @@ pub struct Pod {
     /// Whether it was deleted, and its container has ended.
     pub has_stopped: bool,
     pub is_gone: bool,
+    /// Whether a readiness gate is not met.
+    pub is_gated: bool,
     seen_at: Time,
     image: String,
-    /// The names of its ConfigMap and its Secret.
-    sources: (String, String),
+    defect: Option<Defect>,
+    sources: SourceNames,
     /// What it has read last.
     content: Option<Content>,
     reported: Value,
@@ -57,7 +59,9 @@ impl Pod {
             refresh_at: None,
             has_stopped: false,
             is_gone: false,
+            is_gated: manifests::is_gated(&object.data),
             seen_at: now,
+            defect: manifests::defect(spec),
             image: image.context("a pod has no image")?.to_owned(),
             sources: manifests::source_names(spec, scenario.workload.sources)
                 .context("a pod names no sources")?,
@@ -141,7 +145,7 @@ impl Pod {
                     since: now,
                     content,
                     is_recovering: world.needs_recovery,
-                    has_broken_image: self.image == BROKEN_IMAGE,
+                    defect: self.defect,
                     first_member_since: is_first_member.then_some(first_start),
                     has_logged_in: world.accepts(content.password, now),
                 };
@@ -161,8 +165,18 @@ impl Pod {
     }
 
     async fn read(&self, namespace: &Namespace) -> Result<Option<Content>> {
-        let (settings, login) = &self.sources;
-        let settings = namespace.get(&format!("configmaps/{settings}")).await?;
+        let SourceNames {
+            settings,
+            login,
+            optional,
+        } = &self.sources;
+        let mut settings = namespace.get(&format!("configmaps/{settings}")).await?;
+        if let Some(optional) = optional.as_ref().filter(|_| !settings.is_null()) {
+            let overrides = namespace.get(&format!("configmaps/{optional}")).await?;
+            if !overrides.is_null() {
+                settings = overrides;
+            }
+        }
         let login = namespace.get(&format!("secrets/{login}")).await?;
         Ok(manifests::content(&settings, login))
     }
@@ -173,7 +187,13 @@ impl Pod {
             (None, _) => pod_status::unschedulable(self.seen_at),
             (Some(_), Some(lost_at)) => pod_status::on_lost_node(lost_at),
             (Some(placed_at), None) => {
-                pod_status::of_container(&self.container, &self.image, placed_at, self.has_stopped)
+                let (container, image) = (&self.container, &self.image);
+                let mut status =
+                    pod_status::of_container(container, image, placed_at, self.has_stopped);
+                if self.is_gated {
+                    pod_status::hold_at_gate(&mut status, placed_at);
+                }
+                status
             }
         };
         if status != self.reported {
@@ -201,6 +221,9 @@ impl Pod {
             _ if self.lost_at.is_some() => Activity::Lost,
             _ if self.deleted_at.is_some() => Activity::Terminating,
             _ if self.placed_at.is_none() => Activity::Pending,
+            _ if self.is_gated && (container.is_ready || container.is_between_runs()) => {
+                Activity::Gated
+            }
             _ if container.is_ready => Activity::Ready,
             _ if container.is_between_runs() => Activity::BetweenRuns,
             State::Creating => Activity::Creating,
@@ -215,7 +238,8 @@ impl Pod {
             activity,
             content: self.content,
             crashes: container.crashes,
-            has_broken_image: self.image == BROKEN_IMAGE,
+            image: self.image.clone(),
+            defect: self.defect,
         }
     }
 }

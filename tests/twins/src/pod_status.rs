@@ -52,6 +52,15 @@ pub fn of_container(
     })
 }
 
+/// With a readiness gate that is not met, ready containers do not make the pod ready.
+pub fn hold_at_gate(status: &mut Value, since: Time) {
+    let conditions = status["conditions"].as_array_mut().into_iter().flatten();
+    for ready in conditions.filter(|condition| condition["type"] == "Ready") {
+        let reason = ready["reason"].as_str().unwrap_or("ReadinessGatesNotReady");
+        *ready = condition("Ready", Some(reason), since);
+    }
+}
+
 pub fn unschedulable(since: Time) -> Value {
     json!({"conditions": [condition("PodScheduled", Some("Unschedulable"), since)]})
 }

@@ -65,6 +65,10 @@ impl Outcome {
             let (event, content) = (occurrence.event, occurrence.content);
             lines.push((occurrence.at, format!("EVENT     {event:?}: {content}")));
         }
+        for wait in &history.waits {
+            let line = format!("TOOL      {:?}: {:?}", wait.purpose, wait.outcome);
+            lines.push((wait.ended, line));
+        }
         for ending in &history.endings {
             let line = format!("OPERATOR  {:?} of {}", ending.means, ending.pod);
             lines.push((ending.at, line));
@@ -99,7 +103,8 @@ fn describe(moment: &Moment) -> String {
         let name = pod.name.rsplit('-').next().unwrap_or_default();
         let mut text = format!("{name}:{:?}", pod.activity);
         text.extend(pod.content.map(|content| format!(" {content}")));
-        text.extend(pod.has_broken_image.then_some(" broken image"));
+        text += &format!(" {}", pod.image);
+        text.extend(pod.defect.map(|defect| format!(" bad {defect:?}")));
         text.extend((pod.crashes > 0).then(|| format!(" x{}", pod.crashes)));
         text
     };

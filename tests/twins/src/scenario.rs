@@ -19,6 +19,36 @@ pub struct Workload {
     pub sources: SourceUse,
     /// Whether the service account lists the Secrets of its pods, so that admission refuses copies.
     pub refuses_copies: bool,
+    pub releases: Releases,
+}
+
+/// How changes are shipped.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Releases {
+    pub settings: Delivery,
+    /// Whether `quorate.io/protect` is `releases`.
+    pub are_guarded: bool,
+    /// Whether a tool waits for each release of a Deployment, and rolls a failed one back.
+    pub has_tool: bool,
+}
+
+/// Where new settings are written, and whether the pod template changes with them.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub enum Delivery {
+    #[default]
+    InPlace,
+    /// In place, with a checksum in the pod template.
+    Checksum,
+    /// Into a ConfigMap with a new name.
+    GeneratedNames,
+    /// Into an optional ConfigMap, which is absent at first and outweighs the other.
+    OptionalSource,
+}
+
+impl Delivery {
+    pub const fn changes_the_template(self) -> bool {
+        matches!(self, Self::Checksum | Self::GeneratedNames)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -115,8 +145,16 @@ pub enum Event {
         with_good_change: bool,
     },
     BrokenImage,
-    /// The image before the broken one returns.
+    /// A new value of a variable in the pod template, with which each run works only for a while.
+    BadVariable,
+    /// The pod template before the broken one returns.
     Revert,
+    /// The image before the last good release returns.
+    Downgrade,
+    /// The tool takes a failed release back. No seed draws this event.
+    Rollback,
+    /// A key changes that no container gets.
+    UnusedKey,
     /// `kubectl rollout restart`.
     Restart,
     /// A new password, which the database accepts after this time.
@@ -144,8 +182,17 @@ pub enum Event {
     NodeLoss,
     /// The workload is deleted and applied again.
     Recreation,
+    /// A StatefulSet is deleted with `--cascade=orphan`, and applied again.
+    OrphaningRecreation,
     /// The operator is killed. The next events do not wait for its return.
     OperatorStop,
+}
+
+/// What is wrong with a pod template.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Defect {
+    Image,
+    Variable,
 }
 
 /// What bad settings do to an application.
@@ -192,6 +239,10 @@ impl Scenario {
 impl Workload {
     pub fn has_surplus_pods(&self) -> bool {
         self.kind == Kind::Deployment(Strategy::Surge)
+    }
+
+    pub fn is_rolling_deployment(&self) -> bool {
+        matches!(self.kind, Kind::Deployment(strategy) if strategy != Strategy::Recreate)
     }
 
     pub const fn is_stateful(&self) -> bool {

@@ -11,13 +11,15 @@ use crate::{
     container::SYNC,
     feed::News,
     history::{Moment, Status, Timeline},
-    manifests::{self, APP, LOGIN, SETTINGS, Version},
+    manifests::{self, APP, LOGIN, Version},
     pod::Pod,
-    scenario::{Content, Scenario},
+    scenario::{Content, Delivery, Scenario},
     site::Site,
     time,
     world::World,
 };
+
+const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
 pub struct Twin<'a> {
     pub namespace: Namespace,
@@ -37,6 +39,8 @@ pub struct Twin<'a> {
     status: Value,
     /// The resource versions of the ConfigMap and the Secret.
     source_versions: [Value; 2],
+    /// The value of [`RESTARTED_AT`] in the pod template.
+    restarted_at: Option<String>,
 }
 
 impl<'a> Twin<'a> {
@@ -56,7 +60,8 @@ impl<'a> Twin<'a> {
             namespace.create("poddisruptionbudgets", &budget).await?;
         }
         let first = Content::default();
-        let (settings, login) = (manifests::settings(first), manifests::login(first));
+        let name = manifests::settings_name(scenario.workload.releases.settings, first.settings);
+        let (settings, login) = (manifests::settings(&name, first), manifests::login(first));
         let sources = [
             namespace.create("configmaps", &settings).await?.object()?,
             namespace.create("secrets", &login).await?.object()?,
@@ -74,6 +79,7 @@ impl<'a> Twin<'a> {
             known_pods: HashSet::new(),
             status: Value::Null,
             source_versions: sources.map(resource_version),
+            restarted_at: None,
         })
     }
 
@@ -90,44 +96,83 @@ impl<'a> Twin<'a> {
     }
 
     pub async fn create_workload(&mut self, version: Version) -> Result<()> {
-        self.world.has_formed = false;
-        let workload = manifests::workload(self.scenario, version, self.is_protected);
+        (self.world.has_formed, self.restarted_at) = (false, None);
+        self.adopt_pods(version).await
+    }
+
+    /// Creates the workload with the pod template that its user has last written.
+    pub async fn adopt_pods(&self, version: Version) -> Result<()> {
+        let mut workload = manifests::workload(self.scenario, version, self.is_protected);
+        if let Some(time) = &self.restarted_at {
+            workload["spec"]["template"]["metadata"]["annotations"][RESTARTED_AT] = json!(time);
+        }
         let created = self.namespace.create(&self.workloads(), &workload).await;
         created.map(drop)
     }
 
+    fn workload_path(&self) -> String {
+        format!("{}/{APP}", self.workloads())
+    }
+
+    /// Returns null if the workload does not exist.
+    pub async fn read_workload(&self) -> Result<Value> {
+        self.namespace.get(&self.workload_path()).await
+    }
+
     pub async fn delete_workload(&self) -> Result<()> {
-        let path = format!("{}/{APP}", self.workloads());
+        let path = self.workload_path();
         self.namespace.delete(&path, &Value::Null).await.map(drop)
     }
 
+    pub async fn orphan_pods(&self) -> Result<()> {
+        let (path, options) = (self.workload_path(), json!({"propagationPolicy": "Orphan"}));
+        self.namespace.delete(&path, &options).await.map(drop)
+    }
+
     pub async fn patch_spec(&self, spec: Value) -> Result<()> {
-        let (path, patch) = (format!("{}/{APP}", self.workloads()), json!({"spec": spec}));
+        let (path, patch) = (self.workload_path(), json!({"spec": spec}));
         self.namespace.patch(&path, &patch).await.map(drop)
     }
 
-    pub async fn set_image(&self, image: &str) -> Result<()> {
-        let containers = json!([{"name": APP, "image": image}]);
-        let spec = json!({"template": {"spec": {"containers": containers}}});
-        self.patch_spec(spec).await
+    pub async fn set_template(&self, version: Version) -> Result<()> {
+        let template = manifests::template(self.scenario, version);
+        self.patch_spec(json!({"template": template})).await
     }
 
-    pub async fn restart(&self) -> Result<()> {
-        let annotations = json!({"kubectl.kubernetes.io/restartedAt": time::text(time::now())});
+    pub async fn restart(&mut self) -> Result<()> {
+        self.restarted_at = Some(time::text(time::now()));
+        let annotations = json!({RESTARTED_AT: self.restarted_at});
         let spec = json!({"template": {"metadata": {"annotations": annotations}}});
         self.patch_spec(spec).await
     }
 
+    pub async fn write_unused_key(&mut self, version: Version) -> Result<()> {
+        let name = manifests::required_name(self.scenario.workload.releases.settings, version);
+        let patch = json!({"data": {"UNUSED": time::text(time::now())}});
+        let path = format!("configmaps/{name}");
+        let written = self.namespace.patch(&path, &patch).await?;
+        self.source_versions[0] = resource_version(written.object()?);
+        Ok(())
+    }
+
     pub async fn write_sources(&mut self, content: Content) -> Result<()> {
+        let delivery = self.scenario.workload.releases.settings;
+        let name = manifests::settings_name(delivery, content.settings);
         let sources = [
-            (
-                format!("configmaps/{SETTINGS}"),
-                manifests::settings(content),
-            ),
-            (format!("secrets/{LOGIN}"), manifests::login(content)),
+            ("configmaps", &*name, manifests::settings(&name, content)),
+            ("secrets", LOGIN, manifests::login(content)),
         ];
-        for ((path, source), version) in sources.iter().zip(&mut self.source_versions) {
-            *version = resource_version(self.namespace.patch(path, source).await?.object()?);
+        for ((resource, name, source), version) in sources.iter().zip(&mut self.source_versions) {
+            let path = format!("{resource}/{name}");
+            let mut written = self.namespace.patch(&path, source).await?.object()?;
+            if written.is_null() {
+                written = self.namespace.create(resource, source).await?.object()?;
+            }
+            *version = resource_version(written);
+        }
+        if delivery == Delivery::OptionalSource && content.settings == 0 {
+            let path = format!("configmaps/{}", manifests::OVERRIDES);
+            self.namespace.delete(&path, &Value::Null).await?;
         }
         if self.scenario.application.reloads {
             for pod in &mut self.pods {
@@ -187,9 +232,11 @@ impl<'a> Twin<'a> {
         if self.known_pods.insert(uid.clone()) {
             self.pods.push(Pod::new(object, self.scenario)?);
         }
-        let pod = self.pods.iter_mut().find(|pod| pod.uid == uid);
-        if let (Some(pod), Some(_)) = (pod, &object.metadata.deletion_timestamp) {
-            pod.deleted_at.get_or_insert_with(time::now);
+        if let Some(pod) = self.pods.iter_mut().find(|pod| pod.uid == uid) {
+            pod.is_gated = manifests::is_gated(&object.data);
+            if object.metadata.deletion_timestamp.is_some() {
+                pod.deleted_at.get_or_insert_with(time::now);
+            }
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::{
-    scenario::{Application, Content, DatabaseUse, Flaw, Role},
+    scenario::{Application, Content, DatabaseUse, Defect, Flaw, Role},
     time::{Time, seconds},
 };
 
@@ -38,7 +38,7 @@ pub struct Run {
     pub since: Time,
     pub content: Content,
     pub is_recovering: bool,
-    pub has_broken_image: bool,
+    pub defect: Option<Defect>,
     /// For a StatefulSet's first member: when its pod first started.
     pub first_member_since: Option<Time>,
     /// Whether the database took the login at the start.
@@ -85,7 +85,12 @@ impl World {
             }
             Some(Flaw::NeverReady) | None => false,
         };
-        if run.has_broken_image || is_locked_out || is_flaw_fatal {
+        let is_defect_fatal = match run.defect {
+            Some(Defect::Image) => true,
+            Some(Defect::Variable) => age >= start + LATE_CRASH,
+            None => false,
+        };
+        if is_defect_fatal || is_locked_out || is_flaw_fatal {
             return if age >= FAILED_START {
                 Behaviour::Exits(1)
             } else {

@@ -1,12 +1,14 @@
 //! Draws the scenario of a seed. Any change here gives the seeds other scenarios.
 
+mod releases;
+
 use quorate_coordination::Random;
 
 use crate::{
     manifests::NODES,
     scenario::{
-        Application, DatabaseUse, Event, Flaw, Kind, Pause, Role, Scenario, SourceUse, Spelling,
-        Step, Strategy, Workload,
+        Application, DatabaseUse, Delivery, Event, Flaw, Kind, Pause, Releases, Role, Scenario,
+        SourceUse, Spelling, Step, Strategy, Workload,
     },
 };
 
@@ -43,7 +45,10 @@ fn only_if(is_possible: bool, weight: u64) -> u64 {
 
 pub fn scenario(seed: u64) -> Scenario {
     let dice = Dice(Random::from_seed(&format!("twins {seed}")));
+    let second = (seed >= releases::FIRST_SEED)
+        .then(|| Dice(Random::from_seed(&format!("releases {seed}"))));
     let workload = workload(&dice);
+    let workload = (second.as_ref()).map_or(workload, |dice| releases::workload(dice, workload));
     let mut scenario = Scenario {
         seed,
         workload,
@@ -53,7 +58,9 @@ pub fn scenario(seed: u64) -> Scenario {
     scenario.workload.has_budget |= scenario.application.role == Role::QuorumMember;
     let length = dice.weighted(&[(4, 3), (3, 4), (2, 5), (1, 6)]);
     while scenario.steps.len() < length {
-        let event = next_event(&dice, &scenario, length - scenario.steps.len());
+        let left = length - scenario.steps.len();
+        let event = (second.as_ref()).and_then(|dice| releases::next_event(dice, &scenario, left));
+        let event = event.unwrap_or_else(|| next_event(&dice, &scenario, left));
         let pause = pause(&dice, scenario.events().last(), event);
         scenario.steps.push(Step { pause, event });
     }
@@ -95,6 +102,7 @@ fn workload(dice: &Dice) -> Workload {
             SourceUse::SubPaths,
         ]),
         refuses_copies: dice.percent(6),
+        releases: Releases::default(),
     }
 }
 
@@ -118,7 +126,9 @@ fn application(dice: &Dice, workload: &Workload) -> Application {
         role,
         database,
         start_seconds: dice.weighted(&[(6, 1), (2, 3), (only_if(role == Role::Server, 1), 11)]),
-        reloads: workload.sources == SourceUse::Volumes && dice.percent(50),
+        reloads: workload.sources == SourceUse::Volumes
+            && workload.releases.settings != Delivery::OptionalSource
+            && dice.percent(50),
     }
 }
 
@@ -130,7 +140,7 @@ fn next_event(dice: &Dice, scenario: &Scenario, left: usize) -> Event {
     let protects_late = dice.percent(if workload.refuses_copies { 70 } else { 8 });
     match last {
         None if protects_late => return Event::Protection,
-        Some(Event::BrokenImage) => return Event::Revert,
+        Some(Event::BrokenImage | Event::BadVariable) => return Event::Revert,
         Some(Event::Revert) if dice.percent(60) => return Event::Restart,
         Some(Event::UncleanState) => return Event::GoodChange,
         _ => {}
@@ -213,7 +223,8 @@ fn pause(dice: &Dice, last: Option<Event>, next: Event) -> Pause {
     match (last, next) {
         (None | Some(Event::UncleanState | Event::OperatorStop), _) => Pause::Seconds(1),
         // A password is revoked only after its successor was due in both twins.
-        (_, Event::Revocation) | (Some(Event::Protection), _) => Pause::UntilRest,
+        (_, Event::Revocation | Event::UnusedKey | Event::OrphaningRecreation)
+        | (Some(Event::Protection), _) => Pause::UntilRest,
         (_, Event::Revert) => Pause::Seconds(dice.pick(&[15, 40])),
         (Some(Event::Outage { .. }), _) => Pause::Seconds(dice.pick(&[1, 1, 5, 40])),
         _ => dice.weighted(&[
@@ -250,8 +261,25 @@ mod tests {
 
     #[test]
     fn no_scenario_ends_on_a_broken_image() {
-        for scenario in (0..300).map(scenario) {
-            assert_ne!(scenario.events().last(), Some(Event::BrokenImage));
+        for scenario in (0..1300).map(scenario) {
+            let last = scenario.events().last();
+            assert!(!matches!(
+                last,
+                Some(Event::BrokenImage | Event::BadVariable)
+            ));
         }
+    }
+
+    #[test]
+    fn later_seeds_add_the_ways_of_releasing() {
+        let is_plain = |seed| scenario(seed).workload.releases == Releases::default();
+        assert!((0..releases::FIRST_SEED).all(is_plain));
+        let scenarios: Vec<_> = (releases::FIRST_SEED..).take(300).map(scenario).collect();
+        let events = scenarios.iter().flat_map(Scenario::events);
+        let kinds: HashSet<_> = events.map(|event| discriminant(&event)).collect();
+        assert_eq!(kinds.len(), 22);
+        let ways = scenarios.iter().map(|scenario| scenario.workload.releases);
+        let ways: HashSet<_> = ways.map(|way| format!("{way:?}")).collect();
+        assert_eq!(ways.len(), 16);
     }
 }

@@ -1,13 +1,15 @@
-//! The five invariants, as pure functions of a history. docs/development/twins.md states them.
+//! The invariants, as pure functions of a history. docs/development/twins.md states them.
 
 mod endings;
+mod releases;
+mod sources;
 #[cfg(test)]
 pub mod tests;
 
 use std::time::Duration;
 
 use crate::{
-    history::{History, Moment, PodView, Timeline},
+    history::{History, Moment, Occurrence, PodView, Timeline},
     scenario::{Content, Scenario},
     time::PROBE_PERIOD,
 };
@@ -19,15 +21,21 @@ pub enum Invariant {
     GoodChange,
     BadChange,
     Status,
+    Restarts,
+    Halts,
+    Tool,
 }
 
 impl Invariant {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 8] = [
         Self::Downtime,
         Self::Endings,
         Self::GoodChange,
         Self::BadChange,
         Self::Status,
+        Self::Restarts,
+        Self::Halts,
+        Self::Tool,
     ];
 
     pub const fn title(self) -> &'static str {
@@ -37,6 +45,9 @@ impl Invariant {
             Self::GoodChange => "3. A good change arrives",
             Self::BadChange => "4. A bad change ends",
             Self::Status => "5. The status is true",
+            Self::Restarts => "6. Nothing restarts without a change",
+            Self::Halts => "7. A halt does no harm",
+            Self::Tool => "8. The tool gets a true answer",
         }
     }
 }
@@ -67,6 +78,14 @@ pub enum Violation {
     BadChangeStays,
     GreenWithoutPods,
     RolledBackOverRejectedContent,
+    /// Rejected settings keep a later password from the pods.
+    RotationBlocked,
+    NeedlessRestart,
+    GoodReleaseHalted,
+    HaltServesLess,
+    FalseSuccess,
+    GoodReleaseFailed,
+    RollbackFailedOnOldVerdict,
 }
 
 impl Violation {
@@ -77,9 +96,16 @@ impl Violation {
             | Self::MemberEndedWhileOthersAreDown { .. }
             | Self::StartCutShort { .. }
             | Self::TwoPodsEndedAtOnce { .. } => Invariant::Endings,
-            Self::GoodChangeLost | Self::BakeNeverEnds => Invariant::GoodChange,
+            Self::GoodChangeLost | Self::BakeNeverEnds | Self::RotationBlocked => {
+                Invariant::GoodChange
+            }
             Self::BadChangeStays => Invariant::BadChange,
             Self::GreenWithoutPods | Self::RolledBackOverRejectedContent => Invariant::Status,
+            Self::NeedlessRestart => Invariant::Restarts,
+            Self::GoodReleaseHalted | Self::HaltServesLess => Invariant::Halts,
+            Self::FalseSuccess | Self::GoodReleaseFailed | Self::RollbackFailedOnOldVerdict => {
+                Invariant::Tool
+            }
         }
     }
 }
@@ -88,6 +114,8 @@ pub fn violations(scenario: &Scenario, history: &History) -> Vec<Violation> {
     let mut found = End::of(scenario, history).violations();
     found.extend(longer_downtime(scenario, history));
     found.extend(endings::violations(scenario, history));
+    found.extend(sources::needless_restart(history));
+    found.extend(releases::violations(scenario, history));
     found
 }
 
@@ -116,15 +144,30 @@ pub struct End<'a> {
     pub newest: Content,
     pub protected: &'a Moment,
     pub plain: &'a Moment,
+    /// Whether the newest password must reach the pods, although the settings are rejected.
+    is_rotation_due: bool,
 }
 
 impl<'a> End<'a> {
     pub fn of(scenario: &'a Scenario, history: &'a History) -> Self {
+        Self::after(
+            scenario,
+            &history.occurrences,
+            [&history.protected, &history.plain],
+        )
+    }
+
+    pub fn after(
+        scenario: &'a Scenario,
+        occurrences: &[Occurrence],
+        [protected, plain]: [&'a Timeline; 2],
+    ) -> Self {
         Self {
             scenario,
-            newest: history.newest(),
-            protected: history.protected.last(),
-            plain: history.plain.last(),
+            newest: (occurrences.last().map(|last| last.content)).unwrap_or_default(),
+            protected: protected.last(),
+            plain: plain.last(),
+            is_rotation_due: sources::is_rotation_due(occurrences, protected),
         }
     }
 
@@ -156,7 +199,14 @@ impl<'a> End<'a> {
         let stays_down = is_down && self.is_rid_of_flaws(self.plain);
         let is_lost = is_twin_well && !has_arrived && !status.names_a_wait();
         let lacks_pods = is_twin_well && protected.pods.len() < self.plain.serving();
+        let has_old_password = (protected.live_pods().filter_map(|pod| pod.content))
+            .any(|content| content.password != self.newest.password);
         let checks = [
+            (
+                self.is_rotation_due && has_old_password,
+                Violation::RotationBlocked,
+            ),
+            (releases::stays_halted(self), Violation::GoodReleaseHalted),
             (lacks_pods, Violation::PodsMissing),
             (stays_down, Violation::StaysDown),
             (is_lost, Violation::GoodChangeLost),

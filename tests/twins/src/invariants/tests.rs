@@ -46,7 +46,8 @@ pub fn moment(second: u64, pods: &[(Activity, Content)], reason: &str) -> Moment
         activity: *activity,
         content: Some(*content),
         crashes: if *activity == Crashed { 2 } else { 0 },
-        has_broken_image: false,
+        image: "app:0".into(),
+        defect: None,
     });
     Moment {
         at: seconds(second),
