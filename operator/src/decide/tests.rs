@@ -1,4 +1,5 @@
 mod replaced_pods;
+mod sources;
 mod verdicts;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -89,6 +90,7 @@ fn inputs() -> RolloutInputs {
         pinned: Vec::new(),
         workload: None,
         is_held: false,
+        has_waiting_tool: false,
         evicted: Vec::new(),
         victims: None,
         has_lost_pods: false,
