@@ -4,6 +4,7 @@
 mod cases;
 mod cluster;
 mod conflict;
+mod health_checks;
 mod held;
 mod limits;
 mod manifests;

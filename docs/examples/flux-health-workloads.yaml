@@ -1,0 +1,38 @@
+# A part of a Flux Kustomization: docs/guides/argo-cd-and-flux.md. The expressions replace the
+# built-in checks of these kinds, and differ from them only by the condition quorate.io/Accepted.
+spec:
+  healthCheckExprs:
+  - apiVersion: apps/v1
+    kind: Deployment
+    inProgress: &unsettled >-
+      !has(status.observedGeneration) || has(metadata.deletionTimestamp) ||
+      status.?conditions.orValue([]).exists(c, c.type == 'quorate.io/Accepted' && c.status == 'False') &&
+      !status.conditions.exists(c, c.?reason.orValue('') == 'ProgressDeadlineExceeded')
+    failed: status.?conditions.orValue([]).exists(c, c.?reason.orValue('') == 'ProgressDeadlineExceeded')
+    current: >-
+      status.?replicas.orValue(0) == spec.replicas &&
+      status.?updatedReplicas.orValue(0) >= spec.replicas &&
+      status.?readyReplicas.orValue(0) >= spec.replicas &&
+      status.?availableReplicas.orValue(0) >= spec.replicas &&
+      status.?conditions.orValue([]).exists(c, c.type == 'Available' && c.status == 'True') &&
+      (spec.?progressDeadlineSeconds.orValue(2147483647) == 2147483647 ||
+      status.conditions.exists(c, c.status == 'True' && c.?reason.orValue('') == 'NewReplicaSetAvailable'))
+  - apiVersion: apps/v1
+    kind: StatefulSet
+    inProgress: *unsettled
+    current: >-
+      spec.updateStrategy.type == 'OnDelete' ||
+      status.?replicas.orValue(0) == spec.replicas &&
+      status.?readyReplicas.orValue(0) >= spec.replicas &&
+      (spec.updateStrategy.?rollingUpdate.?partition.hasValue() ?
+      status.?updatedReplicas.orValue(0) >= spec.replicas - spec.updateStrategy.rollingUpdate.partition :
+      status.?currentReplicas.orValue(0) >= spec.replicas &&
+      status.?currentRevision.orValue('') == status.?updateRevision.orValue(''))
+  - apiVersion: apps/v1
+    kind: DaemonSet
+    inProgress: *unsettled
+    current: >-
+      status.currentNumberScheduled >= status.desiredNumberScheduled &&
+      status.?updatedNumberScheduled.orValue(0) >= status.desiredNumberScheduled &&
+      status.?numberAvailable.orValue(0) >= status.desiredNumberScheduled &&
+      status.numberReady >= status.desiredNumberScheduled
