@@ -120,8 +120,8 @@ struct Row {
     is_passed: bool,
     /// The pattern that a value must match, in a syntax that Go and Rust share, and the message.
     form: Option<(&'static str, &'static str)>,
-    /// The same for a setting of protection, or for each item of its list. A wrong value only gets a
-    /// warning.
+    /// The same for a setting of protection, or for each item of its list. A wrong value only gets
+    /// a warning.
     setting: Option<(&'static str, &'static str)>,
     /// The default and the meaning, in Markdown.
     #[cfg_attr(not(test), expect(dead_code, reason = "only the manual has it"))]

@@ -1,4 +1,5 @@
-//! Reads the proofs of release 6f9c403, whose digests of a pod spec include the names of its sources.
+//! Reads the proofs of release 6f9c403, whose digests of a pod spec include the names of its
+//! sources.
 
 use quorate_crds::{RolloutState, head::Head};
 

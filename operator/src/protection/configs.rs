@@ -175,14 +175,15 @@ impl Subject<'_> {
         Ok(read.state.marks.asks(label.unwrap_or(Level::Off)))
     }
 
-    /// Says what the workload's annotations and its namespace's label set in the config, if anything.
+    /// Says what the workload's annotations and its namespace's label set in the config, if
+    /// anything.
     fn settings(&self) -> Option<String> {
         let marks = self.state.marks;
         describe_settings(marks.settings, marks.protect.unwrap_or(self.label))
     }
 
-    /// Whether the operator has made a config for an earlier workload of this name, which was deleted
-    /// without its dependents.
+    /// Whether the operator has made a config for an earlier workload of this name, which was
+    /// deleted without its dependents.
     fn is_orphan(&self, config: &DistributedConfig) -> bool {
         let is_own = |manager: &str| [MANAGER, UNNAMED_MANAGER].contains(&manager);
         let writes = config

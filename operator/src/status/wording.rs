@@ -73,7 +73,8 @@ impl Change {
     #[must_use]
     pub fn as_seen(mut self, lacking: &[LackingSource]) -> Self {
         let is_lacking = |source: &Source| lacking.iter().any(|lacking| lacking.source == *source);
-        self.keys.retain(|source, _| lacking.is_empty() || is_lacking(source));
+        self.keys
+            .retain(|source, _| lacking.is_empty() || is_lacking(source));
         self
     }
 

@@ -143,7 +143,8 @@ impl Content {
         content
     }
 
-    /// Records that a key of a ConfigMap is in its `binaryData`, of which kubelet makes no variable.
+    /// Records that a key of a ConfigMap is in its `binaryData`, of which kubelet makes no
+    /// variable.
     pub fn mark_as_binary(&mut self, source: &Source, key: &str) {
         let file = self.bundle.files.get_mut(&format!("{source}/{key}"));
         if let Some(file) = file.filter(|file| str::from_utf8(&file.bytes).is_ok()) {

@@ -35,7 +35,12 @@ async fn all_objects_carry_the_labels_and_old_ones_give_way_to_a_quota() {
 
     env.kubectl(&["create", "quota", "objects", "--hard=secrets=12"])
         .unwrap();
-    env.kubectl(&["wait", "quota/objects", "--for=jsonpath={.status.used.secrets}"]).unwrap();
+    env.kubectl(&[
+        "wait",
+        "quota/objects",
+        "--for=jsonpath={.status.used.secrets}",
+    ])
+    .unwrap();
     for mode in ["third", "fourth"] {
         change(mode).await;
     }

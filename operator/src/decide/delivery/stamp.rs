@@ -162,7 +162,8 @@ impl Restart<'_> {
             })
     }
 
-    /// Whether an optional source has arrived that is no part of any content, such as a certificate.
+    /// Whether an optional source has arrived that is no part of any content, such as a
+    /// certificate.
     fn misses_live_source(&self, version: &TemplateVersion) -> bool {
         version
             .absent

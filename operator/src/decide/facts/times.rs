@@ -129,7 +129,8 @@ impl Times {
         self.long(1800)
     }
 
-    /// How long a deploy tool gets to see that its release has failed, before content is taken back.
+    /// How long a deploy tool gets to see that its release has failed, before content is taken
+    /// back.
     #[must_use]
     pub fn tool_answer(self) -> i64 {
         self.long(30)

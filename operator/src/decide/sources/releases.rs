@@ -50,7 +50,8 @@ pub struct Releases {
 pub struct Moment {
     /// When the operator first saw its change.
     pub seen_at: Timestamp,
-    /// Whether a pod is not ready. Helm may be waiting for that pod, and the change may be its cure.
+    /// Whether a pod is not ready. Helm may be waiting for that pod, and the change may be its
+    /// cure.
     pub has_unready_pod: bool,
     /// The windows of time.
     pub times: Times,

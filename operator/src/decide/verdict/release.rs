@@ -6,7 +6,8 @@
 //! 4. The record ends with the template, by a command, when the new pods recover, or when the old
 //!    pods fail while the new ones are well.
 //!
-//! Guarantees that each template is judged anew, so no verdict outlives the template that earned it.
+//! Guarantees that each template is judged anew, so no verdict outlives the template that earned
+//! it.
 
 use quorate_crds::{FailedRelease, RollbackCause, RolloutState, WorkloadKind};
 
@@ -162,7 +163,8 @@ impl Case<'_> {
             .flatten()
     }
 
-    /// Pods that crash may have met a brief outage, and new code that only runs may be a slow start.
+    /// Pods that crash may have met a brief outage, and new code that only runs may be a slow
+    /// start.
     fn is_time_to_tell(&self, failure: &FailedRelease, bake: i64) -> bool {
         let (head, inputs) = (self.head, self.inputs);
         let since = head.rollout_state.baking_since.unwrap_or(inputs.now);

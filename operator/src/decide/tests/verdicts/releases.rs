@@ -18,7 +18,11 @@ fn failing_a_gate(code: &str) -> Shop {
     let rollout = json!({"gates": [{"name": "site", "http": {"port": 80}}]});
     shop.spec.rollout = from_value(rollout).unwrap();
     let last = Some((shop.inputs().now, Err(GateError::NoPods)));
-    let state = GateState { failures: 1, last, is_better: false };
+    let state = GateState {
+        failures: 1,
+        last,
+        is_better: false,
+    };
     shop.gates.insert("site".into(), state);
     shop.step()
 }
