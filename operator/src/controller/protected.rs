@@ -155,7 +155,7 @@ impl Protected<'_> {
         let (store, key) = (&self.operator.store, Key::of(self.config));
         if present.bundle.hash() == holder.head.hash {
             store.protections.amend(&key, |known| {
-                (known.contents, known.lacking) = Default::default()
+                (known.contents, known.lacking) = Default::default();
             });
             let (desired, findings) = self.screen(present.clone(), &present.bundle).await?;
             return Ok((desired, findings, Holds::new()));

@@ -251,7 +251,7 @@ fn config_map(metadata: ObjectMeta, keys: &Keys, is_binary: impl Fn(&str) -> boo
     for (key, bytes) in &keys.0 {
         match str::from_utf8(bytes) {
             Ok(text) if !text.contains('\0') && !is_binary(key) => {
-                drop(data.insert(key.clone(), text.to_owned()))
+                drop(data.insert(key.clone(), text.to_owned()));
             }
             _ => drop(binary_data.insert(key.clone(), ByteString(bytes.clone()))),
         }

@@ -39,7 +39,7 @@ impl Layout {
             let is_optional = uses.get(source).is_some_and(|usage| !usage.is_required);
             match view.origin(source) {
                 Some(name) if name != source => {
-                    drop(layout.renamed.insert(name.clone(), source.clone()))
+                    drop(layout.renamed.insert(name.clone(), source.clone()));
                 }
                 None if is_optional => drop(layout.absent.insert(source.clone())),
                 _ => {}

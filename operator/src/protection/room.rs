@@ -53,7 +53,7 @@ pub async fn make_room(operator: &Operator, config: &DistributedConfig, snapshot
         return;
     }
     protections.amend(&key, |known| {
-        known.counted_for_quotas = Some(digest.finish())
+        known.counted_for_quotas = Some(digest.finish());
     });
     if let Err(error) = history.shrink(&workload).await {
         tracing::warn!(config = %key, %error, "the history is not fitted to the quotas");

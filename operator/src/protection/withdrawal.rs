@@ -43,7 +43,7 @@ async fn delete_shut_off_pods(api: &Workload<'_>, selector: &str) -> Result<(), 
         Vec::new(),
     );
     let listed = quorate_client::list(&pods, &params, |raw| {
-        names.extend(raw.identity().name.clone())
+        names.extend(raw.identity().name.clone());
     });
     call(|| format!("list the pods of {}", api.reference), listed).await?;
     let (pods, params) = (

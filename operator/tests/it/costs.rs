@@ -1,12 +1,20 @@
 //! What a config costs in calls and memory, whatever else its namespace has.
 
-use quorate_operator::{Key, controller::reconcile::run, observe::watches, store::ObservedHead};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex},
+};
+
+use quorate_crds::{WorkloadKind, names};
+use quorate_operator::{
+    Key, Settings, controller::reconcile::run, observe::watches, store::ObservedHead,
+};
 use quorate_testing::api_server::Fault;
 use serde_json::json;
 
 use crate::support::{
     Server,
-    shop::{PODS, REPLICAS, SECRETS, Shop, pass},
+    shop::{CONFIGS, PODS, REPLICAS, SECRETS, Shop, pass},
 };
 
 fn web() -> Key {
@@ -229,4 +237,54 @@ async fn a_config_at_rest_reads_only_pods_and_access() {
         // Role and RoleBinding, once an hour.
         assert!(count("web") <= 6, "{case}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_protected_workload_costs_no_call() {
+    const APPS: &str = "/apis/apps/v1/namespaces/shop";
+    let shop = Shop::new();
+    shop.api.remove(&format!("{CONFIGS}/web"));
+    let maps = "/api/v1/namespaces/shop/configmaps";
+    let map = |data| json!({"metadata": {"name": "app", "namespace": "shop"}, "data": data});
+    shop.api.put(maps, map(json!({"used": "1"})));
+    let variable =
+        json!({"name": "A", "valueFrom": {"configMapKeyRef": {"name": "app", "key": "used"}}});
+    let template = json!({"metadata": {"annotations": {names::STAMP: "0"}}, "spec": {"containers": [{"env": [variable]}]}});
+    shop.api.put(
+        &format!("{APPS}/deployments"),
+        json!({
+            "metadata": {"name": "app", "uid": "app", "namespace": "shop", "generation": 1, "annotations": {names::PROTECT: "true"}},
+            "spec": {"selector": {"matchLabels": {"app": "app"}}, "template": template},
+            "status": {"observedGeneration": 1, "updatedReplicas": 1, "availableReplicas": 1},
+        }),
+    );
+    let mut settings = Settings::from(vec!["shop".to_owned()]);
+    (settings.workload_kinds, settings.protect_workloads) = (vec![WorkloadKind::Deployment], true);
+    settings.disable_coordination = true;
+    let _operator = shop.operator_with(settings).await;
+    pass(100).await;
+    shop.api.edit(&format!("{maps}/app"), |map| {
+        map["data"]["unused"] = json!("2");
+    });
+    pass(100).await;
+    assert_eq!(shop.status("deployment-app")["revision"], 1);
+
+    let calls = Arc::new(Mutex::new(BTreeSet::new()));
+    let seen = Arc::clone(&calls);
+    shop.api.inject_faults(move |call| {
+        seen.lock()
+            .unwrap()
+            .extend((!call.is_watch()).then(|| call.name.clone()));
+        None
+    });
+    pass(1200).await;
+    // An operator for some namespaces cannot watch their labels, whatever it protects.
+    calls.lock().unwrap().remove("get shop");
+    assert_eq!(*calls.lock().unwrap(), BTreeSet::new());
+    // Negative control: a change is seen.
+    shop.api.edit(&format!("{maps}/app"), |map| {
+        map["data"]["used"] = json!("2");
+    });
+    pass(3).await;
+    assert!(!calls.lock().unwrap().is_empty());
 }

@@ -89,6 +89,16 @@ pub fn pod_to_evict<'a>(head: &Head, inputs: &'a RolloutInputs) -> Option<&'a Po
     can_do_without_new_pods(head, inputs).then_some(&first.pod)
 }
 
+/// Whether the last check of a gate in the present bake time has failed.
+#[must_use]
+pub fn has_gate_failed(head: &Head, inputs: &RolloutInputs) -> bool {
+    let since = head.rollout_state.baking_since;
+    inputs.gates.values().any(|gate| {
+        let checked_at = gate.last.as_ref().map(|(at, _)| *at);
+        gate.failures > 0 && since.is_some() && checked_at >= since
+    })
+}
+
 /// The `minReadySeconds` that a Deployment is to have: the bake time while its first new pods are
 /// tried, the longest possible time while they are in doubt or have failed, and otherwise none.
 /// Nothing waits on the way back to content with which this code has worked.
@@ -107,11 +117,8 @@ pub fn canary_wait(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Op
         return Some(0);
     }
     let tried = seconds_tried(head, inputs);
-    let has_gate_failed = inputs.gates.values().any(|gate| {
-        let checked_at = gate.last.as_ref().map(|(at, _)| *at);
-        gate.failures > 0 && checked_at >= head.rollout_state.baking_since
-    });
-    let is_in_doubt = has_gate_failed || pods::of_head(rollout, head, inputs).is_suspect();
+    let is_in_doubt =
+        has_gate_failed(head, inputs) || pods::of_head(rollout, head, inputs).is_suspect();
     if is_in_doubt && !ready.is_empty() {
         return Some(wait.limit);
     }

@@ -93,7 +93,7 @@ impl Case<'_> {
     pub fn advance_release(&self) -> Option<Action> {
         let (head, inputs, state) = (self.head, self.inputs, &self.head.rollout_state);
         let Some(failure) = &state.health.failed_release else {
-            return self.begin_trial();
+            return self.begin_trial().or_else(|| self.forget_gates());
         };
         if halt::standing(head, inputs).is_some() {
             return self.advance_failure(failure);
@@ -131,6 +131,14 @@ impl Case<'_> {
         let has_predecessor = !state.proven.is_empty();
         let is_due = is_wanted && is_new && has_predecessor && state.baking_since.is_none();
         is_due.then(|| self.publish_again()).flatten()
+    }
+
+    /// Begins the bake time anew if a gate has failed with a pod spec that is gone.
+    fn forget_gates(&self) -> Option<Action> {
+        let (state, code) = (&self.head.rollout_state, self.inputs.code()?);
+        let is_other_code = state.health.baked_code.as_ref()? != code;
+        let is_outdated = is_other_code && halt::has_gate_failed(self.head, self.inputs);
+        is_outdated.then(|| self.publish_again()).flatten()
     }
 
     fn advance_failure(&self, failure: &FailedRelease) -> Option<Action> {

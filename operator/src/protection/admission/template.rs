@@ -84,7 +84,7 @@ impl Admission<'_> {
             match decided {
                 Ok(decided) => release = decided.unwrap_or(release),
                 Err(error) => {
-                    tracing::warn!(namespace = self.namespace, %workload, %error, "a release goes on as a plain one")
+                    tracing::warn!(namespace = self.namespace, %workload, %error, "a release goes on as a plain one");
                 }
             }
         }
@@ -175,7 +175,7 @@ impl Admission<'_> {
             }
             _ => {
                 // Versions with other content have other stamps, so that an undo can be told.
-                let unused = (workload.generation..)
+                let unused = (workload.generation..i64::MAX)
                     .map(|number| format!("r{number}"))
                     .find(|stamp| {
                         versions

@@ -52,7 +52,7 @@ fn a_failing_release_is_halted_then_told_and_only_content_goes_back() {
     let mut lone = release("image-a", ("new", Serving(5)));
     lone.workload.versions[0].template.metadata = "checksum".into();
     #[rustfmt::skip]
-    let cases = [
+    let cases = vec![
         ("a sound canary", release("image-b", ("new", Serving(20))), ("new", 60, "none")),
         ("after its bake time", release("image-b", ("new", Serving(61))), ("new", 0, "none")),
         ("a crash", release("image-b", CRASHING), ("new", 300, "waiting")),
@@ -81,7 +81,7 @@ fn a_halt_ends_only_for_a_reason() {
     let beside = |pods: &[(&'static str, Doing)]| halted().with(pods).step();
     let (stands, ends) = (("new", 300, "failed"), ("new", 0, "none"));
     #[rustfmt::skip]
-    let cases = [
+    let cases = vec![
         ("the canary is replaced", beside(&[OLD, OLD, ("new", Starting(1))]), stands),
         ("it is ready for a while", beside(&[OLD, OLD, ("new", Serving(40))]), stands),
         ("it has recovered", beside(&[OLD, OLD, ("new", Serving(60))]), ends),
@@ -124,4 +124,15 @@ fn a_new_pod_spec_alone_bakes_once_if_the_config_asks_for_it() {
     assert_eq!(revisions(true, "image-b"), (3, true));
     assert_eq!(revisions(false, "image-b"), (2, false));
     assert_eq!(revisions(true, "image-a"), (2, false));
+}
+
+#[test]
+fn a_gate_that_failed_with_another_pod_spec_says_nothing() {
+    let revision = |code: &str| {
+        let mut set = failing_a_gate("image-b");
+        set.workload.reference.kind = quorate_crds::WorkloadKind::StatefulSet;
+        set.head.rollout_state.health.failed_release = None;
+        set.release(code).step().head.revision
+    };
+    assert_eq!((revision("image-c"), revision("image-b")), (3, 2));
 }
