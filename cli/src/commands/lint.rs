@@ -268,6 +268,12 @@ impl Linter<'_> {
             findings.push(violation_finding(object, &violation));
         }
         let Err(problems) = resolved else {
+            // An optional source that is missing leaves no problem to explain.
+            let hints = absent
+                .iter()
+                .filter_map(|source| self.manifests.misspelt_kind(source));
+            self.warnings
+                .extend(hints.map(|hint| object.finding(object.node.position, hint)));
             return findings;
         };
         for problem in problems.0 {
@@ -277,10 +283,16 @@ impl Linter<'_> {
             let located = locate::locate(&problem, object, &config, self.manifests);
             let waived = ignores_missing && problem.kind == ProblemKind::SourceMissing;
             if !waived && !is_reported(&violations, &located.path) {
-                let position = located.position;
+                let (position, mut reason) = (located.position, problem.to_string());
+                let mut named = absent
+                    .iter()
+                    .filter(|source| reason.contains(&format!("{source} ")));
+                if let Some(hint) = named.find_map(|source| self.manifests.lookalike(source)) {
+                    reason += &format!("; {hint}");
+                }
                 findings.push(Finding {
                     file: located.file,
-                    ..object.finding(position, problem.to_string())
+                    ..object.finding(position, reason)
                 });
             }
         }
@@ -850,6 +862,31 @@ mod tests {
                 "DistributedConfig shop/web: the merged value is not checked, since ConfigMap shop/web-eu is missing"
             ]
         );
+    }
+
+    #[test]
+    fn a_missing_source_names_its_lookalike() {
+        let lint = |optional: bool, kind: &str, namespace: &str| {
+            let text = format!(
+                "{{apiVersion: quorate.io/v1alpha1, kind: DistributedConfig, metadata: {{name: web, namespace: shop}},\n \
+                 spec: {{layers: [{{name: a, configMapRef: {{name: eu, optional: {optional}}}}}]}}}}\n---\n\
+                 {{apiVersion: v1, kind: {kind}, metadata: {{name: eu, namespace: {namespace}}}}}"
+            );
+            let (report, _) = report(&[("a.yaml", &text)], false);
+            let all = report.problems.iter().chain(&report.warnings);
+            all.map(|found| found.message.clone()).collect::<String>()
+        };
+        assert!(lint(false, "ConfigMap", "other").ends_with("in namespace \"other\""));
+        for kind in ["CONFIGMAP", "ConfigMap.", "ＣｏｎｆｉｇＭａｐ"] {
+            for optional in [false, true] {
+                assert!(
+                    lint(optional, kind, "shop").ends_with("not \"ConfigMap\""),
+                    "{kind}"
+                );
+            }
+        }
+        assert!(lint(false, "Service", "shop").ends_with("`optional: true`"));
+        assert_eq!(lint(true, "ConfigMap", "other"), "");
     }
 
     #[test]

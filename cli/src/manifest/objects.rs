@@ -144,6 +144,35 @@ impl Manifests {
             .find(|object| object.reference == *reference)
     }
 
+    /// Says which object was probably meant to be a missing source.
+    #[must_use]
+    pub fn lookalike(&self, missing: &SourceRef) -> Option<String> {
+        let mut references = self.objects.iter().map(|object| &object.reference);
+        let elsewhere = references
+            .find(|other| (other.kind, &other.name) == (missing.kind, &missing.name))
+            .filter(|other| other.namespace != missing.namespace)
+            .map(|other| format!("the manifests have it in namespace {:?}", other.namespace));
+        self.misspelt_kind(missing).or(elsewhere)
+    }
+
+    /// Says so if an object has the name of a missing source, and almost its kind.
+    #[must_use]
+    pub fn misspelt_kind(&self, missing: &SourceRef) -> Option<String> {
+        let wanted = missing.kind.to_string();
+        self.others.iter().find_map(|Foreign { node, .. }| {
+            let kind = text(node, "kind");
+            let letters = kind.trim_matches(|c: char| !c.is_alphabetic());
+            let is_alike = !kind.is_ascii() || letters.eq_ignore_ascii_case(&wanted);
+            let has_name = text(node.member("metadata")?, "name") == missing.name;
+            (is_alike && has_name && kind != wanted).then(|| {
+                format!(
+                    "the object {} has the kind {kind:?}, not {wanted:?}",
+                    missing.name
+                )
+            })
+        })
+    }
+
     /// The configs, in order.
     pub fn configs(&self) -> impl Iterator<Item = &Object> {
         self.objects

@@ -1,9 +1,9 @@
 //! Keeps the end of a failed pod's log, before the rollback has its workload delete that pod.
 //!
 //! Guarantees that the text reaches only the Secret `NAME.quorate-failure`, and that a rollback
-//! waits at most [`TIME_LIMIT`] for it.
+//! waits at most [`ROLLBACK_DELAY`] for it.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use futures::{AsyncReadExt, future::join_all};
 use k8s_openapi::{
@@ -16,10 +16,10 @@ use kube::{
 };
 use quorate_crds::{DistributedConfig, names};
 use quorate_resolve::{
-    SourceKind, Sources,
+    Keys, SourceKind, Sources,
     failure::{self, FailedContainer, FailedPod, excerpt},
 };
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout;
 
 use crate::{
     Key, Operator,
@@ -28,9 +28,11 @@ use crate::{
     store::HeadSnapshot,
 };
 
-/// How long the reads and the write may take together, and how long kubelet may take of that.
-const TIME_LIMIT: Duration = Duration::from_secs(3);
-const LOG_TIME_LIMIT: Duration = Duration::from_secs(2);
+/// How long a rollback waits. A slower read goes on beside it, and may still find the pod.
+const ROLLBACK_DELAY: Duration = Duration::from_secs(2);
+
+/// How long kubelet may take for a log.
+const LOG_TIME_LIMIT: Duration = Duration::from_secs(10);
 
 const MAX_CONTAINERS: usize = 3;
 
@@ -41,7 +43,7 @@ const MAX_READ_BYTES: u32 = 256 << 10;
 /// Keeps the log after a rollback that the status does not show yet. A failure is only logged.
 pub(super) async fn keep(
     operator: &Operator,
-    config: &DistributedConfig,
+    config: &Arc<DistributedConfig>,
     snapshot: &HeadSnapshot,
     sources: &Sources,
 ) {
@@ -61,34 +63,32 @@ pub(super) async fn keep(
     };
     let secrets = (sources.keys.iter())
         .filter(|(source, _)| source.kind == SourceKind::Secret)
-        .filter_map(|(_, keys)| keys.as_ref())
-        .flat_map(|keys| keys.0.values().map(Vec::as_slice));
+        .filter_map(|(_, keys)| keys.as_ref());
     let keeper = Keeper {
-        client: &operator.client,
-        config,
-        secrets: secrets.collect(),
-        began: Instant::now(),
+        client: operator.client.clone(),
+        config: Arc::clone(config),
+        secrets: secrets.cloned().collect(),
     };
-    let kept = keeper.keep(&pod.name, &rollback.hash);
-    let problem = match timeout_at(keeper.began + TIME_LIMIT, Box::pin(kept)).await {
-        Ok(Ok(())) => return,
-        Ok(Err(error)) => error.to_string(),
-        Err(error) => error.to_string(),
-    };
-    tracing::info!(config = %Key::of(config), pod = pod.name, problem, "the log of a failed pod is not kept");
+    let (pod, hash) = (pod.name.clone(), rollback.hash.clone());
+    let task = tokio::spawn(async move {
+        if let Err(error) = Box::pin(keeper.keep(&pod, &hash)).await {
+            tracing::info!(config = %Key::of(&*keeper.config), pod, %error, "the log of a failed pod is not kept");
+        }
+    });
+    let _ = timeout(ROLLBACK_DELAY, task).await;
 }
 
-struct Keeper<'a> {
-    client: &'a Client,
-    config: &'a DistributedConfig,
-    /// The values of the Secrets among the config's sources.
-    secrets: Vec<&'a [u8]>,
-    began: Instant,
+struct Keeper {
+    client: Client,
+    config: Arc<DistributedConfig>,
+    /// The Secrets among the config's sources.
+    secrets: Vec<Arc<Keys>>,
 }
 
-impl Keeper<'_> {
+impl Keeper {
     async fn keep(&self, name: &str, hash: &str) -> Result<(), ApiError> {
-        let pods: Api<Pod> = Api::namespaced(self.client.clone(), &Key::of(self.config).namespace);
+        let pods: Api<Pod> =
+            Api::namespaced(self.client.clone(), &Key::of(&*self.config).namespace);
         let pod = found(call(|| format!("get Pod {name}"), pods.get(name)).await)?;
         let status = pod.and_then(|pod| pod.status).unwrap_or_default();
         let statuses = [status.init_container_statuses, status.container_statuses];
@@ -123,20 +123,22 @@ impl Keeper<'_> {
             }
             Ok(log)
         };
-        let log = match timeout_at(self.began + LOG_TIME_LIMIT, read).await {
+        let log = match timeout(LOG_TIME_LIMIT, read).await {
             Ok(read) => read.map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
         };
         let log = log.unwrap_or_else(|problem| {
-            tracing::info!(config = %Key::of(self.config), pod, problem, "the log of a failed pod cannot be read");
+            tracing::info!(config = %Key::of(&*self.config), pod, problem, "the log of a failed pod cannot be read");
             Vec::new()
         });
         let message = match crash(status) {
             Some(crash) => crash.message.clone(),
             None => state.waiting.and_then(|waiting| waiting.message),
         };
-        let log = excerpt(&log, &self.secrets);
-        let message = excerpt(message.unwrap_or_default().as_bytes(), &self.secrets);
+        let values = self.secrets.iter().flat_map(|keys| keys.0.values());
+        let secrets: Vec<_> = values.map(Vec::as_slice).collect();
+        let log = excerpt(&log, &secrets);
+        let message = excerpt(message.unwrap_or_default().as_bytes(), &secrets);
         FailedContainer {
             name: status.name.clone(),
             // With `FallbackToLogsOnError`, the message is the log.
@@ -151,9 +153,9 @@ impl Keeper<'_> {
 
     /// Replaces the Secret of an earlier rollback, and no other Secret of that name.
     async fn store(&self, failed: &FailedPod) -> Result<(), ApiError> {
-        let key = Key::of(self.config);
+        let key = Key::of(&*self.config);
         let secrets: Api<Secret> = Api::namespaced(self.client.clone(), &key.namespace);
-        let mut secret = secret(self.config, failed);
+        let mut secret = secret(&self.config, failed);
         let (name, params) = (secret.name_any(), PostParams::default());
         let earlier = found(call(|| format!("get Secret {name}"), secrets.get(&name)).await)?;
         let write = || format!("write Secret {name}");
@@ -237,7 +239,7 @@ fn secret(config: &DistributedConfig, failed: &FailedPod) -> Secret {
 
 #[cfg(test)]
 mod tests {
-    use std::{convert::Infallible, sync::Arc};
+    use std::convert::Infallible;
 
     use http::{Method, Request, Response};
     use kube::client::Body;
@@ -283,13 +285,13 @@ mod tests {
         });
         let config = json!({"metadata": {"name": "web", "namespace": "shop"}, "spec": {}});
         let keeper = Keeper {
-            client: &Client::new(service, "shop"),
-            config: &serde_json::from_value(config).unwrap(),
-            secrets: vec![b"hunter2"],
-            began: Instant::now(),
+            client: Client::new(service, "shop"),
+            config: Arc::new(serde_json::from_value(config).unwrap()),
+            secrets: vec![Arc::new(Keys(
+                [("password".into(), "hunter2".into())].into(),
+            ))],
         };
         keeper.keep("web-1", "sha256:1").await.unwrap();
-        assert!(keeper.began.elapsed() < TIME_LIMIT);
         let data = stored.lock().take().and_then(|secret| secret.data);
         let failed = data.map(|data| serde_json::from_slice(&data[failure::KEY].0).unwrap());
         let containers = failed.map(|failed: FailedPod| failed.containers);

@@ -95,6 +95,15 @@ async fn the_error_outlasts_its_pod_in_a_secret_alone() {
         (env.get("pod", pod).is_null().then_some(())).ok_or_else(|| "it exists".to_owned())
     });
     is_gone.await.unwrap();
+    let kept = (
+        "secret",
+        namespace.as_str(),
+        "deployment-web.quorate-failure",
+    );
+    env.cluster
+        .until(kept, "the log", Value::is_object)
+        .await
+        .unwrap();
     let shown = plugin(&env, "status deployment/web", 0, summary);
     for part in [
         &format!("{pod} crashed (container app, exit code 3)"),

@@ -43,6 +43,11 @@ async fn status_shows_the_log_of_a_pod_that_is_gone() {
     let taken_back = cluster.until(config, "the rollback", is_taken_back).await;
     taken_back.unwrap();
     app.ready(&cluster).await;
+    let kept = ("secret", config.1, "deployment-web.quorate-failure");
+    cluster
+        .until(kept, "the log", Value::is_object)
+        .await
+        .unwrap();
     let shown = app.plugin(&cluster, "status deployment/web");
     assert!(shown.contains("«redacted»: five is no number"), "{shown}");
     let public = app.get(&cluster, &["events,dcfg"]).unwrap().to_string();
