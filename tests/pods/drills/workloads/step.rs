@@ -130,7 +130,11 @@ impl Step {
                 .until(&what, |view| is_published(view.config()))
                 .map(drop);
         }
-        let view = site.until(&what, |view| End::of(view.config(), before).is_some())?;
+        // A release is halted before its content is taken back.
+        let is_final = |end| (end, self.ends) != (End::PodsFailing, End::RolledBack);
+        let view = site.until(&what, |view| {
+            End::of(view.config(), before).is_some_and(is_final)
+        })?;
         let (end, ready) = (
             End::of(view.config(), before),
             condition(view.config(), "Ready"),
