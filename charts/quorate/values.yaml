@@ -320,8 +320,8 @@ policies:
     # volumeRefresh.enabled.
     enabled: true
 
-# A webhook that hears of each rollback, held change and recovery: docs/operations.md. Slack, Teams
-# and Mattermost show its text.
+# A webhook that hears of each rollback, held change and recovery: docs/operations.md. Slack,
+# Mattermost, Discord, Google Chat and the workflows of Teams show its text.
 notifications:
   # Its address, which operator.allowedDestinations must allow.
   url: ""

@@ -539,4 +539,4 @@ fn supersede(head: &Head, active: &ActiveRollout) -> Action {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -1,5 +1,5 @@
 mod replaced_pods;
-mod verdicts;
+pub mod verdicts;
 
 use std::collections::{BTreeMap, BTreeSet};
 

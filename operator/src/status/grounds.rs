@@ -142,3 +142,75 @@ pub fn grounds_event(
     let note = format!("{workload} runs the change; {line}");
     Some(Draft::normal(head.revision, "Judged", &note).build(config, now))
 }
+
+#[cfg(test)]
+mod tests {
+    use quorate_crds::DistributedConfigStatus;
+    use serde_json::{from_value, json};
+
+    use super::*;
+    use crate::{
+        decide::tests::verdicts::{
+            comparisons::{OPEN, SUSPECT, checked, gated},
+            shop::{Doing, Shop},
+        },
+        store::Succession::Surge,
+    };
+
+    /// The message of a config that is ready, and the event if its status still shows the bake
+    /// time.
+    fn grounds(
+        shop: &Shop,
+        mut inputs: RolloutInputs,
+        probe: Readiness,
+    ) -> (String, Option<String>) {
+        for pinned in &mut inputs.pinned {
+            pinned.pod.health.probes.readiness = probe;
+        }
+        let mut config = DistributedConfig::new("web", shop.spec.clone());
+        let green = ConditionSet {
+            ready: Some(true),
+            reconciling: false,
+            stalled: false,
+            reason: Reason::Published,
+            message: "published".into(),
+        };
+        let event = |config: &_| grounds_event(config, &green, (&shop.head, &inputs), inputs.now);
+        config.status = Some(DistributedConfigStatus::default());
+        assert_eq!(event(&config), None);
+        config.status = Some(DistributedConfigStatus {
+            baking_since: from_value(json!(shop.head.decided_at)).unwrap(),
+            ..DistributedConfigStatus::default()
+        });
+        let note = event(&config).and_then(|event| event.note);
+        (
+            with_grounds(green, &config, &shop.head, &inputs).message,
+            note,
+        )
+    }
+
+    #[test]
+    fn green_says_what_it_rests_on() {
+        use Readiness::{Answer, Port, Unprobed};
+        const NEW: (&str, Doing) = ("new", Doing::Serving(90));
+        let shop = gated(&[NEW, NEW]).observed_for(1);
+        let mut bare = Shop::new(Surge, 2).with(&[NEW, NEW]).observed_for(1);
+        #[rustfmt::skip]
+        let cases = [
+            (&shop, checked(&shop, None, 0), Answer, "crashes, the readiness probe and gate errors"),
+            (&shop, checked(&shop, None, 0), Port, "crashes, a readiness probe that only opens a port and gate errors"),
+            (&shop, checked(&shop, OPEN, 0), Answer, "crashes and the readiness probe, but not by gate errors (why)"),
+            (&shop, checked(&shop, SUSPECT, 0), Answer, "crashes and the readiness probe, but not by gate errors (the errors may be a burst)"),
+            (&shop, checked(&shop, None, 500), Answer, "crashes and the readiness probe, but not by gate errors (it has not been checked)"),
+            (&bare, bare.inputs(), Unprobed, "crashes, but not by readiness (the pods have no probe) or error rates (the pods declare no metrics)"),
+        ];
+        for (shop, inputs, probe, expected) in cases {
+            let (message, note) = grounds(shop, inputs, probe);
+            assert_eq!(message, format!("published; judged by {expected}"));
+            assert!(note.unwrap().ends_with(expected));
+        }
+        bare.head.restored = Some(1);
+        let of_rollback = grounds(&bare, bare.inputs(), Answer);
+        assert_eq!(of_rollback, ("published".into(), None));
+    }
+}

@@ -1,8 +1,8 @@
 //! The verdicts and remedies of a protected workload, as tables. Each row has a neighbour that
 //! differs in one fact, and ends otherwise.
 
-mod comparisons;
-mod shop;
+pub mod comparisons;
+pub mod shop;
 
 use quorate_crds::{
     ContentStanding::{self, Excused, Retried},

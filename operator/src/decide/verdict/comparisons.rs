@@ -34,8 +34,8 @@ pub fn unexplained_failure(case: &Case<'_>) -> Option<String> {
         .find_map(describe)
 }
 
-/// Lets the comparisons go on in the observation period, unless `action` changes something. A canary
-/// behind long-lived connections gets its first requests when the old pods are gone.
+/// Lets the comparisons go on in the observation period, unless `action` changes something. A
+/// canary behind long-lived connections gets its first requests when the old pods are gone.
 #[must_use]
 pub fn observe(case: &Case<'_>, action: Action) -> Decision {
     let inputs = case.inputs;

@@ -80,7 +80,10 @@ impl Bake<'_> {
                     .then(|| format!("not ready: {unready}"))
             } else {
                 results.recheck_after = results.recheck_after.min(self.interval(gate, inputs));
-                self.evaluate_external(gate, is_late, inputs, &mut results)
+                let suspicion = (!is_late).then(|| self.suspicion(gate, inputs, &mut results));
+                suspicion
+                    .flatten()
+                    .or_else(|| self.evaluate_external(gate, inputs, &mut results))
             };
             results
                 .unmet
@@ -101,11 +104,26 @@ impl Bake<'_> {
         }
     }
 
+    /// Returns why a gate is suspect, and records whether it is due.
+    fn suspicion(
+        &self,
+        gate: &Gate,
+        inputs: &RolloutInputs,
+        results: &mut GateResults,
+    ) -> Option<String> {
+        let (at, result) = inputs.gates.get(&gate.name)?.last.as_ref()?;
+        let Err(error @ (GateError::Suspect(_) | GateError::Failing(_))) = result else {
+            return None;
+        };
+        let is_due = inputs.seconds_since(*at) >= self.interval(gate, inputs);
+        results.due.extend(is_due.then(|| gate.name.clone()));
+        Some(error.to_string())
+    }
+
     /// Returns why a gate has not passed, and records whether it has failed or is due.
     fn evaluate_external(
         &self,
         gate: &Gate,
-        is_late: bool,
         inputs: &RolloutInputs,
         results: &mut GateResults,
     ) -> Option<String> {
@@ -116,24 +134,7 @@ impl Bake<'_> {
         let (reason, is_due) = match state.last.filter(|(at, _)| *at >= self.since) {
             None if gate.needs_pods() => (WITHOUT_PODS.into(), true),
             None => ("no result yet".into(), true),
-            Some((at, Err(error @ (GateError::Suspect(_) | GateError::Failing(_)))))
-                if !is_late =>
-            {
-                (error.to_string(), is_old(at))
-            }
-            Some((
-                at,
-                Ok(_)
-                | Err(GateError::Inconclusive(_) | GateError::Suspect(_) | GateError::Failing(_)),
-            )) => {
-                if is_over && at.as_second() >= end {
-                    return None;
-                }
-                // A result from within the bake time is not final.
-                let reason = "will be checked again after the bake time";
-                (reason.into(), is_over || is_old(at))
-            }
-            Some((at, Err(error))) => {
+            Some((at, Err(error))) if error.is_failure() => {
                 if i64::from(state.failures) > gate.failure_limit.map_or(0, i64::from) {
                     results.failure.get_or_insert_with(|| Verdict {
                         cause: RollbackCause::Gate,
@@ -141,6 +142,14 @@ impl Bake<'_> {
                     });
                 }
                 (error.to_string(), is_old(at))
+            }
+            Some((at, _)) => {
+                if is_over && at.as_second() >= end {
+                    return None;
+                }
+                // A result from within the bake time is not final.
+                let reason = "will be checked again after the bake time";
+                (reason.into(), is_over || is_old(at))
             }
         };
         results.due.extend(is_due.then(|| gate.name.clone()));

@@ -1,15 +1,15 @@
 //! Decides whether the pods that have a revision fail more of their requests than the others. Pure.
 //!
 //! Both groups are counted in the same intervals, so an outage that they share cancels out. A
-//! verdict against the revision needs a difference that chance does not explain, and that outlasts a
-//! burst. Two rules look for it:
+//! verdict against the revision needs a difference that chance does not explain, and that outlasts
+//! a burst. Two rules look for it:
 //!
 //! 1. A *steady* difference may be small, but shows in most intervals with enough requests.
 //! 2. A *gross* one shows in the last few requests, however long these took to come.
 //!
 //! When the other pods are gone, what they showed stands in for them. An outage then no longer
-//! cancels out, so only a revision that has never served is blamed. Assumes that both groups get the
-//! same kind of requests. docs/adr/083-error-rates.md has the reasons.
+//! cancels out, so only a revision that has never served is blamed. Assumes that both groups get
+//! the same kind of requests. docs/adr/083-error-rates.md has the reasons.
 
 use std::convert::identity;
 
@@ -140,7 +140,7 @@ impl LastRequests {
     /// Whether failures go on, and have outlasted a burst. Checks without a request show no end.
     fn outlast_a_burst(&self, view: fn(Count) -> Count) -> bool {
         let has_failed = |check: &&Interval| view(check.changed).share() >= GROSS.excess;
-        self.checks.last().filter(has_failed).is_some()
+        self.checks.last().as_ref().is_some_and(has_failed)
             && self.checks.iter().filter(has_failed).count() + self.idle_checks > BURST
     }
 }

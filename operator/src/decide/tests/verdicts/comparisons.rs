@@ -1,33 +1,30 @@
 //! What the gate `metrics` of a protected workload does to its bake time, its canary and its
-//! observation period, and what the status then says.
+//! observation period.
 
-use quorate_crds::DistributedConfig;
 use serde_json::{from_value, json};
 
 use super::*;
 use crate::{
-    Reason,
     decide::delivery::stamp::canary_wait,
     gates::{GateError, GateResult},
-    status::{ConditionSet, grounds_event, with_grounds},
-    store::{GateState, Wait, health::Readiness},
+    store::{GateState, Wait},
 };
 
-type Problem = fn(String) -> GateError;
+pub type Problem = fn(String) -> GateError;
 
 const WORSE: Option<Problem> = Some(GateError::Worse);
 const FAILING: Option<Problem> = Some(GateError::Failing);
-const SUSPECT: Option<Problem> = Some(GateError::Suspect);
-const OPEN: Option<Problem> = Some(GateError::Inconclusive);
+pub const SUSPECT: Option<Problem> = Some(GateError::Suspect);
+pub const OPEN: Option<Problem> = Some(GateError::Inconclusive);
 
-fn gated(pods: &[(&'static str, Doing)]) -> Shop {
+pub fn gated(pods: &[(&'static str, Doing)]) -> Shop {
     let mut shop = Shop::new(Surge, 2).with(pods);
     shop.spec.rollout = from_value(json!({"gates": [{"name": "errors", "metrics": {}}]})).unwrap();
     shop
 }
 
 /// The inputs after a check so many seconds ago.
-fn checked(shop: &Shop, problem: Option<Problem>, ago: i64) -> RolloutInputs {
+pub fn checked(shop: &Shop, problem: Option<Problem>, ago: i64) -> RolloutInputs {
     let result: GateResult = problem.map_or(Ok(None), |make| Err(make("why; 1 of 2".into())));
     let state = GateState {
         failures: result.as_ref().is_err_and(GateError::is_failure).into(),
@@ -137,55 +134,4 @@ fn the_canary_waits_as_long_as_the_comparison_needs() {
         let wait = canary_wait(&rollout_of(&shop.spec), &shop.head, &inputs);
         assert_eq!(wait, Some(expected), "{case}");
     }
-}
-
-/// The message of a config that is ready, and the event if its status still shows the bake time.
-fn grounds(shop: &Shop, mut inputs: RolloutInputs, probe: Readiness) -> (String, Option<String>) {
-    for pinned in &mut inputs.pinned {
-        pinned.pod.health.probes.readiness = probe;
-    }
-    let mut config = DistributedConfig::new("web", shop.spec.clone());
-    let green = ConditionSet {
-        ready: Some(true),
-        reconciling: false,
-        stalled: false,
-        reason: Reason::Published,
-        message: "published".into(),
-    };
-    let event = |config: &_| grounds_event(config, &green, (&shop.head, &inputs), inputs.now);
-    let status = config.status.insert(Default::default()).clone();
-    assert_eq!(event(&config), None);
-    config.status = Some(quorate_crds::DistributedConfigStatus {
-        baking_since: from_value(json!(shop.head.decided_at)).unwrap(),
-        ..status
-    });
-    let note = event(&config).and_then(|event| event.note);
-    (
-        with_grounds(green, &config, &shop.head, &inputs).message,
-        note,
-    )
-}
-
-#[test]
-fn green_says_what_it_rests_on() {
-    use Readiness::{Answer, Port, Unprobed};
-    let shop = gated(&[NEW, NEW]).observed_for(1);
-    let mut bare = Shop::new(Surge, 2).with(&[NEW, NEW]).observed_for(1);
-    #[rustfmt::skip]
-    let cases = [
-        (&shop, checked(&shop, None, 0), Answer, "crashes, the readiness probe and gate errors"),
-        (&shop, checked(&shop, None, 0), Port, "crashes, a readiness probe that only opens a port and gate errors"),
-        (&shop, checked(&shop, OPEN, 0), Answer, "crashes and the readiness probe, but not by gate errors (why)"),
-        (&shop, checked(&shop, SUSPECT, 0), Answer, "crashes and the readiness probe, but not by gate errors (the errors may be a burst)"),
-        (&shop, checked(&shop, None, 500), Answer, "crashes and the readiness probe, but not by gate errors (it has not been checked)"),
-        (&bare, bare.inputs(), Unprobed, "crashes, but not by readiness (the pods have no probe) or error rates (the pods declare no metrics)"),
-    ];
-    for (shop, inputs, probe, expected) in cases {
-        let (message, note) = grounds(shop, inputs, probe);
-        assert_eq!(message, format!("published; judged by {expected}"));
-        assert!(note.unwrap().ends_with(expected));
-    }
-    bare.head.restored = Some(1);
-    let of_rollback = grounds(&bare, bare.inputs(), Answer);
-    assert_eq!(of_rollback, ("published".into(), None));
 }

@@ -111,8 +111,8 @@ impl Dice {
 /// Replays one rollout, whose bake time a suspect gate prolongs. The default gate goes on after it.
 ///
 /// Up to 2 % of the requests fail. That share differs by half between pods and between intervals.
-/// One interval in 50 begins a burst of up to 50 % in one pod, and one in 20 has a partial outage of
-/// all. A pod that starts fails half its requests for up to 30 s.
+/// One interval in 50 begins a burst of up to 50 % in one pod, and one in 20 has a partial outage
+/// of all. A pod that starts fails half its requests for up to 30 s.
 fn is_rolled_back(dice: &mut Dice, model: Model) -> bool {
     let (fewest, most) = model.rates;
     let rate = 5.0 * fewest * (most / fewest).powf(dice.chance());
@@ -158,7 +158,7 @@ fn is_rolled_back(dice: &mut Dice, model: Model) -> bool {
             Err(GateError::Suspect(_) | GateError::Failing(_)) => {}
             _ if check < model.checks || !replay.has_old_pods => {}
             _ if model.is_default => {
-                (replay.has_old_pods, last_check) = (false, check + OBSERVATION)
+                (replay.has_old_pods, last_check) = (false, check + OBSERVATION);
             }
             _ => return false,
         }
