@@ -1,6 +1,6 @@
 mod replaced_pods;
 mod sources;
-mod verdicts;
+pub mod verdicts;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,10 +1,10 @@
 //! The verdicts and remedies of a protected workload, as tables. Each row has a neighbour that
 //! differs in one fact, and ends otherwise.
 
-mod comparisons;
+pub mod comparisons;
 mod pace;
 mod releases;
-mod shop;
+pub mod shop;
 
 use quorate_crds::{
     ContentStanding::{self, Excused, Retried},

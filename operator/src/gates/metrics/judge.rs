@@ -140,7 +140,7 @@ impl LastRequests {
     /// Whether failures go on, and have outlasted a burst. Checks without a request show no end.
     fn outlast_a_burst(&self, view: fn(Count) -> Count) -> bool {
         let has_failed = |check: &&Interval| view(check.changed).share() >= GROSS.excess;
-        self.checks.last().filter(has_failed).is_some()
+        self.checks.last().as_ref().is_some_and(has_failed)
             && self.checks.iter().filter(has_failed).count() + self.idle_checks > BURST
     }
 }

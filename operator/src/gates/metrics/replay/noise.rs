@@ -158,7 +158,7 @@ fn is_rolled_back(dice: &mut Dice, model: Model) -> bool {
             Err(GateError::Suspect(_) | GateError::Failing(_)) => {}
             _ if check < model.checks || !replay.has_old_pods => {}
             _ if model.is_default => {
-                (replay.has_old_pods, last_check) = (false, check + OBSERVATION)
+                (replay.has_old_pods, last_check) = (false, check + OBSERVATION);
             }
             _ => return false,
         }
