@@ -158,6 +158,7 @@ async fn head(cluster: &Cluster, config: &DistributedConfig) -> Result<Option<He
 }
 
 /// `is_confirmed` is whether the operator has found that the sources give the head.
+#[allow(clippy::too_many_arguments, reason = "independent inputs")]
 fn explain(
     config: &DistributedConfig,
     head: Result<Option<Head>>,

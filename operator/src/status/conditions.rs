@@ -44,6 +44,7 @@ impl Wording<'_> {
     /// The conditions that follow from a run's outcome. `progress` and `problems` belong to the
     /// active rollout.
     #[must_use]
+    #[allow(clippy::too_many_arguments, reason = "independent inputs")]
     pub fn conditions(
         &self,
         outcome: &ApplyOutcome,
