@@ -2,6 +2,7 @@
 //! applications are pods. All tests share one cluster in turns, since most of them disrupt it.
 
 mod limits;
+mod logs;
 mod migration;
 mod startup;
 mod verdicts;

@@ -216,18 +216,21 @@ fn suspects(statuses: &[ContainerStatus]) -> impl Iterator<Item = &ContainerStat
 }
 
 fn secret(config: &DistributedConfig, failed: &FailedPod) -> Secret {
-    let labels = [
+    let workload = config.spec.workload.as_ref();
+    let mut labels = (workload.and_then(|workload| workload.labels.clone())).unwrap_or_default();
+    let own = [
         ("app.kubernetes.io/managed-by", "quorate".to_owned()),
         (names::LABEL_CONFIG, config.name_any()),
         (names::LABEL_KIND, "failure".to_owned()),
     ];
+    labels.extend(own.map(|(key, value)| (key.to_owned(), value)));
     // Strings: serializing them cannot fail.
     let json = serde_json::to_vec(failed).unwrap_or_default();
     Secret {
         metadata: ObjectMeta {
             name: Some(failure::secret_name(&config.name_any())),
             namespace: config.namespace(),
-            labels: Some(labels.map(|(key, value)| (key.to_owned(), value)).into()),
+            labels: Some(labels),
             owner_references: config.owner_ref(&()).map(|owner| vec![owner]),
             ..ObjectMeta::default()
         },
