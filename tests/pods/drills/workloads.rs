@@ -3,7 +3,7 @@
 //! compares the outages.
 
 mod client;
-mod databases;
+mod images;
 mod manifest;
 mod site;
 mod step;
@@ -51,6 +51,8 @@ struct Drill {
     /// Whether the sources of the plain twin keep their names, instead of having hashed ones.
     #[serde(default)]
     plain_names: bool,
+    /// The requests of the client in a second, if not ten.
+    requests: Option<u32>,
     /// Whether `make test` runs it.
     #[serde(default)]
     quick: bool,
@@ -68,8 +70,8 @@ impl Drill {
         self.steps.iter().any(|step| step.without_operator)
     }
 
-    fn uses_databases(&self) -> bool {
-        Manifest::of(&self.application).contains(databases::IMAGE)
+    fn uses(&self, image: &str) -> bool {
+        Manifest::of(&self.application).contains(&images::tag(image))
     }
 
     /// The protected way, and unless the run is quick, that of the plain twin.
@@ -104,7 +106,8 @@ impl Drill {
             plain.until_all_serve(manifest.replicas(), "")?;
         }
 
-        let clients: Vec<_> = sites.iter().map(Site::measure).collect();
+        let period = Duration::from_secs(1) / self.requests.unwrap_or(10);
+        let clients: Vec<_> = sites.iter().map(|site| site.measure(period)).collect();
         let start = Instant::now();
         let views = || sites.iter().map(Site::view).collect::<Vec<_>>();
         let mut before = views();
@@ -216,8 +219,10 @@ async fn only_good_changes_stay_in_protected_workloads() {
     let Some(cluster) = crate::watchers::cluster().await else {
         return;
     };
-    if drills.iter().any(Drill::uses_databases) {
-        databases::import(&cluster).unwrap();
+    for image in images::NAMES {
+        if drills.iter().any(|drill| drill.uses(image)) {
+            images::import(&cluster, image).unwrap();
+        }
     }
     println!("| Change | End | Time | Outage | Plain outage | Plain pods that work |");
     println!("|---|---|---|---|---|---|");

@@ -13,8 +13,6 @@ use tokio::{
 
 use super::view::{View, is_ready};
 
-/// The time between two requests, which each failed one adds to the outage.
-const PERIOD: Duration = Duration::from_millis(100);
 const TIME_LIMIT: Duration = Duration::from_secs(5);
 const REDIS_PORT: u16 = 6379;
 /// The client knows both passwords, as during a rotation.
@@ -31,9 +29,13 @@ const POSTGRESQL_REQUEST: &str = "\0\0\0\x17\0\x03\0\0user\0postgres\0\0\
     X\0\0\0\x04";
 
 /// Sends requests to the ready pods in turn, as a Service would, until `end` is closed. No request
-/// waits for another. Returns the outage.
-pub async fn outage(view: watch::Receiver<View>, mut end: oneshot::Receiver<()>) -> Duration {
-    let (mut ticks, mut requests) = (interval(PERIOD), JoinSet::new());
+/// waits for another. Returns the outage, to which each failed request adds its `period`.
+pub async fn outage(
+    view: watch::Receiver<View>,
+    period: Duration,
+    mut end: oneshot::Receiver<()>,
+) -> Duration {
+    let (mut ticks, mut requests) = (interval(period), JoinSet::new());
     loop {
         tokio::select! {
             _ = ticks.tick() => {}
@@ -45,7 +47,7 @@ pub async fn outage(view: watch::Receiver<View>, mut end: oneshot::Receiver<()>)
     }
     let answers = requests.join_all().await;
     let failed = answers.iter().filter(|answer| answer.is_none());
-    failed.map(|_| PERIOD).sum()
+    failed.map(|_| period).sum()
 }
 
 /// The address of a pod, if it is ready.

@@ -144,6 +144,32 @@
   application: haproxy
   steps:
   - {change: {greeting one: greeting two}, ends: Published, serves: greeting two}
+- name: quiet, all requests fail
+  application: haproxy
+  before: &quiet {check inter 20ms: disabled}
+  requests: 1
+  steps:
+  - {change: {lt 1: lt 100}, ends: RolledBack, because: gate errorRate, serves: greeting one}
+- name: quiet, good change
+  application: haproxy
+  before: *quiet
+  requests: 1
+  steps:
+  - {change: {greeting one: greeting two}, ends: Published, serves: greeting two}
+- name: no routes
+  application: traefik
+  steps:
+  - change: {"loadBalancer:": "loadBalancers:"}
+    ends: RolledBack
+    because: requests succeeded with the revision
+    serves: greeting one
+- name: good change
+  application: traefik
+  steps:
+  - change: {greeting one: greeting two}
+    ends: Published
+    because: judged by crashes
+    serves: greeting two
 - name: five changes with 5 % errors, with a gate
   application: haproxy
   config: &metrics {rollout: {gates: [{name: errors, metrics: {}}]}}

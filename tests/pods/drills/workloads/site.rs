@@ -125,9 +125,9 @@ impl<'a> Site<'a> {
     }
 
     /// Starts a client, and returns a function that ends it and returns the outage.
-    pub fn measure(&self) -> impl FnOnce() -> Duration + use<> {
+    pub fn measure(&self, period: Duration) -> impl FnOnce() -> Duration + use<> {
         let (running, end) = oneshot::channel();
-        let outage = tokio::spawn(client::outage(self.view.clone(), end));
+        let outage = tokio::spawn(client::outage(self.view.clone(), period, end));
         move || {
             drop(running);
             Handle::current().block_on(outage).unwrap()
