@@ -278,13 +278,13 @@ async fn an_idle_protected_workload_costs_no_call() {
         None
     });
     pass(1200).await;
-    // An operator for some namespaces cannot watch their labels, whatever it protects.
-    calls.lock().unwrap().remove("get shop");
-    assert_eq!(*calls.lock().unwrap(), BTreeSet::new());
+    // These are made whatever the namespace contains. The second reads its label.
+    let of_namespace = BTreeSet::from(["list clusterquorums", "list shop"].map(str::to_owned));
+    assert_eq!(*calls.lock().unwrap(), of_namespace);
     // Negative control: a change is seen.
     shop.api.edit(&format!("{maps}/app"), |map| {
         map["data"]["used"] = json!("2");
     });
     pass(3).await;
-    assert!(!calls.lock().unwrap().is_empty());
+    assert_ne!(*calls.lock().unwrap(), of_namespace);
 }
