@@ -125,6 +125,7 @@
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [create, delete]
+# Sees how much room is left for copies and history.
 - apiGroups: [""]
   resources: [resourcequotas]
   verbs: [list]
