@@ -20,10 +20,10 @@ spec:
   variables:
   # Each webhook, with its old version.
   - name: pairs
-    expression: '[0, 1, 2, 3, 4, 5].filter(index, index < oldObject.webhooks.size()).map(index, [dyn(object.webhooks[index]), dyn(oldObject.webhooks[index])])'
+    expression: '[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11].filter(index, index < oldObject.webhooks.size()).map(index, [dyn(object.webhooks[index]), dyn(oldObject.webhooks[index])])'
   validations:
   - expression: >-
-      object.?webhooks.orValue([]).size() == oldObject.webhooks.size() && oldObject.webhooks.size() <= 6 &&
+      object.?webhooks.orValue([]).size() == oldObject.webhooks.size() && oldObject.webhooks.size() <= 12 &&
       ['labels', 'annotations', 'finalizers', 'ownerReferences'].all(key, dyn(object.metadata)[?key] == dyn(oldObject.metadata)[?key]) &&
       variables.pairs.all(pair, pair.all(hook,
       dyn(hook).all(key, key == 'clientConfig' || dyn(pair[0])[?key] == dyn(pair[1])[?key]) &&
