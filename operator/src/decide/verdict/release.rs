@@ -128,7 +128,12 @@ impl Case<'_> {
         let is_wanted = self.context.spec.workload.as_ref()?.releases;
         let is_new = proofs::of_code(self.head, code).is_none()
             && state.health.baked_code.as_ref() != Some(code);
-        let has_predecessor = !state.proven.is_empty();
+        // A release can follow the first pods so closely that they have no proof yet.
+        let serves_earlier_code = |pinned: &PinnedPod| {
+            pinned.pod.ready && pinned.hash.is_some() && !pinned.has_current_code
+        };
+        let has_predecessor =
+            !state.proven.is_empty() || self.inputs.staying_pinned().any(serves_earlier_code);
         let is_due = is_wanted && is_new && has_predecessor && state.baking_since.is_none();
         is_due.then(|| self.publish_again()).flatten()
     }

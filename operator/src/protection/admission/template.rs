@@ -187,11 +187,12 @@ impl Admission<'_> {
         };
         let ready = old["status"]["readyReplicas"].as_i64().unwrap_or_default();
         let old_pods_serve = ready > 0 && Some(ready) >= old["spec"]["replicas"].as_i64();
-        let tries_releases = self.choices(workload, Some(config)).releases;
+        let tries_code =
+            self.choices(workload, Some(config)).releases && earlier.code != template.id.code;
         let waits = old_pods_serve
             && config.spec.pin.is_none()
             && !config.spec.suspend
-            && is_trial(head, (&hash, &template.id.code), tries_releases);
+            && is_trial(head, (&hash, &template.id.code), tries_code);
         let bake_time = rollout_of(&config.spec).bake_time.filter(|_| waits);
         let wait = Some(bake_time.map_or(0, |time| time.seconds().cast_signed()));
         Ok(Some(Release { stamp, wait }))
@@ -236,9 +237,9 @@ impl Admission<'_> {
 }
 
 /// Whether the first pods with this content and this code are going to be a canary.
-fn is_trial(head: &Head, (hash, code): (&str, &str), tries_releases: bool) -> bool {
+fn is_trial(head: &Head, (hash, code): (&str, &str), tries_code: bool) -> bool {
     let state = &head.rollout_state;
-    let is_new_code = proofs::of_code(head, code).is_none() && !state.proven.is_empty();
+    let is_new_code = proofs::of_code(head, code).is_none();
     let is_change = hash != head.hash || state.baking_since.is_some();
-    proofs::of_content(head, hash, code).is_none() && (is_change || (tries_releases && is_new_code))
+    proofs::of_content(head, hash, code).is_none() && (is_change || (tries_code && is_new_code))
 }

@@ -127,6 +127,20 @@ fn a_new_pod_spec_alone_bakes_once_if_the_config_asks_for_it() {
 }
 
 #[test]
+fn a_release_is_tried_beside_first_pods_that_have_no_proof_yet() {
+    let is_tried = |pod| {
+        let mut shop = Shop::new(Surge, 1).observed_for(900).release("image-b");
+        shop.spec.workload.as_mut().unwrap().releases = true;
+        shop.head.rollout_state.proven.clear();
+        shop.pods_have_earlier_code = true;
+        let shop = shop.with(&[pod]).step();
+        shop.head.rollout_state.baking_since.is_some()
+    };
+    assert!(is_tried(NEW));
+    assert!(!is_tried(("new", Starting(3))));
+}
+
+#[test]
 fn a_gate_that_failed_with_another_pod_spec_says_nothing() {
     let revision = |code: &str| {
         let mut set = failing_a_gate("image-b");

@@ -57,6 +57,7 @@ pub struct Shop {
     pub sources: &'static str,
     pub now: i64,
     pub has_waiting_tool: bool,
+    pub pods_have_earlier_code: bool,
     pub gates: BTreeMap<String, GateState>,
 }
 
@@ -109,6 +110,7 @@ impl Shop {
             sources: "new",
             now: PUBLISHED + 100,
             has_waiting_tool: false,
+            pods_have_earlier_code: false,
             gates: BTreeMap::new(),
         };
         shop.prove("old", 0);
@@ -199,7 +201,7 @@ impl Shop {
                 },
                 is_current: hash == self.head.hash,
                 hash: Some(hash),
-                has_current_code: true,
+                has_current_code: !self.pods_have_earlier_code,
             }
         };
         let ordinals = self.workload.state.first_ordinal..;
