@@ -87,6 +87,11 @@ pub async fn observe(operator: &Operator, config: &DistributedConfig) -> Result<
             .amend(&key, |known| *known = Protection::default());
         return Ok(());
     }
+    let is_available = || {
+        let workload = store.protections.get(&key).workload;
+        workload.is_some_and(|workload| workload.state.availability == Availability::Available)
+    };
+    let was_available = is_available();
     if !store.protections.get(&key).is_fresh {
         Box::pin(read_workload(operator, config)).await?;
         // It may be idle from now on, so its pods would never be listed again.
@@ -94,10 +99,14 @@ pub async fn observe(operator: &Operator, config: &DistributedConfig) -> Result<
     }
     let head = store.head(&key).1;
     let age = interval(store, config, head.as_ref().and_then(|of| of.head()));
-    let age = match store.protections.get(&key).losses {
-        0 => age.map_or(Duration::MAX, |age| age / 2),
-        // Only copies that pods use are made again.
-        _ => Duration::ZERO,
+    // Only copies that pods use are made again.
+    let has_lost_copies = store.protections.get(&key).losses > 0;
+    // The status is about to call the workload ready, and the next change may follow at once.
+    let has_become_available = !was_available && is_available();
+    let age = if has_lost_copies || has_become_available {
+        Duration::ZERO
+    } else {
+        age.map_or(Duration::MAX, |age| age / 2)
     };
     pods::refresh_pods(client, store, config, age).await?;
     // The first pod of a version fixes its content, which no watch shows.
