@@ -29,14 +29,11 @@ pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<O
         .ok()?;
     let pods = pod_template(&object);
     let state = template::parse(TemplateKind::Workload(reference.kind), pruned.json())?;
-    let strategy = &object["spec"]["updateStrategy"];
-    let may_bypass = strategy["type"] == "RollingUpdate" && strategy["rollingUpdate"].is_null();
     let update_revision = object["status"]["updateRevision"].as_str();
     Some(ObservedWorkload {
         reference: reference.clone(),
         refused_since: state.lacks_pods.then_some(now),
         update_revision: update_revision.map(str::to_owned),
-        may_bypass_it: may_bypass,
         state,
         generation: object["metadata"]["generation"]
             .as_i64()

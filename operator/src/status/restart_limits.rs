@@ -47,6 +47,13 @@ pub fn restart_limits(
                 output.kind, output.name
             )
         }));
+        if template.remakes_old_pods {
+            warnings.push(format!(
+                "{workload} has the strategy RollingUpdate without parameters, so its controller \
+                 can make a broken pod again after a rollback: set \
+                 updateStrategy.rollingUpdate.partition to 0, or {remedy}"
+            ));
+        }
         warnings.extend(template.checksum.as_ref().map(|checksum| {
             format!(
                 "{workload} has the annotation {checksum} in its pod template, so a change of \
@@ -56,4 +63,27 @@ pub fn restart_limits(
     }
     warnings.truncate(MAX_WARNINGS);
     warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+    use crate::workloads::template::parse;
+
+    #[test]
+    fn a_pinned_statefulset_that_remakes_old_pods_gets_a_warning() {
+        let spec = json!({"restart": {"workloads": [{"kind": "StatefulSet", "name": "db"}]}});
+        let config = DistributedConfig::new("db", from_value(spec).unwrap());
+        let kind = TemplateKind::Workload(quorate_crds::WorkloadKind::StatefulSet);
+        for (parameters, expected) in [(json!(null), 1), (json!({"partition": 0}), 0)] {
+            let strategy = json!({"type": "RollingUpdate", "rollingUpdate": parameters});
+            let set = json!({"metadata": {"resourceVersion": "1"},
+                "spec": {"template": {}, "updateStrategy": strategy}});
+            let template = parse(kind, &set.to_string()).unwrap();
+            let templates = Templates::from([((kind, "db".into()), template.into())]);
+            assert_eq!(restart_limits(&config, Ok(templates)).len(), expected);
+        }
+    }
 }

@@ -30,9 +30,6 @@ pub struct ObservedWorkload {
     pub refused_since: Option<Timestamp>,
     /// The name of the version that a StatefulSet's controller has chosen for that template.
     pub update_revision: Option<String>,
-    /// Whether that controller may make a pod from an older version instead. It does so under
-    /// `RollingUpdate` without the block `rollingUpdate`.
-    pub may_bypass_it: bool,
     /// The sources of that template.
     pub uses: BTreeMap<Source, Use>,
     /// A Deployment's `minReadySeconds`, unless the field is somebody else's.

@@ -108,6 +108,9 @@ pub struct Template {
     pub first_ordinal: i64,
     /// How many of its lowest pods do not get a new template.
     pub partition: i64,
+    /// Whether a StatefulSet's controller may make a deleted pod from its previous template. It
+    /// does so under `RollingUpdate` without the block `rollingUpdate`.
+    pub remakes_old_pods: bool,
     /// What a workload says about its protection.
     pub marks: Marks,
     /// The objects that a workload's containers take variables from.

@@ -69,7 +69,13 @@ struct PodTemplate {
 #[serde(default, rename_all = "camelCase")]
 struct UpdateStrategy {
     r#type: String,
-    rolling_update: RollingUpdate,
+    rolling_update: Option<RollingUpdate>,
+}
+
+impl UpdateStrategy {
+    fn partition(&self) -> i64 {
+        (self.rolling_update.as_ref()).map_or(0, |rolling| rolling.partition)
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -166,7 +172,9 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
     template.first_ordinal = spec.ordinals.start;
     template.is_uniform =
         is_observed(&object) && object.status.updated_replicas >= object.status.replicas;
-    template.partition = spec.update_strategy.rolling_update.partition;
+    template.partition = spec.update_strategy.partition();
+    template.remakes_old_pods = spec.update_strategy.r#type == "RollingUpdate"
+        && spec.update_strategy.rolling_update.is_none();
     template.marks = marks(&object, &pods.metadata);
     template.variables = pods.spec.sources();
     let mut keys = pods.metadata.annotations.keys();
@@ -221,7 +229,8 @@ fn desired_pods(Object { spec, status, .. }: &Object) -> i64 {
 
 fn succession(kind: WorkloadKind, spec: &Spec) -> Succession {
     let strategy = &spec.update_strategy;
-    let surges = match &strategy.rolling_update.max_surge {
+    let rolling = strategy.rolling_update.as_ref();
+    let surges = match rolling.and_then(|rolling| rolling.max_surge.as_ref()) {
         Some(IntOrString::Int(pods)) => *pods > 0,
         Some(IntOrString::String(share)) => share != "0%",
         None => kind != WorkloadKind::DaemonSet,
@@ -279,7 +288,7 @@ fn availability(kind: WorkloadKind, object: &Object) -> Availability {
     let is_complete = if kind == WorkloadKind::Rollout {
         status.phase == "Healthy"
     } else {
-        let left_out = spec.update_strategy.rolling_update.partition;
+        let left_out = spec.update_strategy.partition();
         status.updated_replicas.saturating_add(left_out) >= desired.max(status.replicas)
             && status.available_replicas >= desired
     };

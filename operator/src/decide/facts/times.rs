@@ -95,8 +95,8 @@ impl Times {
         self.long(120)
     }
 
-    /// The pause before content on which no pod has worked is tried again, after so many retries;
-    /// `None` if it is not.
+    /// The pause before content on which pods could not start is tried again, after so many
+    /// retries; `None` if it is not.
     #[must_use]
     pub fn retry_pause(self, retries: u8) -> Option<i64> {
         let pause = [120, 300].get(usize::from(retries))?;

@@ -57,13 +57,13 @@ impl Rollback<'_> {
             retries > 0 || excuses > 0 || returned.is_some_and(|before| before.code.is_none());
         let standing = self.standing(has_had_second_try);
         let pause = self.inputs.times.retry_pause(retries);
-        let pause = pause.filter(|_| self.may_retry(&rollback.hash));
+        let pause = pause.filter(|_| self.may_retry());
         if standing == Standing::Withdrawn {
             rollback.reason += "; it is tried once more when they are well";
         } else if let Some(pause) = pause {
             let pause = rough_duration(pause.cast_unsigned());
             rollback.reason +=
-                &format!("; no pod has worked with it, so it is tried again after {pause}");
+                &format!("; the failed pods have never worked, so it is tried again after {pause}");
         }
         let new = RejectedContent {
             rollback: RolledBack {
@@ -113,15 +113,13 @@ impl Rollback<'_> {
         }
     }
 
-    /// Whether another try costs little: the content has served nobody, its pods have failed soon,
-    /// and the old pods of their workloads have kept serving.
-    fn may_retry(&self, hash: &str) -> bool {
+    /// Whether another try costs little: the failed pods have served nobody and have failed soon,
+    /// and other pods of their workloads have kept serving.
+    fn may_retry(&self) -> bool {
         let inputs = self.inputs;
         let has_serving_peer = |pod: &Pod| {
-            inputs.staying_pinned().any(|old| {
-                let is_peer = old.pod.health.workload == pod.health.workload;
-                is_peer && old.pod.ready && old.hash.as_deref() != Some(hash)
-            })
+            let mut others = inputs.staying_pinned().map(|pinned| &pinned.pod);
+            others.any(|other| other.ready && other.health.workload == pod.health.workload)
         };
         let deadline = self.rollout.progress_deadline().seconds().cast_signed();
         let has_failed_soon = |pod: &Pod| pod.health.crashes() > 0 || running_for(pod) < deadline;

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | Pods fail on the old content too, at any later time | *Excused*: for a while, pods that cannot start do not take it back |
 //! | The outage is over in which it was taken back | *Retried*, once |
-//! | No pod has worked with it, and the old pods serve | *Retried*, twice and minutes apart |
+//! | Its pods have failed only to start, and others serve | *Retried*, twice and minutes apart |
 //!
 //! Guarantees that content returns a bounded number of times. If both contents keep failing, the
 //! newer one stays in the end, as it would without Quorate. Assumes that a fresh pod on the old

@@ -125,7 +125,7 @@ impl Admission<'_> {
         of_pod: &TemplateId,
     ) -> Result<Option<Value>, ApiError> {
         let is_outdated = *of_pod != set.template && of_pod.is_like(&set.template);
-        let name = set.update_revision.as_ref().filter(|_| set.may_bypass_it);
+        let name = (set.update_revision.as_ref()).filter(|_| set.state.remakes_old_pods);
         let Some(name) =
             name.filter(|name| is_outdated && set.template.stamp.is_some() && is_name(name))
         else {

@@ -97,7 +97,6 @@ impl Shop {
                 template_seen_at: time(PUBLISHED),
                 refused_since: None,
                 update_revision: None,
-                may_bypass_it: false,
                 uses: BTreeMap::new(),
                 wait: None,
                 versions: Vec::new(),
