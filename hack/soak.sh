@@ -42,6 +42,9 @@ soak QUORATE_SOAK=600 quorate-tests \
 soak QUORATE_BACKLOG=1000 quorate-tests local_api::backlog::
 soak QUORATE_LATENCY_MS=30 quorate-tests coordination_ local_api:: plugin_coordination::
 soak CORRECTIONS=50 quorate-tests protection::releases::helm_fails
+autoscaler=(cargo test --workspace --exclude quorate-demo --exclude quorate-bench --test it
+  protection::autoscaler:: -- --ignored)
+"${autoscaler[@]}" || failed+=("${autoscaler[*]}")
 soak UPGRADE_FROM=oldest quorate-tests helm_upgrade::
 soak SKEW_BASE=ed73273 quorate-tests skew::
 soak SKEW_BASE=a844831 quorate-tests skew::

@@ -2,6 +2,7 @@
 //! rights. No node runs the pods, so tests report them ready. tests/pods/drills has real ones.
 
 mod aftermath;
+mod autoscaler;
 mod governance;
 mod releases;
 mod rights;

@@ -17,6 +17,64 @@ metadata:
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
 automountServiceAccountToken: false
+{{- if .Values.policies.operator.enabled }}
+---
+# An account that may patch Deployments could run any image. The operator's policies are gone by now.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}
+  {{- include "quorate.annotations" (list . (merge (dict "helm.sh/hook-weight" "-1") $hook)) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [apps], apiVersions: ["*"], operations: [UPDATE], resources: [deployments, deployments/status, statefulsets/status, daemonsets/status]}
+    - {apiGroups: [""], apiVersions: ["*"], operations: [DELETE], resources: [pods]}
+  matchConditions:
+  - name: by-the-withdrawal
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:{{ $name }}'
+  variables:
+  {{- include "quorate.isSmall" (list "metadata.?annotations" "status.?conditions") | nindent 2 }}
+  # Both directions, for fields that are added and fields that are removed.
+  - name: pairs
+    expression: 'object == null || !variables.isSmall ? [] : [[dyn(object), dyn(oldObject)], [dyn(oldObject), dyn(object)]]'
+  validations:
+  {{- include "quorate.mustBeSmall" "annotations or conditions" | nindent 2 }}
+  - expression: >-
+      object == null ? dyn(oldObject).metadata.?labels[?'quorate.io/halted'].hasValue() :
+      dyn(oldObject).?spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue() ||
+      variables.isSmall && dyn(oldObject).?status.?conditions.orValue([]).exists(condition, condition.type == 'quorate.io/Accepted')
+    message: Quorate's withdrawal may only change protected workloads, and delete the pods of a halt
+    reason: Forbidden
+  - expression: >-
+      variables.pairs.all(pair, pair[0].?status.?conditions.orValue([]).all(condition,
+      condition.type in ['quorate.io/Accepted', 'Progressing'] || condition in pair[1].?status.?conditions.orValue([])))
+    message: Quorate's withdrawal may only change the conditions quorate.io/Accepted and Progressing
+    reason: Forbidden
+  {{- range $path, $free := dict
+    "metadata" "key in ['annotations', 'generation', 'managedFields']"
+    "metadata.?annotations" "key == 'quorate.io/failed-template'"
+    "spec" "key == 'minReadySeconds' && !dyn(object).spec.?minReadySeconds.hasValue()"
+    "status" "key == 'conditions'" }}
+  - expression: >-
+      variables.pairs.all(pair, pair[0].?{{ $path }}.orValue({}).all(key, {{ $free }} ||
+      pair[0].?{{ $path }}[?key] == pair[1].?{{ $path }}[?key]))
+    message: Quorate's withdrawal may only remove a wait and a verdict, not change {{ replace "?" "" $path }}
+    reason: Forbidden
+  {{- end }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}
+  {{- include "quorate.annotations" (list . (merge (dict "helm.sh/hook-weight" "-1") $hook)) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+spec: {policyName: {{ $name }}, validationActions: [Deny]}
+{{- end }}
 {{- range $namespace := .Values.operator.namespaces | default (list "") }}
 {{- $role := ternary "ClusterRole" "Role" (empty $namespace) }}
 {{- with $ }}

@@ -1,6 +1,6 @@
 //! A release that fails is halted, and the tool that deployed it fails.
 
-use std::{thread, time::Duration};
+use std::{path::PathBuf, thread, time::Duration};
 
 use quorate_crds::names::HALTED;
 use quorate_harness::test_env::condition;
@@ -9,9 +9,24 @@ use serde_json::{Value, json};
 use super::*;
 
 fn with_image(image: &str) -> Value {
-    let mut web = hurried("Deployment", "web");
+    kind_with_image("Deployment", image)
+}
+
+fn kind_with_image(kind: &str, image: &str) -> Value {
+    let mut web = hurried(kind, "web");
     web["metadata"]["annotations"][PROTECT] = json!("releases");
     web["spec"]["template"]["spec"]["containers"][0]["image"] = json!(image);
+    web
+}
+
+/// Its pods have no address, so each change fails the gate.
+pub(super) fn gated(image: &str) -> Value {
+    let mut web = with_image(image);
+    web["spec"]["template"]["spec"]["containers"][0]["readinessProbe"] =
+        json!({"tcpSocket": {"port": 8080}});
+    let annotations = &mut web["metadata"]["annotations"];
+    annotations["quorate.io/bake-time"] = json!("1m");
+    annotations["quorate.io/gate-http"] = json!("8080/");
     web
 }
 
@@ -75,20 +90,112 @@ async fn a_bad_image_is_halted_and_its_verdict_ends_with_its_template() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_release_that_cannot_be_halted_is_reported_and_its_correction_is_not_stuck() {
+    let fixture = fixture().await;
+    let story = async |kind: &str, reason: &str| {
+        let env = with_sources(&fixture.cluster);
+        let release = |image| {
+            let mut web = kind_with_image(kind, image);
+            if kind == "Deployment" {
+                web["spec"]["strategy"] = json!({"type": "Recreate"});
+            }
+            web
+        };
+        let web = (&*kind.to_lowercase(), "web");
+        let first = running_as(&env, &release("good")).await;
+        env.apply(&release("bad").to_string());
+        let broken = new_pod(&env, "web", &[&first]).await;
+        report(&env, &broken, false);
+        let failed = until_verdict(&env, web, Some(reason)).await;
+        let image = |spec: &Value| spec["containers"][0]["image"].clone();
+        assert_eq!(image(&failed["spec"]["template"]["spec"]), "bad");
+
+        env.apply(&release("mended").to_string());
+        let mended = new_pod(&env, "web", &[&first, &broken]).await;
+        assert_eq!(image(&mended["spec"]), "mended", "{kind}");
+        report(&env, &mended, true);
+        until_verdict(&env, web, None).await;
+        env.reason(&format!("{}-web", web.0), "Published").await;
+    };
+    tokio::join!(
+        story("StatefulSet", "PodsFailing"),
+        story("DaemonSet", "PodsFailing"),
+        story("Deployment", "ReleaseFailed"),
+        a_daemonset_shows_a_lone_change_until_its_correction(&fixture.cluster),
+    );
+}
+
+async fn a_daemonset_shows_a_lone_change_until_its_correction(cluster: &Cluster) {
+    let (env, web) = (with_sources(cluster), ("daemonset", "web"));
+    let first = running_as(&env, &hurried("DaemonSet", "web")).await;
+    set_mode(&env, "bad");
+    let broken = new_pod(&env, "web", &[&first]).await;
+    report(&env, &broken, false);
+    let restored = new_pod(&env, "web", &[&first, &broken]).await;
+    assert_eq!(reads(&env, &restored).1, "good");
+    report(&env, &restored, true);
+    let is_well = |set: &Value| set["status"]["numberReady"] == 1;
+    let well = cluster.until((web.0, &env.namespace, web.1), "its pod", is_well);
+    well.await.unwrap();
+    until_verdict(&env, web, Some("RolledBack")).await;
+    set_mode(&env, "good");
+    until_verdict(&env, web, None).await;
+}
+
+/// Creates the account, roles and policy of the uninstallation's Job, which no node would run.
+async fn account_of_withdrawal(env: &TestEnv<'_>, halted: &Value, serving: &Value) -> PathBuf {
+    let helm = Helm::new(Some(&env.cluster.kubeconfig(0))).unwrap();
+    let hooks = helm
+        .run(&["get", "hooks", "quorate", "-n", SYSTEM])
+        .unwrap();
+    let is_wanted = |hook: &&str| hook.contains("post-delete") && !hook.contains("kind: Job");
+    let hooks: Vec<_> = hooks.split("\n---\n").filter(is_wanted).collect();
+    let file = env.path("hooks.yaml").display().to_string();
+    fs::write(&file, hooks.join("\n---\n")).unwrap();
+    env.cluster.kubectl(&["apply", "-f", &file]).unwrap();
+
+    let account = "quorate-system:quorate-withdrawal";
+    let user = format!("--as=system:serviceaccount:{account}");
+    let run = |line: &[&str]| {
+        let answer = env.kubectl(&[line, &[&user, "--dry-run=server"]].concat());
+        answer.map_err(|error| error.to_string())
+    };
+    let conditions = r#"{"status": {"conditions": [{"type": "Available", "status": "Unknown"}]}}"#;
+    for line in [
+        &["delete", "pod", name_of(serving)][..],
+        &["set", "image", "deployment/web", "app=other"],
+        &[
+            "patch",
+            "deployment/web",
+            "-p",
+            r#"{"spec": {"minReadySeconds": 9}}"#,
+        ],
+        &[
+            "patch",
+            "deployment/web",
+            "--subresource=status",
+            "-p",
+            conditions,
+        ],
+    ] {
+        // The roles and the policy apply with a delay.
+        let denied = wait_for("the policy's denial", || async {
+            match run(line) {
+                Err(error) if error.contains("Quorate's withdrawal may only") => Ok(()),
+                other => Err(format!("{line:?}: {other:?}")),
+            }
+        });
+        denied.await.unwrap();
+    }
+    run(&["delete", "pod", name_of(halted)]).unwrap();
+    env.cluster.kubeconfig_of(account).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn pods_that_fail_a_gate_get_no_traffic_and_a_withdrawal_frees_them() {
     let mut fixture = fixture().await;
     let Fixture { cluster, operator } = &mut *fixture;
     let env = with_sources(cluster);
-    let gated = |image| {
-        let mut web = with_image(image);
-        web["spec"]["template"]["spec"]["containers"][0]["readinessProbe"] =
-            json!({"tcpSocket": {"port": 8080}});
-        let annotations = &mut web["metadata"]["annotations"];
-        annotations["quorate.io/bake-time"] = json!("1m");
-        // These pods have no address, so the gate fails.
-        annotations["quorate.io/gate-http"] = json!("8080/");
-        web
-    };
     let first = running_as(&env, &gated("good")).await;
     env.apply(&gated("bad").to_string());
     let canary = new_pod(&env, "web", &[&first]).await;
@@ -102,8 +209,9 @@ async fn pods_that_fail_a_gate_get_no_traffic_and_a_withdrawal_frees_them() {
     until_verdict(&env, ("deployment", "web"), Some("ReleaseFailed")).await;
 
     drop(operator.take());
+    let account = account_of_withdrawal(&env, &successor, &first).await;
     let mut withdrawal = Command::new(programs::path_of("quorate-operator").unwrap());
-    withdrawal.env("KUBECONFIG", cluster.kubeconfig(0));
+    withdrawal.env("KUBECONFIG", account);
     withdrawal.args([
         "--withdraw",
         "--workload-kinds=Deployment",
