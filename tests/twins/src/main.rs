@@ -4,6 +4,7 @@
 mod api;
 mod audit;
 mod container;
+mod crowd;
 mod draw;
 mod exceptions;
 mod feed;
@@ -63,11 +64,24 @@ struct Options {
     /// Print the scenarios, and run none.
     #[arg(long)]
     list: bool,
+    /// Run no scenarios, and measure this many workloads that share a source instead.
+    #[arg(long)]
+    crowd: Option<usize>,
+}
+
+impl Options {
+    fn operator(&self) -> Result<PathBuf> {
+        (self.operator.clone()).map_or_else(|| programs::path_of("quorate-operator"), Ok)
+    }
 }
 
 #[tokio::main]
 async fn main() -> Result<ExitCode> {
     let options = Options::parse();
+    if let Some(size) = options.crowd {
+        crowd::measure(&Site::start(&options.operator()?).await?, size).await?;
+        return Ok(ExitCode::SUCCESS);
+    }
     let seeds = if options.seed.is_empty() {
         (options.from..options.from.saturating_add(options.seeds)).collect()
     } else {
@@ -101,11 +115,7 @@ async fn run(options: &Options, scenarios: Vec<Scenario>) -> Result<Vec<Result<O
     if scenarios.is_empty() {
         return Ok(Vec::new());
     }
-    let operator = match &options.operator {
-        Some(operator) => operator.clone(),
-        None => programs::path_of("quorate-operator")?,
-    };
-    let site = &Site::start(&operator).await?;
+    let site = &Site::start(&options.operator()?).await?;
     let plays = (0..).zip(scenarios).map(|(index, scenario)| async move {
         if index < u32::from(options.at_once) {
             sleep(START_INTERVAL * index).await;

@@ -75,6 +75,11 @@ impl Pod {
         self.placed_at.is_some() && self.deleted_at.is_none() && self.lost_at.is_none()
     }
 
+    /// Whether it reads a copy of its settings.
+    pub fn has_copy(&self) -> bool {
+        self.sources.settings.contains(".q-")
+    }
+
     pub async fn bind(&mut self, namespace: &Namespace) -> Result<()> {
         let binding = json!({"metadata": self.metadata(), "target": {"name": self.node}});
         let path = format!("pods/{}/binding", self.name);

@@ -1,0 +1,191 @@
+//! Measures many workloads that share one source, and a burst of pods, with and without Quorate.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    history::{Activity, Status},
+    manifests::{self, APP, Version},
+    scenario::{
+        Application, Content, DatabaseUse, Flaw, Kind, Releases, Role, Scenario, SourceUse,
+        Strategy, Workload,
+    },
+    site::Site,
+    time::{BAKE_TIME, SETTLE_TIME, seconds},
+    twin::Twin,
+};
+
+const STEP_INTERVAL: Duration = Duration::from_millis(250);
+const STATUS_INTERVAL: Duration = seconds(2);
+/// How long one measurement may take.
+const LONGEST_WAIT: Duration = seconds(600);
+
+const GOOD: Content = Content {
+    settings: 1,
+    flaw: None,
+    password: 0,
+};
+const BAD: Content = Content {
+    settings: 2,
+    flaw: Some(Flaw::Crash),
+    password: 0,
+};
+
+/// Prints the table for this many Deployments of one pod, and for one Deployment of as many pods.
+pub async fn measure(site: &Site, size: usize) -> Result<()> {
+    let scenario = scenario();
+    println!(
+        "| {size} workloads | Until all have a good change | Reached by a bad change | \
+         Pods of a burst with a copy |\n|---|---|---|---|"
+    );
+    for (name, is_protected) in [("plain", false), ("protected", true)] {
+        let mut crowd = Crowd {
+            twin: Twin::create(site, &scenario, name).await?,
+            scenario: &scenario,
+            is_protected,
+            size,
+        };
+        crowd.create(size, 1).await?;
+        let time = crowd.time_of_good_change().await?;
+        let reached = crowd.reach_of_bad_change().await?;
+        crowd.remove().await?;
+        crowd.twin = Twin::create(site, &scenario, &format!("{name}-burst")).await?;
+        crowd.create(1, size).await?;
+        let with_copy = crowd.twin.pods.iter().filter(|pod| pod.has_copy()).count();
+        crowd.remove().await?;
+        println!("| {name} | {time:.0?} | {reached} | {with_copy} |");
+    }
+    Ok(())
+}
+
+fn scenario() -> Scenario {
+    Scenario {
+        seed: 0,
+        workload: Workload {
+            kind: Kind::Deployment(Strategy::Surge),
+            replicas: 1,
+            has_budget: false,
+            sources: SourceUse::EnvFrom,
+            refuses_copies: false,
+            releases: Releases::default(),
+        },
+        application: Application {
+            role: Role::Server,
+            database: DatabaseUse::Never,
+            start_seconds: 1,
+            reloads: false,
+        },
+        steps: Vec::new(),
+    }
+}
+
+/// The workloads of one namespace.
+struct Crowd<'a> {
+    twin: Twin<'a>,
+    scenario: &'a Scenario,
+    is_protected: bool,
+    /// The number of their pods.
+    size: usize,
+}
+
+impl Crowd<'_> {
+    async fn create(&mut self, workloads: usize, replicas: usize) -> Result<()> {
+        let version = Version {
+            replicas,
+            ..Version::default()
+        };
+        for number in 0..workloads {
+            let name = format!("{APP}{number}");
+            let mut workload = manifests::workload(self.scenario, version, self.is_protected);
+            workload["metadata"]["name"] = json!(name);
+            workload["spec"]["selector"]["matchLabels"]["app"] = json!(name);
+            workload["spec"]["template"]["metadata"]["labels"]["app"] = json!(name);
+            for (key, time) in [("settle-time", SETTLE_TIME), ("bake-time", BAKE_TIME)] {
+                workload["metadata"]["annotations"][format!("quorate.io/{key}")] =
+                    json!(format!("{}s", time.as_secs()));
+            }
+            self.twin.namespace.create("deployments", &workload).await?;
+        }
+        self.until_all_have(Content::default()).await?;
+        self.until_published(workloads).await
+    }
+
+    async fn step(&mut self, began: Instant) -> Result<()> {
+        ensure!(began.elapsed() < LONGEST_WAIT, "the crowd does not settle");
+        sleep(STEP_INTERVAL).await;
+        self.twin.step().await
+    }
+
+    async fn until_all_have(&mut self, content: Content) -> Result<()> {
+        let began = Instant::now();
+        loop {
+            let mut pods = self.twin.pods.iter().map(crate::pod::Pod::view);
+            let all_have_it =
+                pods.all(|pod| pod.activity == Activity::Ready && pod.content == Some(content));
+            if all_have_it && self.twin.pods.len() == self.size {
+                return Ok(());
+            }
+            self.step(began).await?;
+        }
+    }
+
+    async fn until_published(&mut self, workloads: usize) -> Result<()> {
+        let began = Instant::now();
+        let is_published = |config: &&Value| Status::read(&config["status"]).ready == Some(true);
+        loop {
+            let configs = self.twin.namespace.get("distributedconfigs").await?;
+            let published = manifests::items(&configs["items"]).filter(is_published);
+            if !self.is_protected || published.count() == workloads {
+                return Ok(());
+            }
+            sleep(STATUS_INTERVAL).await;
+            self.step(began).await?;
+        }
+    }
+
+    /// Plain workloads are restarted, as Reloader would do.
+    async fn change(&mut self, content: Content) -> Result<()> {
+        self.twin.write_sources(content).await?;
+        let annotations = json!({"settings": content.settings.to_string()});
+        let restart = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
+        for number in (0..self.size).filter(|_| !self.is_protected) {
+            let path = format!("deployments/{APP}{number}");
+            self.twin.namespace.patch(&path, &restart).await?;
+        }
+        Ok(())
+    }
+
+    async fn time_of_good_change(&mut self) -> Result<Duration> {
+        let began = Instant::now();
+        self.change(GOOD).await?;
+        self.until_all_have(GOOD).await?;
+        let time = began.elapsed();
+        self.until_published(self.size).await?;
+        Ok(time)
+    }
+
+    /// The workloads that get a pod with a bad change within six bake times.
+    async fn reach_of_bad_change(&mut self) -> Result<usize> {
+        self.change(BAD).await?;
+        let (began, mut reached) = (Instant::now(), BTreeSet::new());
+        while began.elapsed() < 6 * BAKE_TIME && reached.len() < self.size {
+            self.step(began).await?;
+            let pods = self.twin.pods.iter();
+            let exposed = pods.filter(|pod| pod.view().content == Some(BAD));
+            reached.extend(exposed.filter_map(|pod| Some(pod.name.split_once('-')?.0.to_owned())));
+        }
+        Ok(reached.len())
+    }
+
+    async fn remove(&mut self) -> Result<()> {
+        let began = Instant::now();
+        (self.twin.namespace.delete("deployments", &Value::Null)).await?;
+        while !self.twin.pods.is_empty() {
+            self.step(began).await?;
+        }
+        Ok(())
+    }
+}
