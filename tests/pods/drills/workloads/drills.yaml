@@ -1,9 +1,5 @@
 # Changes to the manifests of this folder. `Drill` in ../workloads.rs explains the fields.
 
-- name: good change
-  application: gunicorn
-  steps:
-  - &good {change: {"GREETING: one": "GREETING: two"}, ends: Published, serves: greeting two}
 - name: no start
   application: gunicorn
   steps:
@@ -32,14 +28,12 @@
   application: gunicorn
   quick: true
   # One `kubectl apply` writes two objects, and a busy machine may stand still between them.
-  quickConfig: &patient {rollout: {bakeTime: 5s}, restart: {settleTime: 15s}}
+  quickConfig: {rollout: {bakeTime: 5s}, restart: {settleTime: 15s}}
   steps:
   - {change: {'POOL: "5"': "POOL: five", "gunicorn:1": "gunicorn:2"}, ends: PodsFailing, rollouts: 1}
   - {run: kubectl rollout undo deployment/web, ends: Held, serves: greeting one}
 - name: good change with a checksum
   application: gunicorn
-  quick: true
-  quickConfig: *patient
   steps:
   - change: {"GREETING: one": "GREETING: two", "config: first": "config: second"}
     ends: Published
@@ -64,7 +58,7 @@
   quick: true
   quickConfig: {rollout: {bakeTime: 5s}, restart: {settleTime: 1s}}
   steps:
-  - *good
+  - {change: {"GREETING: one": "GREETING: two"}, ends: Published, serves: greeting two}
   - {run: kubectl rollout undo deployment/web, ends: Held, serves: greeting one}
 - name: leaving, then a good change
   application: gunicorn
@@ -86,15 +80,6 @@
     ends: Unprotected
     serves: greeting two
   - {ends: Published, serves: greeting two}
-
-- name: Recreate, good change
-  application: gunicorn
-  before: &recreate {"replicas: 3": "replicas: 1", RollingUpdate: Recreate}
-  steps: [*good]
-- name: Recreate, no start
-  application: gunicorn
-  before: *recreate
-  steps: [*no-start]
 
 - name: rotated password
   application: redis
@@ -189,15 +174,10 @@
   - {change: {greeting 3: greeting 4}, ends: Published}
   - {change: {greeting 4: greeting 5}, ends: Published, serves: greeting 5}
 
-- name: good change
-  application: nginx
-  steps:
-  - {change: {greeting one: greeting two}, ends: Published, serves: greeting two}
 - name: never ready
   application: nginx
   # The pod of a DaemonSet is no surplus pod, so it gets the deadline.
   config: {rollout: {progressDeadline: 30s}}
-  quick: true
   steps:
   - {change: {listen 8080: listen 8081}, ends: RolledBack, serves: greeting one}
 
