@@ -133,7 +133,7 @@ async fn create_namespace(client: &Client) -> Result<()> {
 async fn run_acts(kubeconfig: &Path, target: &Path, own: Option<&Cluster>) -> Result<Vec<Program>> {
     let client = cluster::client(kubeconfig).await?;
     cluster::install_crds(&client).await?;
-    println!("Starting the operator and two sidecars");
+    println!("Starting the operator");
     let webhook = own
         .map(protection::register)
         .transpose()?
@@ -151,6 +151,12 @@ async fn run_acts(kubeconfig: &Path, target: &Path, own: Option<&Cluster>) -> Re
     operator.ready().await?;
     let mut programs = vec![operator];
 
+    match own {
+        Some(cluster) => protection::play(cluster).await?,
+        None => println!("Steps 1 to 3 protect a workload, and need the demo's own control plane"),
+    }
+
+    println!("\nThe other steps change files without a restart. Starting two sidecars");
     let (main_job, sidecars) = MainJob::start(&client, kubeconfig, target).await?;
     programs.extend(sidecars);
     main_job.first().await?;
@@ -166,9 +172,6 @@ async fn run_acts(kubeconfig: &Path, target: &Path, own: Option<&Cluster>) -> Re
     rollouts.quorum_accepts().await?;
     rollouts.quorum_rejects().await?;
     rollouts.reload_is_refused().await?;
-    if let Some(cluster) = own {
-        protection::play(cluster).await?;
-    }
     println!("\nAll steps succeeded.");
     Ok(programs)
 }

@@ -54,7 +54,14 @@ pub fn register(cluster: &Cluster) -> Result<Vec<String>> {
 }
 
 pub async fn play(cluster: &Cluster) -> Result<()> {
-    println!("\n9. kubectl apply -f docs/examples/protect.yaml: one annotation, and no sidecar");
+    let old = protect(cluster).await?;
+    take_a_change_back(cluster, &old).await?;
+    halt_a_release(cluster).await
+}
+
+/// Returns the ReplicaSet whose pod works.
+async fn protect(cluster: &Cluster) -> Result<Value> {
+    println!("\n1. kubectl apply -f docs/examples/protect.yaml: one annotation, and no sidecar");
     println!("   (the demo plays Kubernetes' controllers and the node)");
     let client = cluster.client().await?;
     for object in api::objects("docs/examples/protect.yaml")? {
@@ -68,15 +75,18 @@ pub async fn play(cluster: &Cluster) -> Result<()> {
             head["metadata"].to_string().contains("proven")
         })
         .await?;
+    Ok(old)
+}
 
+async fn take_a_change_back(cluster: &Cluster, old: &Value) -> Result<()> {
     println!(
-        "\n10. ConfigMap worker: THREADS=four. A bad change is tried by one pod, and taken back"
+        "\n2. ConfigMap worker: THREADS=four. A bad change is tried by one pod, and taken back"
     );
     cluster.merge(
         &core("configmaps/worker"),
         &json!({"data": {"THREADS": "four"}}),
     )?;
-    let new = next_version(cluster, "new", stamp(&old)).await?;
+    let new = next_version(cluster, "new", stamp(old)).await?;
     let start = Instant::now();
     ensure!(
         !run_pod(cluster, &new, "worker-new-1").await?,
@@ -89,7 +99,7 @@ pub async fn play(cluster: &Cluster) -> Result<()> {
         .await?;
     cluster
         .until(DEPLOYMENT, "the old template", |workload| {
-            stamp(workload) == stamp(&old)
+            stamp(workload) == stamp(old)
         })
         .await?;
     let message = condition(&config, "Ready")["message"]
@@ -99,14 +109,67 @@ pub async fn play(cluster: &Cluster) -> Result<()> {
     println!(
         "   {:.1} s: {}",
         start.elapsed().as_secs_f64(),
-        message.split("; to propose").next().unwrap_or_default()
+        first_clause(&message)
     );
     println!("   The ConfigMap is still wrong, but the next pod starts:");
     ensure!(
-        run_pod(cluster, &old, "worker-old-2").await?,
+        run_pod(cluster, old, "worker-old-2").await?,
         "the old template has lost its content"
     );
+    cluster.kubectl(&["-n", NAMESPACE, "delete", "pod", "worker-new-1"])?;
+    cluster.merge(
+        &core("configmaps/worker"),
+        &json!({"data": {"THREADS": "4"}}),
+    )?;
+    let is_corrected = |config: &Value| config["status"]["phase"] != "RolledBack";
+    cluster
+        .until(CONFIG, "the correction", is_corrected)
+        .await?;
     Ok(())
+}
+
+async fn halt_a_release(cluster: &Cluster) -> Result<()> {
+    println!(
+        "\n3. quorate.io/protect=releases, then kubectl set env THREADS=0. A bad release is halted"
+    );
+    let kubectl = |line: &str| {
+        let arguments = ["-n", NAMESPACE].into_iter().chain(line.split(' '));
+        cluster.kubectl(&arguments.collect::<Vec<_>>())
+    };
+    kubectl(
+        "annotate deployment/worker --overwrite quorate.io/protect=releases quorate.io/bake-time=3s",
+    )?;
+    let guards_releases = |config: &Value| config["spec"]["workload"]["releases"] == true;
+    cluster
+        .until(CONFIG, "its setting", guards_releases)
+        .await?;
+    let start = Instant::now();
+    kubectl("set env deployment/worker THREADS=0")?;
+    let release = next_version(cluster, "release", &Value::Null).await?;
+    ensure!(
+        !run_pod(cluster, &release, "worker-release-1").await?,
+        "the bad release works"
+    );
+    let has_failed = |workload: &Value| {
+        condition(workload, "Progressing")["reason"] == "ProgressDeadlineExceeded"
+    };
+    let workload = cluster.until(DEPLOYMENT, "the verdict", has_failed).await?;
+    let message = &condition(&workload, "Progressing")["message"];
+    println!(
+        "   {:.1} s: {}",
+        start.elapsed().as_secs_f64(),
+        first_clause(message.as_str().unwrap_or_default())
+    );
+    println!(
+        "   The old pods stay, and the Deployment says ProgressDeadlineExceeded, at which Helm, \
+         Argo CD and Flux fail"
+    );
+    Ok(())
+}
+
+/// A verdict without its advice.
+fn first_clause(message: &str) -> &str {
+    message.split("; ").next().unwrap_or_default()
 }
 
 fn stamp(object: &Value) -> &Value {
@@ -144,10 +207,13 @@ async fn run_pod(cluster: &Cluster, version: &Value, name: &str) -> Result<bool>
     let variables: BTreeMap<String, String> =
         serde_json::from_value(cluster.get("configmap", NAMESPACE, source)["data"].take())?;
     let command: Vec<String> = serde_json::from_value(container["command"].clone())?;
+    let own_variables = (container["env"].as_array().into_iter().flatten())
+        .filter_map(|variable| variable["name"].as_str().zip(variable["value"].as_str()));
     let mut process = Command::new(&command[0]);
     process
         .args(&command[1..])
         .envs(variables)
+        .envs(own_variables)
         .stdout(Stdio::piped())
         .stderr(Stdio::null());
     let mut process = process.kill_on_drop(true).spawn()?;
