@@ -158,7 +158,7 @@ images: tools restored ## builds the images of operator and sidecar as OCI archi
 release-dry-run: tools restored ## builds a release in target/dist/files, and installs it on a real node; as root; PROFILE=dev is faster
 	@PROFILE=$(PROFILE) release/dry-run.sh
 
-bench: tools restored $(if $(PART)$(RIVALS),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: headline (the README's figures), idle, propagation, memory, sidecar-memory, rollout, scale, pods or pod-start (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); RIVALS=1 measures other systems beside Quorate instead; BESIDE=FOLDER also measures the programs of another build; PERF=1 adds a profile
+bench: tools restored $(if $(PART)$(RIVALS),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: headline (the README's figures), idle, propagation, memory, sidecar-memory, rollout, scale, pods, pod-start or protection (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); RIVALS=1 measures other systems beside Quorate instead; BESIDE=FOLDER also measures the programs of another build; PERF=1 adds a profile
 	@$(TOGETHER) '$(KUBE) && $(NODE)' '$(BUILD_MEASURED)'
 	@$(BENCH) $(if $(RIVALS),rivals,$(PART))
 	@bench/figures.py report

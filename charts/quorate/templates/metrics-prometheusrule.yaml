@@ -23,7 +23,7 @@ spec:
       labels: {{ merge (dict "severity" "critical") .alertLabels | toJson }}
       annotations:
         summary: No operator of Quorate is the leader, or none provides metrics
-        description: Changes of configs do not reach the pods. Running pods keep their files. With the injection webhook, labelled pods cannot be created while no replica is ready.
+        description: Changes of configs do not reach the pods. Running pods keep their files, and new pods of protected workloads use their sources directly. With the injection webhook, labelled pods cannot be created while no replica is ready.
         runbook_url: {{ .runbookURL }}#quorateoperatorabsent
     - alert: QuorateOperatorForbidden
       expr: sum(increase(quorate_operator_errors_total{namespace="{{ $.Release.Namespace }}",category="api_forbidden"}[15m])) > 0
@@ -48,7 +48,7 @@ spec:
       labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
       annotations:
         summary: {{ `Config {{ $labels.namespace }}/{{ $labels.name }} is not ready` }}
-        description: {{ `The content of its layers is not published; the last good revision stays. kubectl -n {{ $labels.namespace }} get dcfg {{ $labels.name }} -o wide shows why.` }}
+        description: {{ `Its latest change is not published, was taken back, or fails in its pods. kubectl -n {{ $labels.namespace }} get dcfg {{ $labels.name }} -o wide shows why.` }}
         runbook_url: {{ .runbookURL }}#quorateconfignotready
     - alert: QuoratePodsUnhealthy
       expr: max by (namespace, name) (quorate_operator_config_pods{state="unhealthy"}) > 0

@@ -329,13 +329,13 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
 
 /// Keeps content back that was rolled back, unless it turns out not to have been the cause.
 fn decide_rejected_content(case: &Case<'_>, desired: &Desired, rolled_back: &RolledBack) -> Action {
-    let (head, log) = (case.head, case.context.log);
+    let head = case.head;
     // A failed candidate does not end the observation of the revision before it.
     if let Some(verdict) = case.verdict_of_health() {
         return case.act_on(verdict);
     }
     if let Some(standing) = returns::due(case, rolled_back) {
-        let other = rejected::alternative(head).filter(|other| log.contains_key(other));
+        let other = returns::older_alternative(case, rolled_back);
         if let Some(revision) = other.filter(|_| standing == ContentStanding::Excused) {
             let reason = RestoreReason::Rejected(Verdict {
                 cause: head.rollout_state.rollback_cause(rolled_back),

@@ -4,10 +4,11 @@ use std::{sync::Arc, time::Duration};
 
 use kube::ResourceExt;
 use quorate_crds::{
-    DistributedConfig, RestartState, RestartStatus, RolloutControl, WorkloadKind, head::Head, names,
+    DistributedConfig, RestartState, RestartStatus, Rollout, RolloutControl, WorkloadKind,
+    head::Head, names,
 };
 use quorate_resolve::workload::Content;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     CONFLICT_DELAY,
@@ -67,20 +68,32 @@ impl Step<'_> {
         due.map(|stamp| stamp.value.as_str())
     }
 
-    /// Whether a release has only just brought content that may be about to be published. Admission
-    /// has then set the wait.
-    fn is_ahead_of_head(&self) -> bool {
-        let workload = &self.workload;
+    /// The `minReadySeconds` to write, if the Deployment has another.
+    ///
+    /// A Deployment passes the field on to the ReplicaSet of its present template, which keeps it.
+    /// Young pods of that ReplicaSet then count as unavailable, and are the first that the next
+    /// rollout ends. So only a template with the published content gets a longer wait.
+    fn next_wait(&self, rollout: &Rollout) -> Option<i64> {
+        let (head, workload) = (self.head, &self.workload);
+        let present = workload.wait?.seconds;
+        let wanted = halt::canary_wait(rollout, head, &self.inputs)?;
         let content = workload.current().and_then(|version| version.hash());
-        let age = self
-            .inputs
-            .seconds_since(workload.template_seen_at)
-            .cast_signed();
-        let is_waiting = workload.wait.is_some_and(|wait| wait.seconds > 0);
-        is_waiting
-            && self.due_stamp().is_none()
-            && content != Some(&self.head.hash)
-            && age < Times::GRACE
+        let age = self.inputs.seconds_since(workload.template_seen_at);
+        // Admission has set the wait of a release whose content may be about to be published.
+        let is_ahead_of_head =
+            present > 0 && content != Some(&head.hash) && age.cast_signed() < Times::GRACE;
+        let has_head = self.restart.state != RestartState::Pending
+            && content.is_none_or(|content| *content == head.hash);
+        let next = if self.due_stamp().is_some() {
+            wanted
+        } else if self.stamp.is_some() || is_ahead_of_head {
+            present
+        } else if has_head {
+            wanted
+        } else {
+            wanted.min(present)
+        };
+        (next != present).then_some(next)
     }
 }
 
@@ -203,12 +216,7 @@ impl Restarter<'_> {
 
     /// Writes the stamp and `minReadySeconds`, if either is due. Returns whether one was.
     async fn patch(&self, step: &Step<'_>) -> Result<bool, ApiError> {
-        let Step {
-            head,
-            workload,
-            inputs,
-            ..
-        } = step;
+        let Step { head, workload, .. } = step;
         let (key, mut spec) = (Key::of(self.config), json!({}));
         let api = Workload {
             client: &self.operator.client,
@@ -220,11 +228,8 @@ impl Restarter<'_> {
             let annotations = json!({names::STAMP: stamp});
             spec["template"] = json!({"metadata": {"annotations": annotations}});
         }
-        let wanted = halt::canary_wait(&rollout_of(&self.config.spec), head, inputs);
-        if wanted != workload.wait.map(|wait| wait.seconds) && !step.is_ahead_of_head() {
-            spec["minReadySeconds"] = wanted
-                .filter(|seconds| *seconds > 0)
-                .map_or(Value::Null, Value::from);
+        if let Some(seconds) = step.next_wait(&rollout_of(&self.config.spec)) {
+            spec["minReadySeconds"] = json!((seconds > 0).then_some(seconds));
         }
         if spec == json!({}) {
             if let Some(entry) = workload.wait.and_then(|wait| wait.entry) {

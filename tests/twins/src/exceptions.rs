@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use crate::{
-    history::{History, Occurrence, PodView},
+    history::{History, Occurrence, PodView, Timeline},
     invariants::Violation,
-    scenario::{Event, Scenario},
+    scenario::{Event, Role, Scenario},
     time::{BAKE_TIME, seconds},
 };
 
@@ -20,6 +20,9 @@ pub enum Exception {
     ReleaseWithBadContent,
     /// A recreated workload starts on the sources as they are.
     RecreatedOnBadContent,
+    /// A lone change reaches the protected twin later. So a late crash can come after the user's
+    /// next rollout has taken a member away, while it has stalled that rollout in the plain twin.
+    CrashDuringRollout,
     /// Admission refuses copies, so the workload runs unprotected.
     CopiesRefused,
     /// The webhook fails open, so a pod that is created without its answer uses the sources.
@@ -29,9 +32,10 @@ pub enum Exception {
 }
 
 impl Exception {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::ReleaseWithBadContent,
         Self::RecreatedOnBadContent,
+        Self::CrashDuringRollout,
         Self::CopiesRefused,
         Self::OperatorAway,
         Self::MachineStoodStill,
@@ -59,6 +63,11 @@ impl Exception {
                 keeps_bad_content
                     && over_bad_content.any(|occurrence| occurrence.event == Event::Recreation)
             }
+            Self::CrashDuringRollout => {
+                matches!(violation, Violation::DownLonger { .. })
+                    && scenario.application.role == Role::QuorumMember
+                    && (history.occurrences.iter()).any(|event| precedes_the_crash(history, event))
+            }
             Self::CopiesRefused => keeps_bad_content && scenario.workload.refuses_copies,
             Self::OperatorAway => match violation {
                 Violation::DownLonger { excess } => *excess <= history.operator_absence,
@@ -74,6 +83,19 @@ impl Exception {
 
 const fn is_release(occurrence: &Occurrence) -> bool {
     matches!(occurrence.event, Event::Release { .. } | Event::Downgrade)
+}
+
+/// Whether this is a rollout by the user at which the same bad settings have crashed a plain pod,
+/// and have yet to crash a protected one.
+fn precedes_the_crash(history: &History, rollout: &Occurrence) -> bool {
+    let crashes = |twin: &Timeline| {
+        let pods = twin.at(rollout.at).pods.iter();
+        let flawed = pods.filter(|pod| pod.content.is_some_and(|content| content.flaw.is_some()));
+        flawed.map(|pod| pod.crashes).max()
+    };
+    (is_release(rollout) || rollout.event == Event::Restart)
+        && crashes(&history.plain) > Some(0)
+        && crashes(&history.protected) == Some(0)
 }
 
 /// Whether this is a bad change that came before a pod of the last release had worked for the bake
@@ -113,6 +135,27 @@ mod tests {
             assert_eq!(find(Violation::BadChangeStays), exception);
             assert_eq!(find(Violation::GoodChangeLost), None);
         }
+    }
+
+    #[test]
+    fn a_crash_is_excepted_only_if_a_rollout_has_overtaken_it() {
+        let mut scenario = scenario(Strategy::Surge);
+        scenario.application.role = Role::QuorumMember;
+        let find = |crashes| {
+            let [protected, plain] = [crashes, 1].map(|crashes| {
+                let mut moment = moment(0, &[(Activity::Ready, BAD)], "");
+                moment.pods[0].crashes = crashes;
+                [moment]
+            });
+            let mut history = history(BAD, &protected, &plain);
+            history.occurrences[0].event = Event::Restart;
+            let excess = seconds(1);
+            Exception::find(&scenario, &history, &Violation::DownLonger { excess })
+        };
+        assert_eq!(
+            [0, 1].map(find),
+            [Some(Exception::CrashDuringRollout), None]
+        );
     }
 
     #[test]

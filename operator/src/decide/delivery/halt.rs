@@ -9,7 +9,10 @@ use super::{canary_time::canary_seconds, stamp::seconds_tried};
 use crate::{
     decide::{
         facts::{PinnedPod, RolloutInputs, Times, proofs},
-        pods::{self, Stage, stage::down_for},
+        pods::{
+            self, Stage,
+            stage::{down_for, is_at_work},
+        },
     },
     store::Pod,
 };
@@ -111,15 +114,22 @@ pub fn canary_wait(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Op
     }
     let is_unproven = head.rollout_state.baking_since.is_some()
         && proofs::of_content(head, &head.hash, &workload.template.code).is_none();
-    let (ready, unready): (Vec<_>, Vec<_>) = old_pods(head, inputs).partition(|pod| pod.ready);
-    let old_pods_serve = unready.is_empty() || ready.len() >= workload.state.desired;
-    if !is_unproven || !old_pods_serve {
+    let working = old_pods(head, inputs).filter(|pod| is_at_work(pod)).count();
+    let starts = pods::starts(rollout, head, inputs).at_any_time();
+    // A pod that merely starts, as after a drain or a scale-up, needs no cure.
+    let needs_cure = |pod: &Pod| match Stage::of(pod) {
+        _ if is_at_work(pod) => false,
+        Stage::Starting | Stage::Preparing => working == 0 || starts.failure(pod).is_some(),
+        _ => true,
+    };
+    let may_be_cure = working < workload.state.desired && old_pods(head, inputs).any(needs_cure);
+    if !is_unproven || may_be_cure {
         return Some(0);
     }
     let tried = seconds_tried(head, inputs);
     let is_in_doubt =
         has_gate_failed(head, inputs) || pods::of_head(rollout, head, inputs).is_suspect();
-    if is_in_doubt && !ready.is_empty() {
+    if is_in_doubt && working > 0 {
         return Some(wait.limit);
     }
     let seconds = pods::bake_time(rollout, rollout.bake_time, &pods::started(head, inputs));

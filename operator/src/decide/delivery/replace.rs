@@ -4,7 +4,7 @@
 //! |---|---|
 //! | Is ready | Only by an eviction, within its budget |
 //! | Keeps crashing, cannot be created, or has yet to run | Even if others are down |
-//! | Has been ready, and is not now | Unless it is a member, and another member is down |
+//! | Has been ready, and is not now | While the others are well, if its content was rejected or the deadline has passed |
 //! | Runs, and has yet to become ready | After the deadline, unless it is a surplus pod |
 //!
 //! A *member* is a pod of a StatefulSet, which may be waiting for a quorum of the others.

@@ -12,7 +12,7 @@ use quorate_crds::{
 };
 
 use super::{Timeline, Times, Verdict};
-use crate::store::{GateState, ObservedWorkload, Pod, ReplicaReport};
+use crate::store::{GateState, ObservedWorkload, Pod, ReplicaReport, Succession};
 
 /// What the restarts say about the published revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -153,6 +153,17 @@ pub struct RolloutInputs {
 }
 
 impl RolloutInputs {
+    /// Whether a protected workload serves while one pod tries other content; `None` without one.
+    #[must_use]
+    pub fn can_spare_a_pod(&self) -> Option<bool> {
+        let workload = &self.workload.as_ref()?.state;
+        Some(match workload.succession {
+            Succession::Surge => true,
+            Succession::Recreate => false,
+            _ => workload.desired > 1,
+        })
+    }
+
     /// The times of the published revision.
     #[must_use]
     pub const fn timeline<'a>(&self, rollout: &'a Rollout, head: &'a Head) -> Timeline<'a> {

@@ -81,6 +81,13 @@ fn repeats_its_crash(pod: &Pod) -> bool {
         && was_short.is_some_and(|seconds| running_for(pod) < seconds + Times::GRACE)
 }
 
+/// Whether a pod serves, or has ended after its work and is about to go on.
+#[must_use]
+pub fn is_at_work(pod: &Pod) -> bool {
+    let has_finished = (pod.health.ends().next_back()).is_some_and(Incident::is_finish);
+    pod.ready || (has_finished && matches!(Stage::of(pod), Stage::Resting | Stage::Starting))
+}
+
 /// The seconds for which the present run has been seen.
 #[must_use]
 pub const fn running_for(pod: &Pod) -> i64 {

@@ -198,6 +198,7 @@ fn content_returns_when_it_may_be_innocent() {
         ("too soon", failed(Surge, 1).after(119).with(&[OLD]), None),
         ("no pod has worked", failed(Surge, 1).after(120).with(&[OLD]), Some(Retried)),
         ("beside a worker at rest", failed(Surge, 1).after(120).with(&[old(Resting)]), Some(Retried)),
+        ("that was at rest before", Shop::new(Surge, 1).with(&[old(Resting), ("new", FailedStarts(2))]).step().after(120).with(&[OLD]), Some(Retried)),
         ("members can spare one", failed(Ordered, 2).after(120).with(&[OLD, OLD]), Some(Retried)),
         ("not while one starts", failed(Ordered, 2).after(120).with(&[OLD, old(Starting(5))]), None),
         ("nothing would serve", failed(Ordered, 1).after(120).with(&[OLD]), None),
@@ -221,6 +222,31 @@ fn content_returns_when_it_may_be_innocent() {
     for (case, shop, expected) in cases {
         assert_eq!(returns_as(shop), expected, "{case}");
     }
+}
+
+#[test]
+fn still_older_content_is_tried_only_soon_and_after_a_rejected_secret() {
+    let next = |seconds, source: &str| {
+        let mut shop = rolled_back(Shop::new(Surge, 1), Doing::Crashed(1)).after(seconds);
+        let health = &mut shop.head.rollout_state.health;
+        health.rejected[0].alternative = Some(1);
+        health.rejected_sources = vec![quorate_crds::RejectedSource {
+            source: source.into(),
+            digest: String::new(),
+            revision: 2,
+            since: Timestamp::UNIX_EPOCH,
+            is_released: false,
+            tried_without: Vec::new(),
+        }];
+        match shop.with(&[("old", FailedStarts(2))]).action() {
+            Action::Restore { .. } => "older",
+            Action::UpdateRollout(state) if state.rolled_back.is_none() => "newer",
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!(next(599, "configmap/web"), "older");
+    assert_eq!(next(600, "configmap/web"), "newer");
+    assert_eq!(next(10, "secret/web"), "newer");
 }
 
 #[test]
@@ -258,6 +284,16 @@ fn an_excuse_ends_until_the_newer_content_stays() {
     let has_worked = excused(Shop::new(Ordered, 1)).after(100);
     let has_worked = has_worked.with(&[("new", Doing::Crashed(1))]);
     assert_eq!(has_worked.step().content(), "old");
+}
+
+#[test]
+fn content_returns_if_an_outage_ends_together_with_its_excuse() {
+    let content_after = |succession| {
+        let shop = excused(Shop::new(succession, 1)).after(120).step();
+        assert_eq!(shop.content(), "old");
+        shop.after(120).with(&[OLD]).step().content()
+    };
+    assert_eq!([Surge, Recreate].map(content_after), ["new", "old"]);
 }
 
 #[test]

@@ -17,7 +17,10 @@ use crate::{
         facts::{
             DecisionInput, Desired, RolloutInputs, Times, Verdict, proofs, words::rough_duration,
         },
-        pods::{Finding, Victims, stage::running_for},
+        pods::{
+            Finding, Victims,
+            stage::{is_at_work, running_for},
+        },
     },
     store::Pod,
 };
@@ -57,7 +60,7 @@ impl Rollback<'_> {
             retries > 0 || excuses > 0 || returned.is_some_and(|before| before.code.is_none());
         let standing = self.standing(has_had_second_try);
         let pause = self.inputs.times.retry_pause(retries);
-        let pause = pause.filter(|_| self.may_retry());
+        let pause = pause.filter(|_| self.may_retry(excuses > 0));
         if standing == Standing::Withdrawn {
             rollback.reason += "; it is tried once more when they are well";
         } else if let Some(pause) = pause {
@@ -114,20 +117,22 @@ impl Rollback<'_> {
     }
 
     /// Whether another try costs little: the failed pods have served nobody and have failed soon,
-    /// and other pods of their workloads have kept serving.
-    fn may_retry(&self) -> bool {
+    /// and other pods of their workloads have kept serving. After an excuse, all pods may have been
+    /// down in an outage that ends just now, so it is enough that one can be spared.
+    fn may_retry(&self, was_excused: bool) -> bool {
         let inputs = self.inputs;
         let has_serving_peer = |pod: &Pod| {
             let mut others = inputs.staying_pinned().map(|pinned| &pinned.pod);
-            others.any(|other| other.ready && other.health.workload == pod.health.workload)
+            others.any(|other| is_at_work(other) && other.health.workload == pod.health.workload)
         };
         let deadline = self.rollout.progress_deadline().seconds().cast_signed();
         let has_failed_soon = |pod: &Pod| pod.health.crashes() > 0 || running_for(pod) < deadline;
+        let is_in_doubt = was_excused && inputs.can_spare_a_pod() == Some(true);
         let mut failed = self.finding.failed().map(|exposure| exposure.pod);
         self.cause == RollbackCause::NeverWorked
             && inputs.pods.is_empty()
             && self.finding.has_failures()
-            && failed.all(|pod| has_serving_peer(pod) && has_failed_soon(pod))
+            && failed.all(|pod| (is_in_doubt || has_serving_peer(pod)) && has_failed_soon(pod))
     }
 
     /// Includes those of the last rollback that are still down.
@@ -225,7 +230,6 @@ pub fn returned(
 /// When pods fail on the old content, a password may have been revoked. So the newest Secrets are
 /// tried once without the ConfigMaps that were rejected. Returns whether they are.
 fn release_secrets_first(state: &mut RolloutState) -> bool {
-    let is_secret = |rejected: &RejectedSource| rejected.source.starts_with("secret/");
     let all = state.health.rejected_sources.iter_mut();
     let (mut secrets, mut maps): (Vec<_>, Vec<_>) = all
         .filter(|rejected| !rejected.is_released)
@@ -241,6 +245,10 @@ fn release_secrets_first(state: &mut RolloutState) -> bool {
         }
     }
     is_untried
+}
+
+pub(super) fn is_secret(rejected: &RejectedSource) -> bool {
+    rejected.source.starts_with("secret/")
 }
 
 /// The last rollback that still keeps a source from the pods.

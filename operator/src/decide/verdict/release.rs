@@ -45,8 +45,12 @@ impl Case<'_> {
         remedy: Remedy,
     ) -> Option<Action> {
         let (head, inputs) = (self.head, self.inputs);
-        let is_another_cause = verdict.cause == RollbackCause::SharedOutage
-            || matches!(remedy, Remedy::Report(Obstacle::Hindered(_)));
+        // Whatever the cause, the tool must not succeed for content that is taken back.
+        let is_another_cause = match remedy {
+            Remedy::Report(Obstacle::Hindered(_)) => true,
+            Remedy::Report(_) => verdict.cause == RollbackCause::SharedOutage,
+            Remedy::Halt | Remedy::TakeBack(_) => false,
+        };
         let is_first =
             head.rollout_state.baking_since.is_some() && halt::failure(head, inputs).is_none();
         if is_another_cause || !is_first || !self.is_release() {

@@ -16,7 +16,7 @@ use quorate_crds::{
     ContentStanding as Standing, RejectedContent, RollbackCause, RolledBack, head::Head,
 };
 
-use super::Case;
+use super::{Case, rejected};
 use crate::{
     decide::{
         delivery::replace,
@@ -96,6 +96,21 @@ pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<Standing> {
     } else {
         aftermath.deserves_retry().then_some(Standing::Retried)
     }
+}
+
+/// The still older revision to restore first, when pods fail on the restored one too. That one was
+/// under observation at the rollback, which explains no much later failure. And a Secret that the
+/// pods lack gets its try before, since their password may have been revoked.
+#[must_use]
+pub fn older_alternative(case: &Case<'_>, rollback: &RolledBack) -> Option<i64> {
+    let (state, inputs) = (&case.head.rollout_state, case.inputs);
+    let is_recent = inputs.seconds_since(rollback.at).cast_signed() < inputs.times.observation();
+    let mut sources = state.health.rejected_sources.iter();
+    let lacks_untried_secret = state.rejected(&rollback.hash)?.excuses == 0
+        && sources.any(|source| !source.is_released && rejected::is_secret(source));
+    let logged =
+        rejected::alternative(case.head).filter(|older| case.context.log.contains_key(older));
+    logged.filter(|_| is_recent && !lacks_untried_secret)
 }
 
 /// What has happened since a rollback.
@@ -208,8 +223,10 @@ impl<'a> Aftermath<'a> {
             .is_some_and(|at| at <= self.case.inputs.now);
         let was_innocent =
             || self.most_victims(|victim| victim.has_crashed_anew() || has_stayed_down(victim));
+        // The workload may have been scaled down since the rollback.
+        let can_spare_a_pod = self.case.inputs.can_spare_a_pod() != Some(false);
         let is_due = self.is_withdrawn()
-            || (self.is_open && is_time && self.can_spare_a_pod())
+            || (self.is_open && is_time && can_spare_a_pod)
             || (self.is_blamed() && was_innocent());
         is_due && self.are_all_well()
     }
@@ -229,19 +246,6 @@ impl<'a> Aftermath<'a> {
             let has_recovered = pinned.pod.ready && exposure.incidents().any(is_outage);
             pinned.hash.as_ref() == hash && has_recovered && pinned.pod.health.crashes() == 0
         })
-    }
-
-    /// The workload may have been scaled down since the rollback.
-    fn can_spare_a_pod(&self) -> bool {
-        self.case
-            .inputs
-            .workload
-            .as_ref()
-            .is_none_or(|workload| match workload.state.succession {
-                Succession::Surge => true,
-                Succession::Recreate => false,
-                _ => workload.state.desired > 1,
-            })
     }
 
     /// Whether all pods that were healthy before the content could judge it again.

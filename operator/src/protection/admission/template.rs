@@ -185,8 +185,8 @@ impl Admission<'_> {
                 (hash, unused.unwrap_or_default())
             }
         };
-        let ready = old["status"]["readyReplicas"].as_i64().unwrap_or_default();
-        let old_pods_serve = ready > 0 && Some(ready) >= old["spec"]["replicas"].as_i64();
+        // The operator lifts the wait if it finds that other old pods have failed.
+        let old_pods_serve = old["status"]["readyReplicas"].as_i64() > Some(0);
         let tries_code =
             self.choices(workload, Some(config)).releases && earlier.code != template.id.code;
         let waits = old_pods_serve

@@ -54,8 +54,12 @@ fn untrue_answer(scenario: &Scenario, history: &History, wait: &Wait) -> Option<
         is_undisturbed,
     } = wait.purpose
     else {
+        // The tool does not restore an earlier lone change, whose own verdict may be due.
+        let mut earlier = (history.occurrences.iter()).filter(|earlier| earlier.at <= wait.ended);
+        let has_bad_sources = (earlier.next_back()).is_some_and(|last| last.content.flaw.is_some());
         // Without a gate, a verdict on the rollback itself takes a bake time.
-        let is_old = wait.outcome == Outcome::Failed && wait.ended < wait.began + BAKE_TIME;
+        let is_early = wait.ended < wait.began + BAKE_TIME;
+        let is_old = wait.outcome == Outcome::Failed && is_early && !has_bad_sources;
         return is_old.then_some(Violation::RollbackFailedOnOldVerdict);
     };
     let is_undisturbed = is_undisturbed && history.operator_absence.is_zero();
@@ -156,5 +160,6 @@ mod tests {
         );
         assert_eq!(judge(Outcome::Succeeded, 1), []);
         assert_eq!(judge(Outcome::Failed, 30), []);
+        assert_eq!(answer(Purpose::Rollback, Outcome::Failed, BAD, 1), []);
     }
 }

@@ -49,6 +49,11 @@ fn a_failing_release_is_halted_then_told_and_only_content_goes_back() {
     let told = |code| release(code, CRASHING).after(30).step();
     let helm_waits = |shop: &mut Shop| shop.has_waiting_tool = true;
     let recreated = Shop::new(Recreate, 1).by_a_tool().with(&[CRASHING]);
+    let in_an_outage = |code| {
+        let shop = Shop::new(Surge, 2).by_a_tool().release(code);
+        let pods = [("old", Down(20)), ("old", Down(20)), ("new", Down(20))];
+        shop.with(&pods).after(30).step().step()
+    };
     let mut lone = release("image-a", ("new", Serving(5)));
     lone.workload.versions[0].template.metadata = "checksum".into();
     #[rustfmt::skip]
@@ -67,6 +72,8 @@ fn a_failing_release_is_halted_then_told_and_only_content_goes_back() {
         ("content while Helm waits", with(told("image-a").after(200), helm_waits), ("new", 300, "failed")),
         ("content that a person aborts", release("image-a", CRASHING).aborted().step().step(), ("old", 0, "failed")),
         ("content without old pods", recreated.step().step(), ("old", 0, "failed")),
+        ("content in an outage of all pods", in_an_outage("image-a"), ("old", 0, "failed")),
+        ("an image in one", in_an_outage("image-b"), ("new", 0, "none")),
         ("a lone change", lone.with(&[OLD, OLD, CRASHING]).step(), ("old", 0, "none")),
     ];
     for (case, shop, expected) in cases {
@@ -149,4 +156,25 @@ fn a_gate_that_failed_with_another_pod_spec_says_nothing() {
         set.release(code).step().head.revision
     };
     assert_eq!((revision("image-c"), revision("image-b")), (3, 2));
+}
+
+#[test]
+fn a_canary_waits_unless_it_may_cure_the_old_pods() {
+    let old = |doing| ("old", doing);
+    #[rustfmt::skip]
+    let cases = vec![
+        ("one rests", [OLD, old(Resting)], 60),
+        ("all rest", [old(Resting); 2], 60),
+        ("one starts", [OLD, old(Starting(3))], 60),
+        ("one has no node", [OLD, old(Pending)], 60),
+        ("all start", [old(Starting(3)); 2], 0),
+        ("one does not become ready", [OLD, old(Starting(900))], 0),
+        ("one is down", [OLD, old(Down(20))], 0),
+        ("one crashes", [OLD, old(FailedStarts(2))], 0),
+    ];
+    for (case, [first, second], expected) in cases {
+        let canary = ("new", Serving(20));
+        let shop = release("image-b", canary).with(&[first, second, canary]);
+        assert_eq!(state(&shop).1, expected, "{case}");
+    }
 }
