@@ -218,8 +218,8 @@ simulate: restored ## runs operators, sidecars and clients under faults in virtu
 	@$(LONG)/simulator $(if $(SEED),--seed $(SEED),--jobs $(JOBS) \
 	  --from $(or $(FROM),0) --seeds $(or $(SEEDS),500))
 
-simulate-planted: restored ## plants bugs, and prints how many seeds find each; PATCH=FILE plants yours
-	@tests/simulator/planted.sh $(PATCH)
+simulate-planted: restored ## plants bugs, and prints how many seeds find each; PATCH=FILE plants yours; PROFILE=dev builds less
+	@PROFILE=$(PROFILE) tests/simulator/planted.sh $(PATCH)
 
 fuzz: restored ## fuzzes every parser for FOR=120 seconds; TEST=NAME selects a target
 	@tests/fuzz/run.sh $(or $(FOR),120) $(TEST)

@@ -390,11 +390,12 @@ async fn a_bad_change_waits_as_a_canary_and_goes_back() {
     env.cluster.until(of_web, "the wait", waits).await.unwrap();
     let wait_of = |pod: &Value| {
         let owner = pod["metadata"]["ownerReferences"][0]["name"].as_str();
-        env.get("replicaset", owner.unwrap())["spec"]["minReadySeconds"].clone()
+        let field = "-o=jsonpath={.spec.minReadySeconds}";
+        (env.kubectl(&["get", "replicaset", owner.unwrap(), field])).unwrap()
     };
     assert_eq!(
         [&first, &canary].map(wait_of),
-        [Value::Null, json!(60)],
+        ["", "60"],
         "the next rollout would end an old pod that counts as unavailable"
     );
     let mut own = workload("Deployment", "web");

@@ -7,10 +7,17 @@
 #   planted.sh --check    only checks that those of planted/ still apply
 #
 # A line `Scenario: NAME` in a patch saves time: the seeds of other scenarios count, but do not run.
-# A line `From: SEED` says where the search begins.
+# A line `From: SEED` says where the search begins. PROFILE=dev builds less, and searches slower.
 set -euo pipefail
 root=$(realpath "$(dirname "$0")/../..")
 copy=$root/target/planted own=("$root"/tests/simulator/planted/*.patch) missed=0
+# The packages of `make simulate`, so that libraries have the same features.
+if [ "${PROFILE:-}" = dev ]; then
+  programs=$root/target/debug selection=(--workspace --exclude quorate-demo --exclude quorate-bench)
+else
+  programs=$root/target/soak
+  selection=(--profile soak -p quorate-operator -p quorate-sidecar -p quorate-faults -p quorate-simulator)
+fi
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 
@@ -23,9 +30,8 @@ plant() { # PATCH…
   done
 }
 
-compile() { # PROGRAM: with the packages of `make simulate`, so that libraries have the same features
-  cargo build --quiet --target-dir "$root/target" --profile soak --bin "$1" \
-    -p quorate-operator -p quorate-sidecar -p quorate-faults -p quorate-simulator
+compile() { # PROGRAM
+  cargo build --quiet --target-dir "$root/target" --bin "$1" "${selection[@]}"
 }
 
 build() {
@@ -45,13 +51,13 @@ search() { # PATCH CONTROL: the program without the bug
   name=$(basename "$1" .patch) && variable=PLANT_${name//-/_}
   mapfile -t scenario < <(sed -n 's/^Scenario: /--scenario=/p' "$1")
   mapfile -t -O 1 scenario < <(sed -n 's/^From: /--from=/p' "$1")
-  found=$(env "${variable^^}=1" "$root/target/soak/planted" --fail-fast --seeds "${SEEDS:-500}" \
+  found=$(env "${variable^^}=1" "$programs/planted" --fail-fast --seeds "${SEEDS:-500}" \
     "${scenario[@]}" | sed -n 's/^seed \([0-9]*\) ([a-z]*) violates \([^:]*\):.*/\1 \2/p' || true)
   seed=${found%% *}
   if [ -z "$found" ]; then
     echo "| $name | NOT FOUND | |"
     missed=$((missed + 1))
-  elif ! "$root/target/soak/$2" --from "$seed" --seeds 1 >/dev/null; then
+  elif ! "$programs/$2" --from "$seed" --seeds 1 >/dev/null; then
     echo "| $name | seed $seed fails without it too | |"
     missed=$((missed + 1))
   else

@@ -156,6 +156,13 @@ async fn account_of_withdrawal(env: &TestEnv<'_>, halted: &Value, serving: &Valu
 
     let account = "quorate-system:quorate-withdrawal";
     let user = format!("--as=system:serviceaccount:{account}");
+    // kubectl reads a subresource before it patches it.
+    for line in [
+        "create role reader --verb=get --resource=deployments/status".to_owned(),
+        format!("create rolebinding reader --role=reader --serviceaccount={account}"),
+    ] {
+        env.kubectl(&line.split(' ').collect::<Vec<_>>()).unwrap();
+    }
     let run = |line: &[&str]| {
         let answer = env.kubectl(&[line, &[&user, "--dry-run=server"]].concat());
         answer.map_err(|error| error.to_string())
