@@ -384,7 +384,7 @@ async fn a_bad_change_waits_as_a_canary_and_goes_back() {
     // No manager owns the wait, so a release may still set the field.
     let of_web = ("deployment", env.namespace.as_str(), "web");
     let waits = |web: &Value| {
-        web["spec"]["minReadySeconds"] == 60
+        web["spec"]["minReadySeconds"] == 90
             && !web["metadata"].to_string().contains("f:minReadySeconds")
     };
     env.cluster.until(of_web, "the wait", waits).await.unwrap();
@@ -395,7 +395,7 @@ async fn a_bad_change_waits_as_a_canary_and_goes_back() {
     };
     assert_eq!(
         [&first, &canary].map(wait_of),
-        ["", "60"],
+        ["", "90"],
         "the next rollout would end an old pod that counts as unavailable"
     );
     let mut own = workload("Deployment", "web");
@@ -475,7 +475,7 @@ async fn the_way_back_to_proven_content_does_not_wait() {
     set_mode(&env, "harmful");
     let second = new_pod(&env, "web", &[&first]).await;
     // Negative control: new content waits.
-    let waits = |web: &Value| web["spec"]["minReadySeconds"] == 60;
+    let waits = |web: &Value| web["spec"]["minReadySeconds"] == 90;
     env.cluster.until(of_web, "the wait", waits).await.unwrap();
     report(&env, &second, true);
     env.kubectl(&[

@@ -1,6 +1,9 @@
 //! What `status` and the dashboard show of a change that was rolled back: its difference from the
 //! published content, and the log that the operator has kept of a failed pod.
 
+use std::fmt::Display;
+
+use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, RolledBack, names};
 use quorate_resolve::failure::{self, FailedContainer, FailedPod};
@@ -61,19 +64,35 @@ impl RejectedChange {
             }
             _ => {}
         }
-        let log = log.unwrap_or_else(|error| {
-            (change.notes).push(format!("the log of a failed pod is not shown: {error}"));
+        // The Secret may be that of an earlier rollback.
+        change.add_log(log, |failed| failed.hash == rollback.hash);
+        change
+    }
+
+    /// Only the log of the last pod that has failed, whatever has become of its change.
+    pub async fn last_log(cluster: &Cluster, config: &DistributedConfig) -> Self {
+        let log = revision_store::get(cluster, &failure::secret_name(&config.name_any())).await;
+        let mut change = Self::default();
+        change.add_log(log, |_| true);
+        change
+    }
+
+    fn add_log(
+        &mut self,
+        read: Result<Option<Secret>, impl Display>,
+        is_meant: impl Fn(&FailedPod) -> bool,
+    ) {
+        let log = read.unwrap_or_else(|error| {
+            (self.notes).push(format!("the log of a failed pod is not shown: {error}"));
             None
         });
         let failed = log
             .filter(|secret| secret.type_.as_deref() == Some(failure::TYPE))
             .and_then(|secret| secret.data?.remove(failure::KEY))
             .and_then(|json| serde_json::from_slice::<FailedPod>(&json.0).ok());
-        // The Secret may be that of an earlier rollback.
-        if let Some(failed) = failed.filter(|failed| failed.hash == rollback.hash) {
-            (change.pod, change.containers) = (Some(failed.name), failed.containers);
+        if let Some(failed) = failed.filter(is_meant) {
+            (self.pod, self.containers) = (Some(failed.name), failed.containers);
         }
-        change
     }
 
     /// The difference and the logs, as text.

@@ -278,6 +278,8 @@ async fn show(cluster: &Cluster, printer: Printer, name: &str) -> Result {
             note(text);
         }
         detail.rejected_change = Some(change);
+    } else if printer.style.wide && config.spec.workload.is_some() {
+        detail.rejected_change = Some(Box::pin(RejectedChange::last_log(cluster, &config)).await);
     }
     printer.print(&detail, |style| {
         detail_text(style, &detail, Timestamp::now())

@@ -1,4 +1,4 @@
-//! Keeps the end of a failed pod's log, before the rollback has its workload delete that pod.
+//! Keeps the end of a failed pod's log, before a rollback has its workload delete that pod.
 //!
 //! Guarantees that the text reaches only the Secret `NAME.quorate-failure`, and that a rollback
 //! waits at most [`ROLLBACK_DELAY`] for it.
@@ -14,7 +14,7 @@ use kube::{
     Api, Client, Resource, ResourceExt,
     api::{LogParams, ObjectMeta, PostParams},
 };
-use quorate_crds::{DistributedConfig, names};
+use quorate_crds::{DistributedConfig, head::Head, names};
 use quorate_resolve::{
     Keys, SourceKind, Sources,
     failure::{self, FailedContainer, FailedPod, excerpt},
@@ -25,6 +25,7 @@ use crate::{
     Key, Operator,
     api::{ApiError, call, found},
     observe::pods,
+    protection::is_reported_as_failing,
     store::HeadSnapshot,
 };
 
@@ -40,22 +41,34 @@ const MAX_CONTAINERS: usize = 3;
 const MAX_LINES: i64 = 100;
 const MAX_READ_BYTES: u32 = 256 << 10;
 
-/// Keeps the log after a rollback that the status does not show yet. A failure is only logged.
+/// The hash of the content whose rollback or failed release the status does not show yet. A deploy
+/// tool may roll that release back, which deletes its pods too.
+fn newly_failed<'a>(config: &DistributedConfig, head: &'a Head) -> Option<&'a String> {
+    let state = &head.rollout_state;
+    let shown = config.status.as_ref().and_then(|status| status.rolled_back);
+    let rollback = (state.rolled_back.as_ref()).filter(|rollback| Some(rollback.revision) != shown);
+    let is_new_failure = !is_reported_as_failing(config)
+        && (state.health.failed_release.as_ref())
+            .is_some_and(|failure| failure.revision == head.revision);
+    (rollback.map(|rollback| &rollback.hash)).or(is_new_failure.then_some(&head.hash))
+}
+
+/// Keeps the log after a new failure. An error is only logged.
 pub(super) async fn keep(
     operator: &Operator,
     config: &Arc<DistributedConfig>,
     snapshot: &HeadSnapshot,
     sources: &Sources,
 ) {
-    let shown = config.status.as_ref().and_then(|status| status.rolled_back);
-    let rollback = (snapshot.head()).and_then(|head| head.rollout_state.rolled_back.as_ref());
-    let Some(rollback) = rollback.filter(|rollback| Some(rollback.revision) != shown) else {
+    let Some(hash) = snapshot.head().and_then(|head| newly_failed(config, head)) else {
         return;
     };
     // Pods with a sidecar stay, and so do their logs.
     let inputs = pods::rollout_inputs(&operator.store, config, snapshot);
+    let is_halted = snapshot.head().is_some_and(|head| head.hash == *hash);
     let tried = (inputs.pinned.iter())
-        .filter(|pinned| pinned.hash.as_ref() == Some(&rollback.hash))
+        .filter(|pinned| pinned.hash.as_ref() == Some(hash))
+        .filter(|pinned| pinned.is_current || !is_halted)
         .map(|pinned| &pinned.pod);
     let worst = tried.max_by_key(|pod| (!pod.terminating, !pod.ready, pod.health.crashes()));
     let Some(pod) = worst else {
@@ -69,7 +82,7 @@ pub(super) async fn keep(
         config: Arc::clone(config),
         secrets: secrets.cloned().collect(),
     };
-    let (pod, hash) = (pod.name.clone(), rollback.hash.clone());
+    let (pod, hash) = (pod.name.clone(), hash.clone());
     let task = tokio::spawn(async move {
         if let Err(error) = Box::pin(keeper.keep(&pod, &hash)).await {
             tracing::info!(config = %Key::of(&*keeper.config), pod, %error, "the log of a failed pod is not kept");

@@ -70,7 +70,7 @@ pub fn refusal(store: &Store, config: &DistributedConfig) -> Option<String> {
 }
 
 /// Whether the status of a config says that its pods fail, as it does during a halt.
-fn is_reported_as_failing(config: &DistributedConfig) -> bool {
+pub(crate) fn is_reported_as_failing(config: &DistributedConfig) -> bool {
     let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
     conditions.any(|condition| condition.reason == Reason::PodsFailing.as_str())
 }

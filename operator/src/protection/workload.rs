@@ -149,7 +149,11 @@ impl Workload<'_> {
             {"op": "remove", "path": path},
         ]);
         let patch = Patch::Json(serde_json::from_value(operations).unwrap_or_default());
-        self.send(&patch).await.map(drop)
+        match self.send(&patch).await {
+            // Another write has reordered the entries. The next run finds this one again.
+            Err(error) if error.code() == Some(422) => Ok(()),
+            sent => sent.map(drop),
+        }
     }
 
     /// Reads the workload as the API server has it, by quorum.

@@ -6,7 +6,10 @@ use k8s_openapi::ByteString;
 use quorate_harness::{programs::path_of, test_env::TestEnv, wait::wait_for};
 use serde_json::{Value, json};
 
-use super::{fixture, name_of, new_pod, report, running, set_mode, with_sources};
+use super::{
+    fixture, name_of, new_pod, releases::with_image, report, running, running_as, set_mode,
+    until_verdict, with_sources,
+};
 
 fn kubectl(env: &TestEnv<'_>, line: &str) -> anyhow::Result<String> {
     env.kubectl(&line.split(' ').collect::<Vec<_>>())
@@ -64,14 +67,8 @@ fn password_of(env: &TestEnv<'_>, pod: &Value) -> Vec<u8> {
     decoded(encoded)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_error_outlasts_its_pod_in_a_secret_alone() {
-    let fixture = fixture().await;
-    let env = with_sources(&fixture.cluster);
-    let first = running(&env).await;
-    set_mode(&env, "bad");
-    let canary = new_pod(&env, "web", &[&first]).await;
-    // Without kubelet there is no log, but a termination message takes the same way.
+/// Without kubelet there is no log, but a termination message takes the same way.
+fn crash_with_message(env: &TestEnv<'_>, pod: &Value) {
     let now = format!("{:.0}", jiff::Timestamp::now());
     let end = json!({"exitCode": 3, "startedAt": now, "finishedAt": now, "message": "unknown option for made-up"});
     let container = json!({"name": "app", "image": "none", "imageID": "", "ready": false, "restartCount": 1,
@@ -79,11 +76,38 @@ async fn the_error_outlasts_its_pod_in_a_secret_alone() {
     let ready = json!({"type": "Ready", "status": "False", "lastTransitionTime": now});
     let status =
         json!({"phase": "Running", "conditions": [ready], "containerStatuses": [container]});
-    let (namespace, pod) = (&env.namespace, name_of(&canary));
+    let (namespace, pod) = (&env.namespace, name_of(pod));
     let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}/status");
     env.cluster
         .merge(&path, &json!({"status": status}))
         .unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_error_of_a_release_outlasts_the_rollback_by_its_tool() {
+    let fixture = fixture().await;
+    let env = with_sources(&fixture.cluster);
+    let first = running_as(&env, &with_image("good")).await;
+    env.apply(&with_image("bad").to_string());
+    crash_with_message(&env, &new_pod(&env, "web", &[&first]).await);
+    until_verdict(&env, ("deployment", "web"), Some("ReleaseFailed")).await;
+    env.apply(&with_image("good").to_string());
+    env.reason("deployment-web", "Published").await;
+    let kept = ("secret", &*env.namespace, "deployment-web.quorate-failure");
+    let kept = env.cluster.until(kept, "the log", Value::is_object);
+    kept.await.unwrap();
+    plugin(&env, "status deployment/web -o wide", 0, "unknown option");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_error_outlasts_its_pod_in_a_secret_alone() {
+    let fixture = fixture().await;
+    let env = with_sources(&fixture.cluster);
+    let first = running(&env).await;
+    set_mode(&env, "bad");
+    let canary = new_pod(&env, "web", &[&first]).await;
+    crash_with_message(&env, &canary);
+    let (namespace, pod) = (&env.namespace, name_of(&canary));
 
     let summary = "the change of configmap/web (mode) was taken back";
     let message = env.reason("deployment-web", "RolledBack").await;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-fn with_image(image: &str) -> Value {
+pub(super) fn with_image(image: &str) -> Value {
     kind_with_image("Deployment", image)
 }
 
@@ -48,7 +48,7 @@ async fn a_bad_image_is_halted_and_its_verdict_ends_with_its_template() {
     };
     assert_eq!(
         applied(&with_image("bad"))["spec"]["minReadySeconds"],
-        2,
+        32,
         "in the same write"
     );
     let canary = new_pod(&env, "web", &[&first]).await;

@@ -102,9 +102,15 @@ pub fn has_gate_failed(head: &Head, inputs: &RolloutInputs) -> bool {
     })
 }
 
-/// The `minReadySeconds` that a Deployment is to have: the bake time while its first new pods are
-/// tried, the longest possible time while they are in doubt or have failed, and otherwise none.
-/// Nothing waits on the way back to content with which this code has worked.
+/// The `minReadySeconds` that covers a bake time.
+#[must_use]
+pub fn wait_for_bake(seconds: u64) -> i64 {
+    Times::WAIT_MARGIN.saturating_add_unsigned(seconds)
+}
+
+/// The `minReadySeconds` that a Deployment is to have: that of the bake time while its first new
+/// pods are tried, the longest possible time while they are in doubt or have failed, and otherwise
+/// none. Nothing waits on the way back to content with which this code has worked.
 #[must_use]
 pub fn canary_wait(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<i64> {
     let workload = inputs.workload.as_ref()?;
@@ -134,6 +140,6 @@ pub fn canary_wait(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Op
     }
     let seconds = pods::bake_time(rollout, rollout.bake_time, &pods::started(head, inputs));
     let seconds = canary_seconds(seconds, inputs);
-    let rest = i64::try_from(seconds).unwrap_or(i64::MAX).min(wait.limit);
+    let rest = wait_for_bake(seconds).min(wait.limit);
     Some(if tried < Some(seconds) { rest } else { 0 })
 }

@@ -48,6 +48,9 @@ impl Times {
     /// How long gates have for their last check after a bake time that ends late.
     pub const LAST_GATE_CHECK: u64 = 10;
 
+    /// How much longer than the bake time a Deployment waits by itself. The operator ends the wait
+    /// before that, so a crash in its last seconds counts even if it is reported or handled late.
+    pub const WAIT_MARGIN: i64 = 30;
     /// How long a step waits for a canary pod that does not report.
     pub const REPORT_TIMEOUT: u64 = 60;
     /// How long before its end the confirmation of a step is renewed. It covers a fail-over.

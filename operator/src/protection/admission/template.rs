@@ -15,6 +15,7 @@ use super::{
 use crate::{
     api::ApiError,
     decide::{
+        delivery::halt,
         facts::{proofs, rollout_of},
         sources::Comparison,
     },
@@ -194,7 +195,7 @@ impl Admission<'_> {
             && !config.spec.suspend
             && is_trial(head, (&hash, &template.id.code), tries_code);
         let bake_time = rollout_of(&config.spec).bake_time.filter(|_| waits);
-        let wait = Some(bake_time.map_or(0, |time| time.seconds().cast_signed()));
+        let wait = Some(bake_time.map_or(0, |time| halt::wait_for_bake(time.seconds())));
         Ok(Some(Release { stamp, wait }))
     }
 

@@ -114,7 +114,7 @@ fn a_comparison_goes_on_after_the_bake_time() {
 fn the_canary_waits_as_long_as_the_comparison_needs() {
     #[rustfmt::skip]
     let cases = [
-        ("usually", 30, 60, None, false, 60),
+        ("usually", 30, 60, None, false, 90),
         ("a fix", 10, 60, OPEN, true, 0),
         ("suspect", 55, 60, SUSPECT, false, 300),
         ("beyond the bake time", 200, 300, SUSPECT, false, 300),

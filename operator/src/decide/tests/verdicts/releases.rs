@@ -58,7 +58,7 @@ fn a_failing_release_is_halted_then_told_and_only_content_goes_back() {
     lone.workload.versions[0].template.metadata = "checksum".into();
     #[rustfmt::skip]
     let cases = vec![
-        ("a sound canary", release("image-b", ("new", Serving(20))), ("new", 60, "none")),
+        ("a sound canary", release("image-b", ("new", Serving(20))), ("new", 90, "none")),
         ("after its bake time", release("image-b", ("new", Serving(61))), ("new", 0, "none")),
         ("a crash", release("image-b", CRASHING), ("new", 300, "waiting")),
         ("a crash after the first minute", release("image-b", ("new", Doing::Crashed(1))), ("new", 300, "waiting")),
@@ -96,8 +96,8 @@ fn a_halt_ends_only_for_a_reason() {
         ("they fail, and the canary is well", beside(&[down, down, ("new", Serving(15))]), ends),
         ("they fail, and so does the canary", beside(&[down, down, CRASHING]), stands),
         ("promote --force", with(halted(), |shop| shop.control.force_promote = Some(2)), ends),
-        ("retry", with(halted(), |shop| shop.control.retry = Some(2)).with(&[OLD, OLD]).step(), ("new", 60, "none")),
-        ("the next template", with(halted().with(&[OLD, OLD]), |shop| shop.workload.template.spec = "next".into()).step(), ("new", 60, "none")),
+        ("retry", with(halted(), |shop| shop.control.retry = Some(2)).with(&[OLD, OLD]).step(), ("new", 90, "none")),
+        ("the next template", with(halted().with(&[OLD, OLD]), |shop| shop.workload.template.spec = "next".into()).step(), ("new", 90, "none")),
         ("a ready canary that has failed a gate", failing_a_gate("image-b").with(&[OLD, OLD, NEW]).step(), stands),
     ];
     for (case, shop, expected) in cases {
@@ -163,10 +163,10 @@ fn a_canary_waits_unless_it_may_cure_the_old_pods() {
     let old = |doing| ("old", doing);
     #[rustfmt::skip]
     let cases = vec![
-        ("one rests", [OLD, old(Resting)], 60),
-        ("all rest", [old(Resting); 2], 60),
-        ("one starts", [OLD, old(Starting(3))], 60),
-        ("one has no node", [OLD, old(Pending)], 60),
+        ("one rests", [OLD, old(Resting)], 90),
+        ("all rest", [old(Resting); 2], 90),
+        ("one starts", [OLD, old(Starting(3))], 90),
+        ("one has no node", [OLD, old(Pending)], 90),
         ("all start", [old(Starting(3)); 2], 0),
         ("one does not become ready", [OLD, old(Starting(900))], 0),
         ("one is down", [OLD, old(Down(20))], 0),
