@@ -71,9 +71,9 @@ impl Exception {
             Self::CopiesRefused => keeps_bad_content && scenario.workload.refuses_copies,
             Self::OperatorAway => match violation {
                 Violation::DownLonger { excess } => *excess <= history.operator_absence,
-                Violation::BadChangeStays | Violation::RolledBackOverRejectedContent => {
-                    history.has_missed_webhook
-                }
+                Violation::BadChangeStays
+                | Violation::RolledBackOverRejectedContent
+                | Violation::BakeNeverEnds => history.has_missed_webhook,
                 _ => false,
             },
             Self::MachineStoodStill => history.lag > SHORTEST_WINDOW,

@@ -185,9 +185,9 @@ fn content_returns_when_it_may_be_innocent() {
     let crashed = |succession, pods| rolled_back(Shop::new(succession, pods), Doing::Crashed(1));
     let unready = || rolled_back(Shop::new(Surge, 1), Down(20));
     let aborted = rolled_back(Shop::new(Surge, 1).aborted(), Serving(5));
-    let late = |doing| {
+    let late = |pods: [Doing; 3]| {
         let shop = Shop::new(Surge, 3).observed_for(100);
-        let shop = shop.with(&[NEW, NEW, ("new", doing)]).step();
+        let shop = shop.with(&pods.map(|doing| ("new", doing))).step();
         assert_eq!(shop.content(), "old");
         shop.after(120).with(&[OLD; 3])
     };
@@ -203,8 +203,9 @@ fn content_returns_when_it_may_be_innocent() {
         ("not while one starts", failed(Ordered, 2).after(120).with(&[OLD, old(Starting(5))]), None),
         ("nothing would serve", failed(Ordered, 1).after(120).with(&[OLD]), None),
         ("it has served", crashed(Surge, 1).after(120).with(&[OLD]), None),
-        ("a later pod could not start", late(FailedStarts(2)), Some(Retried)),
-        ("it crashed after work", late(Doing::Crashed(2)), None),
+        ("a later pod could not start", late([NEW.1, NEW.1, FailedStarts(2)]), Some(Retried)),
+        ("all could not start again", late([Doing::FailedRestarts; 3]), Some(Retried)),
+        ("they crashed at work", late([Doing::Crashed(2); 3]), None),
 
         ("its pod has recovered", unready().after(10).with(&[("new", Recovered(2))]), Some(Retried)),
         ("it has not", unready().after(10).with(&[OLD, ("new", Down(30))]), None),

@@ -60,13 +60,15 @@ impl Rollback<'_> {
             retries > 0 || excuses > 0 || returned.is_some_and(|before| before.code.is_none());
         let standing = self.standing(has_had_second_try);
         let pause = self.inputs.times.retry_pause(retries);
-        let pause = pause.filter(|_| self.may_retry(excuses > 0));
+        let has_passed = state.proven.iter().any(|proof| proof.hash == rollback.hash);
+        let pause = pause.filter(|_| self.may_retry(has_passed, excuses > 0));
         if standing == Standing::Withdrawn {
             rollback.reason += "; it is tried once more when they are well";
         } else if let Some(pause) = pause {
             let pause = rough_duration(pause.cast_unsigned());
-            rollback.reason +=
-                &format!("; the failed pods have never worked, so it is tried again after {pause}");
+            rollback.reason += &format!(
+                "; the pods have failed only to start, so it is tried again after {pause}"
+            );
         }
         let new = RejectedContent {
             rollback: RolledBack {
@@ -116,10 +118,11 @@ impl Rollback<'_> {
         }
     }
 
-    /// Whether another try costs little: the failed pods have served nobody and have failed soon,
-    /// and other pods of their workloads have kept serving. After an excuse, all pods may have been
-    /// down in an outage that ends just now, so it is enough that one can be spared.
-    fn may_retry(&self, was_excused: bool) -> bool {
+    /// Whether another try costs little: the failed pods have failed soon after a start, and other
+    /// pods of their workloads have kept serving. Content that has passed its bake time, or was
+    /// excused, may have met an outage of all pods that ends just now. It is then enough that one
+    /// pod can be spared.
+    fn may_retry(&self, has_passed: bool, was_excused: bool) -> bool {
         let inputs = self.inputs;
         let has_serving_peer = |pod: &Pod| {
             let mut others = inputs.staying_pinned().map(|pinned| &pinned.pod);
@@ -127,12 +130,21 @@ impl Rollback<'_> {
         };
         let deadline = self.rollout.progress_deadline().seconds().cast_signed();
         let has_failed_soon = |pod: &Pod| pod.health.crashes() > 0 || running_for(pod) < deadline;
-        let is_in_doubt = was_excused && inputs.can_spare_a_pod() == Some(true);
-        let mut failed = self.finding.failed().map(|exposure| exposure.pod);
-        self.cause == RollbackCause::NeverWorked
+        let has_only_failed_starts = |pod: &Pod| {
+            let mut crashes = pod.health.ends().filter(|end| end.is_crash());
+            crashes.all(|crash| crash.run_time() < Some(Times::GRACE))
+        };
+        let failed = || self.finding.failed().map(|exposure| exposure.pod);
+        let are_starts = match self.cause {
+            RollbackCause::NeverWorked => true,
+            RollbackCause::Crashed => has_passed && failed().all(has_only_failed_starts),
+            _ => false,
+        };
+        let is_in_doubt = (has_passed || was_excused) && inputs.can_spare_a_pod() == Some(true);
+        are_starts
             && inputs.pods.is_empty()
             && self.finding.has_failures()
-            && failed.all(|pod| (is_in_doubt || has_serving_peer(pod)) && has_failed_soon(pod))
+            && failed().all(|pod| (is_in_doubt || has_serving_peer(pod)) && has_failed_soon(pod))
     }
 
     /// Includes those of the last rollback that are still down.

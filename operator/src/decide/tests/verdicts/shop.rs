@@ -37,6 +37,8 @@ pub enum Doing {
     FailedStarts(i32),
     /// It has worked for a minute, and then crashed this many times.
     Crashed(i32),
+    /// It has worked for a minute, ended with code 0, and then failed to start twice.
+    FailedRestarts,
     /// It has worked for a minute, and ended with code 0.
     Resting,
     /// Kubelet has been unable to create its container since then.
@@ -330,6 +332,14 @@ fn health(doing: Doing, now: i64) -> PodHealth {
             true,
             vec![end(60, ExitCause::Finished), loss(now - 3, None)],
         ),
+        Doing::FailedRestarts => {
+            let (work, start) = (end(60, ExitCause::Finished), || end(1, ExitCause::Own));
+            (
+                now - 63,
+                true,
+                vec![work, start(), start(), loss(now - 3, None)],
+            )
+        }
         Doing::Pending => (now, false, vec![]),
     };
     let has_run = !matches!(doing, Doing::Uncreatable(_) | Doing::Pending);
@@ -350,7 +360,7 @@ fn health(doing: Doing, now: i64) -> PodHealth {
             running_seen_at: began,
             crashes: match doing {
                 Doing::FailedStarts(times) | Doing::Crashed(times) => times,
-                Doing::Resting => 7,
+                Doing::Resting | Doing::FailedRestarts => 7,
                 _ => 0,
             },
             uncreatable_since: matches!(doing, Doing::Uncreatable(_)).then_some(began),
