@@ -26,8 +26,9 @@ const LONGEST_COUNTED_STEP: Duration = seconds(1);
 const QUIET: Duration = seconds(5);
 /// The longest wait for rest before an event. It covers a bake time and a progress deadline.
 const REST_LIMIT: Duration = seconds(90);
-/// The longest wait for a good end. It covers a deadline, a rollback and both further tries.
-const END_LIMIT: Duration = seconds(160);
+/// The longest wait for a good end. It covers three tries of a container that cannot be created,
+/// which gets 30 s each time, with their rollbacks and the pauses between them.
+const END_LIMIT: Duration = seconds(240);
 
 struct Play<'a> {
     site: &'a Site,
