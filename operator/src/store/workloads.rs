@@ -70,6 +70,7 @@ pub enum Succession {
 
 /// An object with a pod template.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Template {
     /// metadata.uid.
     pub uid: String,
