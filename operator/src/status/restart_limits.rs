@@ -82,7 +82,7 @@ mod tests {
             let set = json!({"metadata": {"resourceVersion": "1"},
                 "spec": {"template": {}, "updateStrategy": strategy}});
             let template = parse(kind, &set.to_string()).unwrap();
-            let templates = Templates::from([((kind, "db".into()), template.into())]);
+            let templates = Templates::from([((kind, "db".into()), template)]);
             assert_eq!(restart_limits(&config, Ok(templates)).len(), expected);
         }
     }
