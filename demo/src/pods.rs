@@ -74,7 +74,7 @@ pub async fn start(client: &Client, kubeconfig: &Path, target: &Path) -> Result<
 
 /// Creates the service account that admission requires. There may be no controller manager to
 /// create it.
-async fn admit(client: &Client) -> Result<()> {
+pub async fn admit(client: &Client) -> Result<()> {
     let accounts: Api<ServiceAccount> = Api::namespaced(client.clone(), NAMESPACE);
     let account = serde_json::from_value(json!({"metadata": {"name": "default"}}))?;
     match accounts.create(&PostParams::default(), &account).await {

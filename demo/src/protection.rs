@@ -16,7 +16,7 @@ use tokio::{
     time::Instant,
 };
 
-use crate::{NAMESPACE, api};
+use crate::{NAMESPACE, api, pods};
 
 const CONFIG: (&str, &str, &str) = ("dcfg", NAMESPACE, "deployment-worker");
 const DEPLOYMENT: (&str, &str, &str) = ("deployment", NAMESPACE, "worker");
@@ -64,6 +64,7 @@ async fn protect(cluster: &Cluster) -> Result<Value> {
     println!("\n1. kubectl apply -f docs/examples/protect.yaml: one annotation, and no sidecar");
     println!("   (the demo plays Kubernetes' controllers and the node)");
     let client = cluster.client().await?;
+    pods::admit(&client).await?;
     for object in api::objects("docs/examples/protect.yaml")? {
         api::apply(&client, &object).await?;
     }
@@ -176,9 +177,9 @@ fn stamp(object: &Value) -> &Value {
     &object["spec"]["template"]["metadata"]["annotations"][STAMP]
 }
 
-fn owner(object: &Value) -> Value {
+fn owner(kind: &str, object: &Value) -> Value {
     let metadata = &object["metadata"];
-    json!([{"apiVersion": "apps/v1", "kind": object["kind"], "name": metadata["name"], "uid": metadata["uid"], "controller": true}])
+    json!([{"apiVersion": "apps/v1", "kind": kind, "name": metadata["name"], "uid": metadata["uid"], "controller": true}])
 }
 
 /// Waits until the operator has changed the stamp, and creates the template's ReplicaSet.
@@ -186,7 +187,7 @@ async fn next_version(cluster: &Cluster, name: &str, before: &Value) -> Result<V
     let is_new = |workload: &Value| stamp(workload).is_string() && stamp(workload) != before;
     let workload = cluster.until(DEPLOYMENT, "a new stamp", is_new).await?;
     let spec = &workload["spec"];
-    let metadata = json!({"name": format!("worker-{name}"), "labels": {"app": "worker"}, "ownerReferences": owner(&workload)});
+    let metadata = json!({"name": format!("worker-{name}"), "labels": {"app": "worker"}, "ownerReferences": owner("Deployment", &workload)});
     let set = json!({"metadata": metadata, "spec": {"selector": spec["selector"], "template": spec["template"]}});
     cluster.create(
         &format!("/apis/apps/v1/namespaces/{NAMESPACE}/replicasets"),
@@ -198,7 +199,8 @@ async fn next_version(cluster: &Cluster, name: &str, before: &Value) -> Result<V
 /// whether it has started.
 async fn run_pod(cluster: &Cluster, version: &Value, name: &str) -> Result<bool> {
     let mut pod = version["spec"]["template"].clone();
-    (pod["metadata"]["name"], pod["metadata"]["ownerReferences"]) = (name.into(), owner(version));
+    (pod["metadata"]["name"], pod["metadata"]["ownerReferences"]) =
+        (name.into(), owner("ReplicaSet", version));
     let pod = cluster.create(&core("pods"), &pod.to_string())?;
     let container = &pod["spec"]["containers"][0];
     let source = container["envFrom"][0]["configMapRef"]["name"]
