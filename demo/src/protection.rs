@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, process::Stdio};
 
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::jiff::Timestamp;
-use quorate_crds::names::STAMP;
+use quorate_crds::names::{ROLLOUT, STAMP};
 use quorate_harness::{Cluster, ports, test_env::condition};
 use serde_json::{Value, json};
 use tokio::{
@@ -73,7 +73,8 @@ async fn protect(cluster: &Cluster) -> Result<Value> {
     let head = ("secret", NAMESPACE, "deployment-worker.quorate");
     cluster
         .until(head, "the first content to work", |head| {
-            head["metadata"].to_string().contains("proven")
+            let state = head["metadata"]["annotations"][ROLLOUT].as_str();
+            state.is_some_and(|state| state.contains(r#""proven":"#))
         })
         .await?;
     Ok(old)
