@@ -70,6 +70,11 @@ async fn protect(cluster: &Cluster) -> Result<Value> {
     }
     let old = next_version(cluster, "old", &Value::Null).await?;
     run_pod(cluster, &old, "worker-old-1").await?;
+    // The operator looks at the pods when their workload counts another ready one.
+    cluster.merge(
+        &format!("/apis/apps/v1/namespaces/{NAMESPACE}/deployments/worker/status"),
+        &json!({"status": {"replicas": 1, "readyReplicas": 1}}),
+    )?;
     let head = ("secret", NAMESPACE, "deployment-worker.quorate");
     cluster
         .until(head, "the first content to work", |head| {
