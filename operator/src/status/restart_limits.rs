@@ -49,8 +49,8 @@ pub fn restart_limits(
         }));
         if template.remakes_old_pods {
             warnings.push(format!(
-                "{workload} has the strategy RollingUpdate without parameters, so its controller \
-                 can make a broken pod again after a rollback: set \
+                "{workload} has the strategy RollingUpdate without parameters, so a rollback \
+                 may not reach a broken pod below one that works: set \
                  updateStrategy.rollingUpdate.partition to 0, or {remedy}"
             ));
         }

@@ -112,6 +112,9 @@ pub struct Template {
     /// Whether a StatefulSet's controller may make a deleted pod from its previous template. It
     /// does so under `RollingUpdate` without the block `rollingUpdate`.
     pub remakes_old_pods: bool,
+    /// The ordinal of the highest pod with that previous template, during a rollout. Only the pods
+    /// below it would be made from that again.
+    pub remade_below: Option<i64>,
     /// What a workload says about its protection.
     pub marks: Marks,
     /// The objects that a workload's containers take variables from.

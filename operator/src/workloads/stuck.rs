@@ -97,7 +97,7 @@ pub async fn replace_pinned(
             let origin = pinned.pod.health.origin.as_deref();
             origin.is_some_and(|origin| origin.pin != workload.pin(&key.name))
         });
-        if let Some(pod) = replacement.stuck(outdated) {
+        if let Some(pod) = replacement.stuck_with_pin(&outdated.collect::<Vec<_>>()) {
             delete(operator, &key, pod).await?;
         }
     }

@@ -114,6 +114,8 @@ struct Status {
     available_replicas: i64,
     #[serde(alias = "numberReady")]
     ready_replicas: i64,
+    /// A StatefulSet's pods with the template of its last complete rollout.
+    current_replicas: i64,
     desired_number_scheduled: Option<i64>,
     conditions: Option<Vec<Condition>>,
 }
@@ -175,6 +177,9 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
     template.partition = spec.update_strategy.partition();
     template.remakes_old_pods = spec.update_strategy.r#type == "RollingUpdate"
         && spec.update_strategy.rolling_update.is_none();
+    let old_members = object.status.current_replicas;
+    template.remade_below = (template.remakes_old_pods && !template.is_uniform && old_members > 0)
+        .then(|| spec.ordinals.start.saturating_add(old_members - 1));
     template.marks = marks(&object, &pods.metadata);
     template.variables = pods.spec.sources();
     let mut keys = pods.metadata.annotations.keys();

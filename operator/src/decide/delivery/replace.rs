@@ -9,7 +9,7 @@
 //!
 //! A *member* is a pod of a StatefulSet, which may be waiting for a quorum of the others.
 //! Guarantees that a workload loses one pod at a time, and only a pod whose successor is created at
-//! once.
+//! once, or as soon as the broken members below it are replaced.
 
 use std::collections::BTreeMap;
 
@@ -157,17 +157,38 @@ impl Replacement<'_> {
         self.broken(outdated.filter(|pinned| gets_template(&pinned.pod)))
     }
 
+    /// The same for pods with a pin, which keep the template that their controller gives them. If
+    /// it would give the lower members their rejected content again, they go from the top.
+    #[must_use]
+    pub fn stuck_with_pin<'p>(&self, outdated: &[&'p PinnedPod]) -> Option<&'p Pod> {
+        let top = self.workload.remade_below;
+        let would_return =
+            |pinned: &PinnedPod| ordinal(&pinned.pod) < top && self.has_rejected_content(pinned);
+        let all = || outdated.iter().copied();
+        let replaceable = all().filter(|pinned| !would_return(pinned));
+        self.stuck(replaceable).or_else(|| {
+            let highest = all().find(|pinned| top.is_some() && ordinal(&pinned.pod) == top)?;
+            let goes_next =
+                |pod: &Pod| all().any(|other| other.pod.uid == pod.uid && self.may_go(other));
+            let mut lower = self.peers.staying().filter(|pod| ordinal(pod) < top);
+            let clears_the_way = self.workload.succession == Succession::Ordered
+                && lower.all(|pod| pod.ready || goes_next(pod));
+            (clears_the_way && self.may_go(highest)).then_some(&highest.pod)
+        })
+    }
+
     /// The first of these pods that will not recover by itself, and may be deleted.
     pub fn broken<'p>(&self, pods: impl Iterator<Item = &'p PinnedPod>) -> Option<&'p Pod> {
-        // Until the controller has seen the template, it would make the same pod again.
-        let is_observed = self.workload.progress.is_some();
-        if !is_observed || self.peers.has_one_ending() {
-            return None;
-        }
-        let lost = pods.filter(|pinned| self.is_due(pinned) && self.is_lost(pinned));
+        let lost = pods.filter(|pinned| self.may_go(pinned));
         lost.map(|pinned| &pinned.pod)
             .filter(|pod| self.gets_a_successor(pod))
             .min_by_key(|pod| ordinal(pod))
+    }
+
+    fn may_go(&self, pinned: &PinnedPod) -> bool {
+        // Until the controller has seen the template, it would make the same pod again.
+        let is_observed = self.workload.progress.is_some();
+        is_observed && self.is_due(pinned) && self.is_lost(pinned) && !self.peers.has_one_ending()
     }
 
     fn has_rejected_content(&self, pinned: &PinnedPod) -> bool {

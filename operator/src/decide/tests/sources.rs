@@ -175,6 +175,26 @@ fn a_rejected_source_neither_blocks_another_nor_returns_with_it() {
 }
 
 #[test]
+fn settings_that_have_failed_beside_a_revoked_password_are_not_blamed() {
+    use ContentStanding::{Blamed, Excused, Withdrawn};
+    let standing = |team: Team| {
+        let team = team.returns(Excused);
+        assert_eq!(team.state(), ("good info second".to_owned(), true));
+        let state = &team.head.rollout_state;
+        let hash = &state.rolled_back.as_ref().unwrap().hash;
+        state.rejected(hash).unwrap().standing
+    };
+    let first = |words| Team::new().write(words).fail();
+    let later = first("good info second").write("new info second").fail();
+    let earlier = first("new info first").write("new info second").fail();
+    let together = first("new info second");
+    assert_eq!(
+        [later, earlier, together].map(standing),
+        [Withdrawn, Blamed, Blamed]
+    );
+}
+
+#[test]
 fn an_unused_key_is_no_change() {
     assert_eq!(Team::new().write("good+new info first").head.revision, 1);
     assert_eq!(Team::new().write("new+new info first").head.revision, 2);

@@ -251,6 +251,22 @@ fn still_older_content_is_tried_only_soon_and_after_a_rejected_secret() {
 }
 
 #[test]
+fn a_late_failure_of_returned_content_spares_the_change_before_it() {
+    let restored = |has_returned: bool| {
+        let mut shop = Shop::new(Surge, 1).after_a_rotation().observed_for(100);
+        if has_returned {
+            let earlier = rolled_back(Shop::new(Surge, 1), FailedStarts(2));
+            let mut rejected = earlier.head.rollout_state.health.rejected;
+            rejected[0].standing = Retried;
+            shop.head.rollout_state.health.rejected = rejected;
+        }
+        judged(&shop.with(&[("new", Doing::Crashed(2))]))
+    };
+    let back = |revision| Some((Crashed, TakeBack(revision)));
+    assert_eq!([false, true].map(restored), [back(1), back(2)]);
+}
+
+#[test]
 fn content_that_never_works_is_tried_three_times() {
     let mut shop = Shop::new(Surge, 1);
     for pause in [120, 300] {
@@ -351,6 +367,31 @@ fn only_a_pod_that_can_be_lost_is_deleted() {
     ];
     for (case, shop, expected) in cases {
         assert_eq!(shop.deleted().as_deref(), expected, "{case}");
+    }
+}
+
+#[test]
+fn pinned_members_that_would_be_made_again_go_from_the_top() {
+    let deleted = |succession, pods: &[_], remade_below| {
+        let mut shop = rolled_back(Shop::new(succession, 3), FailedStarts(2));
+        shop.workload.state.remade_below = remade_below;
+        shop.after(5).with(pods).deleted_if_pinned()
+    };
+    let (crashing, starting) = (("new", FailedStarts(2)), ("new", Starting(5)));
+    #[rustfmt::skip]
+    let cases = [
+        ("none would be", deleted(Ordered, &[crashing; 3], None), Some("web-0")),
+        ("all but the highest would be", deleted(Ordered, &[crashing; 3], Some(2)), Some("web-2")),
+        ("the highest is gone", deleted(Ordered, &[crashing; 2], Some(1)), Some("web-1")),
+        ("one is left", deleted(Ordered, &[crashing], Some(0)), Some("web-0")),
+        ("the highest works", deleted(Ordered, &[crashing, NEW, NEW], Some(2)), None),
+        ("a lower one must stay", deleted(Ordered, &[starting, crashing, crashing], Some(2)), None),
+        ("the rollout is under way", deleted(Ordered, &[OLD, crashing, NEW], Some(0)), Some("web-1")),
+        ("in parallel", deleted(Parallel, &[crashing; 3], Some(2)), Some("web-2")),
+        ("its successor is missing", deleted(Parallel, &[crashing; 2], Some(1)), None),
+    ];
+    for (case, deleted, expected) in cases {
+        assert_eq!(deleted.as_deref(), expected, "{case}");
     }
 }
 

@@ -241,6 +241,8 @@ pub fn returned(
 
 /// When pods fail on the old content, a password may have been revoked. So the newest Secrets are
 /// tried once without the ConfigMaps that were rejected. Returns whether they are.
+///
+/// A ConfigMap that was rejected after them has failed beside that password, so it gets another try.
 fn release_secrets_first(state: &mut RolloutState) -> bool {
     let all = state.health.rejected_sources.iter_mut();
     let (mut secrets, mut maps): (Vec<_>, Vec<_>) = all
@@ -248,15 +250,22 @@ fn release_secrets_first(state: &mut RolloutState) -> bool {
         .partition(|rejected| is_secret(rejected));
     let digests: Vec<_> = secrets.iter().map(|secret| secret.digest.clone()).collect();
     let is_untried = !digests.is_empty() && maps.iter().any(|map| map.tried_without != digests);
-    if is_untried {
-        for secret in &mut secrets {
-            secret.is_released = true;
-        }
-        for map in &mut maps {
-            map.tried_without.clone_from(&digests);
+    if !is_untried {
+        return false;
+    }
+    for secret in &mut secrets {
+        secret.is_released = true;
+    }
+    for map in &mut maps {
+        map.tried_without.clone_from(&digests);
+    }
+    let last_secret = secrets.iter().map(|secret| secret.revision).max();
+    for rejected in &mut state.health.rejected {
+        if rejected.standing == Standing::Blamed && Some(rejected.rollback.revision) > last_secret {
+            rejected.standing = Standing::Withdrawn;
         }
     }
-    is_untried
+    true
 }
 
 pub(super) fn is_secret(rejected: &RejectedSource) -> bool {

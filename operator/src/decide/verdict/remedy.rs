@@ -59,13 +59,16 @@ impl Case<'_> {
         if let Some(hindrance) = self.hindrance(verdict) {
             return Remedy::Report(Obstacle::Hindered(hindrance));
         }
-        // A rejection, or a failure in the bake time, points at the last change. A later failure
-        // may be the work of any change that is still under observation.
+        // A rejection, or a failure in the bake time, points at the last change, and so does one
+        // of sources that have failed before. Any other may be the work of any change that is still
+        // under observation.
         let is_about_health = matches!(
             verdict.cause,
             RollbackCause::NeverWorked | RollbackCause::Crashed | RollbackCause::Unready
         );
-        let is_late = is_about_health && head.rollout_state.baking_since.is_none();
+        let state = &head.rollout_state;
+        let has_failed_before = inputs.workload.is_some() && state.rejected(&head.hash).is_some();
+        let is_late = is_about_health && state.baking_since.is_none() && !has_failed_before;
         Remedy::TakeBack(if is_late { safest } else { newest })
     }
 

@@ -4,7 +4,7 @@
 //! | Evidence | The content returns |
 //! |---|---|
 //! | Pods fail on the old content too, at any later time | *Excused*: for a while, pods that cannot start do not take it back |
-//! | The outage is over in which it was taken back | *Retried*, once |
+//! | The outage is over in which it was taken back, or a Secret has ended it | *Retried*, once |
 //! | Its pods have failed only to start, and others serve | *Retried*, twice and minutes apart |
 //!
 //! Guarantees that content returns a bounded number of times. If both contents keep failing, the

@@ -131,6 +131,22 @@ impl Shop {
         self.head.rollout_state.proven.insert(0, proof);
     }
 
+    /// The content `rotated` has worked between the two, and is still under observation.
+    pub fn after_a_rotation(mut self) -> Self {
+        let mut entry = self.log[&2].clone();
+        (entry.time, entry.last_good) = (time(PUBLISHED - 100), Some(1));
+        let newest = LogEntry {
+            last_good: Some(2),
+            ..entry.clone()
+        };
+        entry.hash = bundle("rotated").hash();
+        (self.head.revision, self.head.last_good) = (3, Some(2));
+        self.head.previous_hash = Some(entry.hash.clone());
+        self.log.extend([(2, entry), (3, newest)]);
+        self.prove("rotated", PUBLISHED - 10);
+        self
+    }
+
     /// The bake time has ended so many seconds ago.
     pub fn observed_for(mut self, seconds: i64) -> Self {
         self.head.rollout_state.baking_since = None;
@@ -270,6 +286,18 @@ impl Shop {
 
     /// The pod that the operator deletes during the restart for the published content.
     pub fn deleted(&self) -> Option<String> {
+        self.chosen(|replacement, outdated| replacement.stuck(outdated.iter().copied()))
+    }
+
+    /// The same for pods with a pin in place of copies.
+    pub fn deleted_if_pinned(&self) -> Option<String> {
+        self.chosen(|replacement, outdated| replacement.stuck_with_pin(outdated))
+    }
+
+    fn chosen(
+        &self,
+        choose: impl for<'p> Fn(&Replacement<'_>, &[&'p PinnedPod]) -> Option<&'p Pod>,
+    ) -> Option<String> {
         let inputs = self.inputs();
         let restart = json!({
             "workload": self.workload.reference, "uid": "", "state": RestartState::Restarting,
@@ -286,7 +314,7 @@ impl Shop {
             },
         };
         let outdated = inputs.pinned.iter().filter(|pinned| !pinned.is_current);
-        replacement.stuck(outdated).map(|pod| pod.name.clone())
+        choose(&replacement, &outdated.collect::<Vec<_>>()).map(|pod| pod.name.clone())
     }
 }
 
