@@ -1,13 +1,13 @@
 //! The kinds of violations that are known limits. Each has a reason, and a condition on the history
 //! that is as narrow as that reason.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use crate::{
-    history::{History, Occurrence, PodView, Timeline},
-    invariants::Violation,
+    history::{History, Moment, Occurrence, PodView},
+    invariants::{Violation, is_down},
     scenario::{Event, Role, Scenario},
-    time::{BAKE_TIME, seconds},
+    time::{BAKE_TIME, Time, seconds},
 };
 
 /// The shortest window of the operator, which is the time for which a pod may be unready.
@@ -23,19 +23,28 @@ pub enum Exception {
     /// A lone change reaches the protected twin later. So a late crash can come after the user's
     /// next rollout has taken a member away, while it has stalled that rollout in the plain twin.
     CrashDuringRollout,
+    /// For the same reason, workers end their runs at other times than their twins. An outage of
+    /// the database can therefore meet the start of a run in one twin alone.
+    OutageBetweenRuns,
+    /// A change has failed in an outage that ended just as the old content was restored. Another
+    /// try would end the only pods that serve, so it is left to a person.
+    NoPodToSpare,
     /// Admission refuses copies, so the workload runs unprotected.
     CopiesRefused,
-    /// The webhook fails open, so a pod that is created without its answer uses the sources.
+    /// The webhooks fail open, so a pod that is created without their answer uses the sources, and
+    /// a recreated workload lacks its stamp.
     OperatorAway,
     /// The played pods were late by more than the operator's shortest window.
     MachineStoodStill,
 }
 
 impl Exception {
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 8] = [
         Self::ReleaseWithBadContent,
         Self::RecreatedOnBadContent,
         Self::CrashDuringRollout,
+        Self::OutageBetweenRuns,
+        Self::NoPodToSpare,
         Self::CopiesRefused,
         Self::OperatorAway,
         Self::MachineStoodStill,
@@ -68,11 +77,22 @@ impl Exception {
                     && scenario.application.role == Role::QuorumMember
                     && (history.occurrences.iter()).any(|event| precedes_the_crash(history, event))
             }
+            Self::OutageBetweenRuns => {
+                matches!(violation, Violation::DownLonger { .. })
+                    && matches!(scenario.application.role, Role::Worker { .. })
+                    && is_down_only_by_outages(scenario, history)
+            }
+            Self::NoPodToSpare => {
+                *violation == Violation::GoodChangeLost
+                    && !scenario.workload.can_spare_a_pod()
+                    && outages(history).any(|outage| ends_with_a_rollback(history, &outage))
+            }
             Self::CopiesRefused => keeps_bad_content && scenario.workload.refuses_copies,
             Self::OperatorAway => match violation {
                 Violation::DownLonger { excess } => *excess <= history.operator_absence,
                 Violation::BadChangeStays
                 | Violation::RolledBackOverRejectedContent
+                | Violation::NeedlessRestart
                 | Violation::BakeNeverEnds => history.has_missed_webhook,
                 _ => false,
             },
@@ -85,17 +105,50 @@ const fn is_release(occurrence: &Occurrence) -> bool {
     matches!(occurrence.event, Event::Release { .. } | Event::Downgrade)
 }
 
-/// Whether this is a rollout by the user at which the same bad settings have crashed a plain pod,
-/// and have yet to crash a protected one.
+/// Whether this begins a rollout at a time when bad settings have stalled the plain twin, and have
+/// yet to crash a protected pod.
 fn precedes_the_crash(history: &History, rollout: &Occurrence) -> bool {
-    let crashes = |twin: &Timeline| {
-        let pods = twin.at(rollout.at).pods.iter();
-        let flawed = pods.filter(|pod| pod.content.is_some_and(|content| content.flaw.is_some()));
+    let [plain, protected] = [&history.plain, &history.protected].map(|twin| twin.at(rollout.at));
+    let crashes = |twin: &Moment| {
+        let flawed = twin.pods.iter().filter(|pod| pod.has_flaw());
         flawed.map(|pod| pod.crashes).max()
     };
-    (is_release(rollout) || rollout.event == Event::Restart)
-        && crashes(&history.plain) > Some(0)
-        && crashes(&history.protected) == Some(0)
+    let is_rollout =
+        is_release(rollout) || matches!(rollout.event, Event::Restart | Event::Rotation { .. });
+    let is_stalled = crashes(plain) > Some(0)
+        || (crashes(plain).is_some() && plain.serving() < protected.serving());
+    is_rollout && is_stalled && crashes(protected) == Some(0)
+}
+
+fn outages(history: &History) -> impl Iterator<Item = Range<Time>> {
+    (history.occurrences.iter()).filter_map(|occurrence| match occurrence.event {
+        Event::Outage { seconds: length } => Some(occurrence.at..occurrence.at + seconds(length)),
+        _ => None,
+    })
+}
+
+/// Whether the protected twin went down only in outages, and kept its pods while it was down.
+fn is_down_only_by_outages(scenario: &Scenario, history: &History) -> bool {
+    let moments = history.protected.between(history.began, history.ended);
+    let mut down = (moments.windows(2)).filter(|pair| is_down(scenario, &pair[1]));
+    down.all(|pair| {
+        let has_cause = is_down(scenario, &pair[0])
+            || outages(history).any(|outage| outage.contains(&pair[1].at));
+        has_cause && !pair[1].is_in_flux()
+    })
+}
+
+/// Whether a change was taken back in this outage or just after it, and the old content has worked.
+fn ends_with_a_rollback(history: &History, outage: &Range<Time>) -> bool {
+    let until = outage.end + SHORTEST_WINDOW;
+    let mut pairs = history.protected.between(outage.start, until).windows(2);
+    let rollback =
+        pairs.rfind(|pair| !pair[0].status.is_rolled_back() && pair[1].status.is_rolled_back());
+    rollback.is_some_and(|pair| {
+        let later = history.protected.between(pair[1].at, until).iter();
+        let mut pods = later.flat_map(|moment| &moment.pods);
+        pods.all(|pod| pod.seen_at < pair[1].at || pod.crashes <= 1)
+    })
 }
 
 /// Whether this is a bad change that came before a pod of the last release had worked for the bake
@@ -155,6 +208,51 @@ mod tests {
         assert_eq!(
             [0, 1].map(find),
             [Some(Exception::CrashDuringRollout), None]
+        );
+    }
+
+    fn in_an_outage(protected: &[Moment]) -> History {
+        let mut history = history(OLD, protected, &[]);
+        history.occurrences[0].event = Event::Outage { seconds: 15 };
+        history
+    }
+
+    #[test]
+    fn an_outage_explains_only_the_downtime_of_workers_that_stay() {
+        let mut scenario = scenario(Strategy::Surge);
+        scenario.application.role = Role::Worker {
+            recycle_seconds: 30,
+        };
+        let find = |(second, activity)| {
+            let moments = [(0, Activity::Ready), (second, activity)]
+                .map(|(second, activity)| moment(second, &[(activity, OLD)], ""));
+            let violation = Violation::DownLonger { excess: seconds(1) };
+            Exception::find(&scenario, &in_an_outage(&moments), &violation)
+        };
+        let (crashed, replaced) = (Activity::Crashed, Activity::Terminating);
+        assert_eq!(
+            [(5, crashed), (20, crashed), (5, replaced)].map(find),
+            [Some(Exception::OutageBetweenRuns), None, None]
+        );
+    }
+
+    #[test]
+    fn a_change_may_be_lost_only_to_the_end_of_an_outage_without_a_spare_pod() {
+        let find = |(strategy, second, activity)| {
+            let mut restored = moment(second + 1, &[(activity, OLD)], "RolledBack");
+            restored.pods[0].seen_at = restored.at;
+            let history = in_an_outage(&[moment(second, &[], "RolledBack"), restored]);
+            Exception::find(&scenario(strategy), &history, &Violation::GoodChangeLost)
+        };
+        let cases = [
+            (Strategy::Recreate, 12, Activity::Ready),
+            (Strategy::Surge, 12, Activity::Ready),
+            (Strategy::Recreate, 40, Activity::Ready),
+            (Strategy::Recreate, 12, Activity::Crashed),
+        ];
+        assert_eq!(
+            cases.map(find),
+            [Some(Exception::NoPodToSpare), None, None, None]
         );
     }
 

@@ -237,6 +237,15 @@ impl Scenario {
 }
 
 impl Workload {
+    /// Whether it can serve while one pod tries other content.
+    pub const fn can_spare_a_pod(&self) -> bool {
+        match self.kind {
+            Kind::Deployment(Strategy::Surge) => true,
+            Kind::Deployment(Strategy::Recreate) => false,
+            _ => self.replicas > 1,
+        }
+    }
+
     pub fn has_surplus_pods(&self) -> bool {
         self.kind == Kind::Deployment(Strategy::Surge)
     }

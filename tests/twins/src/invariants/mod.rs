@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::{
     history::{History, Moment, Occurrence, PodView, Timeline},
-    scenario::{Content, Scenario},
+    scenario::{Content, Event, Scenario},
     time::PROBE_PERIOD,
 };
 
@@ -137,6 +137,12 @@ fn longer_downtime(scenario: &Scenario, history: &History) -> Option<Violation> 
     Some(Violation::DownLonger { excess })
 }
 
+fn is_release_stalled(occurrences: &[Occurrence], twin: &Moment) -> bool {
+    let mut all = occurrences.iter();
+    let last = all.rfind(|occurrence| matches!(occurrence.event, Event::Release { .. }));
+    last.is_some_and(|release| twin.live_pods().all(|pod| pod.seen_at < release.at))
+}
+
 /// Both twins, once the events are over.
 pub struct End<'a> {
     pub scenario: &'a Scenario,
@@ -146,6 +152,8 @@ pub struct End<'a> {
     pub plain: &'a Moment,
     /// Whether the newest password must reach the pods, although the settings are rejected.
     is_rotation_due: bool,
+    /// Whether the last release has got no pod in the plain twin, as beside a lost node.
+    is_release_stalled: bool,
 }
 
 impl<'a> End<'a> {
@@ -168,6 +176,7 @@ impl<'a> End<'a> {
             protected: protected.last(),
             plain: plain.last(),
             is_rotation_due: sources::is_rotation_due(occurrences, protected),
+            is_release_stalled: is_release_stalled(occurrences, plain.last()),
         }
     }
 
@@ -198,6 +207,7 @@ impl<'a> End<'a> {
         // A twin with bad settings may serve between two crashes.
         let stays_down = is_down && self.is_rid_of_flaws(self.plain);
         let is_lost = is_twin_well && !has_arrived && !status.names_a_wait();
+        let awaits_a_pod = self.is_release_stalled && status.names_a_wait();
         let lacks_pods = is_twin_well && protected.pods.len() < self.plain.serving();
         let has_old_password = (protected.live_pods().filter_map(|pod| pod.content))
             .any(|content| content.password != self.newest.password);
@@ -211,7 +221,7 @@ impl<'a> End<'a> {
             (stays_down, Violation::StaysDown),
             (is_lost, Violation::GoodChangeLost),
             (
-                is_twin_well && has_arrived && status.is_baking,
+                is_twin_well && has_arrived && status.is_baking && !awaits_a_pod,
                 Violation::BakeNeverEnds,
             ),
             (has_flaw, Violation::BadChangeStays),

@@ -133,6 +133,22 @@ fn a_workload_must_not_stay_down_alone() {
 }
 
 #[test]
+fn a_bake_may_wait_for_a_release_that_has_stalled_in_the_twin_too() {
+    let judge = |twin_pod_seen_at| {
+        let mut moments = ["PodsFailing", ""].map(|reason| moment(0, &[(Ready, GOOD)], reason));
+        moments[0].status.is_baking = true;
+        moments[1].pods[0].seen_at = seconds(twin_pod_seen_at);
+        let mut history = history(GOOD, &moments[..1], &moments[1..]);
+        history.occurrences[0].at = seconds(10);
+        history.occurrences[0].event = Event::Release {
+            with_good_change: false,
+        };
+        violations(&scenario(Strategy::Recreate), &history)
+    };
+    assert_eq!([0, 11].map(judge), [vec![], vec![Violation::BakeNeverEnds]]);
+}
+
+#[test]
 fn one_member_of_a_quorum_serves_nobody() {
     let mut scenario = scenario(Strategy::Recreate);
     let alone = moment(0, &[(Ready, GOOD), (Crashed, GOOD)], "");
