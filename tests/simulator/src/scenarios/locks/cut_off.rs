@@ -52,12 +52,14 @@ pub fn exclude_each_other<V: Fn() -> Duration>(
         start(world, "first", 1.0, TTL / 8);
     }
     let holder = start(world, "holder", CLOCK_RATES[0], TTL * 100);
-    let waiter = start(world, "waiter", CLOCK_RATES[2], TTL * 100);
     if is_handed_over {
-        // The holder learns of its grant late, and hears nothing after that.
-        cut_off(world, now() + TTL / 8 + dice::up_to(0.8));
+        // The holder learns of its grant late, and hears nothing after that. The waiter comes after
+        // the grant, so that its first read shows it.
+        cut_off(world, now() + TTL / 6 + dice::up_to(0.8));
         world.run_for(TTL / 12);
-    } else {
+    }
+    let waiter = start(world, "waiter", CLOCK_RATES[2], TTL * 100);
+    if !is_handed_over {
         world.run_for(dice::up_to(6.0));
     }
     cut_off(world, now() + TTL * 100);
