@@ -87,6 +87,12 @@ async fn a_bad_image_is_halted_and_its_verdict_ends_with_its_template() {
         env.get("pod", name_of(&second))["metadata"]["uid"],
         second["metadata"]["uid"]
     );
+
+    for line in ["rollout restart", "scale --replicas=2"] {
+        let line = format!("{line} deployment/web -o=jsonpath={{.spec.minReadySeconds}}");
+        let wait = env.kubectl(&line.split(' ').collect::<Vec<_>>()).unwrap();
+        assert_eq!(wait, "", "{line}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -231,6 +237,10 @@ async fn pods_that_fail_a_gate_get_no_traffic_and_a_withdrawal_frees_them() {
     assert_eq!(condition(&web, "Progressing")["status"], "True");
     let plain = new_pod(&env, "web", &[&first, &canary, &successor]).await;
     assert_eq!(plain["spec"]["readinessGates"], Value::Null);
+    // Without the operator, a release is a plain one.
+    env.apply(&gated("next").to_string());
+    let web = env.get("deployment", "web");
+    assert_eq!(web["spec"]["minReadySeconds"], Value::Null);
     env.kubectl(&["delete", "deployment", "web"]).unwrap();
 }
 
