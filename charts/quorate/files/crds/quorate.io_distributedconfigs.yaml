@@ -1617,13 +1617,14 @@ spec:
                 x-kubernetes-list-type: atomic
               conditions:
                 description: |-
-                  Ready: the latest content is published; Unknown while reconciliation fails. Reconciling: the
-                  operator is working on it, or waits for the API server. Stalled: a person must act; the last
-                  good revision stays. AccessGranted, with spec.access: the listed accounts may read the
-                  config. Archived, only while False: the published revision could not be added to the
-                  history. OutputsWritten and WorkloadsRestarted summarize status.outputs and status.restarts.
-                  `PodsHealthy`, only while False: pods crash, are not ready, or fail to reload. Likewise,
-                  `SourcesPublished` and `CertificatesValid` summarize waitingSources and certificates.
+                  Ready: the latest content is published, and a protected workload's pods work with it;
+                  Unknown while reconciliation fails. Reconciling: the operator is working on it, or waits for
+                  the API server. Stalled: a person must act; the last good revision stays. AccessGranted,
+                  with spec.access: the listed accounts may read the config. Archived, only while False: the
+                  published revision could not be added to the history. OutputsWritten and WorkloadsRestarted
+                  summarize status.outputs and status.restarts. `PodsHealthy`, only while False: pods crash,
+                  are not ready, or fail to reload. Likewise, `SourcesPublished` and `CertificatesValid`
+                  summarize waitingSources and certificates.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
