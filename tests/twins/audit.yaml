@@ -1,4 +1,4 @@
-# The API server records who ends pods, and which pods were created without an answer of the webhook.
+# The API server records who ends pods, and what was created without an answer of a webhook.
 apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]
@@ -6,4 +6,7 @@ rules:
 - level: Metadata
   verbs: [create, delete]
   resources: [{group: "", resources: [pods, pods/eviction]}]
+- level: Metadata
+  verbs: [create]
+  resources: [{group: apps, resources: [statefulsets]}]
 - level: None

@@ -22,7 +22,7 @@ pub struct History {
     pub waits: Vec<Wait>,
     /// The pods that the operator has ended.
     pub endings: Vec<Ending>,
-    /// Whether a pod was created without an answer of the webhook.
+    /// Whether a pod or a StatefulSet was created without an answer of the webhook.
     pub has_missed_webhook: bool,
     pub operator_absence: Duration,
     /// The longest time that the played kubelet was late.
