@@ -281,8 +281,10 @@ impl Image {
         let index = serde_json::to_vec(&json!({"schemaVersion": 2, "manifests": [entry]}))?;
 
         fs::create_dir_all(path.parent().context("no folder")?)?;
-        let mut archive =
-            tar::Builder::new(File::create(path).with_context(|| path.display().to_string())?);
+        // Another process may be importing the archive that this one replaces.
+        let unfinished = path.with_extension(format!("{}.unfinished", std::process::id()));
+        let file = File::create(&unfinished).with_context(|| path.display().to_string())?;
+        let mut archive = tar::Builder::new(file);
         let mut add = |name: &str, bytes: &[u8]| {
             let mut header = tar::Header::new_gnu();
             header.set_size(bytes.len() as u64);
@@ -295,6 +297,7 @@ impl Image {
             add(&format!("blobs/{}", digest(blob).replace(':', "/")), blob)?;
         }
         archive.finish()?;
+        fs::rename(unfinished, path)?;
         Ok(Archive {
             name: name.to_owned(),
             path: path.to_owned(),
@@ -337,6 +340,18 @@ mod tests {
     use std::{collections::BTreeMap, io::Read};
 
     use super::*;
+
+    #[test]
+    fn a_reader_keeps_its_archive_when_that_is_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("image.tar");
+        Image::default().write("localhost/p:1", &path).unwrap();
+        let (first, mut reader) = (fs::read(&path).unwrap(), File::open(&path).unwrap());
+        Image::default().write("localhost/p:2", &path).unwrap();
+        let mut read = Vec::new();
+        reader.read_to_end(&mut read).unwrap();
+        assert!(read == first && fs::read(&path).unwrap() != first);
+    }
 
     #[test]
     fn an_archive_reproducibly_follows_the_containerfile() {
