@@ -286,18 +286,15 @@ impl Shop {
 
     /// The pod that the operator deletes during the restart for the published content.
     pub fn deleted(&self) -> Option<String> {
-        self.chosen(|replacement, outdated| replacement.stuck(outdated.iter().copied()))
+        self.stuck_pod(false)
     }
 
     /// The same for pods with a pin in place of copies.
     pub fn deleted_if_pinned(&self) -> Option<String> {
-        self.chosen(|replacement, outdated| replacement.stuck_with_pin(outdated))
+        self.stuck_pod(true)
     }
 
-    fn chosen(
-        &self,
-        choose: impl for<'p> Fn(&Replacement<'_>, &[&'p PinnedPod]) -> Option<&'p Pod>,
-    ) -> Option<String> {
+    fn stuck_pod(&self, has_pin: bool) -> Option<String> {
         let inputs = self.inputs();
         let restart = json!({
             "workload": self.workload.reference, "uid": "", "state": RestartState::Restarting,
@@ -314,7 +311,12 @@ impl Shop {
             },
         };
         let outdated = inputs.pinned.iter().filter(|pinned| !pinned.is_current);
-        choose(&replacement, &outdated.collect::<Vec<_>>()).map(|pod| pod.name.clone())
+        let stuck = if has_pin {
+            replacement.stuck_with_pin(&outdated.collect::<Vec<_>>())
+        } else {
+            replacement.stuck(outdated)
+        };
+        stuck.map(|pod| pod.name.clone())
     }
 }
 
