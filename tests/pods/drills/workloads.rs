@@ -53,6 +53,9 @@ struct Drill {
     plain_names: bool,
     /// The requests of the client in a second, if not ten.
     requests: Option<u32>,
+    /// Whether its many pods would slow down those of other drills.
+    #[serde(default)]
+    heavy: bool,
     /// Whether `make test` runs it.
     #[serde(default)]
     quick: bool,
@@ -226,10 +229,12 @@ async fn only_good_changes_stay_in_protected_workloads() {
     }
     println!("| Change | End | Time | Outage | Plain outage | Plain pods that work |");
     println!("|---|---|---|---|---|---|");
-    // A stopped operator would disturb the other drills.
+    // A stopped operator would disturb the other drills, and so would a heavy one.
     let numbered = drills.into_iter().enumerate();
-    let (last, first) = numbered.partition(|(_, drill)| drill.stops_operator());
-    let failures = [first, last].map(|drills| run_all(&cluster, drills, choice.is_none()));
+    let (heavy, light): (Vec<_>, _) = numbered.partition(|(_, drill)| drill.heavy);
+    let (stopping, first) = (light.into_iter()).partition(|(_, drill)| drill.stops_operator());
+    let failures =
+        [first, stopping, heavy].map(|drills| run_all(&cluster, drills, choice.is_none()));
     drop(cluster);
     assert_eq!(failures.concat(), [""; 0]);
 }

@@ -47,6 +47,7 @@
     serves: greeting one
 - name: ten replicas, no start, then a good change
   application: gunicorn
+  heavy: true
   before: {"replicas: 3": "replicas: 10"}
   steps:
   - *no-start
