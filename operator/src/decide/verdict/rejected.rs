@@ -242,7 +242,8 @@ pub fn returned(
 /// When pods fail on the old content, a password may have been revoked. So the newest Secrets are
 /// tried once without the ConfigMaps that were rejected. Returns whether they are.
 ///
-/// A ConfigMap that was rejected after them has failed beside that password, so it gets another try.
+/// A ConfigMap that was rejected after them has failed beside that password, so it gets another
+/// try.
 fn release_secrets_first(state: &mut RolloutState) -> bool {
     let all = state.health.rejected_sources.iter_mut();
     let (mut secrets, mut maps): (Vec<_>, Vec<_>) = all
