@@ -129,7 +129,7 @@ def length(span):
 
 def column(spans):
     """Returns the milliseconds of each stage in a mean sample."""
-    samples = sum(span["count"] for span in spans) or 1
+    samples = len(spans) or 1
     all_ticks = sum((span["ticks"] for span in spans), Counter())
     cells = {name: 1e3 * found / TICKS_PER_SECOND / samples for name, found in all_ticks.items()}
     return cells | {"**All CPU time**": sum(cells.values()),

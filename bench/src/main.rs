@@ -3,9 +3,6 @@
 //! The rows of a part are measured in turns, so that noise affects all of them equally. In every
 //! row, reading and writing happen in separate processes, like the operator and the sidecar.
 
-mod agreement;
-mod counter;
-mod crowd;
 mod handover;
 mod headline;
 mod memory;
@@ -13,8 +10,6 @@ mod naive_lock;
 mod objects;
 mod pods;
 mod propagation;
-mod queue;
-mod quorum;
 mod results;
 mod rivals;
 mod rollout;
@@ -41,18 +36,13 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 /// All parts, in this order.
-const PARTS: [&str; 12] = [
+const PARTS: [&str; 7] = [
     "propagation",
     "memory",
     "sidecar-memory",
     "rollout",
     "pods",
-    "counter",
-    "queue",
     "handover",
-    "crowd",
-    "quorum",
-    "agreement",
     "scale",
 ];
 /// A time limit for a part, in addition to the limits of its steps.
@@ -74,9 +64,6 @@ async fn main() -> Result<()> {
     if args == ["tenant-floor"] {
         return Box::pin(tenant::run_without_quorate()).await;
     }
-    if args == ["steady"] {
-        return Box::pin(crowd::steady::measure()).await;
-    }
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => measure(&PARTS).await,
         ["growth"] => measure(&scale::PARTS).await,
@@ -97,7 +84,7 @@ async fn main() -> Result<()> {
         }
         ["watches", ref pods @ ..] => rollout::floor::run(pods).await,
         _ => bail!(
-            "usage: bench [{} | headline | idle | steady | tenant-floor | pod-start | protection | growth | {}]",
+            "usage: bench [{} | headline | idle | tenant-floor | pod-start | protection | growth | {}]",
             PARTS.join(" | "),
             scale::PARTS.join(" | ")
         ),
@@ -146,12 +133,7 @@ async fn measure_part(part: &str) -> Result<Vec<Value>> {
     let rows = async {
         match part {
             "propagation" => propagation::measure(&BenchEnv::start(&[]).await?).await,
-            "counter" => counter::measure().await,
-            "queue" => queue::measure().await,
-            "quorum" => quorum::measure().await,
-            "agreement" => Box::pin(agreement::measure()).await,
             "handover" => handover::measure().await,
-            "crowd" => crowd::measure().await,
             "memory" => memory::measure(&BenchEnv::start(&[]).await?).await,
             "sidecar-memory" => Box::pin(memory::sidecar(&BenchEnv::start(&[]).await?)).await,
             "pods" | "pod-start" | "protection" => Box::pin(pods::measure(part)).await,

@@ -15,7 +15,6 @@ pub struct Round {
     pub latencies: Vec<f64>,
     /// The number of operations of each client.
     pub clients: Vec<usize>,
-    pub failures: u64,
 }
 
 /// The results of a debug build are kept apart, so that nobody publishes them.

@@ -38,21 +38,16 @@ impl Span {
 
     /// Adds the span to the profile of a row, if one is being made. Returns its milliseconds.
     pub fn keep(&self, bench: &str, name: &str) -> Result<f64> {
-        self.keep_operations(bench, name, 1)?;
-        Ok(self.milliseconds())
-    }
-
-    /// The same for a span of many operations, which share its time.
-    pub fn keep_operations(&self, bench: &str, name: &str, count: usize) -> Result<()> {
         let Some(path) = std::env::var_os(SPANS) else {
-            return Ok(());
+            return Ok(self.milliseconds());
         };
         let start = self.start.duration_since(SystemTime::UNIX_EPOCH)?;
         let line = json!({
-            "bench": bench, "name": name, "count": count,
+            "bench": bench, "name": name,
             "start": start.as_secs_f64(), "end": (start + self.length).as_secs_f64(),
         });
         let mut file = OpenOptions::new().create(true).append(true).open(path)?;
-        Ok(file.write_all(format!("{line}\n").as_bytes())?)
+        file.write_all(format!("{line}\n").as_bytes())?;
+        Ok(self.milliseconds())
     }
 }
