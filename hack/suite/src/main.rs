@@ -10,6 +10,8 @@
 //! cannot run on this machine.
 
 mod artifacts;
+mod cpu;
+mod earlier;
 mod events;
 mod options;
 mod output;
@@ -66,7 +68,8 @@ fn perform(options: &Options) -> Result<bool, String> {
         // Removes the skipped tests of an earlier run.
         let _ = std::fs::remove_file(skipped);
     }
-    let mut results = run::run_all(binaries, options);
+    let earlier = options.after.as_deref().map(read_json).transpose()?;
+    let mut results = run::run_all(binaries, options, earlier.as_ref());
     for (label, path) in &options.texts {
         let text = std::fs::read_to_string(path)
             .map_err(|error| format!("cannot read {}: {error}", path.display()))?;

@@ -17,6 +17,8 @@ MESSAGES is a file with the JSON lines of `cargo build --tests --message-format=
   --exclude PACKAGE        all but the tests of this package; may be repeated
   --filter NAME            only tests whose name contains NAME; may be repeated
   --skip NAME              all but tests whose name contains NAME; may be repeated
+  --after REPORT           all but the tests in the report of an earlier run
+  --with-ignored PACKAGE   also the tests of this package that have #[ignore]
   --long LABEL             starts this executable before the others; may be repeated
   --report FILE            writes the results as JSON
   --skipped FILE           file to which tests add `NAME: REASON` when they cannot run here
@@ -44,6 +46,10 @@ pub struct Options {
     pub filters: Vec<String>,
     /// No test whose name contains one of these.
     pub skips: Vec<String>,
+    /// The report of an earlier run, whose tests are left out.
+    pub after: Option<PathBuf>,
+    /// The package whose ignored tests run too.
+    pub with_ignored: Option<String>,
     /// The labels of the executables that run longest, the longest first.
     pub long: Vec<String>,
     /// The file for the results.
@@ -81,6 +87,8 @@ impl Options {
                 "--exclude" => options.excluded.push(value()?),
                 "--filter" => options.filters.push(value()?),
                 "--skip" => options.skips.push(value()?),
+                "--after" => options.after = Some(value()?.into()),
+                "--with-ignored" => options.with_ignored = Some(value()?),
                 "--long" => options.long.push(value()?),
                 "--report" => options.report = Some(value()?.into()),
                 "--skipped" => options.skipped = Some(value()?.into()),
@@ -96,6 +104,10 @@ impl Options {
                 }
                 _ => options.input = Some(argument.into()),
             }
+        }
+        let selects_by_name = !options.filters.is_empty() || !options.skips.is_empty();
+        if options.after.is_some() && selects_by_name {
+            return Err("--after needs whole names: leave out --filter and --skip".into());
         }
         Ok(options)
     }
@@ -172,6 +184,11 @@ mod tests {
             parse("one two")
                 .unwrap_err()
                 .contains("unknown argument two")
+        );
+        assert!(
+            parse("--after a --skip b")
+                .unwrap_err()
+                .contains("leave out")
         );
         assert!(parse("--text doc").unwrap_err().contains("LABEL=FILE"));
     }

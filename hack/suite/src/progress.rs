@@ -165,6 +165,7 @@ impl Progress {
             label: label.to_owned(),
             seconds,
             tests: self.tests,
+            ..BinaryResult::default()
         };
         (result, failure)
     }

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::results::{BinaryResult, Outcome, TestResult};
+use crate::{
+    cpu,
+    results::{BinaryResult, Outcome, TestResult},
+};
 
 /// The number of slow tests in the table.
 const SLOWEST: usize = 10;
@@ -63,15 +66,28 @@ impl Report {
 
     /// Returns the tables. The last line has the numbers of passed and failed tests.
     pub fn tables(&self) -> String {
-        let mut text = "\nSeconds by test program\n  seconds  tests  program\n".to_owned();
+        let mut text = "\nSeconds by test program\n  seconds      CPU  tests  program\n".to_owned();
         for binary in self
             .binaries
             .iter()
             .filter(|binary| !binary.tests.is_empty())
         {
-            let BinaryResult { seconds, label, .. } = binary;
-            text.push_str(&format!("{seconds:>9.1} {:>6}  {label}\n", binary.ran()));
+            let BinaryResult {
+                seconds,
+                cpu_seconds,
+                label,
+                ..
+            } = binary;
+            text.push_str(&format!(
+                "{seconds:>9.1} {cpu_seconds:>8.1} {:>6}  {label}\n",
+                binary.ran()
+            ));
         }
+        let total: f64 = self.binaries.iter().map(|binary| binary.cpu_seconds).sum();
+        text.push_str(&format!(
+            "{total:>18.1}  CPU seconds in all, on {}\n",
+            cpu::processor()
+        ));
         text.push_str("\nSlowest tests\n  seconds  test\n");
         let mut slowest: Vec<_> = self
             .tests()
@@ -134,6 +150,7 @@ impl Report {
             json!({
                 "label": binary.label,
                 "seconds": binary.seconds,
+                "cpuSeconds": binary.cpu_seconds,
                 "tests": tests.collect::<Vec<_>>(),
             })
         });
@@ -160,6 +177,7 @@ mod tests {
         BinaryResult {
             label: label.into(),
             seconds,
+            cpu_seconds: seconds * 2.0,
             tests,
         }
     }
@@ -191,9 +209,12 @@ mod tests {
     fn the_tables_name_slow_skipped_and_failed_tests() {
         let text = report().tables();
         assert!(
-            text.contains("\n      4.0      1  two it\n      1.0      2  one it\n"),
+            text.contains(
+                "\n      4.0      8.0      1  two it\n      1.0      2.0      2  one it\n"
+            ),
             "{text}"
         );
+        assert!(text.contains(" 10.0  CPU seconds in all, on "), "{text}");
         assert!(
             text.contains("  seconds  test\n      2.0  two it  n\n"),
             "{text}"

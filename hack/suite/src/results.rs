@@ -31,6 +31,8 @@ pub struct BinaryResult {
     pub label: String,
     /// The duration of the program.
     pub seconds: f64,
+    /// The CPU time of the program and of all that it has started.
+    pub cpu_seconds: f64,
     /// The tests, in the order in which they ended.
     pub tests: Vec<TestResult>,
 }

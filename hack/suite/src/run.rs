@@ -13,8 +13,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+use serde_json::Value;
+
 use crate::{
     artifacts::TestBinary,
+    cpu::Meter,
+    earlier,
     options::Options,
     output::{LINE, read_line},
     print,
@@ -35,15 +39,23 @@ struct Line {
     error: bool,
 }
 
-/// Runs all executables in the given order, some at a time.
-pub fn run_all(binaries: Vec<TestBinary>, options: &Options) -> Vec<BinaryResult> {
+/// Runs all executables in the given order, some at a time, without the tests of an earlier report.
+pub fn run_all(
+    binaries: Vec<TestBinary>,
+    options: &Options,
+    report: Option<&Value>,
+) -> Vec<BinaryResult> {
     let waiting = Mutex::new(VecDeque::from(binaries));
     let results = Mutex::new(Vec::new());
     // A function, so that the queue is unlocked while an executable runs.
     let next = || locked(&waiting).pop_front();
     let work = || {
         while let Some(binary) = next() {
-            let result = run(&binary, options);
+            let mut command = command(&binary, options);
+            if let Some(report) = report {
+                command.args(earlier::skips(report, &binary.label));
+            }
+            let result = run(&binary, command);
             print(&summary(&result));
             locked(&results).push(result);
         }
@@ -60,11 +72,12 @@ fn locked<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn run(binary: &TestBinary, options: &Options) -> BinaryResult {
+fn run(binary: &TestBinary, mut command: Command) -> BinaryResult {
     let start = Instant::now();
     let mut progress = Progress::default();
-    let end = match command(binary, options).spawn() {
-        Ok(mut child) => follow(&mut child, &mut progress, &binary.label),
+    let mut meter = Meter::new();
+    let end = match command.spawn() {
+        Ok(mut child) => follow(&mut child, &mut progress, &mut meter, &binary.label),
         Err(error) => End {
             success: false,
             status: format!("no start: {error}"),
@@ -74,7 +87,10 @@ fn run(binary: &TestBinary, options: &Options) -> BinaryResult {
     if let Some(failure) = failure {
         show(&binary.label, &failure);
     }
-    result
+    BinaryResult {
+        cpu_seconds: meter.seconds,
+        ..result
+    }
 }
 
 fn command(binary: &TestBinary, options: &Options) -> Command {
@@ -101,6 +117,9 @@ fn command(binary: &TestBinary, options: &Options) -> Command {
     }
     command.args(options.skips.iter().flat_map(|name| ["--skip", name]));
     command.args(&options.filters);
+    if options.with_ignored.as_ref() == Some(&binary.package) {
+        command.arg("--include-ignored");
+    }
     // As cargo does. make's variables are only for programs that make starts directly.
     command
         .current_dir(&binary.folder)
@@ -116,7 +135,7 @@ fn command(binary: &TestBinary, options: &Options) -> Command {
 }
 
 /// Reads what a program writes until it ends.
-fn follow(child: &mut Child, progress: &mut Progress, label: &str) -> End {
+fn follow(child: &mut Child, progress: &mut Progress, meter: &mut Meter, label: &str) -> End {
     // The channel is limited, so that a program that writes faster than it is read waits.
     let (sender, lines) = sync_channel(64);
     if let Some(output) = child.stdout.take() {
@@ -144,7 +163,13 @@ fn follow(child: &mut Child, progress: &mut Progress, label: &str) -> End {
     };
     loop {
         let (nothing, _) = take(&lines, POLL_INTERVAL);
-        match child.try_wait() {
+        let is_running = meter.observe(child.id());
+        let status = if is_running {
+            Ok(None)
+        } else {
+            child.try_wait()
+        };
+        match status {
             Ok(Some(status)) => {
                 let ended = Instant::now();
                 loop {

@@ -53,7 +53,8 @@ impl Tally {
     }
 }
 
-fn list(value: &Value) -> impl Iterator<Item = &Value> {
+/// Returns the items of a list in a report.
+pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
