@@ -8,7 +8,7 @@ mod releases;
 mod rights;
 mod sources;
 
-use std::{fs, process::Command};
+use std::{fs, process::Command, sync::Arc};
 
 use quorate_crds::names::{ACCEPTED_CONDITION, COPIES, PROTECT, STAMP};
 use quorate_harness::{
@@ -23,18 +23,34 @@ use quorate_harness::{
     wait::wait_for,
 };
 use serde_json::{Value, json};
-use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::sync::{Mutex, OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
 struct Fixture {
     cluster: Cluster,
     operator: Option<Program>,
 }
 
-/// Tests take turns, since one stops the operator.
-async fn fixture() -> OwnedMutexGuard<Fixture> {
-    static SHARED: Shared<Mutex<Fixture>> = Shared::new();
-    let shared = SHARED.get(|| async { Mutex::new(install().await) }).await;
-    let mut fixture = shared.lock_owned().await;
+async fn shared() -> Arc<RwLock<Fixture>> {
+    static SHARED: Shared<RwLock<Fixture>> = Shared::new();
+    SHARED.get(|| async { RwLock::new(install().await) }).await
+}
+
+/// Returns the cluster with a running operator, which other tests use at the same time.
+async fn fixture() -> OwnedRwLockReadGuard<Fixture> {
+    // Only one test restarts the operator. A second one would wait for the end of the first.
+    static ENTRANCE: Mutex<()> = Mutex::const_new(());
+    let (shared, _entrance) = (shared().await, ENTRANCE.lock().await);
+    let fixture = Arc::clone(&shared).read_owned().await;
+    if fixture.operator.is_some() {
+        return fixture;
+    }
+    drop(fixture);
+    fixture_alone().await.downgrade()
+}
+
+/// The same for a test that stops the operator, or changes the whole cluster.
+async fn fixture_alone() -> OwnedRwLockWriteGuard<Fixture> {
+    let mut fixture = shared().await.write_owned().await;
     if fixture.operator.is_none() {
         fixture.operator = Some(start_operator(&fixture.cluster).await);
     }
@@ -496,7 +512,7 @@ async fn the_way_back_to_proven_content_does_not_wait() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pods_start_on_their_sources_when_copies_fail() {
-    let mut fixture = fixture().await;
+    let mut fixture = fixture_alone().await;
     let Fixture { cluster, operator } = &mut *fixture;
     let env = with_sources(cluster);
     let first = running(&env).await;

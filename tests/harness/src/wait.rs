@@ -10,8 +10,8 @@ pub const DEADLINE: Duration = Duration::from_secs(60);
 const SHORTEST_PAUSE: Duration = Duration::from_millis(5);
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 
-/// Polls until `ask` succeeds, and returns its result. A slow `ask` is repeated less often, so that
-/// it leaves the processors to what it waits for.
+/// Polls until `ask` succeeds, and returns its result. A slow `ask` and a long wait poll less
+/// often, which leaves the processors to what is awaited. So this may return a tenth too late.
 ///
 /// # Errors
 /// When it does not succeed within [`DEADLINE`], with the last error.
@@ -27,7 +27,10 @@ pub async fn wait_for<T, F: Future<Output = Result<T, String>>>(
             Err(why) if start.elapsed() > DEADLINE => {
                 bail!("waited {} s for {what}: {why}", DEADLINE.as_secs())
             }
-            Err(_) => sleep((asked.elapsed() * 4).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)).await,
+            Err(_) => {
+                let pause = (asked.elapsed() * 4).max(start.elapsed() / 10);
+                sleep(pause.clamp(SHORTEST_PAUSE, LONGEST_PAUSE)).await;
+            }
         }
     }
 }

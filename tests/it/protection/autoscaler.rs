@@ -112,7 +112,7 @@ fn play_pods(env: &TestEnv<'_>, metrics: &SharedMetrics, load: usize) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "the autoscaler looks only every 15 s, so `make soak` runs it"]
 async fn an_autoscaler_does_not_shrink_a_halted_deployment_under_load() {
-    let fixture = fixture().await;
+    let fixture = fixture_alone().await;
     let env = with_sources(&fixture.cluster);
     let metrics = serve_metrics(&env).await;
     let until = async |load: usize, what: &str, holds: &dyn Fn(&Value) -> bool| {

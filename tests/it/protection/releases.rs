@@ -206,7 +206,7 @@ async fn account_of_withdrawal(env: &TestEnv<'_>, halted: &Value, serving: &Valu
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pods_that_fail_a_gate_get_no_traffic_and_a_withdrawal_frees_them() {
-    let mut fixture = fixture().await;
+    let mut fixture = fixture_alone().await;
     let Fixture { cluster, operator } = &mut *fixture;
     let env = with_sources(cluster);
     let first = running_as(&env, &gated("good")).await;
