@@ -20,6 +20,8 @@ use quorate_harness::{
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use crate::progress::waiting_for;
+
 /// The time limit for an operation on the counter.
 const LIMIT: Duration = Duration::from_secs(10);
 
@@ -29,13 +31,13 @@ pub async fn play() -> Result<()> {
         "Starting three control planes on loopback (eu, us, asia), and an operator and a sidecar in each"
     );
     let start = Instant::now();
-    let mut demo = QuorumDemo::start().await?;
+    let mut demo = waiting_for("the clusters", Box::pin(QuorumDemo::start())).await?;
     println!("  ready after {:.1} s", start.elapsed().as_secs_f64());
-    demo.known().await?;
-    demo.decided().await?;
-    demo.one_lost().await?;
-    demo.back().await?;
-    demo.two_lost().await?;
+    waiting_for("the clusters to meet", demo.known()).await?;
+    waiting_for("the decisions", demo.decided()).await?;
+    waiting_for("the loss to be noticed", demo.one_lost()).await?;
+    waiting_for("its API server", demo.back()).await?;
+    waiting_for("the quorum", demo.two_lost()).await?;
     println!("\nAll steps succeeded.");
     Ok(())
 }

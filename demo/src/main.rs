@@ -3,9 +3,11 @@
 
 mod api;
 mod clusters;
+mod coordination;
 mod file_monitor;
 mod main_job;
 mod pods;
+mod progress;
 mod protection;
 mod rollouts;
 
@@ -26,7 +28,7 @@ use quorate_harness::{
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::{main_job::MainJob, rollouts::Rollouts};
+use crate::{main_job::MainJob, progress::waiting_for, rollouts::Rollouts};
 
 const NAMESPACE: &str = "quorate-demo";
 
@@ -84,7 +86,7 @@ async fn on_own_cluster(keep: bool) -> Result<()> {
     }
     println!("Starting etcd and kube-apiserver on loopback");
     let start = Instant::now();
-    let cluster = Cluster::start().await?;
+    let cluster = waiting_for("the API server", Box::pin(Cluster::start())).await?;
     println!("  ready after {:.1} s", start.elapsed().as_secs_f64());
     let (kubeconfig, folder) = (cluster.kubeconfig(0), cluster.folder());
     create_namespace(&cluster.client().await?).await?;
@@ -132,8 +134,8 @@ async fn create_namespace(client: &Client) -> Result<()> {
 /// webhook, which only the demo's own control plane can reach.
 async fn run_acts(kubeconfig: &Path, target: &Path, own: Option<&Cluster>) -> Result<Vec<Program>> {
     let client = cluster::client(kubeconfig).await?;
-    cluster::install_crds(&client).await?;
-    println!("Starting the operator");
+    waiting_for("the CRDs", Box::pin(cluster::install_crds(&client))).await?;
+    println!("Starting the operator. This build is not optimized, so a release is faster");
     let webhook = own
         .map(protection::register)
         .transpose()?
@@ -148,7 +150,7 @@ async fn run_acts(kubeconfig: &Path, target: &Path, own: Option<&Cluster>) -> Re
         &target.join("operator.log"),
     )
     .await?;
-    operator.ready().await?;
+    waiting_for("the operator", operator.ready()).await?;
     let mut programs = vec![operator];
 
     match own {
@@ -172,6 +174,8 @@ async fn run_acts(kubeconfig: &Path, target: &Path, own: Option<&Cluster>) -> Re
     rollouts.quorum_accepts().await?;
     rollouts.quorum_rejects().await?;
     rollouts.reload_is_refused().await?;
+
+    coordination::play(&client, kubeconfig, target).await?;
     println!("\nAll steps succeeded.");
     Ok(programs)
 }

@@ -16,7 +16,7 @@ use tokio::{
     time::Instant,
 };
 
-use crate::{NAMESPACE, api, pods};
+use crate::{NAMESPACE, api, pods, progress::waiting_for};
 
 const CONFIG: (&str, &str, &str) = ("dcfg", NAMESPACE, "deployment-worker");
 const DEPLOYMENT: (&str, &str, &str) = ("deployment", NAMESPACE, "worker");
@@ -54,7 +54,11 @@ pub fn register(cluster: &Cluster) -> Result<Vec<String>> {
 }
 
 pub async fn play(cluster: &Cluster) -> Result<()> {
-    let old = protect(cluster).await?;
+    let old = waiting_for(
+        "the first pod to count as working",
+        Box::pin(protect(cluster)),
+    )
+    .await?;
     take_a_change_back(cluster, &old).await?;
     halt_a_release(cluster).await
 }
@@ -65,7 +69,13 @@ async fn protect(cluster: &Cluster) -> Result<Value> {
     println!("   (the demo plays Kubernetes' controllers and the node)");
     let client = cluster.client().await?;
     pods::admit(&client).await?;
-    for object in api::objects("docs/examples/protect.yaml")? {
+    for mut object in api::objects("docs/examples/protect.yaml")? {
+        // A bake time lasts until the probe could have failed three times. The example's timeout
+        // suits a busy node, and would make that over half a minute.
+        let timeout = "/spec/template/spec/containers/0/readinessProbe/timeoutSeconds";
+        if let Some(seconds) = object.data.pointer_mut(timeout) {
+            *seconds = 1.into();
+        }
         api::apply(&client, &object).await?;
     }
     let old = next_version(cluster, "old", &Value::Null).await?;
@@ -93,17 +103,16 @@ async fn take_a_change_back(cluster: &Cluster, old: &Value) -> Result<()> {
         &core("configmaps/worker"),
         &json!({"data": {"THREADS": "four"}}),
     )?;
-    let new = next_version(cluster, "new", stamp(old)).await?;
+    let new = Box::pin(next_version(cluster, "new", stamp(old)));
+    let new = waiting_for("further edits, which would join this change", new).await?;
     let start = Instant::now();
     ensure!(
         !run_pod(cluster, &new, "worker-new-1").await?,
         "the bad change works"
     );
-    let config = cluster
-        .until(CONFIG, "the rollback", |config| {
-            config["status"]["phase"] == "RolledBack"
-        })
-        .await?;
+    let is_taken_back = |config: &Value| config["status"]["phase"] == "RolledBack";
+    let rollback = Box::pin(cluster.until(CONFIG, "the rollback", is_taken_back));
+    let config = waiting_for("the verdict", rollback).await?;
     cluster
         .until(DEPLOYMENT, "the old template", |workload| {
             stamp(workload) == stamp(old)
@@ -160,7 +169,8 @@ async fn halt_a_release(cluster: &Cluster) -> Result<()> {
     let has_failed = |workload: &Value| {
         condition(workload, "Progressing")["reason"] == "ProgressDeadlineExceeded"
     };
-    let workload = cluster.until(DEPLOYMENT, "the verdict", has_failed).await?;
+    let verdict = Box::pin(cluster.until(DEPLOYMENT, "the verdict", has_failed));
+    let workload = waiting_for("the bake time, in which the pod could recover", verdict).await?;
     let message = &condition(&workload, "Progressing")["message"];
     println!(
         "   {:.1} s: {}",
