@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use anyhow::{Result, ensure};
 use clap::ValueEnum;
 use quorate_coordination::Random;
 
@@ -84,20 +83,31 @@ pub fn of_round(seed: &str, round: usize) -> Vec<Fault> {
     layers.into_iter().filter_map(draw).collect()
 }
 
-pub fn check_combination(faults: &[Fault]) -> Result<()> {
-    let outages = faults
-        .iter()
-        .filter(|one| one.layer() == Layer::ControlPlane);
-    ensure!(
-        outages.count() <= 1,
-        "a fault of the control plane needs a working one: choose only one of them"
-    );
-    Ok(())
+/// Returns the chosen faults of a round. Those of the control plane take turns, because each of
+/// them needs a working one.
+pub fn chosen_for_round(chosen: &[Fault], round: usize) -> Vec<Fault> {
+    let (outages, mut faults): (Vec<Fault>, Vec<Fault>) =
+        (chosen.iter()).partition(|fault| fault.layer() == Layer::ControlPlane);
+    faults.extend(outages.iter().cycle().nth(round));
+    faults
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn chosen_outages_take_turns() {
+        use Fault::{ApiServerKilled, DiskFull, EtcdFull};
+        for (round, outage) in [EtcdFull, ApiServerKilled, EtcdFull]
+            .into_iter()
+            .enumerate()
+        {
+            let faults = chosen_for_round(&[EtcdFull, DiskFull, ApiServerKilled], round);
+            assert_eq!(faults, [DiskFull, outage]);
+        }
+        assert_eq!(chosen_for_round(&[DiskFull], 1), [DiskFull]);
+    }
 
     #[test]
     fn each_cycle_has_all_faults_in_a_new_order() {

@@ -36,7 +36,8 @@ enum Command {
         options: Options,
         #[arg(long, default_value_t = fault::CYCLE)]
         rounds: usize,
-        /// The faults of every round, instead of those that the seed chooses.
+        /// The faults of every round, instead of those that the seed chooses. Those of the control
+        /// plane take turns.
         #[arg(long, value_delimiter = ',')]
         faults: Vec<Fault>,
     },
@@ -99,7 +100,6 @@ async fn main() -> Result<()> {
 }
 
 async fn run(options: &Options, rounds: usize, chosen: &[Fault]) -> Result<()> {
-    fault::check_combination(chosen)?;
     fs::create_dir_all(&options.folder)?;
     require_same_options(options, chosen)?;
     let path = |name: &str| history::path(&options.folder, name);
@@ -119,7 +119,7 @@ async fn run(options: &Options, rounds: usize, chosen: &[Fault]) -> Result<()> {
         for (number, name) in rounds {
             let faults = match chosen {
                 [] => fault::of_round(&options.seed, *number),
-                chosen => chosen.to_vec(),
+                chosen => fault::chosen_for_round(chosen, *number),
             };
             let history = round::run(&mut plane, options, name, faults).await?;
             history::write(&path(name), &history)?;

@@ -1,4 +1,4 @@
-//! The negative controls and one round on a real control plane.
+//! The negative controls and two rounds on a real control plane.
 
 use std::{fs, path::Path};
 
@@ -25,16 +25,19 @@ fn a_round_of_faults_breaks_no_promise() {
         .keep();
     let run = [
         "run",
-        "--rounds=1",
+        "--rounds=2",
         "--pods=6",
         "--ttl=12s",
         "--one-cluster",
         "--patience=300",
-        "--faults=leader-killed,disk-full,replies-lost,watches-cut,etcd-leader-killed",
+        "--faults=leader-killed,pods-stopped,disk-full,replies-lost,watches-cut,\
+         etcd-leader-killed,api-server-killed",
     ];
     let (passed, output) = faults(&folder, &run);
     assert!(
-        passed && output.contains("round-000: 0 violations"),
+        passed
+            && output.contains("round-000: 0 violations")
+            && output.contains("round-001: 0 violations"),
         "{output}"
     );
 
@@ -51,7 +54,7 @@ fn a_round_of_faults_breaks_no_promise() {
 
     fs::copy(
         folder.join("controls.jsonl"),
-        folder.join("round-001.jsonl"),
+        folder.join("round-002.jsonl"),
     )
     .unwrap();
     let (passed, output) = faults(&folder, &["check"]);
