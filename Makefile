@@ -19,12 +19,12 @@ DOC_RESULTS = $(if $(TEST),,--text "doc tests=$(DOC_OUTPUT)")
 # Lets the Go programs spend memory in place of CPU time.
 GO_TUNING := GOGC=300
 # The test programs that run longest. They start first, so that none remains alone at the end.
-LONGEST := --long 'quorate-tests pods' --long 'quorate-tests it' --long 'quorate-simulator it' \
-  --long 'quorate-cli it' --long 'quorate-faults it' --long 'quorate-twins it' \
-  --long 'quorate-coordination it'
-# With TEST=NAME, only tests whose names contain it.
+LONGEST := --long 'quorate-tests pods' --long 'quorate-tests it' --long 'quorate-tour it' \
+  --long 'quorate-simulator it' --long 'quorate-faults it' --long 'quorate-cli it' \
+  --long 'quorate-twins it' --long 'quorate-coordination it'
+# With TEST=NAME, only tests whose names contain it, also among those that are left to `make soak`.
 RUN = $(GO_TUNING) $(SUITE) --jobs $(JOBS) $(THREADS) $(LONGEST) --report target/suite/report.json \
-  --skipped target/skipped $(if $(TEST),--filter $(TEST))
+  --skipped target/skipped $(if $(TEST),--filter $(TEST) --with-ignored quorate-tests)
 # Tests of the plugin that need an API server are in modules named cluster, and those that need
 # programs of other languages in modules named readers. The simulator's seeds would take longer than
 # all the rest.
@@ -32,8 +32,15 @@ PURE := --skip cluster:: --skip readers:: --skip the_first_seeds
 # Cargo prints progress and errors, and writes the list of built test programs to a file.
 NOTED := --message-format=json-render-diagnostics >$(MESSAGES)
 KUBE := tests/cluster/build.sh control-plane >/dev/null
-# The demo takes a prebuilt control plane if there is one. hack/prerequisites.sh has said why not.
-PREBUILT := $(if $(KUBECONFIG)$(KUBEBUILDER_ASSETS),,KUBEBUILDER_ASSETS=$$(hack/prebuilt.sh control-plane 2>/dev/null))
+# `make demo` and `make test` take a prebuilt Kubernetes if there is one. hack/prerequisites.sh has
+# said why not.
+PREBUILT := $(if $(KUBEBUILDER_ASSETS),,KUBEBUILDER_ASSETS=$$(hack/prebuilt.sh kubernetes 2>/dev/null))
+# They are not optimized. With PROFILE=dev, they share the build of `make test-all` instead.
+QUICK_PROFILE := $(if $(filter dev,$(PROFILE)),dev,quick)
+QUICK := $(subst dev,debug,$(QUICK_PROFILE))
+QUICK_MESSAGES := target/suite/quick-messages.json
+SHIPPED := crds client http-server local-api injection resolve resolver coordination telemetry \
+  operator sidecar cli
 # After the control plane, because both share packages that are compiled once.
 NODE := tests/cluster/build.sh node >/dev/null
 # After it too. Their tests report a failure.
@@ -69,14 +76,31 @@ restored: # restores libraries that this machine has built before, if this clone
 	@hack/cache.sh restore-rust
 	@mkdir -p target/suite
 
-demo: tools restored ## a config becomes files, a canary, a quorum; ACT=quorum uses three clusters, KUBECONFIG=… an existing one, KEEP=1 leaves it running
-	@echo "Building operator, sidecar, plugin and demo (takes a few minutes the first time)" >&2
-	@$(PREBUILT) $(TOGETHER) $(if $(KUBECONFIG),,'$(KUBE)') \
-	  '$(CARGO) build -p quorate-operator -p quorate-sidecar -p quorate-cli -p quorate-demo'
-	@$(PREBUILT) KEEP=$(KEEP) ACT=$(ACT) target/debug/demo
+.PHONY: restored-quick build-quick test-quick test-all
+restored-quick:
+	@hack/cache.sh restore-rust $(QUICK)
+	@mkdir -p target/suite
+
+demo: tools restored-quick ## a halted release, a config that becomes files, a canary, a lock and more; ACT=quorum uses three clusters, KUBECONFIG=… an existing one, KEEP=1 leaves it running
+	@echo "Building operator, sidecar and demo (takes a few minutes the first time)" >&2
+	@$(if $(KUBECONFIG),,$(PREBUILT)) $(TOGETHER) $(if $(KUBECONFIG),,'$(KUBE)') \
+	  '$(CARGO) build --profile $(QUICK_PROFILE) --workspace --bin quorate-operator --bin quorate-sidecar --bin demo $(if $(KEEP),--bin kubectl-quorate)'
+	@$(if $(KUBECONFIG),,$(PREBUILT)) KEEP=$(KEEP) ACT=$(ACT) target/$(QUICK)/demo
 
 demo-stop: ## ends the demo that KEEP=1 left running
 	@hack/demo-stop.sh
+
+test: $(if $(TEST),test-all,test-quick) ## runs the quick tests of the shipped crates, and each main feature once on a real node; TEST=NAME selects among all tests instead
+
+build-quick: tools restored-quick
+	@$(PREBUILT) $(TOGETHER) \
+	  '$(CARGO) build --profile $(QUICK_PROFILE) $(patsubst %,-p quorate-%,$(SHIPPED) tour demo suite) --bins --tests --message-format=json-render-diagnostics >$(QUICK_MESSAGES)' \
+	  '$(KUBE) && if tests/cluster/node.sh check >/dev/null; then $(HELM_PROGRAM) && $(NODE); fi'
+	@[ "$$(id -u)" != 0 ] || PROFILE=$(QUICK_PROFILE) release/static.sh >/dev/null
+	@hack/cache.sh save-rust $(QUICK) || echo "The libraries of Rust are not saved for other clones" >&2
+
+test-quick: build-quick
+	@$(PREBUILT) $(GO_TUNING) hack/quick-tests.sh target/$(QUICK) --jobs $(JOBS) $(PURE) $(QUICK_MESSAGES)
 
 # Builds programs and tests once, and the Go programs at the same time. The static programs are
 # linked last, since tests run those that they replace.
@@ -86,12 +110,13 @@ build-test: tools restored
 	@hack/cache.sh save-rust || echo "The libraries of Rust are not saved for other clones" >&2
 	@hack/skew.sh >/dev/null || true # after the libraries are saved; its test reports a failure
 
-test: build-test ## runs all tests; TEST=NAME selects those whose names contain it
+# With AFTER=REPORT, it leaves out the tests of that earlier run.
+test-all: build-test ## runs all tests but those of soak; TEST=NAME selects those whose names contain it
 	@$(call DOC,--workspace)
-	@$(RUN) $(DOC_RESULTS) $(MESSAGES)
+	@$(RUN) $(AFTER:%=--after %) $(DOC_RESULTS) $(MESSAGES)
 
 test-pure: restored ## runs the quick tests that need no API server
-	@$(CARGO) build --workspace $(UNTESTED) --exclude quorate-tests --bins --tests $(NOTED)
+	@$(CARGO) build --workspace $(UNTESTED) --exclude quorate-tests --exclude quorate-tour --bins --tests $(NOTED)
 	@$(call DOC,--workspace --exclude quorate-tests)
 	@$(RUN) $(PURE) $(DOC_RESULTS) $(MESSAGES)
 
@@ -107,11 +132,11 @@ check: restored lint check-docs ## checks formatting, linters and docs, and runs
 
 test-cluster: build-test ## runs the tests on real control planes
 	@$(RUN) --package quorate-tests --package quorate-cli --package quorate-faults \
-	  --package quorate-twins --package quorate-sim-api-server $(MESSAGES)
+	  --package quorate-twins --package quorate-tour --package quorate-sim-api-server $(MESSAGES)
 
 test-node: build-test ## runs the tests with real pods on a real node; as root, and installs containerd and other packages by apt-get
-	@$(RUN) --package quorate-tests --filter node:: --filter readme:: --filter watchers:: \
-	  --filter drills:: $(MESSAGES)
+	@$(RUN) --package quorate-tests --package quorate-tour --filter node:: --filter readme:: \
+	  --filter quick_start:: --filter two_pods_share --filter watchers:: --filter drills:: $(MESSAGES)
 
 .PHONY: drills
 drills: build-test ## makes bad and good changes to real applications, and prints what each costs; as root; DRILLS=TEXT selects the rows that contain it
@@ -158,7 +183,7 @@ images: tools restored ## builds the images of operator and sidecar as OCI archi
 release-dry-run: tools restored ## builds a release in target/dist/files, and installs it on a real node; as root; PROFILE=dev is faster
 	@PROFILE=$(PROFILE) release/dry-run.sh
 
-bench: tools restored $(if $(PART)$(RIVALS),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: headline (the README's figures), idle, propagation, memory, sidecar-memory, rollout, scale, pods, pod-start or protection (as root), counter, queue, handover, crowd, quorum, agreement or steady (25 minutes); RIVALS=1 measures other systems beside Quorate instead; BESIDE=FOLDER also measures the programs of another build; PERF=1 adds a profile
+bench: tools restored $(if $(PART)$(RIVALS),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: headline (the README's figures), idle, propagation, memory, sidecar-memory, rollout, scale, pods, pod-start or protection (as root), or handover; RIVALS=1 measures other systems beside Quorate instead; BESIDE=FOLDER also measures the programs of another build; PERF=1 adds a profile
 	@$(TOGETHER) '$(KUBE) && $(NODE)' '$(BUILD_MEASURED)'
 	@$(BENCH) $(if $(RIVALS),rivals,$(PART))
 	@bench/figures.py report
@@ -182,8 +207,12 @@ scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs, w
 bench-resolve: ## measures resolving 10, 1,000 and 100,000 keys, and what a worker process adds
 	$(CARGO) bench -p quorate-resolve -p quorate-resolver -p quorate-bench --bench resolve --bench worker
 
-soak: $(if $(PART),soak-$(PART),build-test) ## runs property tests and tests with faults a hundred times as long; QUORATE_SEED= repeats a run; PART=tenant runs a hostile tenant beside a good one instead, for QUORATE_SOAK=600 seconds
+soak: $(if $(PART),soak-$(PART),build-test) ## runs property tests and tests with faults a hundred times as long; QUORATE_SEED= repeats a run; PART=fresh only runs demo and test in a new clone with empty caches; PART=tenant runs a hostile tenant beside a good one instead, for QUORATE_SOAK=600 seconds
 	@$(if $(PART),:,hack/soak.sh)
+
+.PHONY: soak-fresh
+soak-fresh:
+	@hack/fresh.sh
 
 soak-tenant: tools restored
 	@$(TOGETHER) '$(KUBE) && $(HELM_PROGRAM)' '$(BUILD_MEASURED)'
@@ -228,7 +257,7 @@ chart-check: build-test ## tests the chart: lint, every value toggle on a real A
 	@$(RUN) --package quorate-tests --filter chart:: $(MESSAGES)
 
 .PHONY: compat
-compat: build-test ## checks that all which a release offered or stored still works; RELEASE=NAME then records this commit as one
+compat: build-test ## checks that all which a release offered or stored still works; RELEASE=NAME then records this commit as one, and raises the version
 	@tests/compat/run.sh $(MESSAGES) $(RELEASE)
 
 manifest: ## writes the one-file install manifest to target/quorate.yaml

@@ -9,8 +9,9 @@
 #                                     FOLDER` fills an empty folder, `SCRIPT… check FOLDER` succeeds
 #                                     if its content works
 #   cache.sh link PATH LINK           links LINK to PATH, and replaces LINK
-#   cache.sh restore-rust             restores the libraries in target/debug, if it is missing
-#   cache.sh save-rust                saves the libraries of target/debug, unless they are saved
+#   cache.sh restore-rust [quick]     restores the libraries in target/debug or target/quick, if it
+#                                     is missing
+#   cache.sh save-rust [quick]        saves the libraries of that folder, unless they are saved
 #
 # Folders are filled under a temporary name and renamed, so that they are always complete. Each name
 # has a lock: shared for reading and copying, exclusive for changes.
@@ -130,18 +131,18 @@ rust_key() {
 
 restore_rust() {
   local target=$root/target snapshot new
-  [ ! -e "$target/debug" ] || return 0
-  lock rust -s
-  snapshot=$cache/rust-$(rust_key)
-  [ -e "$snapshot/.used" ] || snapshot=$(folders rust | head -1)
+  [ ! -e "$target/$profile" ] || return 0
+  lock "$snapshots" -s
+  snapshot=$cache/$snapshots-$(rust_key)
+  [ -e "$snapshot/.used" ] || snapshot=$(folders "$snapshots" | head -1)
   [ -n "$snapshot" ] || return 0
   mkdir -p "$target"
-  new=$(mktemp -d "$target/.debug-XXXXXX")
+  new=$(mktemp -d "$target/.$profile-XXXXXX")
   chmod 755 "$new"
   # Without a snapshot, cargo builds everything, as on a machine without a cache. If a cargo that
   # started in the meantime has created the folder, it also builds everything.
-  if cp -a --reflink=auto "$snapshot/debug/." "$new" &&
-    mv -T "$new" "$target/debug" 2>/dev/null; then
+  if cp -a --reflink=auto "$snapshot/$profile/." "$new" &&
+    mv -T "$new" "$target/$profile" 2>/dev/null; then
     used "$snapshot"
     echo "Libraries of Rust: taken from $snapshot" >&2
   else
@@ -173,35 +174,35 @@ third_party() { # FOLDER
 is_complete() { # SNAPSHOT
   local here there
   [ -e "$1/.used" ] || return 1
-  here=$(third_party "$root/target/debug" | grep -c '^.fingerprint/' || true)
-  there=$(find "$1/debug/.fingerprint" -mindepth 1 -maxdepth 1 | wc -l)
+  here=$(third_party "$root/target/$profile" | grep -c '^.fingerprint/' || true)
+  there=$(find "$1/$profile/.fingerprint" -mindepth 1 -maxdepth 1 | wc -l)
   [ "$here" -le "$there" ]
 }
 
 save_rust() {
-  local target=$root/target/debug snapshot new folder
+  local target=$root/target/$profile snapshot new folder
   [ -d "$target/.fingerprint" ] || return 0
-  snapshot=$cache/rust-$(rust_key)
+  snapshot=$cache/$snapshots-$(rust_key)
   ! is_complete "$snapshot" || return 0
-  lock rust -x
+  lock "$snapshots" -x
   ! is_complete "$snapshot" || return 0
-  sweep rust
-  new=$(unfinished rust)
-  mkdir -p "$new"/debug/{.fingerprint,build,deps}
+  sweep "$snapshots"
+  new=$(unfinished "$snapshots")
+  mkdir -p "$new/$profile"/{.fingerprint,build,deps}
   # Cargo's own lock prevents builds while files are copied.
   exec 8>>"$target/.cargo-lock"
   flock -s 8
   for folder in .fingerprint build deps; do
     third_party "$target" | { grep "^$folder/" || true; } | (
       cd "$target"
-      xargs -r -d '\n' cp -a --reflink=auto -t "$new/debug/$folder" --
-    ) || { echo "The libraries of Rust cannot be saved" >&2; sweep rust; return 0; }
+      xargs -r -d '\n' cp -a --reflink=auto -t "$new/$profile/$folder" --
+    ) || { echo "The libraries of Rust cannot be saved" >&2; sweep "$snapshots"; return 0; }
   done
   exec 8>&-
   touch "$new/.used"
-  discard rust "$snapshot"
+  discard "$snapshots" "$snapshot"
   mv -T "$new" "$snapshot"
-  folders rust | tail -n +$((SNAPSHOTS + 1)) | while read -r folder; do discard rust "$folder"; done
+  folders "$snapshots" | tail -n +$((SNAPSHOTS + 1)) | while read -r folder; do discard "$snapshots" "$folder"; done
   echo "Libraries of Rust: saved in $snapshot" >&2
 }
 
@@ -209,10 +210,13 @@ case ${1:-} in
   folder) echo "$cache" ;;
   key) key ;;
   tool | link) "$@" ;;
-  restore-rust) restore_rust ;;
-  save-rust) save_rust ;;
+  restore-rust | save-rust)
+    profile=${2:-debug}
+    snapshots=${profile/debug/rust}
+    "${1/-/_}"
+    ;;
   *)
-    sed -n '6,13s/^# *//p' "$0" >&2
+    sed -n '6,14s/^# *//p' "$0" >&2
     exit 2
     ;;
 esac

@@ -12,8 +12,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 # These affect every crate.
 COMMON = {ROOT / name for name in ("Cargo.toml", "Cargo.lock", "rust-toolchain.toml")}
-# All its tests need control planes.
-END_TO_END = "quorate-tests"
+# All their tests need control planes.
+END_TO_END = {"quorate-tests", "quorate-tour"}
 
 
 def output(*command: str) -> str:
@@ -44,7 +44,7 @@ def owners(files: set[Path], crates: dict[Path, str]) -> set[str]:
 
 def main(base: str) -> None:
     """Prints the options, and tells the user what they select."""
-    names = sorted(owners(changed_files(base), crates_by_folder()) - {END_TO_END})
+    names = sorted(owners(changed_files(base), crates_by_folder()) - END_TO_END)
     print(f"Crates that differ from {base}: {', '.join(names) or 'none'}", file=sys.stderr)
     print(*(f"--package={name}" for name in names))
 

@@ -13,7 +13,7 @@ conda=$(command -v micromamba || command -v mamba || command -v conda || true)
 
 case ${2:-} in
   build) # FOLDER, for cache.sh
-    mapfile -t packages < <(awk '{print $3}' <<<"$rows")
+    mapfile -t packages < <(awk '{print $3}' <<<"$rows" | sort -u)
     echo "Fetching ${packages[*]}, once" >&2
     "$conda" create --quiet --yes --no-deps --override-channels --channel conda-forge \
       --prefix "$3/packages" "${packages[@]}"

@@ -17,8 +17,9 @@ messages=target/suite/messages.json
 [ -x $suite ] && [ -e $messages ] || { echo "Nothing is built: make repeat builds it" >&2; exit 1; }
 
 options=()
-for package in tests cli faults sim-api-server; do options+=(--package quorate-$package); done
+for package in tests tour cli faults sim-api-server; do options+=(--package quorate-$package); done
 for name; do options+=(--filter "$name"); done
+[ $# = 0 ] || options+=(--with-ignored quorate-tests)
 programs=$($suite --list "${options[@]}" $messages)
 [ -n "$programs" ] || { echo "The last build has no end-to-end tests: make repeat" >&2; exit 1; }
 # Runs of other programs or tests are counted separately.

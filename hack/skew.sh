@@ -20,7 +20,8 @@ case ${1:-} in
     cd "$2/source"
     # Older commits have the script in tests/.
     QUORATE_CACHE=$(dirname "$2") ./*/cache.sh restore-rust
-    CARGO_INCREMENTAL=0 cargo build --locked --target-dir target "${programs[@]/#/--package=}"
+    # With the whole workspace, the libraries have the features of the cached ones.
+    CARGO_INCREMENTAL=0 cargo build --locked --target-dir target --workspace "${programs[@]/#/--bin=}"
     mv "${programs[@]/#/target/debug/}" "$2"
     rm -rf "$2/source"
     exit

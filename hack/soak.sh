@@ -10,7 +10,7 @@ echo "seed: QUORATE_SEED=$QUORATE_SEED"
 
 failed=()
 soak() { # VARIABLE=VALUE PACKAGE TEST… [-TEST]: the last one not
-  local variable=$1 options=(--package "$2") name
+  local variable=$1 options=(--package "$2" --with-ignored quorate-tests) name
   for name in "${@:3}"; do
     case $name in
       -*) options+=(--skip "${name#-}") ;;
@@ -41,19 +41,18 @@ soak QUORATE_SOAK=600 quorate-tests \
   etcd_members:: quorum_chaos:: crashes::
 soak QUORATE_BACKLOG=1000 quorate-tests local_api::backlog::
 soak QUORATE_LATENCY_MS=30 quorate-tests coordination_ local_api:: plugin_coordination::
-soak CORRECTIONS=50 quorate-tests protection::releases::helm_fails
-autoscaler=(cargo test --workspace --exclude quorate-demo --exclude quorate-bench --test it
-  protection::autoscaler:: -- --ignored)
-"${autoscaler[@]}" || failed+=("${autoscaler[*]}")
+soak CORRECTIONS=50 quorate-tests protection::releases::helm_fails protection::autoscaler::
 soak UPGRADE_FROM=oldest quorate-tests helm_upgrade::
 soak SKEW_BASE=ed73273 quorate-tests skew::
 soak SKEW_BASE=a844831 quorate-tests skew::
-soak PAGES_OF=releases quorate-tests readme::
+soak SKEW_BASE=6f9c403 quorate-tests skew::
+soak PAGES_OF=releases quorate-tour readme::
 soak REQUESTS=5000 quorate-sim-api-server cluster::
 make simulate SEEDS=10000 || failed+=("make simulate SEEDS=10000")
 twins=(twins "FROM=$(cksum <<<"$QUORATE_SEED" | cut -d ' ' -f 1)")
 make "${twins[@]}" || failed+=("make ${twins[*]}")
 tests/fuzz/run.sh 120 || failed+=("make fuzz")
+hack/fresh.sh || failed+=("make soak PART=fresh")
 
 echo
 [ ${#failed[@]} != 0 ] || { echo "all passed with QUORATE_SEED=$QUORATE_SEED"; exit; }

@@ -8,6 +8,8 @@ cd "$(dirname "$0")/.."
 programs=${*:-quorate-operator quorate-sidecar}
 out=$PWD/target/images/programs
 mkdir -p "$out"
+# Several test programs may ask for the images at once.
+exec 9>>"$out.lock"; flock 9
 [ -e "$(cc -print-file-name=libc.a)" ] || { echo "missing: libc.a, for static programs (Debian: libc6-dev, Fedora: glibc-static)" >&2; exit 1; }
 # In tests, these variables would make cargo rebuild its libraries. hack/suite sets the last one,
 # for libtest only.
@@ -17,7 +19,7 @@ export QUORATE_LINK=static RUSTC_WRAPPER=$PWD/release/static-rustc.sh
 # A release selects only the shipped packages, which leaves out the features that tests add. Images
 # for tests select the whole workspace, and so reuse the libraries of its other builds.
 packages=(-p quorate-operator -p quorate-sidecar -p quorate-cli)
-[ "${PROFILE:-dev}" != dev ] || packages=(--workspace)
+case ${PROFILE:-dev} in dev | quick) packages=(--workspace) ;; esac
 built=$(cargo build --locked --quiet "${packages[@]}" $(printf -- '--bin %s ' $programs) --profile "${PROFILE:-dev}" \
   --message-format=json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p')
 for program in $programs; do

@@ -21,8 +21,7 @@ jobs:
           ~/.cargo/registry
           ~/.cache/quorate
         key: "${{ runner.os }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'tests/cluster/go.sum') }}"
-    # Formatting, clippy, licences, then `make test`: pure, API server, chart, real pods (the node
-    # needs root).
+    # Formatting, clippy, licences, all tests and the demo. The node of the tests needs root.
     - run: sudo --preserve-env=PATH,HOME .ci/run
   plugin:
     strategy:

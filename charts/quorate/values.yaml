@@ -1,7 +1,9 @@
 # All values of the chart with their defaults. values.schema.json rejects misspelt names.
 
 global:
-  # Registry for all images, such as a mirror. Overrides the registry of each image.
+  # Registry for all images, such as a mirror. Overrides the registry of each image. Without any
+  # registry or digest, the images quorate/… must be on the nodes already. They are never pulled,
+  # whatever pullPolicy says, because that name on Docker Hub is not the project's.
   imageRegistry: ""
 
 # Replaces the chart's name in the names of objects.

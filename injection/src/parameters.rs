@@ -41,6 +41,20 @@ pub struct Parameters(BTreeMap<String, String>);
 #[error("its data has no {0}")]
 pub struct MissingParameter(pub &'static str);
 
+/// Whether a node would ask Docker Hub's account `quorate`, which is not the project's, for an
+/// image. With a digest, the source does not matter. The chart's `_helpers.tpl` has the same rule.
+fn is_unpublished(image: &str) -> bool {
+    image.starts_with("quorate/") && !image.contains('@')
+}
+
+fn default_pull_policy(image: &str) -> &'static str {
+    if is_unpublished(image) {
+        "Never"
+    } else {
+        "IfNotPresent"
+    }
+}
+
 impl Default for Parameters {
     fn default() -> Self {
         // The release workflow names the image that it has pushed, by its digest.
@@ -50,7 +64,7 @@ impl Default for Parameters {
         ));
         let all = [
             ("image", image),
-            ("image-pull-policy", "IfNotPresent"),
+            ("image-pull-policy", default_pull_policy(image)),
             ("listen", "0.0.0.0"),
             ("log-format", "text"),
             (PROBE, "exec"),
@@ -100,6 +114,11 @@ impl Parameters {
     /// Replaces the image by one of any version.
     #[must_use]
     pub fn with_image(mut self, image: String) -> Self {
+        // The policy of an unpublished image is nobody's choice, so another image does not get it.
+        if is_unpublished(self.get("image")) || is_unpublished(&image) {
+            let policy = default_pull_policy(&image);
+            self.0.insert("image-pull-policy".into(), policy.into());
+        }
         self.0.insert("image".into(), image);
         self.0.insert(PROBE.into(), "http".into());
         self.0.remove(AUTO_STARTUP);
@@ -120,10 +139,28 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_an_unpublished_image_is_never_pulled() {
+        let default = Parameters::default();
+        assert_eq!(default.get("image-pull-policy"), "Never");
+        let mut chosen = default.clone().with_image("mine:1".into());
+        chosen.0.insert("image-pull-policy".into(), "Always".into());
+        for (before, image, policy) in [
+            (&default, "example.com/quorate/sidecar:1", "IfNotPresent"),
+            (&default, "quorate/sidecar@sha256:01", "IfNotPresent"),
+            (&chosen, "mine:2", "Always"),
+            (&chosen, "quorate/quorate-sidecar:9", "Never"),
+        ] {
+            let after = before.clone().with_image(image.into());
+            assert_eq!(after.get("image-pull-policy"), policy, "{image}");
+        }
+    }
+
+    #[test]
     fn a_config_map_needs_all_parameters() {
         let mut map = json!({"data": Parameters::default().0});
         assert_eq!(Parameters::of(&map), Ok(Parameters::default()));
         map["data"]["image"] = "mine:1".into();
+        map["data"]["image-pull-policy"] = "IfNotPresent".into();
         map["data"].as_object_mut().unwrap().remove(PROBE);
         assert_eq!(
             Parameters::of(&map),

@@ -38,8 +38,9 @@ case ${2:-} in
     ;;
 esac
 
-if [ $part = control-plane ] && [ -n "${KUBEBUILDER_ASSETS:-}" ]; then
-  for name in etcd kube-apiserver kubectl; do
+# A folder with a ready-made control plane may have the node's programs too.
+if [ -n "${KUBEBUILDER_ASSETS:-}" ] && { [ $part = control-plane ] || [ -e "$KUBEBUILDER_ASSETS/kubelet" ]; }; then
+  for name in $names; do
     [ -x "$KUBEBUILDER_ASSETS/$name" ] || {
       echo "KUBEBUILDER_ASSETS=$KUBEBUILDER_ASSETS has no $name" >&2
       exit 1

@@ -53,8 +53,8 @@ spec:
       value: 0.0.0.0:8281
     - name: QUORATE_LOG_FORMAT
       value: text
-    image: quorate/quorate-sidecar:0.1.0
-    imagePullPolicy: IfNotPresent
+    image: quorate/quorate-sidecar:0.2.0
+    imagePullPolicy: Never
     livenessProbe:
       failureThreshold: 3
       httpGet:

@@ -700,6 +700,7 @@ async fn a_recreated_counter_is_a_new_counter() {
 }
 
 #[tokio::test]
+#[ignore = "`make soak` runs it; the simulator and the fault rounds check counter-linearizable"]
 async fn killed_and_stalled_api_servers_lose_nothing() {
     // The test kills the API server, so it has its own cluster.
     let mut cluster = Cluster::start().await.unwrap();
@@ -851,6 +852,7 @@ fn the_increment_check_detects_violations() {
 const PROCESSES: usize = 10;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`make soak` runs it; the simulator and the fault rounds check counter-linearizable"]
 async fn ten_processes_count_exactly_despite_all_faults() {
     let mut cluster = Cluster::start().await.unwrap();
     cluster.install_crds().await.unwrap();

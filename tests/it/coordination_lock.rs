@@ -39,6 +39,7 @@ const CLIENTS: usize = 10;
 const FAULTS: usize = 15;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`make soak` runs it; the simulator and the fault rounds check lock-exclusion"]
 async fn a_lock_stays_exclusive_despite_all_faults() {
     // Faults hit the first API server. The second one records all versions, because a restarted
     // server does not deliver earlier ones.

@@ -842,6 +842,7 @@ fn events(clients: &ClientProcesses) -> Vec<Event> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`make soak` runs it; the simulator and the fault rounds check queue-delivery"]
 async fn processes_lose_no_message_despite_all_faults() {
     // Faults hit the first API server. The second one records all changes.
     let mut cluster = Cluster::with(Options {

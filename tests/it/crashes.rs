@@ -442,6 +442,7 @@ async fn crash_at_every_write(strategy: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`make soak` runs it; the simulator crashes operators too"]
 async fn an_immediate_roll_back_survives_every_crash() {
     crash_at_every_write("Immediate").await;
 }
@@ -452,6 +453,7 @@ async fn a_canary_survives_every_operator_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`make soak` runs it; the simulator crashes operators too"]
 async fn a_quorum_survives_every_operator_crash() {
     crash_at_every_write("Quorum").await;
 }

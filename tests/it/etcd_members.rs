@@ -281,6 +281,7 @@ fn lock_is_right(clients: &ClientProcesses, versions: &[Version<Lease>]) -> usiz
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`make soak` runs it; the fault rounds kill the leader of etcd too"]
 async fn etcd_failures_lose_no_acknowledged_write() {
     let mut cluster = Cluster::with(Options {
         etcd_members: 3,

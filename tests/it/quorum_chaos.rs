@@ -215,6 +215,7 @@ async fn wipe(cluster: &mut Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`make soak` runs it; the simulator and `quorum::` lose clusters too"]
 async fn any_three_of_five_clusters_stay_consistent() {
     let clusters = NAMES.map(|_| async {
         let cluster = Cluster::with(Options::default()).await?;

@@ -4,5 +4,4 @@
 
 mod drills;
 mod node;
-mod readme;
 mod watchers;

@@ -59,3 +59,21 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ include "quorate.serviceAccoun
 {{- with $root.Values.global.imageRegistry | default $image.registry }}{{ . }}/{{ end }}{{ $image.repository }}
 {{- if $image.digest }}@{{ $image.digest }}{{ else }}:{{ $image.tag | default $root.Chart.AppVersion }}{{ end }}
 {{- end }}
+
+{{/* Not empty for an image that a node would ask Docker Hub's account `quorate` for. That account is
+     not the project's, and the operator can read Secrets. With a digest, the source does not matter.
+     injection/src/parameters.rs has the same rule. */}}
+{{- define "quorate.isUnpublished" -}}
+{{- $name := include "quorate.image" . }}
+{{- if and (hasPrefix "quorate/" $name) (not (contains "@" $name)) }}true{{ end }}
+{{- end }}
+
+{{/* An image's pull policy, with the arguments of "quorate.image". */}}
+{{- define "quorate.pullPolicy" -}}
+{{- if include "quorate.isUnpublished" . }}Never{{ else }}{{ (index . 1).pullPolicy }}{{ end }}
+{{- end }}
+
+{{- define "quorate.unpublishedAdvice" -}}
+Images without a registry are never pulled, because their names on Docker Hub are not Quorate's.
+If pods show ErrImageNeverPull, push the images to your registry and set global.imageRegistry.
+{{- end }}

@@ -112,7 +112,7 @@ seccompProfile: Object.spec.initContainers.securityContext.seccompProfile{type: 
 {{/* The parameters. Pods can override those from path on, by annotations of the same names. */}}
 {{- define "quorate.injection.parameters" -}}
 image: {{ include "quorate.image" (list . .Values.sidecar.image) | quote }}
-image-pull-policy: {{ .Values.sidecar.image.pullPolicy | quote }}
+image-pull-policy: {{ include "quorate.pullPolicy" (list . .Values.sidecar.image) | quote }}
 listen: {{ .Values.injection.listen | quote }}
 log-format: {{ .Values.injection.log.format | quote }}
 {{- /* An image other than the chart's own may be too old for the probe that says what it waits for. */}}

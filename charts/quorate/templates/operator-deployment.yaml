@@ -27,6 +27,10 @@ spec:
         {{- end }}
       annotations:
         kubectl.kubernetes.io/default-container: operator
+        {{- /* Helm prints no notes when --wait fails, so `kubectl describe pod` has to say it. */}}
+        {{- if include "quorate.isUnpublished" (list . .Values.image) }}
+        chart.quorate.io/note: {{ include "quorate.unpublishedAdvice" . | quote }}
+        {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -49,7 +53,7 @@ spec:
       containers:
       - name: operator
         image: {{ include "quorate.image" (list . .Values.image) }}
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
+        imagePullPolicy: {{ include "quorate.pullPolicy" (list . .Values.image) }}
         args:
         - --listen={{ .Values.injection.listen }}:8080
         - --log-format={{ .Values.operator.log.format }}

@@ -143,7 +143,7 @@ spec:
       containers:
       - name: withdrawal
         image: {{ include "quorate.image" (list . .Values.image) }}
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
+        imagePullPolicy: {{ include "quorate.pullPolicy" (list . .Values.image) }}
         args:
         - --withdraw
         - --workload-kinds={{ $kinds }}

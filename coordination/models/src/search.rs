@@ -1,4 +1,4 @@
-//! The search of a model, as deep as `make test` or `make soak` wants it.
+//! The search of a model, as deep as `make test-all` or `make soak` wants it.
 
 use std::{hash::Hash, time::Instant};
 

@@ -37,8 +37,14 @@ pub const SHIPPED: &str = "release";
 /// Returns the build profile of this program. Tests use images that are quick to build, and
 /// benchmarks use the released ones.
 #[must_use]
-pub const fn own_profile() -> &'static str {
-    if cfg!(debug_assertions) {
+pub fn own_profile() -> &'static str {
+    // Only the folder tells `quick` from `dev`. Tests are in its subfolder `deps`.
+    let program = std::env::current_exe().unwrap_or_default();
+    let is_quick = (program.parent())
+        .is_some_and(|folder| folder.ends_with("quick") || folder.ends_with("quick/deps"));
+    if is_quick {
+        "quick"
+    } else if cfg!(debug_assertions) {
         "dev"
     } else {
         SHIPPED

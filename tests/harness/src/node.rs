@@ -52,8 +52,11 @@ pub struct Node {
 #[must_use]
 pub fn available() -> bool {
     let go = Command::new("go").arg("version").output();
-    let programs =
-        root().join("target/kube-node").exists() || go.is_ok_and(|go| go.status.success());
+    let is_prebuilt = std::env::var_os("KUBEBUILDER_ASSETS")
+        .is_some_and(|folder| Path::new(&folder).join("kubelet").exists());
+    let programs = is_prebuilt
+        || root().join("target/kube-node").exists()
+        || go.is_ok_and(|go| go.status.success());
     let built = || {
         if programs {
             Ok(())

@@ -277,6 +277,39 @@ fn one_value_sets_the_registry_of_all_images() {
 }
 
 #[test]
+fn images_are_never_pulled_from_a_strangers_account() {
+    let digest = format!("sha256:{}", "0".repeat(64));
+    let digests = format!("image.digest={digest},sidecar.image.digest={digest}");
+    let always = "image.pullPolicy=Always,sidecar.image.pullPolicy=Always";
+    for (values, expected) in [
+        ("global.imageRegistry=", "Never"),
+        ("image.tag=v9,sidecar.image.tag=v9", "Never"),
+        (always, "Never"),
+        ("global.imageRegistry=example.com", "IfNotPresent"),
+        (
+            &format!("{always},global.imageRegistry=docker.io"),
+            "Always",
+        ),
+        (
+            "image.repository=mine/a,sidecar.image.repository=mine/b",
+            "IfNotPresent",
+        ),
+        (&digests, "IfNotPresent"),
+    ] {
+        let (mut policies, mut notes) = (Vec::new(), Vec::new());
+        for object in rendered(&["--set=protection.enabled=true", "--set", values]) {
+            strings_of(&object, "imagePullPolicy", &mut policies);
+            strings_of(&object, "image-pull-policy", &mut policies);
+            strings_of(&object, "chart.quorate.io/note", &mut notes);
+        }
+        // Those of the operator, of its withdrawal, of `helm test`, and of injected pods.
+        assert_eq!(policies, [expected; 4], "{values}");
+        let says_what_to_set = notes.concat().contains("set global.imageRegistry");
+        assert_eq!(says_what_to_set, expected == "Never", "{values}");
+    }
+}
+
+#[test]
 fn extra_values_reach_the_operators_container() {
     let template = ["--show-only", "templates/operator-deployment.yaml"];
     let deployment = &rendered(&[EVERYTHING, &template].concat())[0];

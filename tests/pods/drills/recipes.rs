@@ -42,7 +42,8 @@ struct Drill {
     because: Option<String>,
     /// What the application answers after a good change.
     shows: Option<String>,
-    /// Whether `make test` runs it. Such drills share the pods of the first one of their recipe.
+    /// Whether `make test-all` runs it. Such drills share the pods of the first one of their
+    /// recipe.
     #[serde(default)]
     quick: bool,
 }

@@ -56,10 +56,10 @@ struct Drill {
     /// Whether its many pods would slow down those of other drills.
     #[serde(default)]
     heavy: bool,
-    /// Whether `make test` runs it.
+    /// Whether `make test-all` runs it.
     #[serde(default)]
     quick: bool,
-    /// As `config`, for `make test` alone.
+    /// As `config`, for `make test-all` alone.
     quick_config: Option<Value>,
     steps: Vec<Step>,
 }

@@ -93,7 +93,7 @@ spec:
   containers:
   - name: sidecar
     image: {{ include "quorate.image" (list . .Values.sidecar.image) }}
-    imagePullPolicy: {{ .Values.sidecar.image.pullPolicy }}
+    imagePullPolicy: {{ include "quorate.pullPolicy" (list . .Values.sidecar.image) }}
     args: [--once, --config={{ $name }}, --namespace={{ $namespace }}, --directory=/files]
     terminationMessagePolicy: FallbackToLogsOnError
     securityContext:

@@ -59,7 +59,7 @@ impl TestEnv {
     /// Stores the Deployment of an operator that serves only the test's namespace.
     fn install_operator(&self, flag: &str) {
         let labels = json!({"app.kubernetes.io/name": "quorate", "app.kubernetes.io/component": "operator",
-            "app.kubernetes.io/version": "0.1.0"});
+            "app.kubernetes.io/version": env!("CARGO_PKG_VERSION")});
         let container = json!({"name": "operator", "image": "operator", "args": [format!("--namespace={}", self.namespace), flag]});
         let spec = json!({"selector": {"matchLabels": labels}, "template": {
             "metadata": {"labels": labels}, "spec": {"serviceAccountName": "default", "containers": [container]}}});

@@ -1,5 +1,5 @@
-//! Follows the README's quick start on an empty cluster with a real node, and then tutorial and
-//! guides. With `PAGES_OF`, these are the pages of a release, beside today's chart and programs.
+//! Follows tutorial and guides after the README's installation. With `PAGES_OF`, these are the
+//! pages of a release with its whole quick start, beside today's chart and programs.
 
 use std::{
     env, fs,
@@ -9,13 +9,14 @@ use std::{
 
 use quorate_harness::{
     Cluster,
-    cluster::{Options, root},
-    images,
-    node::{self, BUSYBOX},
+    cluster::root,
+    node,
     pages::{Shell, section},
     programs::path_of,
     tools,
 };
+
+use crate::site;
 
 const TUTORIAL: &str = "get-started";
 const RELEASES: &str = "tests/compat/releases";
@@ -27,15 +28,20 @@ fn releases() -> Vec<String> {
     names.skip(1).map(str::to_owned).collect()
 }
 
-/// Unpacks the pages of a release, with the changes that the upgrade guide asks of its users.
+/// Unpacks the pages of a release, with the changes that the upgrade guide asks of its users,
+/// and with today's version in the names of images and chart.
 fn unpack(cluster: &Cluster, release: &str) -> PathBuf {
     let folder = cluster.folder().join("pages");
-    let script = r#"mkdir "$1"; git archive "$0" README.md docs | tar -x -C "$1"; cd "$1"
-        [ ! -e "$2" ] || GIT_CEILING_DIRECTORIES=${1%/*} git apply "$2""#;
+    let script = r#"mkdir "$1"; git archive "$0" README.md docs | tar -x -C "$1"
+        version=$(git show "$0:charts/quorate/Chart.yaml" | sed -n 's/^version: //p')
+        cd "$1"
+        [ ! -e "$2" ] || GIT_CEILING_DIRECTORIES=${1%/*} git apply "$2"
+        sed -i -E "s/(quorate[^ ]*[-:])$version/\1$3/" docs/guides/*.md"#;
     let output = Command::new("bash")
         .args(["-eo", "pipefail", "-c", script, release])
         .arg(&folder)
         .arg(root().join(RELEASES).join(release).join("pages.patch"))
+        .arg(env!("CARGO_PKG_VERSION"))
         .current_dir(root())
         .output()
         .unwrap();
@@ -115,18 +121,8 @@ fn follow(cluster: &Cluster, pages: &Path, guide: &str) -> anyhow::Result<()> {
 
 /// Follows the pages of a release or of this checkout on a new cluster. Returns those that fail.
 async fn failing_pages(release: Option<&str>) -> Vec<String> {
-    let options = Options {
-        node: true,
-        ..Options::default()
-    };
-    let cluster = Cluster::with(options).await.unwrap();
-    // A user's cluster pulls these images from registries.
+    let cluster = site::empty().await;
     let node = cluster.node.as_ref().unwrap();
-    for image in images::ours(images::own_profile()).unwrap() {
-        node.import(&image.path).unwrap();
-    }
-    node.tag(BUSYBOX, "docker.io/library/busybox:1.37").unwrap();
-
     let pages = release.map_or_else(|| root().to_owned(), |release| unpack(&cluster, release));
     let mut failed = Vec::new();
     let mut note = |page: &str, followed: anyhow::Result<()>| {
@@ -136,7 +132,10 @@ async fn failing_pages(release: Option<&str>) -> Vec<String> {
             failed.push(page);
         }
     };
-    note("README", quick_start(&cluster, &pages));
+    match release {
+        Some(_) => note("README", quick_start(&cluster, &pages)),
+        None => site::install(&cluster).await,
+    }
     let _registry = node.start_registry().await.unwrap();
     for guide in guides(&pages) {
         note(&guide, follow(&cluster, &pages, &guide));
@@ -145,7 +144,7 @@ async fn failing_pages(release: Option<&str>) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn quick_start_and_guides_work_as_written() {
+async fn tutorial_and_guides_work_as_written() {
     if !node::available() {
         return;
     }
