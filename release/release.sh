@@ -2,7 +2,8 @@
 # Assembles and pushes a release from what build.sh made: docs/reference/releases.md. Runs no build script of
 # a dependency, so a job with credentials may call it. REGISTRY is a host, and may have a path.
 #
-#   release.sh check VERSION                   fails unless crates and chart have this version
+#   release.sh check VERSION                   fails unless crates, chart and clients have it
+#   release.sh settings REGISTRY URL           fails unless a release can be published at these
 #   release.sh index PARTS FOLDER              joins the images in PARTS/*/ into multi-platform ones
 #   release.sh image FOLDER REGISTRY NAME      prints the image of operator or sidecar, by digest
 #   release.sh package FOLDER REGISTRY         adds chart, manifests for kubectl and krew, checksums
@@ -26,9 +27,20 @@ digest() { # FOLDER NAME
 check() {
   local found
   found=$(sed -nE 's/^(version =|version:|appVersion:) "?([^"]*)"?$/\2/p' \
-    "$root/Cargo.toml" "$root/charts/quorate/Chart.yaml" | sort -u | xargs)
+    "$root/Cargo.toml" "$root/charts/quorate/Chart.yaml" "$root/sdk/python/pyproject.toml" | sort -u | xargs)
   [ "$found" = "$1" ] || {
-    echo "The release is $1, but Cargo.toml and Chart.yaml have $found: make them equal" >&2
+    echo "The release is $1, but crates, chart and clients have $found: run release/version.py $1" >&2
+    exit 1
+  }
+}
+
+settings() {
+  [[ $1 =~ ^[a-z0-9-]+[.:][a-z0-9.:-]+(/[a-z0-9._-]+)*$ ]] || {
+    echo "The variable REGISTRY is \"$1\": set it to a host and an optional path, in lower case" >&2
+    exit 1
+  }
+  [ "${2,,}" = "${home,,}" ] || {
+    echo "The release would link to $home, but this repository is $2: see docs/reference/releases.md" >&2
     exit 1
   }
 }
@@ -96,8 +108,9 @@ package() {
   sed -i "/^annotations:/a\\  artifacthub.io/images: '[{name: operator, image: \"$operator\"}, {name: sidecar, image: \"$sidecar\"}]'" \
     "$work/quorate/Chart.yaml"
   "$("$root/hack/helm.sh")" package "$work/quorate" --destination "$out"
-  CHART=$out/quorate-$version.tgz "$root/charts/manifest.sh" >"$out/quorate.yaml"
-  CHART=$out/quorate-$version.tgz "$root/charts/manifest.sh" --set injection.mode=webhook >"$out/quorate-webhook.yaml"
+  CHART=$out/quorate-$version.tgz "$root/charts/manifest.sh" --set protection.enabled=true >"$out/quorate.yaml"
+  CHART=$out/quorate-$version.tgz "$root/charts/manifest.sh" --set protection.enabled=true,injection.mode=webhook \
+    >"$out/quorate-webhook.yaml"
   krew "$out" >"$out/krew.yaml"
   (cd "$out" && rm -f SHA256SUMS && sha256sum -- * >SHA256SUMS)
 }
@@ -111,7 +124,7 @@ push() {
 }
 
 case ${1:-}:$# in
-  check:2 | index:3 | image:4 | package:3 | push:[3-9]) "$@" ;;
+  check:2 | settings:3 | index:3 | image:4 | package:3 | push:[3-9]) "$@" ;;
   *)
     sed -n 's/^#   //p' "$0" >&2
     exit 2

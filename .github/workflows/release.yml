@@ -1,6 +1,5 @@
 # A tag vX.Y.Z becomes a release: images, chart, the one-file manifest, the plugin for each system,
-# SBOMs, and signed checksums. The repository's variable REGISTRY says where images and chart go
-# (host and path); GITHUB_TOKEN, or the secret REGISTRY_TOKEN, opens it.
+# SBOMs, and signed checksums. docs/reference/releases.md lists what the repository must have set.
 #
 # Cargo runs the build scripts of dependencies. So a job that runs it can neither push nor sign, and
 # no job uses a cache. docs/reference/security.md says how users verify a release.
@@ -36,6 +35,7 @@ jobs:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       with: {persist-credentials: false}
     - run: release/release.sh check "${GITHUB_REF_NAME#v}"
+    - run: release/release.sh settings "$REGISTRY" "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
     # Fails too if the database of advisories cannot be fetched.
     - run: make deny advisories
     - run: |
@@ -118,10 +118,12 @@ jobs:
     - uses: actions/attest-build-provenance@e8998f949152b193b063cb0ec769d69d929409be # v2.4.0
       with: {subject-checksums: out/SHA256SUMS}
     - id: push
-      env: {TOKEN: "${{ secrets.REGISTRY_TOKEN || secrets.GITHUB_TOKEN }}"}
+      env:
+        LOGIN: "${{ vars.REGISTRY_USER || github.actor }}"
+        TOKEN: "${{ secrets.REGISTRY_TOKEN || secrets.GITHUB_TOKEN }}"
       run: |
         trap 'docker logout "${REGISTRY%%/*}"' EXIT
-        docker login "${REGISTRY%%/*}" -u "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+        docker login "${REGISTRY%%/*}" -u "$LOGIN" --password-stdin <<<"$TOKEN"
         release/release.sh push out "$REGISTRY" 2>&1 | tee pushed
         cosign sign --yes "$REGISTRY/charts/quorate@$(sed -n 's/^Digest: //p' pushed)"
         for name in operator sidecar; do

@@ -55,6 +55,11 @@ fn a_release_names_its_images_by_digest() {
     let readme = run("tar -xOf out/quorate-*.tgz quorate/README.md");
     assert!(readme.contains("oci://example.com/q/charts"), "{readme}");
     assert!(!readme.contains("released yet"), "{readme}");
+    for name in ["quorate", "quorate-webhook"] {
+        let manifest = run(&format!("cat out/{name}.yaml"));
+        assert!(manifest.contains("- --protect-workloads"), "{name}");
+        assert!(!manifest.contains("imagePullPolicy: Never"), "{name}");
+    }
     // Helm has rendered the manifest from the packaged chart.
     let manifest = run("cat out/quorate.yaml");
     for name in ["operator", "sidecar"] {
@@ -78,6 +83,45 @@ fn a_release_names_its_images_by_digest() {
         windows["sha256"],
         run("echo plugin | sha256sum | cut -c -64")
     );
+}
+
+#[test]
+fn a_release_stops_early_at_a_wrong_setting() {
+    let settings =
+        |registry, home| tools::script("release/release.sh", &["settings", registry, home]);
+    let home = env!("CARGO_PKG_REPOSITORY");
+    settings("example.com:5000/team", home).unwrap();
+    for registry in [
+        "",
+        "team",
+        "example.com/",
+        "example.com/Team",
+        "https://example.com",
+    ] {
+        let error = settings(registry, home).unwrap_err().to_string();
+        assert!(error.contains("REGISTRY"), "{error}");
+    }
+    let error = settings("example.com", "https://example.com/fork").unwrap_err();
+    assert!(error.to_string().contains(home), "{error}");
+}
+
+#[test]
+fn raising_the_version_leaves_no_old_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let run = |commands: &str| shell(folder.path(), commands);
+    run(&format!(
+        "(cd '{}' && git ls-files -z | tar -c --null --ignore-failed-read -T -) | tar -x
+        git init --quiet && git add .
+        release/version.py 98.7.6 && release/version.py next
+        release/release.sh check 98.8.0
+        cargo tree --locked --offline --workspace --depth 0",
+        root().display()
+    ));
+    let images_and_charts = run(
+        r"git grep -hoP 'quorate\S*[-:]\K\d+\.\d+\.\d+' -- '*.md' '*.yaml' \
+        '*Containerfile' ':!*upgrade-notes.md' ':!CHANGELOG.md' | sort -u",
+    );
+    assert_eq!(images_and_charts, "98.8.0");
 }
 
 /// Returns how code of others could get at a workflow's credentials.

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_harness::{
     Cluster,
     cluster::{Options, root},
+    installation::until_it_protects,
     node::BUSYBOX,
     pages::{Shell, section},
 };
@@ -41,6 +42,9 @@ async fn main() -> Result<()> {
     for heading in ["The plugin", "With Helm", "With kubectl"] {
         let outcomes = shell.follow(section(&page, heading).context(heading)?)?;
         ensure!(outcomes > 0, "{heading} shows no outcome");
+        if heading == "With kubectl" {
+            until_it_protects(&cluster).await?;
+        }
         println!("{heading}: works as written");
         // The API server starts the cache of a kind at its first use, and until that is ready, it
         // fails to delete the kind's objects. If its retry then meets a conflict, it forgets the
@@ -65,6 +69,7 @@ async fn main() -> Result<()> {
         kubectl exec deployment/hello -c app -- grep hello /etc/quorate/hello/app.yaml",
         root().join("docs/examples/hello.yaml").display(),
     ))?;
-    println!("quorate-webhook.yaml: an injected pod has its file");
+    until_it_protects(&cluster).await?;
+    println!("quorate-webhook.yaml: an injected pod has its file, and workloads are protected");
     Ok(())
 }
