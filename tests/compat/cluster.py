@@ -44,9 +44,11 @@ def http(url: str, body: Json = None, headers: dict[str, str] | None = None) -> 
         return str(reply.read().decode())
 
 
-def own_address() -> str:
+def own_address(*, second: bool = False) -> str:
     """Returns a loopback address that no other process uses, for servers with a fixed port."""
-    return ".".join(map(str, [127, *(os.getpid() + (1 << 16)).to_bytes(3, "big")]))
+    # A process id has at most 22 bits.
+    number = os.getpid() + (1 << 16) + (second << 23)
+    return ".".join(map(str, [127, *number.to_bytes(3, "big")]))
 
 
 def kubectl(*arguments: str | Path, stdin: str = "") -> str:

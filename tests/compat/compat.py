@@ -1,7 +1,7 @@
 """Checks that this checkout offers all that the releases did: docs/development/compatibility.md.
 
 compat.py MESSAGES          checks; MESSAGES is cargo's JSON output of the tests' build
-compat.py MESSAGES NAME     records this checkout as a release
+compat.py MESSAGES NAME     records this checkout as a release, and raises the version
 """
 
 import json
@@ -26,10 +26,13 @@ ROOT = HERE.parent.parent
 BUILD = ROOT / "target/debug"
 CRDS = ROOT / "crds"
 RELEASES = HERE / "releases"
+VERSION = ROOT / "release/version.py"
 OLDEST = "178283b"
 PROGRAMS = ("kubectl-quorate", "quorate-operator", "quorate-sidecar")
 CRATES = ("quorate_client", "quorate_coordination", "quorate_crds")
 CONTROL_PLANES = 3
+# The recordings of protected workloads, each with its scripts record_NAME.py and replay_NAME.py.
+PROTECTED = ("workloads", "verdicts")
 # The seconds between the recording of protected workloads and each replay, which takes minutes.
 AGES = (300,)
 
@@ -69,9 +72,13 @@ def replayed(script: str, *arguments: str | Path) -> Facts:
 
 def start_replays(pool: ThreadPoolExecutor, release: str) -> list[Future[Facts]]:
     """Starts the replays of all that a release has stored, the longest first."""
-    workloads = RELEASES / release / "workloads.json"
-    ages = AGES if workloads.exists() else ()
-    replays = [pool.submit(replayed, "replay_workloads.py", workloads, str(age)) for age in ages]
+    files = [RELEASES / release / f"{name}.json" for name in PROTECTED]
+    replays = [
+        pool.submit(replayed, f"replay_{file.stem}.py", file, str(age))
+        for file in files
+        if file.exists()
+        for age in AGES
+    ]
     script = "replay_oldest.py" if release == OLDEST else "replay.py"
     return [*replays, pool.submit(replayed, script, CRDS, RELEASES / release / "stored.json")]
 
@@ -111,7 +118,8 @@ def add(messages: Path, release: str) -> None:
         sys.exit(f"{release} is recorded already, and a release never changes")
     (RELEASES / release).mkdir(exist_ok=True)
     on_cluster("record.py", CRDS, RELEASES / release / "stored.json")
-    on_cluster("record_workloads.py", RELEASES / release / "workloads.json")
+    for name in PROTECTED:
+        on_cluster(f"record_{name}.py", RELEASES / release / f"{name}.json")
     with ThreadPoolExecutor(CONTROL_PLANES) as pool:
         replays = start_replays(pool, release)
         facts.write(RELEASES / release / "offered.json", offered(messages) | shown(replays))
@@ -119,6 +127,8 @@ def add(messages: Path, release: str) -> None:
         print(release, file=order)
     commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT)
     (ROOT / "hack/skew-base").write_bytes(commit)
+    # With the same version, an upgrade would keep the image of the released operator.
+    subprocess.check_call([VERSION, "next"])
 
 
 def main(arguments: list[str]) -> None:

@@ -29,10 +29,10 @@ class Application(ThreadingTCPServer):
 
     allow_reuse_address = daemon_threads = True
 
-    def __init__(self, programs: Programs) -> None:
-        self.address = own_address()
+    def __init__(self, programs: Programs, address: str = "", status: int = 200) -> None:
+        self.address = address or own_address()
         super().__init__((self.address, PORT), Handler)
-        self.status = 200
+        self.status = status
         self.requests: list[tuple[str, str]] = []
         programs.enter_context(self)
         threading.Thread(target=self.serve_forever, daemon=True).start()

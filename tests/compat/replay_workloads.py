@@ -34,6 +34,7 @@ from workloads import (
 )
 
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d")
+RETRY = re.compile(rf"retryAt\W+{TIME.pattern}")
 # These commands only read, so they must show the values that the release showed.
 READS = (
     *(f"status {reference(name)}" for name in RESTING | BAKING | REJECTED),
@@ -49,15 +50,15 @@ def moved(text: str, by: timedelta) -> str:
 
 
 def time_since(text: str) -> timedelta:
-    """Returns the whole seconds since the last time in a text."""
+    """Returns the whole seconds since the last time in a text, other than that of a retry."""
     now = datetime.now(UTC).replace(tzinfo=None, microsecond=0)
-    return now - datetime.fromisoformat(max(TIME.findall(text)))
+    return now - datetime.fromisoformat(max(TIME.findall(RETRY.sub("", text))))
 
 
-def read(programs: Programs, shift: timedelta) -> Facts:
+def read(programs: Programs, shift: timedelta, lines: tuple[str, ...] = READS) -> Facts:
     """Returns what the plugin shows, with the times of the recording."""
     found: Facts = {}
-    for line in READS:
+    for line in lines:
         document = json.loads(moved(json.dumps(programs.plugin(line)), -shift))
         found |= outputs.of_json(f"output `{line}`", document, exact=True)
     return found
@@ -120,13 +121,21 @@ def change_the_sources() -> None:
     until_modes("rejected-db", "three")
 
 
-def main(build: Path, file: Path, age: timedelta) -> None:
-    """Replays, and prints the facts."""
-    shift = time_since(file.read_text()) - age
-    objects = json.loads(moved(file.read_text(), shift))
+def load(text: str, age: timedelta) -> tuple[dict[str, Json], timedelta]:
+    """Stores a recording and installs the chart. Returns the objects, and how far times moved."""
+    shift = time_since(text) - age
+    objects = json.loads(moved(text, shift))
     put(objects)
     install()
     expect_all_fields(objects, stored_workloads(), set())
+    return objects, shift
+
+
+def main(build: Path, file: Path, age: timedelta) -> None:
+    """Replays, and prints the facts."""
+    # A retry would come in the middle of these checks. replay_verdicts.py has one that is due.
+    text = RETRY.sub(lambda retry: moved(retry[0], timedelta(days=1)), file.read_text())
+    objects, shift = load(text, age)
     with Programs(build) as programs:
         found = read(programs, shift)
         # The negative control: to the operator, these have other content than their pods.

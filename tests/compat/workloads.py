@@ -5,7 +5,7 @@ import os
 import subprocess
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
@@ -20,6 +20,10 @@ CONTROLLERS = "deployment,replicaset,statefulset,daemonset,garbagecollector"
 KINDS = "deployments,statefulsets,daemonsets"
 # With this value of MODE, the application crashes at its start.
 BAD = "bad"
+# With this one, it is ready, and only a gate sees its errors.
+ERRORS = "errors"
+# The addresses of pods without and with errors.
+ADDRESSES = (own_address(), own_address(second=True))
 # The seconds between two looks. Waits span bake times, and each call of kubectl costs CPU time.
 PAUSE = 1.0
 
@@ -30,16 +34,19 @@ BAKING = {"baking-web": "Deployment", "baking-db": "StatefulSet"}
 REJECTED = {"rejected-web": "Deployment", "rejected-db": "StatefulSet"}
 CONTROLS = {"control-web": "Deployment", "control-db": "StatefulSet"}
 WORKLOADS = UNCHANGED | RESTING | BAKING | REJECTED | CONTROLS
+# Those of record_verdicts.py.
+JUDGED = dict.fromkeys(("halted", "closed", "held", "gated", "retried"), "Deployment")
+KIND_OF = WORKLOADS | JUDGED
 
 
 def replicas(name: str) -> int:
     """Returns the number of a workload's pods. There is one node."""
-    return 1 if WORKLOADS[name] == "DaemonSet" else 2
+    return 1 if KIND_OF[name] == "DaemonSet" else 2
 
 
 def manifest(name: str) -> list[Json]:
     """Returns a protected workload and its sources."""
-    kind, labels = WORKLOADS[name], {"app": name}
+    kind, labels = KIND_OF[name], {"app": name}
     container = {
         "name": "app",
         "image": "none",
@@ -71,7 +78,7 @@ def manifest(name: str) -> list[Json]:
 
 def reference(name: str) -> str:
     """Returns a workload as kubectl and the plugin name it."""
-    return f"{WORKLOADS[name].lower()}/{name}"
+    return f"{KIND_OF[name].lower()}/{name}"
 
 
 def set_mode(name: str, mode: str) -> None:
@@ -91,7 +98,7 @@ def is_ready(status: Json) -> bool:
     return any((one["type"], one["status"]) == ("Ready", "True") for one in conditions)
 
 
-def until_phase(names: dict[str, str], phase: str, revision: int) -> None:
+def until_phase(names: Collection[str], phase: str, revision: int) -> None:
     """Waits until the configs of these workloads have a phase and a revision."""
 
     def have_it() -> bool:
@@ -135,7 +142,7 @@ def source_of(pod: Json) -> str:
 
 
 class Kubelet:
-    """Reports each new pod as ready or as crashing, by the ConfigMap that it names."""
+    """Reports each new pod as ready or as crashing, by its image and its ConfigMap."""
 
     def __init__(self, programs: Programs) -> None:
         # The workload and the mode of each pod that was started.
@@ -159,8 +166,10 @@ class Kubelet:
         """Writes the status of a new pod."""
         mode = get("configmap", source_of(pod))["data"]["MODE"]
         self.started.append((pod["metadata"]["labels"]["app"], mode))
-        now, works = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}", mode != BAD
-        container: Json = {"name": "app", "image": "none", "imageID": "", "ready": works}
+        # An image with the name of a mode has its effect.
+        image = pod["spec"]["containers"][0]["image"]
+        now, works = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}", BAD not in (mode, image)
+        container: Json = {"name": "app", "image": image, "imageID": "", "ready": works}
         if works:
             container |= {"restartCount": 0, "state": {"running": {"startedAt": now}}}
         else:
@@ -169,8 +178,13 @@ class Kubelet:
                 "state": {"waiting": {"reason": "CrashLoopBackOff"}},
                 "lastState": {"terminated": {"exitCode": 1, "startedAt": now, "finishedAt": now}},
             }
-        ready = {"type": "Ready", "status": str(works), "lastTransitionTime": now}
-        status = {"phase": "Running", "conditions": [ready], "containerStatuses": [container]}
+        serves = works and not pod["spec"].get("readinessGates")
+        conditions = [
+            {"type": name, "status": str(is_so), "lastTransitionTime": now}
+            for name, is_so in (("Ready", serves), ("ContainersReady", works))
+        ]
+        status = {"phase": "Running", "conditions": conditions, "containerStatuses": [container]}
+        status["podIP"] = ADDRESSES[ERRORS in (mode, image)]
         # With the uid, the patch cannot reach a successor of the same name.
         patch = json.dumps({"metadata": {"uid": pod["metadata"]["uid"]}, "status": status})
         name = pod["metadata"]["name"]
@@ -204,9 +218,10 @@ def start_operator(programs: Programs) -> None:
     """Starts the operator with the chart's arguments and rights, and waits until it is called."""
     template = get("deployment/quorate-operator", "--namespace", SYSTEM)["spec"]["template"]
     container = template["spec"]["containers"][0]
-    replaced = ("--leader-elect", "--listen", "--webhook-listen")
+    replaced = ("--leader-elect", "--listen", "--webhook-listen", "--allowed-destinations")
     arguments = [one for one in container["args"] if not one.startswith(replaced)]
     arguments.append(f"--webhook-listen={own_address()}:{container['ports'][1]['containerPort']}")
+    arguments.append(f"--allowed-destinations={','.join(ADDRESSES)}")
     kubeconfig = json.loads(kubectl("config", "view", "--flatten", "--output=json"))
     account = template["spec"]["serviceAccountName"]
     kubeconfig["users"][0]["user"]["as"] = f"system:serviceaccount:{SYSTEM}:{account}"

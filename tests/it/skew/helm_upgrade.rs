@@ -140,7 +140,13 @@ async fn old_sidecars_keep_their_files_and_locks() {
     let api = sidecar.api_address().await.unwrap();
     let held = lock(&api, "POST", "");
 
+    let image = || {
+        let deployment = cluster.get("deployment", SYSTEM, "quorate-operator");
+        deployment["spec"]["template"]["spec"]["containers"][0]["image"].clone()
+    };
+    let old_image = image();
     deploy(&cluster, &chart(), "--reset-then-reuse-values").unwrap();
+    assert_ne!(image(), old_image, "the old operator would keep running");
     old_operator.process.kill();
     let _operator = operator(&env, &new_build()).await;
     let deployment = cluster.get("deployment", SYSTEM, "quorate-operator");

@@ -1,0 +1,79 @@
+"""`replay_verdicts.py BUILD FILE AGE`: as replay_workloads.py, for record_verdicts.py."""
+
+import json
+import sys
+from datetime import timedelta
+from pathlib import Path
+
+from cluster import Programs, expect, get, kubectl, until
+from facts import Json
+from record_verdicts import HALTED, STORED_ADDRESSES, answer_gates, stopped, with_addresses
+from replay_workloads import load, read, restarts
+from workloads import (
+    ADDRESSES,
+    ERRORS,
+    JUDGED,
+    PAUSE,
+    Kubelet,
+    reference,
+    running,
+    set_mode,
+    until_modes,
+    until_phase,
+)
+
+READS = tuple(
+    f"{command} {reference(name)}" for command in ("status", "history") for name in JUDGED
+)
+
+
+def keep_the_verdicts(before: dict[str, Json], kubelet: Kubelet) -> None:
+    """Halts and the held source stand, while a new change passes and a stored retry fails."""
+    set_mode("gated", "three")
+    until_phase(["gated"], "Published", 3)
+    until_modes("gated", "three")
+    until_phase(["retried"], "RolledBack", 5)
+    restarted = {finding.split()[0] for finding in restarts(before, kubelet)}
+    expect("the restarted workloads", restarted, {"gated", "retried"})
+    expect("the stopped workloads", stopped(), {*HALTED, "held"})
+
+
+def replace_pods() -> None:
+    """The successor of a pod that failed its gate gets no traffic, and no pod a held source."""
+    kubectl("delete", "pods", "--selector=quorate.io/halted")
+    until("the successor", lambda: get("pods", "--selector=quorate.io/halted")["items"], PAUSE)
+    kubectl("delete", "pods", "--selector=app=held")
+    until_modes("held", "one")
+    until_modes("closed", "one", "one", "not ready")
+
+
+def change_all() -> None:
+    """Corrections arrive, and the stored gate takes a bad change back."""
+    for name in HALTED:
+        kubectl("set", "image", reference(name), "app=corrected")
+    set_mode("held", "two")
+    set_mode("gated", ERRORS)
+    for name in HALTED:
+        kubectl("rollout", "status", reference(name), "--timeout=2m")
+        until_modes(name, "one")
+    until_modes("held", "two")
+    until_phase(["gated"], "RolledBack", 5)
+    until_modes("gated", "three")
+    expect("the stopped workloads", stopped(), set())
+
+
+def main(build: Path, file: Path, age: timedelta) -> None:
+    """Replays, and prints the facts."""
+    objects, shift = load(with_addresses(file.read_text(), STORED_ADDRESSES, ADDRESSES), age)
+    with Programs(build) as programs:
+        found = read(programs, shift, READS)
+        answer_gates(programs)
+        with running(programs) as kubelet:
+            keep_the_verdicts(objects, kubelet)
+            replace_pods()
+            change_all()
+    print(json.dumps(found))
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]), Path(sys.argv[2]), timedelta(seconds=int(sys.argv[3])))
