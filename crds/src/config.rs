@@ -384,7 +384,7 @@ pub enum Format {
     Ini,
 }
 
-/// How keys with dots are read. Nested: a.b is the key b in the object a, and a[0] the first item
+/// How keys with dots are read. Nested: a.b is the key b in the object a, and `a[0]` the first item
 /// of the list a. Literal: keys stay as they are written. By default, Nested for .properties
 /// documents and Literal for all others.
 #[derive(schemars::JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

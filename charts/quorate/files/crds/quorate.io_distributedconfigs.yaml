@@ -517,7 +517,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     keys:
                       description: |-
-                        How keys with dots are read. Nested: a.b is the key b in the object a, and a[0] the first item
+                        How keys with dots are read. Nested: a.b is the key b in the object a, and `a[0]` the first item
                         of the list a. Literal: keys stay as they are written. By default, Nested for .properties
                         documents and Literal for all others.
                       enum:

@@ -1,7 +1,7 @@
 //! `erase`: deletes the copies, records and revisions that hold earlier values of a Secret.
 //!
 //! 1. Reads the Secret, the pods, the configs, and what Quorate has stored in the namespace.
-//! 2. [`plan`] sorts what holds an earlier value into objects that can go and objects in use.
+//! 2. `plan` sorts what holds an earlier value into objects that can go and objects in use.
 //! 3. Deletes the former, and names the users of the latter.
 //!
 //! Prints no value. An interrupted run is completed by the next one.

@@ -1,5 +1,5 @@
-//! What admission changes: the stamp and the wait of a workload's [`template`], and the references
-//! of each [`pod`]. [`content`] chooses what a new version gets.
+//! What admission changes: the stamp and the wait of a workload's `template`, and the references
+//! of each `pod`. `content` chooses what a new version gets.
 //!
 //! Guarantees that a pod is led only to copies that have its version's content, and to all of them
 //! or none. Callers are not authenticated, so a request only chooses a stored version of a
