@@ -16,6 +16,8 @@ release/release.sh index target/dist/parts $out
 release/build.sh plugin $out "$(release/release.sh image $out $registry sidecar)"
 release/notices.py >$out/NOTICES.txt
 release/release.sh package $out $registry
-cargo run --locked --quiet -p quorate-harness --bin try-release $out
+# With the whole workspace, the libraries are those of the tests.
+cargo build --locked --quiet --workspace --bin try-release
+target/debug/try-release $out
 du -h --apparent-size $out/*
 echo "Left to the workflow: other platforms than $(rustc --print host-tuple), SBOMs and signatures"
