@@ -39,4 +39,5 @@ ${no_pods:-}  make test-all   the other end-to-end tests, chart and policies, gu
   make check      formatting, linters and links
   make soak       long random searches, and outages in real time
 END
+[ $status = 0 ] || printf '\nThe tests have FAILED, as listed above.\n'
 exit $status

@@ -225,13 +225,23 @@ fn child() {
     }
 }
 
+/// Writes a file and keeps its mode. A published one is read-only for everybody but root.
+fn overwrite(path: &Path, text: impl AsRef<[u8]>) -> io::Result<()> {
+    let Ok(before) = fs::metadata(path) else {
+        return fs::write(path, text);
+    };
+    fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
+    fs::write(path, text)?;
+    fs::set_permissions(path, before.permissions())
+}
+
 /// The negative control: rewrites files where they are.
 fn in_place(disk: &Faulty, directory: &Path) -> io::Result<()> {
     let data = directory.join("..data");
     for (path, text) in new() {
         fs::create_dir_all(data.join(&path).parent().unwrap())?;
         disk.step()?;
-        fs::write(data.join(&path), text)?;
+        overwrite(&data.join(&path), text)?;
     }
     disk.step()?;
     fs::remove_file(data.join("removed"))?;
@@ -381,7 +391,7 @@ fn a_changed_file_is_detected_at_start() {
     let writer = AtomicWriter::new(RealDisk, directory.path().into());
     publish(&writer, &head(2, &new())).unwrap();
     assert_eq!(writer.verified().map(|p| p.revision), Some(2));
-    fs::write(directory.path().join("..data/a.yaml"), "torn").unwrap();
+    overwrite(&directory.path().join("..data/a.yaml"), "torn").unwrap();
     assert_eq!(writer.verified(), None);
     start(directory.path(), &head(2, &new()));
     whole_and_tidy(directory.path());

@@ -9,6 +9,7 @@ use std::{
     fs::{self, File},
     net::TcpListener,
     ops::Range,
+    path::PathBuf,
     process,
     sync::{Mutex, PoisonError},
 };
@@ -22,12 +23,18 @@ const PORTS: Range<u16> = 10_000..30_000;
 /// on its port.
 static LOCKS: Mutex<Vec<(u16, File)>> = Mutex::new(Vec::new());
 
+/// Each user has a folder, because nobody else could write to one that root has made.
+fn lock_folder() -> PathBuf {
+    let user = rustix::process::geteuid().as_raw();
+    env::temp_dir().join(format!("quorate-ports-{user}"))
+}
+
 /// Returns ports on which no other server listens or will listen while this process runs.
 ///
 /// # Errors
 /// Fails when all ports are taken, or the folder of their locks cannot be written.
 pub fn reserve(count: usize) -> Result<Vec<u16>> {
-    let folder = env::temp_dir().join("quorate-ports");
+    let folder = lock_folder();
     fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
     let mut locks = LOCKS.lock().unwrap_or_else(PoisonError::into_inner);
     // Processes begin at different ports, so that they seldom meet.
@@ -60,7 +67,7 @@ mod tests {
     #[test]
     fn a_reserved_port_is_given_once_and_locked() {
         let ports = [reserve(3).unwrap(), reserve(2).unwrap()].concat();
-        let lock = env::temp_dir().join("quorate-ports");
+        let lock = lock_folder();
         for (index, port) in ports.iter().enumerate() {
             assert!(PORTS.contains(port) && !ports[..index].contains(port));
             let other = File::open(lock.join(port.to_string())).unwrap();
