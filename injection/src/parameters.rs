@@ -22,7 +22,8 @@ pub const SETTINGS: [&str; 12] = [
 ];
 
 /// The parameters that a pod cannot override.
-const FIXED: [&str; 4] = ["image", "image-pull-policy", "listen", "log-format"];
+const FIXED: [&str; 4] = ["image", PULL_POLICY, "listen", "log-format"];
+const PULL_POLICY: &str = "image-pull-policy";
 
 /// The kind of the startup probe: `exec`, or `http` for an image that may be too old for that. The
 /// ConfigMaps of older charts lack it.
@@ -44,15 +45,9 @@ pub struct MissingParameter(pub &'static str);
 /// Whether a node would ask Docker Hub's account `quorate`, which is not the project's, for an
 /// image. With a digest, the source does not matter. The chart's `_helpers.tpl` has the same rule.
 fn is_unpublished(image: &str) -> bool {
-    image.starts_with("quorate/") && !image.contains('@')
-}
-
-fn default_pull_policy(image: &str) -> &'static str {
-    if is_unpublished(image) {
-        "Never"
-    } else {
-        "IfNotPresent"
-    }
+    let hosts = ["docker.io/", "index.docker.io/", "registry-1.docker.io/"];
+    let on_hub = hosts.iter().find_map(|host| image.strip_prefix(host));
+    on_hub.unwrap_or(image).starts_with("quorate/") && !image.contains('@')
 }
 
 impl Default for Parameters {
@@ -64,7 +59,7 @@ impl Default for Parameters {
         ));
         let all = [
             ("image", image),
-            ("image-pull-policy", default_pull_policy(image)),
+            (PULL_POLICY, "IfNotPresent"),
             ("listen", "0.0.0.0"),
             ("log-format", "text"),
             (PROBE, "exec"),
@@ -86,6 +81,7 @@ impl Default for Parameters {
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .collect(),
         )
+        .with_safe_pull_policy()
     }
 }
 
@@ -108,21 +104,27 @@ impl Parameters {
             .chain([Ok(probe)])
             .chain(value(&AUTO_STARTUP).ok().map(Ok))
             .collect::<Result<_, _>>()
-            .map(Self)
+            .map(|all| Self(all).with_safe_pull_policy())
+    }
+
+    fn with_safe_pull_policy(mut self) -> Self {
+        if is_unpublished(self.get("image")) {
+            self.0.insert(PULL_POLICY.into(), "Never".into());
+        }
+        self
     }
 
     /// Replaces the image by one of any version.
     #[must_use]
     pub fn with_image(mut self, image: String) -> Self {
         // The policy of an unpublished image is nobody's choice, so another image does not get it.
-        if is_unpublished(self.get("image")) || is_unpublished(&image) {
-            let policy = default_pull_policy(&image);
-            self.0.insert("image-pull-policy".into(), policy.into());
+        if is_unpublished(self.get("image")) {
+            self.0.insert(PULL_POLICY.into(), "IfNotPresent".into());
         }
         self.0.insert("image".into(), image);
         self.0.insert(PROBE.into(), "http".into());
         self.0.remove(AUTO_STARTUP);
-        self
+        self.with_safe_pull_policy()
     }
 
     /// Returns the value of a parameter.
@@ -142,11 +144,16 @@ mod tests {
     fn only_an_unpublished_image_is_never_pulled() {
         let default = Parameters::default();
         assert_eq!(default.get("image-pull-policy"), "Never");
+        let mut of_older_chart = json!({"data": default.0});
+        of_older_chart["data"][PULL_POLICY] = "IfNotPresent".into();
+        assert_eq!(Parameters::of(&of_older_chart).as_ref(), Ok(&default));
         let mut chosen = default.clone().with_image("mine:1".into());
         chosen.0.insert("image-pull-policy".into(), "Always".into());
         for (before, image, policy) in [
             (&default, "example.com/quorate/sidecar:1", "IfNotPresent"),
             (&default, "quorate/sidecar@sha256:01", "IfNotPresent"),
+            (&default, "docker.io/quorate/quorate-sidecar:9", "Never"),
+            (&default, "docker.io/mine/sidecar:9", "IfNotPresent"),
             (&chosen, "mine:2", "Always"),
             (&chosen, "quorate/quorate-sidecar:9", "Never"),
         ] {

@@ -65,7 +65,7 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ include "quorate.serviceAccoun
      injection/src/parameters.rs has the same rule. */}}
 {{- define "quorate.isUnpublished" -}}
 {{- $name := include "quorate.image" . }}
-{{- if and (hasPrefix "quorate/" $name) (not (contains "@" $name)) }}true{{ end }}
+{{- if and (regexMatch `^((index\.|registry-1\.)?docker\.io/)?quorate/` $name) (not (contains "@" $name)) }}true{{ end }}
 {{- end }}
 
 {{/* An image's pull policy, with the arguments of "quorate.image". */}}
@@ -74,6 +74,6 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ include "quorate.serviceAccoun
 {{- end }}
 
 {{- define "quorate.unpublishedAdvice" -}}
-Images without a registry are never pulled, because their names on Docker Hub are not Quorate's.
+Images are never pulled from Docker Hub's account quorate, because it is not the project's.
 If pods show ErrImageNeverPull, push the images to your registry and set global.imageRegistry.
 {{- end }}

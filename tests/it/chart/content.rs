@@ -285,9 +285,10 @@ fn images_are_never_pulled_from_a_strangers_account() {
         ("global.imageRegistry=", "Never"),
         ("image.tag=v9,sidecar.image.tag=v9", "Never"),
         (always, "Never"),
+        ("global.imageRegistry=docker.io", "Never"),
         ("global.imageRegistry=example.com", "IfNotPresent"),
         (
-            &format!("{always},global.imageRegistry=docker.io"),
+            &format!("{always},global.imageRegistry=example.com"),
             "Always",
         ),
         (
