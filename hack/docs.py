@@ -22,7 +22,7 @@ from urllib.parse import unquote
 ROOT = Path(__file__).resolve().parent.parent
 WIDTH = 100
 GENERATED = {"docs/reference/api.md"}
-REPOSITORY = re.compile(r"https://github\.com/quorate/quorate/(?:blob|tree)/[^/]+/")
+REPOSITORY = re.compile(re.escape("https://github.com/quorate/quorate") + "/(?:blob|tree)/[^/]+/")
 
 FENCE = re.compile(r"\s*(```+|~~~+)")
 ITEM = re.compile(r"(\s*)([-*+]|\d+[.)])(\s+)")
@@ -135,6 +135,9 @@ def links(names):
             for page in PAGE.finditer(text):
                 check(name, text.count("\n", 0, page.start()) + 1, page[0], ROOT)
     summary = without_code(text_of("docs/SUMMARY.md"))
+    if "/" in LINK.search(summary)[1]:
+        problems.append("docs/SUMMARY.md: the first page must be in docs itself, because mdBook "
+                        "copies it there without changing its links")
     listed = {link[1] for link in LINK.finditer(summary)}
     for name in names:
         page = name.removeprefix("docs/")
