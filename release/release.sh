@@ -39,6 +39,10 @@ settings() {
     echo "The variable REGISTRY is \"$1\": set it to a host and an optional path, in lower case" >&2
     exit 1
   }
+  case $1 in *docker.io | *docker.io/* | ghcr.io)
+    echo "The variable REGISTRY is \"$1\": name a path that you own, on a host that allows nested names" >&2
+    exit 1
+  esac
   [ "${2,,}" = "${home,,}" ] || {
     echo "The release would link to $home, but this repository is $2: see docs/reference/releases.md" >&2
     exit 1

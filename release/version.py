@@ -21,7 +21,7 @@ PLACES = (
     (("docs/reference/releases.md",), r"^"),
     (
         ("*Containerfile", "*.md", "tests/injection", ":!*upgrade-notes.md", ":!CHANGELOG.md"),
-        r"quorate\S*(?:[-:]|/tags/v)",
+        r"quorate\S*[-:]|@refs/tags/v",
     ),
 )
 

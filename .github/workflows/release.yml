@@ -140,5 +140,7 @@ jobs:
         subject-name: "${{ vars.REGISTRY }}/quorate/quorate-sidecar"
         subject-digest: "${{ needs.index.outputs.sidecar }}"
     - id: publish
-      run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes out/*
+      run: |
+        [[ $GITHUB_REF_NAME == *-* ]] && is_candidate=true || is_candidate=false
+        gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes --prerelease="$is_candidate" out/*
       env: {GH_TOKEN: "${{ secrets.GITHUB_TOKEN }}"}

@@ -94,6 +94,7 @@ fn a_release_stops_early_at_a_wrong_setting() {
     for registry in [
         "",
         "team",
+        "docker.io/team",
         "example.com/",
         "example.com/Team",
         "https://example.com",
