@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use quorate_crds::head::{Bundle, BundleFile, Head};
 use quorate_sidecar::files::{atomic_writer::AtomicWriter, disk::RealDisk};
 
-use crate::support::test_env;
+use crate::support::{files::overwrite, test_env};
 
 const PUBLICATIONS: i64 = 1_000;
 const BYTES: usize = 20_000;
@@ -59,7 +59,11 @@ fn atomically(writer: &AtomicWriter<RealDisk>, revision: i64) {
 /// The negative control: rewrites the files of the active set.
 fn in_place(writer: &AtomicWriter<RealDisk>, revision: i64) {
     for name in ["a", "b"] {
-        fs::write(writer.directory().join("..data").join(name), text(revision)).unwrap();
+        overwrite(
+            &writer.directory().join("..data").join(name),
+            text(revision),
+        )
+        .unwrap();
     }
 }
 
@@ -93,11 +97,13 @@ fn hammer(publish: impl Fn(&AtomicWriter<RealDisk>, i64)) -> Result<usize, Strin
     let directory = tempfile::tempdir().unwrap();
     let writer = AtomicWriter::new(RealDisk, directory.path().to_owned());
     atomically(&writer, 1);
-    let (ended, reads) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let (publishers, reads) = (Arc::new(()), AtomicUsize::new(0));
     thread::scope(|scope| {
+        // A panic drops this too, so that the reader ends and the test does not hang.
+        let publisher = Arc::clone(&publishers);
         let reader = scope.spawn(|| {
             let mut seen = std::collections::BTreeSet::new();
-            while !ended.load(Ordering::Relaxed) {
+            while Arc::strong_count(&publishers) > 1 {
                 seen.insert(read_set(directory.path())?);
                 reads.fetch_add(1, Ordering::Relaxed);
             }
@@ -115,7 +121,7 @@ fn hammer(publish: impl Fn(&AtomicWriter<RealDisk>, i64)) -> Result<usize, Strin
             publish(&writer, revision);
             read_twice();
         }
-        ended.store(true, Ordering::Relaxed);
+        drop(publisher);
         reader.join().unwrap()
     })
 }

@@ -22,6 +22,8 @@ use rustix::{
     process::{Signal, getpid, kill_process, umask},
 };
 
+use crate::support::files::overwrite;
+
 /// Lets `steps` system calls succeed. Then it ends the process, or fails every write as a full disk
 /// does.
 struct Faulty {
@@ -223,16 +225,6 @@ fn child() {
     } else {
         publish(&AtomicWriter::new(disk, directory.into()), &head(2, &new())).unwrap();
     }
-}
-
-/// Writes a file and keeps its mode. A published one is read-only for everybody but root.
-fn overwrite(path: &Path, text: impl AsRef<[u8]>) -> io::Result<()> {
-    let Ok(before) = fs::metadata(path) else {
-        return fs::write(path, text);
-    };
-    fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
-    fs::write(path, text)?;
-    fs::set_permissions(path, before.permissions())
 }
 
 /// The negative control: rewrites files where they are.

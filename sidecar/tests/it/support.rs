@@ -1,5 +1,6 @@
 //! Shared test support.
 
+pub mod files;
 pub mod local_api;
 pub mod program;
 pub mod test_env;
