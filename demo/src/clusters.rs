@@ -217,8 +217,16 @@ impl QuorumDemo {
             self.version,
             began.elapsed().as_millis()
         );
+        // A status follows the files.
+        let revision = |config: &Value| config["status"]["agreement"]["revision"].as_u64();
+        let latest = revision(&self.members[0].get("dcfg", "web"));
         for member in &self.members {
-            let agreed = member.get("dcfg", "web")["status"]["agreement"].clone();
+            let is_current = |config: &Value| revision(config) >= latest;
+            let shown = member
+                .cluster
+                .until(("dcfg", "default", "web"), "its status", is_current);
+            let config = Box::pin(shown).await?;
+            let agreed = &config["status"]["agreement"];
             println!(
                 "   {}: revision {} of {}",
                 member.name, agreed["revision"], agreed["origin"]
