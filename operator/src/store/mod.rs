@@ -207,8 +207,8 @@ impl Store {
         if entry.withheld.is_some() {
             return;
         }
-        for rival in self.protections.config_changed(&key, Some(&config)) {
-            self.queue.add(rival);
+        for due in self.protections.config_changed(&key, Some(&config)) {
+            self.queue.add(due);
         }
         match entry.config.replace(Arc::clone(&config)) {
             Some(known) if has_same_intent(&known, &config) => {

@@ -58,6 +58,7 @@ pub struct Lack {
 
 /// A config with `spec.workload`.
 struct Protector {
+    uid: Option<String>,
     workload: WorkloadRef,
     /// Whether the annotation made it, and its creation time. The lowest protects the workload.
     rank: (bool, Option<Timestamp>),
@@ -96,10 +97,12 @@ pub fn is_generated(config: &DistributedConfig) -> bool {
 }
 
 impl Protections {
-    /// Records a config or its deletion. Returns the other configs of the same workloads.
+    /// Records a config or its deletion. Returns the configs that may have begun or ceased to
+    /// protect their workload, which need a run.
     pub(super) fn config_changed(&self, key: &Key, new: Option<&DistributedConfig>) -> Vec<Key> {
         let new = new.and_then(|config| {
             Some(Protector {
+                uid: config.uid(),
                 workload: config.spec.workload.as_ref()?.reference(),
                 rank: (
                     is_generated(config),
@@ -109,18 +112,22 @@ impl Protections {
             })
         });
         let mut inner = self.inner.lock();
-        let old = inner.configs.get(key);
-        if old.map(|of| (&of.workload, of.rank)) == new.as_ref().map(|of| (&of.workload, of.rank)) {
-            return Vec::new();
-        }
-        let old = inner.configs.remove(key);
-        let workloads = old.iter().chain(&new).map(|of| &of.workload);
-        let rivals = workloads.flat_map(|workload| inner.configs_of(&key.namespace, workload));
-        let rivals = rivals.collect();
-        inner.configs.extend(new.map(|new| (key.clone(), new)));
+        let due = match (inner.configs.get_mut(key), new) {
+            (None, None) => return Vec::new(),
+            // A config gains or loses its owner at any time, also during a run. Its state stays,
+            // since that run would otherwise take the workload for deleted.
+            (Some(known), Some(new)) if known.uid == new.uid && known.workload == new.workload => {
+                if known.rank == new.rank {
+                    return Vec::new();
+                }
+                known.rank = new.rank;
+                inner.configs_of(&key.namespace, &new.workload)
+            }
+            (_, new) => inner.replace(key, new),
+        };
         drop(inner);
         self.touch(&key.namespace);
-        rivals
+        due
     }
 
     /// Records that a workload has changed, and returns its configs.
@@ -260,6 +267,16 @@ impl Protections {
 }
 
 impl Inner {
+    /// Returns the other configs of the old and the new workload.
+    fn replace(&mut self, key: &Key, new: Option<Protector>) -> Vec<Key> {
+        let old = self.configs.remove(key);
+        let workloads = old.iter().chain(&new).map(|config| &config.workload);
+        let rivals = workloads.flat_map(|workload| self.configs_of(&key.namespace, workload));
+        let rivals = rivals.collect();
+        self.configs.extend(new.map(|new| (key.clone(), new)));
+        rivals
+    }
+
     fn within(&self, namespace: &str) -> impl Iterator<Item = (&Key, &Protector)> {
         let first = Key {
             namespace: namespace.to_owned(),

@@ -96,6 +96,43 @@ async fn a_standby_forgets_changes_that_the_leader_handled() {
     }
 }
 
+/// The config that the annotation on the StatefulSet `web` stands for.
+fn generated_config() -> DistributedConfig {
+    let owner = serde_json::json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "web", "uid": "w"});
+    serde_json::from_value(serde_json::json!({
+        "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig",
+        "metadata": {"name": "statefulset-web", "namespace": "n", "uid": "u", "generation": 1, "ownerReferences": [owner]},
+        "spec": {"workload": {"kind": "StatefulSet", "name": "web"}}
+    }))
+    .unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_config_that_changes_its_owner_keeps_its_workload_and_runs_again() {
+    let generated = generated_config();
+    let [mut orphan, mut applied, mut successor] = [(); 3].map(|()| generated_config());
+    orphan.metadata.owner_references = None;
+    let last_applied = "kubectl.kubernetes.io/last-applied-configuration";
+    applied.metadata.annotations = Some([(last_applied.into(), "{}".into())].into());
+    successor.metadata.uid = Some("other".into());
+    for (case, before, after, keeps_state, runs_again) in [
+        ("unchanged", &generated, &generated, true, false),
+        ("adopted", &orphan, &generated, true, true),
+        ("orphaned", &generated, &orphan, true, true),
+        ("taken over by a user", &generated, &applied, true, true),
+        ("created again", &generated, &successor, false, true),
+    ] {
+        let (store, key) = (store(), Key::of(before));
+        store.config_applied(before.clone());
+        assert!(is_due(&store).await);
+        store.protections.amend(&key, |known| known.is_fresh = true);
+
+        store.config_applied(after.clone());
+        let outcome = (store.protections.get(&key).is_fresh, is_due(&store).await);
+        assert_eq!(outcome, (keeps_state, runs_again), "{case}");
+    }
+}
+
 /// A store with one config, whose first run is over.
 async fn with_config() -> Store {
     let store = store();
