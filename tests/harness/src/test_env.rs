@@ -231,9 +231,22 @@ impl Drop for TestEnv<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             print_logs(self.directory.path());
+            print_own_lines(self);
             self.cluster.print_logs();
         }
     }
+}
+
+/// Prints what a shared operator has logged about a test's namespace. When a wait runs out, the end
+/// of that log is about other tests.
+fn print_own_lines(env: &TestEnv<'_>) {
+    let Ok(log) = std::fs::read_to_string(env.cluster.folder().join("operator.log")) else {
+        return;
+    };
+    let prefix = format!("{}/", env.namespace);
+    let own: Vec<_> = log.lines().filter(|line| line.contains(&prefix)).collect();
+    let own = crate::cluster::tail(&own.join("\n"));
+    println!("last lines of the operator about {}:\n{own}", env.namespace);
 }
 
 /// Returns a condition of a config's status.
