@@ -128,7 +128,7 @@ pub fn references(pod: &Value) -> Vec<Reference> {
         let Some(name) = inner[field].as_str().filter(|name| is_name(name)) else {
             return;
         };
-        let is_required = inner["optional"] != true && !place.is_replaced;
+        let is_required = inner["optional"] != true && place.is_required;
         let keys = items(&inner["items"]).map(|(_, item)| item).chain([inner]);
         let keys = keys.filter_map(|item| item["key"].as_str());
         let keys: BTreeSet<_> = keys.map(str::to_owned).collect();
@@ -148,6 +148,7 @@ pub fn references(pod: &Value) -> Vec<Reference> {
         });
     };
     let variables = Use {
+        is_required: true,
         is_read_once: true,
         ..Use::default()
     };
@@ -180,6 +181,8 @@ pub fn references(pod: &Value) -> Vec<Reference> {
         let is_partial =
             |mount: &&&Value| mount["subPath"].is_string() || mount["subPathExpr"].is_string();
         let place = Use {
+            // Kubelet sets up only the volumes that a container mounts.
+            is_required: !own.is_empty() && !replaced.contains(name),
             is_read_once: own.iter().any(is_partial),
             is_replaced: replaced.contains(name),
             // A container that admission adds later may mount a volume that none of these does.

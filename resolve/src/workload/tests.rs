@@ -50,7 +50,7 @@ fn pod() -> Value {
                 "envFrom": [{"configMapRef": {"name": "env"}}],
                 "env": [{"value": "plain"}, {"valueFrom": {"secretKeyRef": {"name": "db", "key": "pw"}}},
                         {"valueFrom": {"configMapKeyRef": {"name": "files", "key": "a"}}}],
-                "volumeMounts": [{"name": "part", "subPath": "b"}, {"name": "both"}],
+                "volumeMounts": [{"name": "part", "subPath": "b"}, {"name": "both"}, {"name": "plain"}],
             }],
             "volumes": [
                 {"name": "part", "configMap": {"name": "files", "items": [{"key": "b"}]}},
@@ -62,6 +62,21 @@ fn pod() -> Value {
             ],
         },
     })
+}
+
+#[test]
+fn a_volume_that_no_container_mounts_requires_nothing() {
+    let required = |list: &str, mount: &str| {
+        let map = json!({"name": "old", "items": [{"key": "gone"}]});
+        let volumes = json!([{"name": "plain", "configMap": map}, {"name": "both", "projected": {"sources": [{"configMap": map}]}}]);
+        let pod =
+            json!({"spec": {list: [{"volumeMounts": [{"name": mount}]}], "volumes": volumes}});
+        let usage = &uses(&pod)[&source("configmap/old")];
+        (usage.is_required, usage.required_keys.len())
+    };
+    assert_eq!(required("containers", "other"), (false, 0));
+    assert_eq!(required("containers", "plain"), (true, 1));
+    assert_eq!(required("initContainers", "both"), (true, 1));
 }
 
 #[test]
