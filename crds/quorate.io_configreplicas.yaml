@@ -115,6 +115,12 @@ spec:
                   (head).
                 maxLength: 64
                 type: string
+              refusedBy:
+                description: What has refused a pod's new files.
+                enum:
+                - Check
+                - ReloadHook
+                type: string
               reloadError:
                 description: Why reloads fail, if the hook is to blame and not the content.
                 maxLength: 1024

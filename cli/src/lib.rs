@@ -26,6 +26,7 @@ pub mod outcome;
 mod overload;
 pub mod patch;
 pub mod pause;
+mod pending;
 pub mod pointer;
 pub mod printer;
 mod protection;

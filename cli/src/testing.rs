@@ -95,6 +95,7 @@ pub fn replica(pod: &str, state: ReplicaState, message: Option<&str>) -> ConfigR
         applied_at: None,
         reloading_revision: None,
         reload_error: None,
+        refused_by: None,
         features: Vec::new(),
     };
     ConfigReplica::of_pod("shop", spec)

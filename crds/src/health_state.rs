@@ -47,6 +47,15 @@ pub struct HealthState {
     /// The digest of the protected workload's pod spec during the last bake time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub baked_code: Option<String>,
+    /// The gates that a protected workload's pods fail with content that has worked.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub failing_gates: BTreeSet<String>,
+    /// How many of its pods ran without being ready before the last change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub standbys: Option<usize>,
+    /// How many do so now, which the next change is compared with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_standbys: Option<usize>,
 }
 
 /// A change of one source that was rolled back.
@@ -67,6 +76,12 @@ pub struct RejectedSource {
     /// For a ConfigMap, the digests of the Secrets that were last tried without it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tried_without: Vec<String>,
+    /// The digest of the source that failed after this one, and was then tried together with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tried_with: Option<String>,
+    /// Whether it is released for such a trial.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_on_joint_trial: bool,
 }
 
 /// A pod template that a deploy tool has brought, and whose first pods have failed.
@@ -81,10 +96,13 @@ pub struct FailedRelease {
     pub cause: RollbackCause,
     /// The same for people.
     pub reason: String,
+    /// When it first failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_at: Option<Timestamp>,
     /// Since when the Deployment shows the failure in the condition that deploy tools read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub told_at: Option<Timestamp>,
-    /// Whether its pods are kept from getting traffic, because they are ready and fail a gate.
+    /// Whether its pods are kept from running, because they would be ready and get traffic.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_closed: bool,
 }

@@ -127,7 +127,12 @@ pub const LAYOUT: &str = "quorate.io/layout";
 pub const SETTINGS: &str = "quorate.io/settings";
 /// Annotation of a Deployment whose release has failed: a digest of that pod template.
 pub const FAILED_TEMPLATE: &str = "quorate.io/failed-template";
-/// Label and readiness gate of the pods that a halted release keeps from getting traffic.
+/// Annotation of a protected workload's config: `REVISION/HASH` of a change to take back, although
+/// it has passed its bake time.
+pub const UNDO: &str = "quorate.io/undo";
+/// Annotation of a Deployment with a canary: the fields of its strategy that are lowered meanwhile.
+pub const LOWERED: &str = "quorate.io/lowered";
+/// Label and scheduling gate of the pods that a halted release keeps from running.
 pub const HALTED: &str = "quorate.io/halted";
 /// The condition of a protected workload whose pods do not run what was applied. It exists only
 /// while it is False.

@@ -79,6 +79,11 @@ pub struct ConfigReplicaSpec {
     #[schemars(length(max = 1024))]
     pub message: Option<String>,
 
+    /// What has rejected the revision: the pre-publish check, or the application by a reload hook.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::skew::if_known")]
+    pub refused_by: Option<Refuser>,
+
     /// The pod's Lamport clock at this write, which is higher than every stamp it had read.
     #[serde(default)]
     pub lamport: i64,
@@ -124,6 +129,15 @@ pub enum ReplicaState {
     #[serde(other)]
     #[schemars(skip)]
     Unknown,
+}
+
+/// What has refused a pod's new files.
+#[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Refuser {
+    /// The pre-publish check, so the application has not seen them.
+    Check,
+    /// The application, after the switch.
+    ReloadHook,
 }
 
 impl ConfigReplica {

@@ -69,13 +69,7 @@ async fn protect(cluster: &Cluster) -> Result<Value> {
     println!("   (the demo plays Kubernetes' controllers and the node)");
     let client = cluster.client().await?;
     pods::admit(&client).await?;
-    for mut object in api::objects("docs/examples/protect.yaml")? {
-        // A bake time lasts until the probe could have failed three times. The example's timeout
-        // suits a busy node, and would make that over half a minute.
-        let timeout = "/spec/template/spec/containers/0/readinessProbe/timeoutSeconds";
-        if let Some(seconds) = object.data.pointer_mut(timeout) {
-            *seconds = 1.into();
-        }
+    for object in api::objects("docs/examples/protect.yaml")? {
         api::apply(&client, &object).await?;
     }
     let old = next_version(cluster, "old", &Value::Null).await?;

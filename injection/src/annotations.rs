@@ -105,7 +105,7 @@ const TABLE: &[Row] = &[
     setting(&["quorate.io/settle-time", "quorate.io/bake-time"],
         "^([0-9]{1,4}[hms]){1,3}$",
         "must be a duration such as 30s or 1m30s"),
-    setting(&["quorate.io/gate-http"],
+    setting(&["quorate.io/gate-http", "quorate.io/gate-metrics"],
         "^[1-9][0-9]{0,4}(/[!-~]*)?$",
         "must be a port and a path, such as 8080/health"),
     setting(&["quorate.io/labels"],

@@ -10,6 +10,8 @@ use serde_json::{Value, json};
 
 use super::{annotations, problems::matches};
 
+const GATE_METRICS: &str = "quorate.io/gate-metrics";
+
 /// The most sources in a list, and the most labels.
 const MAX_SOURCES: usize = 64;
 const MAX_LABELS: usize = 16;
@@ -49,6 +51,8 @@ pub struct Settings {
     pub level: Option<Level>,
     /// The fields of the config's spec that the others set; null if none does.
     pub spec: Value,
+    /// The port and the path at which the default gate reads metrics.
+    pub metrics: Option<(u16, String)>,
     /// A warning for each annotation that is ignored.
     pub warnings: Vec<String>,
 }
@@ -72,6 +76,13 @@ impl Settings {
             let Some(value) = given.find(|value| !value.is_empty()) else {
                 continue;
             };
+            if name == GATE_METRICS
+                && matches(value, pattern)
+                && let Some(address) = address(value, "metrics")
+            {
+                settings.metrics = Some(address);
+                continue;
+            }
             match field(name, value, pattern) {
                 Some(([section, key], value)) => settings.spec[section][key] = value,
                 None => (settings.warnings).push(format!("{name} has no effect: it {message}")),
@@ -133,10 +144,15 @@ fn labels<'a>(items: &BTreeSet<&'a str>) -> Option<BTreeMap<&'a str, &'a str>> {
 }
 
 fn gate(value: &str) -> Option<Value> {
-    let (port, path) = value.split_once('/').unwrap_or((value, ""));
-    let port: u16 = port.parse().ok()?;
-    let http = json!({"port": port, "path": format!("/{path}")});
-    (path.len() < MAX_PATH).then(|| json!({"name": "http", "http": http}))
+    let (port, path) = address(value, "")?;
+    Some(json!({"name": "http", "http": {"port": port, "path": path}}))
+}
+
+/// Splits `8080/health` into the port and the path.
+fn address(value: &str, default_path: &str) -> Option<(u16, String)> {
+    let (port, path) = value.split_once('/').unwrap_or((value, default_path));
+    let port = port.parse().ok()?;
+    (path.len() < MAX_PATH).then(|| (port, format!("/{path}")))
 }
 
 #[cfg(test)]
@@ -144,6 +160,21 @@ mod tests {
     use quorate_crds::{DistributedConfigSpec, WorkloadKind};
 
     use super::*;
+
+    #[test]
+    fn one_annotation_names_the_metrics() {
+        for (value, path) in [
+            ("9090", "/metrics"),
+            ("9090/actuator/prometheus", "/actuator/prometheus"),
+        ] {
+            let settings =
+                Settings::of(&json!({"metadata": {"annotations": {GATE_METRICS: value}}}));
+            assert_eq!(
+                (settings.metrics, settings.spec),
+                (Some((9090, path.to_owned())), Value::Null)
+            );
+        }
+    }
 
     #[test]
     fn annotations_fill_the_spec_and_the_workloads_own_come_first() {
@@ -183,6 +214,8 @@ mod tests {
             ("settle-time", "60"),
             ("bake-time", "soon"),
             ("gate-http", "70000/"),
+            ("gate-metrics", "70000/"),
+            ("gate-metrics", "/metrics"),
             ("gate-http", "http://web/"),
             ("labels", "team"),
             ("labels", "quorate.io/kind=head"),

@@ -79,6 +79,8 @@ pub enum Reason {
     RestartFailed,
     /// A workload cannot be restarted.
     RestartBlocked,
+    /// Another protected workload has taken back the change of a Secret that this one runs with.
+    SecretsDiffer,
     /// Somebody holds a workload on older content.
     RestartHeld,
     /// Sources have changes that are not published.
@@ -150,6 +152,7 @@ impl Reason {
             Self::Restarting => "Restarting",
             Self::RestartFailed => "RestartFailed",
             Self::RestartBlocked => "RestartBlocked",
+            Self::SecretsDiffer => "SecretsDiffer",
             Self::RestartHeld => "RestartHeld",
             Self::ChangesWaiting => "ChangesWaiting",
             Self::RenewalNeeded => "RenewalNeeded",

@@ -3,6 +3,8 @@
 
 mod aftermath;
 mod autoscaler;
+mod canary;
+mod choices;
 mod governance;
 mod releases;
 mod rights;
@@ -109,7 +111,9 @@ async fn start_operator(cluster: &Cluster) -> Program {
         .unwrap()
         .iter()
         .filter_map(Value::as_str);
-    let alone = given.filter(|argument| !argument.starts_with("--leader-elect"));
+    let alone = given.filter(|argument| {
+        !argument.starts_with("--leader-elect") && !argument.starts_with("--allowed-destinations")
+    });
     let arguments: Vec<&str> = alone.chain([listen.as_str()]).collect();
     let kubeconfig = cluster
         .kubeconfig_of("quorate-system:quorate-operator")
@@ -251,13 +255,25 @@ fn status(is_ready: bool) -> Value {
     json!({"status": {"phase": "Running", "conditions": [ready], "containerStatuses": [container]}})
 }
 
+/// The same with an address that passes gates, if the name of the pod's image begins with `good`.
+fn status_of(pod: &Value, is_ready: bool) -> Value {
+    let (mut patch, image) = (
+        status(is_ready),
+        pod["spec"]["containers"][0]["image"].as_str(),
+    );
+    if image.is_some_and(|image| image.starts_with("good")) {
+        patch["status"]["podIP"] = json!("127.0.0.1");
+    }
+    patch
+}
+
 fn report(env: &TestEnv<'_>, pod: &Value, is_ready: bool) {
     let path = format!(
         "/api/v1/namespaces/{}/pods/{}/status",
         env.namespace,
         name_of(pod)
     );
-    env.cluster.merge(&path, &status(is_ready)).unwrap();
+    env.cluster.merge(&path, &status_of(pod, is_ready)).unwrap();
 }
 
 /// Applies the Deployment `web`, and returns its pod when that is known to work.

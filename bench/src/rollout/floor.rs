@@ -123,6 +123,7 @@ impl ReplicaWriter {
             applied_at: None,
             reloading_revision: None,
             reload_error: None,
+            refused_by: None,
             features: vec![ConfigReplica::GZIP.into()],
         };
         let put = PostParams::default();

@@ -8,6 +8,17 @@
 {{- if or .Values.workloads.enabled .Values.protection.enabled }}true{{ end }}
 {{- end }}
 
+{{/*
+CEL: a write changes nothing of a Deployment's strategy but to restore a lowered default or, if the argument is true, to lower one.
+*/}}
+{{- define "quorate.protection.onlyPaces" -}}
+dyn(object).spec.strategy.type == dyn(oldObject).spec.strategy.type && ['maxSurge', 'maxUnavailable'].all(field,
+{{- $new := "string(dyn(dyn(object).spec.strategy.?rollingUpdate[?field].orValue('')))" }}
+{{- $old := replace "object" "oldObject" $new }} {{ $new }} == {{ $old }} ||
+{{- if . }} {{ $old }} == '25%' && {{ $new }}.matches('^(1|1?[0-9]%)$') ||{{ end }} {{ $new }} == '25%' &&
+{{- "" }} dyn(oldObject).metadata.?annotations[?'quorate.io/lowered'].orValue('').contains(field) && {{ $old }}.matches('^(1|1?[0-9]%)$'))
+{{- end }}
+
 {{/* The webhooks of protection. They fail open, so no pod and no release depends on the operator. */}}
 {{- define "quorate.protection.webhooks" -}}
 {{- $resources := list }}
@@ -31,6 +42,10 @@
   - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
   {{- else }}
   sideEffects: None
+  {{- if eq $subject "workload" }}
+  # Only the final template shows whether a write is a release.
+  reinvocationPolicy: IfNeeded
+  {{- end }}
   rules:
   {{- if eq $subject "status" }}
   - {apiGroups: [apps], apiVersions: [v1], resources: [deployments/status], operations: [UPDATE], scope: Namespaced}
@@ -71,10 +86,11 @@
   - name: has-no-stamp
     expression: "!object.spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue()"
   {{- else }}
-  - name: has-no-stamp-or-another-template
+  - name: has-no-stamp-or-another-rollout
     expression: >-
       !object.spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue() ||
-      oldObject != null && object.spec.template != oldObject.spec.template
+      oldObject != null && ['template', 'minReadySeconds', 'strategy', 'progressDeadlineSeconds'].exists(field,
+      dyn(object.spec)[?field] != dyn(oldObject.spec)[?field])
   - name: is-annotated-or-had-a-stamp
     expression: >-
       object.metadata.?annotations[?'quorate.io/protect'].hasValue() ||

@@ -92,7 +92,7 @@
 {{- if include "quorate.restarts" . }}
 {{- range .Values.workloads.kinds }}
 # (workloads.enabled, protection.enabled) Restarts them. A policy restricts the patch to Quorate's
-# annotations of the pod template, and to minReadySeconds.
+# annotations of the pod template, to minReadySeconds, and to the defaults of a strategy.
 - apiGroups: [{{ eq . "Rollout" | ternary "argoproj.io" "apps" }}]
   resources: [{{ lower . }}s]
   verbs: [get, list, watch, patch]

@@ -87,21 +87,21 @@ spec:
   {{- end }}
   - name: commands
     expression: >-
-      ['abort', 'retry', 'promote', 'force-promote', 'allow'].filter(command, object != null &&
+      ['abort', 'undo', 'retry', 'promote', 'force-promote', 'allow'].filter(command, object != null &&
       !(object.metadata.?annotations[?('quorate.io/' + command)].orValue('') in ['', oldObject.metadata.?annotations[?('quorate.io/' + command)].orValue('')]))
   validations:
   - expression: >-
-      object == null || !('abort' in variables.commands) && !('retry' in variables.commands) &&
+      object == null || !('undo' in variables.commands) && !('retry' in variables.commands) &&
       object.metadata.?annotations[?'quorate.io/paused'] == oldObject.metadata.?annotations[?'quorate.io/paused'] &&
       object.spec.?workload == oldObject.spec.?workload || variables.mayPatch
     message: >-
-      this config protects a workload that you may not patch, so you cannot abort, retry or pause its changes, or change
+      this config protects a workload that you may not patch, so you cannot undo, retry or pause its changes, or change
       spec.workload: ask for this right, or let somebody who has it do so
     reason: Forbidden
   # An approver needs no other right.
   - expression: variables.commands.size() == 0 || variables.mayPatch || authorizer.requestResource.check('resume').allowed()
     message: >-
-      this config protects a workload that you may not patch, so promoting or allowing a change requires the verb resume on
+      this config protects a workload that you may not patch, so aborting, promoting or allowing a change requires the verb resume on
       distributedconfigs: ask for one of these rights
     reason: Forbidden
   # An owner that does not exist has the config deleted.

@@ -79,7 +79,8 @@ spec:
     reason: Forbidden
   # With spec.agreement, content can come from a cluster without these rules.
   - expression: >-
-      object.metadata.?annotations[?'quorate.io/allow'].orValue('') in ['', oldObject.metadata.?annotations[?'quorate.io/allow'].orValue('')] &&
+      ['quorate.io/allow', 'quorate.io/undo'].all(command,
+      object.metadata.?annotations[?command].orValue('') in ['', oldObject.metadata.?annotations[?command].orValue('')]) &&
       dyn(oldObject.spec).validation.transitions.all(rule, rule in dyn(object.spec).?validation.?transitions.orValue([])) &&
       (!has(object.spec.pin) || object.spec.?pin == oldObject.spec.?pin) &&
       object.spec.?agreement == oldObject.spec.?agreement || variables.mayResume

@@ -22,7 +22,7 @@ spec:
   # Both directions, for fields that are added and fields that are removed.
   - name: pairs
     expression: '[[dyn(object), dyn(oldObject)], [dyn(oldObject), dyn(object)]]'
-  # The first new pods of a protected Deployment wait by minReadySeconds.
+  # The first new pods of a protected Deployment wait by minReadySeconds, and are few by its strategy.
   - name: isProtected
     expression: >-
       {{ .Values.protection.enabled }} && dyn(object).?spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue()
@@ -31,8 +31,8 @@ spec:
   # The API server itself counts the templates of a DaemonSet in an annotation.
   {{- range $path, $free := dict
     "metadata" "key in ['annotations', 'generation', 'managedFields']"
-    "metadata.?annotations" "key == 'deprecated.daemonset.template.generation'"
-    "spec" "key == 'template' || key == 'minReadySeconds' && variables.isProtected && request.kind.kind == 'Deployment'"
+    "metadata.?annotations" "key == 'deprecated.daemonset.template.generation' || key == 'quorate.io/lowered' && variables.isProtected"
+    "spec" "key == 'template' || key in ['minReadySeconds', 'strategy'] && variables.isProtected && request.kind.kind == 'Deployment'"
     "spec.?template" "key == 'metadata'"
     "spec.?template.?metadata" "key == 'annotations'"
     "spec.?template.?metadata.?annotations" "key.startsWith('quorate.io/revision.') || key.startsWith('outputs.quorate.io/') || key == 'quorate.io/stamp' && variables.isProtected" }}
@@ -42,6 +42,10 @@ spec:
     message: Quorate's operator may only change the annotations quorate.io/revision.CONFIG, outputs.quorate.io/CONFIG and quorate.io/stamp of a pod template, not {{ replace "?" "" $path }}
     reason: Forbidden
   {{- end }}
+  - expression: >-
+      request.kind.kind != 'Deployment' || {{ include "quorate.protection.onlyPaces" true }}
+    message: Quorate's operator may only lower the defaults of a Deployment's strategy, and restore them
+    reason: Forbidden
 ---
 {{ include "quorate.policyBinding" (list . "restarts") }}
 {{- end }}

@@ -34,10 +34,11 @@ spec:
       condition.type in ['quorate.io/Accepted', 'Progressing'] || condition in pair[1].?status.?conditions.orValue([])))
     message: Quorate's operator may only change the conditions quorate.io/Accepted and Progressing of a workload
     reason: Forbidden
+  # Advancing currentRevision ends a loop in which a StatefulSet makes and deletes the same outdated pod.
   {{- range $path, $free := dict
     "metadata" "key in ['annotations', 'managedFields']"
     "metadata.?annotations" "key == 'quorate.io/failed-template'"
-    "status" "key == 'conditions'" }}
+    "status" "key == 'conditions' || key == 'currentRevision' && dyn(object).status.?currentRevision == dyn(oldObject).status.?updateRevision" }}
   - expression: >-
       !variables.isSmall || variables.pairs.all(pair, pair[0].?{{ $path }}.orValue({}).all(key, {{ $free }} ||
       pair[0].?{{ $path }}[?key] == pair[1].?{{ $path }}[?key]))

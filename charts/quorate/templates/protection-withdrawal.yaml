@@ -54,10 +54,14 @@ spec:
       condition.type in ['quorate.io/Accepted', 'Progressing'] || condition in pair[1].?status.?conditions.orValue([])))
     message: Quorate's withdrawal may only change the conditions quorate.io/Accepted and Progressing
     reason: Forbidden
+  - expression: >-
+      request.kind.kind != 'Deployment' || {{ include "quorate.protection.onlyPaces" false }}
+    message: Quorate's withdrawal may only restore the defaults of a strategy that a canary has lowered
+    reason: Forbidden
   {{- range $path, $free := dict
     "metadata" "key in ['annotations', 'generation', 'managedFields']"
-    "metadata.?annotations" "key == 'quorate.io/failed-template'"
-    "spec" "key == 'minReadySeconds' && !dyn(object).spec.?minReadySeconds.hasValue()"
+    "metadata.?annotations" "key in ['quorate.io/failed-template', 'quorate.io/lowered']"
+    "spec" "key == 'strategy' || key == 'minReadySeconds' && !dyn(object).spec.?minReadySeconds.hasValue()"
     "status" "key == 'conditions'" }}
   - expression: >-
       variables.pairs.all(pair, pair[0].?{{ $path }}.orValue({}).all(key, {{ $free }} ||

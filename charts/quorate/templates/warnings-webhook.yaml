@@ -59,7 +59,7 @@ webhooks:
       ['quorate.io/config', 'quorate.io/api'].exists(name, {{ $pod }}.?metadata.?annotations[?name].hasValue()) ||
       {{- end }}
       [dyn(object), {{ $pod }}].exists(holder, holder.?metadata.?labels[?'quorate.io/protect'].hasValue() ||
-      ['protect', 'protected', 'protection', 'live', 'copied', 'settle-time', 'bake-time', 'gate-http', 'labels'].exists(name,
+      ['protect', 'protected', 'protection', 'live', 'copied', 'settle-time', 'bake-time', 'gate-http', 'gate-metrics', 'labels'].exists(name,
       holder.?metadata.?annotations[?('quorate.io/' + name)].hasValue()))
   {{- end }}
 {{- end }}

@@ -1,7 +1,8 @@
-//! `rollback`, `undo` and `unpin`, which set and remove `spec.pin`.
+//! `rollback`, `undo` and `unpin`, which set and remove `spec.pin`. For a protected workload,
+//! `undo` rejects one change instead, so that later changes still arrive.
 
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, HistoryEntry, Phase};
+use quorate_crds::{DistributedConfig, HistoryEntry, Phase, names};
 use serde_json::json;
 
 use crate::{
@@ -12,7 +13,8 @@ use crate::{
     exit::{CliError, Exit, Result},
     intent::Intent,
     options::{FollowArgs, RollbackArgs, UndoArgs},
-    patch::PatchPlan,
+    patch::{PatchPlan, set_annotation},
+    pending,
     printer::{ActionResult, note},
 };
 
@@ -55,7 +57,7 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
         options.follow,
     );
     let config = target.cluster.config(target.name).await?;
-    let status = config.status.unwrap_or_default();
+    let status = config.status.clone().unwrap_or_default();
     if to.is_none() && (status.candidate.is_some() || status.baking_since.is_some()) {
         return abort(target, follow).await;
     }
@@ -79,6 +81,22 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
         })?;
         return Ok(Exit::Ok);
     }
+    let can_reject = config.spec.workload.is_some() && config.spec.pin.is_none() && to.is_none();
+    if let Some((revision, hash)) = status.revision.zip(status.hash).filter(|_| can_reject) {
+        let value = format!("{revision}/{hash}");
+        let intent = Intent {
+            revision: Some(target_revision(&config, None)?),
+            plan: Box::new(move |config| Ok(set_annotation(config, names::UNDO, Some(&value)))),
+            effect: Box::new(|config| {
+                format!(
+                    "the last change is taken back, and the next one is tried as usual; `kubectl quorate retry {}` brings it back",
+                    config.name_any()
+                )
+            }),
+        };
+        let (_, change) = intent.apply(target.cluster, target.name).await?;
+        return report(target, change, Goal::Undone { revision }, follow).await;
+    }
     rollback(
         target,
         &RollbackArgs {
@@ -96,11 +114,32 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
 /// Fails when the config does not exist, or cannot be changed.
 pub async fn unpin(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
     let (config, mut change) = unpin_intent().apply(target.cluster, target.name).await?;
-    if !change.changed {
+    if let Some(revision) = undone(&config).filter(|_| !change.changed) {
+        // The operator may not have acted yet, so the request is withdrawn as well.
+        let annotations = json!({names::UNDO: null, names::RETRY: revision.to_string()});
+        let intent = Intent {
+            revision: None,
+            plan: Box::new(move |_| {
+                Ok(PatchPlan::Merge(
+                    json!({"metadata": {"annotations": annotations}}),
+                ))
+            }),
+            effect: Box::new(|_| "the change that was undone is tried again".to_owned()),
+        };
+        (_, change) = intent.apply(target.cluster, target.name).await?;
+    } else if !change.changed {
         let inputs = inputs(config.spec.workload.is_some());
         change.effect = format!("not pinned: the content of the {inputs} is published");
     }
     report(target, change, Goal::Finished, follow).await
+}
+
+/// The revision that `undo` has taken back, or is about to.
+fn undone(config: &DistributedConfig) -> Option<i64> {
+    let (status, revision) = (config.status.as_ref()?, pending::undone_revision(config)?);
+    [status.rolled_back, status.revision]
+        .contains(&Some(revision))
+        .then_some(revision)
 }
 
 pub(super) fn unpin_intent() -> Intent {

@@ -9,7 +9,7 @@ use kube::{
     runtime::watcher::{self, Event},
 };
 use quorate_client::{Raw, error_chain};
-use quorate_crds::{CandidateStatus, DistributedConfig, Phase};
+use quorate_crds::{CandidateStatus, DistributedConfig, Phase, RestartState, RestartStatus};
 
 use crate::{
     cluster::Cluster,
@@ -39,6 +39,11 @@ pub enum Goal {
         /// The revision of the candidate.
         revision: i64,
     },
+    /// A change that had passed is taken back, and the pods have the earlier content.
+    Undone {
+        /// The revision of that change.
+        revision: i64,
+    },
     /// Rejected content is rolled out again, and this rollout ends.
     Retried {
         /// The revision that was rejected.
@@ -57,13 +62,26 @@ impl Goal {
         let baking = baking_revision(&status);
         let candidate = status.candidate.map(|candidate| candidate.revision);
         let finished = match ConfigOutcome::of(config) {
+            _ if crate::pending::has_command(config) => None,
             ConfigOutcome::InProgress => None,
             // These pods may still reject the revision.
             ConfigOutcome::Ready if status.pods.is_some_and(|pods| pods.pending > 0) => None,
             outcome => Some(outcome.exit()),
         };
         match self {
-            Self::Finished => finished,
+            Self::Undone { revision } if status.revision == Some(revision) => {
+                finished.filter(|_| config.spec.suspend)
+            }
+            Self::Undone { .. } if status.phase == Some(Phase::RolledBack) => {
+                let is_going_on = |restart: &RestartStatus| {
+                    matches!(
+                        restart.state,
+                        RestartState::Pending | RestartState::Restarting
+                    )
+                };
+                (!status.restarts.iter().any(is_going_on)).then_some(Exit::Ok)
+            }
+            Self::Finished | Self::Undone { .. } => finished,
             Self::Delivered if finished != Some(Exit::Ok) => finished,
             Self::Delivered => ConfigOutcome::after_restarts(config).map(ConfigOutcome::exit),
             Self::Aborted { revision } if candidate == Some(revision) => None,

@@ -14,7 +14,7 @@ use crate::{
         rollout_of,
     },
     observe::{ReadError, logs, pods},
-    store::{Assessment, HeadSnapshot, Store},
+    store::{Assessment, HeadSnapshot, StepState, Store},
 };
 
 /// The oldest list of pods that is used during a rollout.
@@ -59,8 +59,9 @@ pub(super) async fn decide_run(
         };
         let decision = decide(&context);
         if let Some(progress) = &decision.progress
-            && let Some(mut step_state) =
-                pods::current_step(store, config, snapshot).or_else(|| store.step_state(&key))
+            && let Some(mut step_state) = pods::current_step(store, config, snapshot)
+                .or_else(|| store.step_state(&key))
+                .or_else(|| inputs.workload.is_some().then(StepState::default))
         {
             step_state.baking_since = progress.baking_since;
             store.keep_step_state(&key, step_state.clone());

@@ -2,12 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_crds::{DistributedConfig, Gate, Span};
+use quorate_crds::{DistributedConfig, Gate, Rollout, Span};
 
+use super::both_sides::BothSides;
 use crate::{
     Key, Operator,
     decide::{
-        facts::{RolloutInputs, rollout_of},
+        facts::{RolloutInputs, Times, rollout_of},
         pods::{Baseline, canaries, readers, started},
         verdict::implied_gates::{COMMAND, with_implied},
     },
@@ -15,10 +16,6 @@ use crate::{
     observe::pods,
     store::{HeadSnapshot, Pod, StepState},
 };
-
-/// How long the errors of a pod that has just started do not count, and at most a third of the bake
-/// time.
-const WARM_UP: Duration = Duration::from_secs(20);
 
 /// The pods that gates ask, or ask about.
 fn subjects(config: &DistributedConfig, snapshot: &HeadSnapshot, inputs: &RolloutInputs) -> Pods {
@@ -44,14 +41,24 @@ fn subjects(config: &DistributedConfig, snapshot: &HeadSnapshot, inputs: &Rollou
         _ => one.pod.ready,
     }));
     let has_started = pods.iter().any(|one| one.pod.health.origin.is_some());
-    let bake_time = rollout_of(&config.spec).bake_time.map(Duration::from);
-    let warm_up = bake_time.map_or(WARM_UP, |time| WARM_UP.min(time / 3));
     Pods {
         changed: pods.iter().map(|one| subject(one.pod)).collect(),
         baseline: baseline(snapshot, inputs),
-        warm_up: if has_started { warm_up } else { Duration::ZERO },
+        warm_up: if has_started {
+            warm_up(&rollout_of(&config.spec))
+        } else {
+            Duration::ZERO
+        },
         outlives_baseline: inputs.workload.is_some(),
     }
+}
+
+/// How long the errors of a pod that has just started do not count.
+pub(super) fn warm_up(rollout: &Rollout) -> Duration {
+    let longest = Duration::from_secs(Times::WARM_UP);
+    rollout
+        .bake_time
+        .map_or(longest, |time| longest.min(Duration::from(time) / 3))
 }
 
 /// The ready pods that are known to lack the revision.
@@ -95,9 +102,16 @@ pub(super) fn start(
     (due, step): (&[String], &StepState),
 ) {
     let (key, pods) = (Key::of(config), subjects(config, snapshot, inputs));
-    for gate in with_implied(&rollout_of(&config.spec).gates, inputs).iter() {
+    let rollout = rollout_of(&config.spec);
+    for gate in with_implied(&rollout.gates, inputs).iter() {
+        let sides =
+            (snapshot.head()).and_then(|head| BothSides::of(gate, (&rollout, head), inputs));
+        let has_subjects = match &sides {
+            Some(sides) => sides.is_due(gate, &pods),
+            None => !gate.needs_pods() || !pods.changed.is_empty(),
+        };
         if !due.contains(&gate.name)
-            || gate.needs_pods() && pods.changed.is_empty()
+            || !has_subjects
             || operator
                 .store
                 .start_gates(&key, step, std::slice::from_ref(&gate.name))
@@ -119,6 +133,14 @@ pub(super) fn start(
                 pods: &pods,
                 readings: &step.readings,
             };
+            if let Some(sides) = sides {
+                return match Box::pin(sides.ask(&operator, &key, asked)).await {
+                    Some(answers) => store.amend_gate((&key, &step), &gate.name, |state| {
+                        answers.add_to(state, jiff::Timestamp::now());
+                    }),
+                    None => store.gate_abandoned(&key, &step, &gate.name),
+                };
+            }
             match Box::pin(check(&operator, &key, asked)).await {
                 Some(result) => store.gate_checked(&key, &step, (&gate.name, result)),
                 None => store.gate_abandoned(&key, &step, &gate.name),
@@ -128,14 +150,14 @@ pub(super) fn start(
 }
 
 /// Returns `None` if the check failed on a pod that has left since the last list.
-async fn check(operator: &Operator, key: &Key, check: Check<'_>) -> Option<GateResult> {
+pub(super) async fn check(operator: &Operator, key: &Key, check: Check<'_>) -> Option<GateResult> {
     let (client, store, pods) = (&operator.client, &operator.store, &check.pods.changed);
     if check.gate.name == COMMAND && pods.is_empty() {
         let reason = "no pod that has the revision names a command";
         return Some(Err(GateError::Inconclusive(reason.into())));
     }
     let result = operator.gates.check(client, &key.namespace, check).await;
-    if let Err(GateError::Pod { name, .. }) = &result {
+    if let Err(GateError::Pod { name, .. } | GateError::Silent { name, .. }) = &result {
         let asked = pods.iter().find(|pod| pod.name == *name)?;
         let config = store.config(key)?;
         pods::refresh_pods(client, store, &config, Duration::ZERO)

@@ -141,7 +141,7 @@ impl Inspection<'_> {
         Ok(surveys.keep(hash, survey))
     }
 
-    async fn published(&self, head: &Head) -> Result<Arc<Survey>, RunError> {
+    pub async fn published(&self, head: &Head) -> Result<Arc<Survey>, RunError> {
         let (client, store) = (&self.operator.client, &self.operator.store);
         if let Some(known) = store.surveys.get(&head.hash) {
             return Ok(known);

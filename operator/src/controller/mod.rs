@@ -3,6 +3,7 @@
 //! Calls the API server, mostly through the other modules.
 
 mod agreed;
+mod both_sides;
 mod compression;
 mod deliver;
 mod evaluate;

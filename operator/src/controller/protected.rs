@@ -4,8 +4,8 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use quorate_crds::{DistributedConfig, head::Bundle};
 use quorate_resolve::{
-    Location, Problem, ProblemKind, Problems,
-    workload::{Content, Source, origin, with_files},
+    Problem, ProblemKind, Problems,
+    workload::{Content, Live, Source, with_files},
 };
 
 use super::{RunError, hold::Screening, inspection::Inspection};
@@ -16,15 +16,12 @@ use crate::{
     decide::{
         Desired,
         facts::Times,
-        sources::{Comparison, Hold, Holds},
+        sources::{Comparison, Hold, Holds, choose::keep_copies},
     },
     observe::{ReadError, pods},
-    protection::{self, Holder},
+    protection::{self, Holder, restored::Running},
     status::{self, Findings},
-    store::{
-        HeadSnapshot, ObservedWorkload, SourceSnapshot,
-        peers::{Peer, Risk},
-    },
+    store::{HeadSnapshot, ObservedWorkload, SourceSnapshot, peers::Peer},
 };
 
 /// The content that is to be published, or why there is none.
@@ -46,12 +43,7 @@ impl Protected<'_> {
         let Some(choices) = &self.config.spec.workload else {
             return Ok((Err(Problems(Vec::new())), Findings::default()));
         };
-        let mut peer = Peer {
-            workload: choices.reference(),
-            can_try: false,
-            risk: Risk::Outage,
-            sources: [].into(),
-        };
+        let mut peer = Peer::unknown(choices.reference());
         let failure = |kind, reason: String| {
             (
                 Err(Problems(vec![Problem::new(kind, reason)])),
@@ -61,9 +53,18 @@ impl Protected<'_> {
         let outcome = if let Some(reason) = protection::refusal(store, self.config) {
             failure(ProblemKind::SourceInvalid, reason)
         } else if let Some(workload) = store.protections.get(&key).workload {
-            let present = self
-                .sources
-                .of_workload(&key.namespace, choices, &workload.uses);
+            let content =
+                |choices: &_| (self.sources).of_workload(&key.namespace, choices, &workload.uses);
+            let mut present = content(choices);
+            let is_on_delete = present
+                .live
+                .values()
+                .any(|reason| *reason == Live::OnDelete);
+            if let Some(head) = self.snapshot.head().filter(|_| is_on_delete) {
+                let published = Box::pin(self.inspection.published(head)).await?;
+                present = keep_copies(choices, &present, published.paths())
+                    .map_or(present, |kept| content(&kept));
+            }
             Box::pin(self.of_workload(&workload, &present, &mut peer)).await?
         } else {
             let reason = format!("spec.workload: {} does not exist", choices.reference());
@@ -82,6 +83,13 @@ impl Protected<'_> {
         peer: &mut Peer,
     ) -> Result<Outcome, RunError> {
         let (store, key) = (&self.operator.store, Key::of(self.config));
+        let running = Running {
+            operator: self.operator,
+            key: &key,
+            workload,
+            present,
+        };
+        Box::pin(running.note()).await.map_err(ReadError::Head)?;
         let inputs = pods::rollout_inputs(store, self.config, self.snapshot);
         store
             .protections
@@ -101,42 +109,40 @@ impl Protected<'_> {
                 Box::pin(self.beside_head(&holder, present)).await?;
             let lacking = store.protections.get(&key).lacking;
             *peer = holder.peer(present, &lacking, &holds);
+            findings.differing_secrets = holder.compare_secrets(peer);
             findings.lacking = status::lacking_sources(&lacking, &holds);
             let templates = workload.versions.iter().map(|version| &version.template);
             let migrated = compat::proofs::with_places(head, templates.chain([&workload.template]));
             findings.upkeep = migrated.or(findings.upkeep);
             (desired, findings)
         } else {
-            Box::pin(self.first(workload, present)).await?
+            Box::pin(self.first(&running)).await?
         };
         let written =
             |source: &Source| Some(self.sources.writes.get(&source.within(&key.namespace))?.at);
         findings.outdated_by = status::outdating_sources(present, &inputs, written);
         let is_baking = self.snapshot.baking_since().is_some();
         let warnings = status::workload_warnings(workload, &findings, is_baking);
+        findings.warnings.extend(status::trial_warnings(
+            self.config,
+            self.snapshot.head(),
+            &inputs,
+        ));
         findings.warnings.extend(warnings);
         Ok((desired, findings))
     }
 
     /// What the pods run is the first revision, so that the sources have something to go back to.
-    async fn first(
-        &self,
-        workload: &ObservedWorkload,
-        present: &Content,
-    ) -> Result<Outcome, RunError> {
-        let differs = |hash: &String| *hash != present.bundle.hash();
-        let running = (workload.current())
-            .filter(|version| self.snapshot.log.is_empty() && version.hash().is_some_and(differs));
-        let (client, namespace) = (&self.operator.client, Key::of(self.config).namespace);
-        if let Some(version) = running
-            && let Some(record) = (protection::record::read(client, &namespace, version).await)
-                .map_err(ReadError::Head)?
+    async fn first(&self, running: &Running<'_>) -> Result<Outcome, RunError> {
+        let present = running.present;
+        if self.snapshot.log.is_empty()
+            && let Some(content) = running.first_content().await.map_err(ReadError::Head)?
         {
             let mut findings = Findings {
                 sources: Some(present.clone()),
                 ..Findings::default()
             };
-            let desired = Ok(Desired::new(record.content.bundle, None));
+            let desired = Ok(Desired::new(content, None));
             return Ok((
                 self.inspection
                     .screen(self.snapshot, desired, &mut findings)
@@ -170,13 +176,14 @@ impl Protected<'_> {
             .map_err(ReadError::Head)?;
         let (mut desired, mut findings) =
             Box::pin(self.without(holder, &comparison, &held.holds)).await?;
-        if let Err(problems) = &desired {
-            let unfit = unfit_sources(problems, present);
+        if desired.is_err() {
+            let unfit = Box::pin(self.unfit_sources(holder, &comparison, &held.holds)).await?;
             let later = self.has_later_change(&comparison, &unfit, &held.holds);
             for source in unfit {
                 held.holds.entry(source).or_insert(Hold::Unfit);
             }
             if later
+                && holder.occasion().honours(&Hold::Unfit)
                 && let (Ok(rest), found) =
                     Box::pin(self.without(holder, &comparison, &held.holds)).await?
             {
@@ -190,6 +197,27 @@ impl Protected<'_> {
             .chain(held.recheck_after)
             .min();
         Ok((desired, findings, held.holds))
+    }
+
+    /// The sources that are incomplete, or whose change is refused even alone.
+    async fn unfit_sources(
+        &self,
+        holder: &Holder<'_>,
+        comparison: &Comparison<'_>,
+        holds: &Holds,
+    ) -> Result<BTreeSet<Source>, RunError> {
+        let mut unfit = comparison.content.incomplete.clone();
+        let changed = comparison
+            .changed()
+            .filter(|source| !holds.contains_key(source) && !unfit.contains(source));
+        for source in changed.collect::<Vec<_>>() {
+            let others = holder.workload.uses.keys().filter(|other| *other != source);
+            let others = others.map(|other| (other.clone(), Hold::Unfit)).collect();
+            if self.without(holder, comparison, &others).await?.0.is_err() {
+                unfit.insert(source.clone());
+            }
+        }
+        Ok(unfit)
     }
 
     /// Whether a source has changed after those that are unfit. One that changed with them may
@@ -226,11 +254,11 @@ impl Protected<'_> {
         holds: &Holds,
     ) -> Result<Outcome, RunError> {
         let mut content = comparison.content.clone();
-        content.bundle = comparison.without(|source| holds.contains_key(source));
+        content.bundle = holder.occasion().content(comparison, holds);
         if content
             .incomplete
             .iter()
-            .all(|source| holds.get(source) == Some(&Hold::Unfit))
+            .all(|source| matches!(holds.get(source), Some(Hold::Unfit | Hold::FirstPods)))
         {
             content.problems.clear();
         }
@@ -282,16 +310,4 @@ impl Protected<'_> {
         .await?;
         Ok((desired, findings))
     }
-}
-
-/// The sources that these problems are about.
-fn unfit_sources(problems: &Problems, present: &Content) -> BTreeSet<Source> {
-    let named = problems
-        .0
-        .iter()
-        .filter_map(|problem| match &problem.location {
-            Location::File(path, _) => Some(origin(path)?.0),
-            _ => None,
-        });
-    named.chain(present.incomplete.iter().cloned()).collect()
 }

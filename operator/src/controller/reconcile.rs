@@ -202,7 +202,9 @@ async fn finish(
         if config.spec.workload.is_some() {
             conditions = status::with_holds(conditions, &run.findings.lacking);
             conditions = status::with_restart(conditions, restarts.first(), head, &inputs);
-            let verdict = status::workload_verdict(&conditions, head, &inputs);
+            conditions = status::with_leaks(conditions, head, &inputs);
+            conditions = status::with_differing_secrets(conditions, &run.findings);
+            let verdict = status::workload_verdict(&conditions, &run.findings, head, &inputs);
             let show = protection::show_verdict(operator, config, verdict);
             next_verdict = yielding(operator, &key, Box::pin(show)).await;
         }

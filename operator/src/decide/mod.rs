@@ -11,7 +11,7 @@
 //! 6. The desired content is published, proposed, or held because it was rolled back.
 //!
 //! For a protected workload, [`sources`] first says which content is desired, and admission asks it
-//! the same for each new version of the pod template.
+//! the same for each new version of the pod template. [`plan`] then brings it to the workload.
 //!
 //! It runs after every change and every restart, and its result depends on its arguments alone.
 //! docs/design/architecture.md lists the modules below, whose imports run one way.
@@ -21,6 +21,7 @@
 pub mod delivery;
 pub mod facts;
 mod next_head;
+pub mod plan;
 pub mod pods;
 pub mod rollout;
 pub mod sources;
@@ -80,7 +81,10 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
         return decide_suspended(active).into();
     }
     if let Some(published) = published.filter(|_| spec.workload.is_some() && spec.pin.is_none())
-        && let Some(action) = Case::new(context, &published.head).advance_release()
+        && let case = Case::new(context, &published.head)
+        && let Some(action) = (case.undo())
+            .or_else(|| case.advance_release())
+            .or_else(|| case.note_baseline())
         && let action = archive::guard(context, &published.head, action)
         && !matches!(action, Action::Block(_))
     {
@@ -124,7 +128,10 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
         (_, Some((published, active)), None) => decide_active_rollout(context, published, active),
         (Some(published), None, None) => bake::decide(context, published).unwrap_or_else(|| {
             let case = Case::new(context, &published.head);
-            comparisons::observe(&case, decide_with_head(context, published))
+            case.with_gates_at_rest(comparisons::observe(
+                &case,
+                decide_with_head(context, published),
+            ))
         }),
     };
     if needs_strong_reads(context, &decision.action) {

@@ -108,9 +108,16 @@ impl NextHead<'_> {
         if is_change && bake::time(&rollout_of(spec), inputs).is_some() {
             head.rollout_state.baking_since = Some(inputs.now);
         }
-        let is_baking = |head: &Head| head.rollout_state.baking_since.is_some();
-        if is_baking(&head) || before.is_some_and(is_baking) {
-            head.rollout_state.health.baked_code = inputs.code().cloned();
+        let state = &mut head.rollout_state;
+        let lacks_code = state.baking_since.is_some() && state.health.baked_code.is_none();
+        if is_change
+            || lacks_code
+            || state.baking_since != before.and_then(|before| before.rollout_state.baking_since)
+        {
+            state.health.baked_code = inputs.code().cloned();
+        }
+        if is_change {
+            state.health.standbys = state.health.next_standbys;
         }
         // Otherwise a config that keeps changing might never get a good revision.
         if before.is_some_and(|before| before.revision != head.revision && self.is_good(before)) {

@@ -90,6 +90,7 @@ fn inputs() -> RolloutInputs {
         pinned: Vec::new(),
         workload: None,
         is_held: false,
+        protected: facts::ProtectedFacts::default(),
         has_waiting_tool: false,
         evicted: Vec::new(),
         victims: None,

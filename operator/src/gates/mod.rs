@@ -114,6 +114,10 @@ pub enum GateError {
     /// Their requests fail, and no other pod shows whether the revision is the cause.
     #[error("requests fail, and no pod without the revision shows why; {0}")]
     Failing(String),
+    /// The pods without the revision fail too, since the trial began. This is no failure, and the
+    /// bake time begins anew.
+    #[error("the old pods fail too; {0}")]
+    Shared(String),
     /// The check says nothing about the revision. This is no failure.
     #[error("{0}")]
     Inconclusive(String),
@@ -147,6 +151,14 @@ pub enum GateError {
     /// The gate is about pods, and there are none.
     #[error("no pod has the revision")]
     NoPods,
+    /// A pod took no connection.
+    #[error("pod {name}: {problem}")]
+    Silent {
+        /// The pod's name.
+        name: String,
+        /// What the request met.
+        problem: String,
+    },
     /// A pod did not answer as expected.
     #[error("pod {name}: {problem}")]
     Pod {
@@ -163,7 +175,7 @@ impl GateError {
     pub const fn is_failure(&self) -> bool {
         !matches!(
             self,
-            Self::Inconclusive(_) | Self::Suspect(_) | Self::Failing(_)
+            Self::Inconclusive(_) | Self::Suspect(_) | Self::Failing(_) | Self::Shared(_)
         )
     }
 }

@@ -65,6 +65,17 @@ impl Subject {
         }
     }
 
+    /// The same for the error of a request.
+    fn failure_of(&self, error: &GateError) -> GateError {
+        match error {
+            GateError::Unreachable { .. } => GateError::Silent {
+                name: self.name.clone(),
+                problem: error.to_string(),
+            },
+            _ => self.failure(error),
+        }
+    }
+
     /// The URL of one of its ports.
     pub(super) fn url(&self, scheme: Scheme, port: i32, path: &str) -> Result<String, GateError> {
         let address = self.address.zip(u16::try_from(port).ok());
@@ -108,7 +119,7 @@ pub async fn http(caller: &Caller, gate: &HttpGate, pod: &Subject) -> Result<(),
     let (scheme, port) = (gate.scheme.unwrap_or_default(), gate.port.unwrap_or(80));
     let url = pod.url(scheme, port, gate.path.as_deref().unwrap_or("/"))?;
     let answer = expect(caller, gate, &url).await;
-    answer.map_err(|error| pod.failure(error))
+    answer.map_err(|error| pod.failure_of(&error))
 }
 
 pub async fn tcp(
@@ -141,7 +152,7 @@ pub async fn tcp(
     Err(match tokio::time::timeout(limit, exchange).await {
         Ok(Ok(true)) => return Ok(()),
         Ok(Ok(false)) => pod.failure(GateError::Text { url: host }),
-        Ok(Err(reason)) => pod.failure(GateError::Unreachable { host, reason }),
+        Ok(Err(reason)) => pod.failure_of(&GateError::Unreachable { host, reason }),
         Err(_) if gate.contains.is_some() => pod.failure(format!(
             "{host} did not send the expected text within {} s",
             limit.as_secs_f64()

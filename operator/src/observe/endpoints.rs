@@ -22,10 +22,17 @@ pub(super) struct Port {
     container_port: u16,
 }
 
+impl Port {
+    /// Whether it has a name such as `metrics`, `http-metrics`, `prometheus` or `http-prom`.
+    fn is_for_metrics(&self) -> bool {
+        let is_prometheus = |word: &str| ["prom", "prometheus"].contains(&word);
+        self.name.contains("metric") || self.name.split('-').any(is_prometheus)
+    }
+}
+
 /// Returns `None` for a pod that offers nothing.
 pub(super) fn read(metadata: &ObjectMeta, spec: &PodSpec) -> Option<Box<Endpoints>> {
-    let annotations = metadata.annotations.as_ref()?;
-    let text = |name: &str| annotations.get(name).map(|text| text.trim());
+    let text = |name: &str| Some(metadata.annotations.as_ref()?.get(name)?.trim());
     let containers = || spec.containers.iter().chain(&spec.init_containers);
     let ports = || containers().flat_map(|container| &container.ports);
     let named = |name: &str| Some(ports().find(|port| port.name == name)?.container_port);
@@ -38,10 +45,22 @@ pub(super) fn read(metadata: &ObjectMeta, spec: &PodSpec) -> Option<Box<Endpoint
                 let likely = own.min_by_key(|port| !port.name.contains("metrics"));
                 likely.map(|port| port.container_port)
             }
-            (None, None) => None,
+            (None, None) => {
+                let declared = ports().filter(|port| port.is_for_metrics());
+                let likely = declared.min_by_key(|port| !port.name.contains("metrics"));
+                likely.map(|port| port.container_port)
+            }
         };
         let scheme = match text("prometheus.io/scheme") {
             Some(scheme) if scheme.eq_ignore_ascii_case("https") => Scheme::Https,
+            None if ports().any(|named| {
+                Some(named.container_port) == port
+                    && named.is_for_metrics()
+                    && named.name.contains("https")
+            }) =>
+            {
+                Scheme::Https
+            }
             _ => Scheme::Http,
         };
         let path = text("prometheus.io/path").filter(|path| !path.is_empty());
@@ -77,6 +96,12 @@ mod tests {
             http(90)
         );
         assert_eq!(with(json!({"prometheus.io/port": "web"})).metrics, http(80));
+        assert_eq!(with(Value::Null).metrics, http(90));
+        let unnamed = from_value(
+            json!({"containers": [{"ports": [{"name": "promotions", "containerPort": 80}]}]}),
+        )
+        .unwrap();
+        assert_eq!(read(&ObjectMeta::default(), &unnamed), None);
         let off = json!({"prometheus.io/scrape": "false", "prometheus.io/port": "1"});
         assert_eq!(*with(off), Endpoints::default());
         let own = json!({"prometheus.io/port": "1", "prometheus.io/scheme": "https", "prometheus.io/path": "@a/b"});

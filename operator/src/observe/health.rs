@@ -270,6 +270,7 @@ fn add_probes(probes: &mut Probes, container: &Container, state: Option<&Contain
     }
     if let Some(probe) = container.readiness_probe {
         let recovery = i64::from(probe.period_seconds) * i64::from(probe.success_threshold);
+        probes.readiness_notice = probes.readiness_notice.max(probe.notice() + STATUS_DELAY);
         probes.recovery = probes.recovery.max(recovery);
         let readiness = probe
             .tcp_socket

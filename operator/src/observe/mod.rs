@@ -2,6 +2,7 @@
 //!
 //! Calls the API server.
 
+mod compat;
 pub mod configs;
 mod endpoints;
 mod head;

@@ -1,5 +1,7 @@
 //! Tells which content a pod has started on, if that was fixed when the pod was created. Pure.
 
+use std::collections::BTreeMap;
+
 use kube::{ResourceExt, api::ObjectMeta};
 use quorate_crds::{head::Head, names};
 
@@ -75,4 +77,30 @@ pub(super) fn with_content(
         has_current_code: version.template.code == workload.template.code,
         pod,
     })
+}
+
+/// Gives a pod from a backup the content of its copies, whose hashes `restored` has by suffix.
+pub(super) fn with_restored(
+    mut pinned: PinnedPod,
+    restored: &BTreeMap<String, String>,
+) -> PinnedPod {
+    let of_copies = || {
+        restored
+            .get(pinned.pod.health.origin.as_ref()?.copies.as_ref()?)
+            .cloned()
+    };
+    pinned.hash = pinned.hash.or_else(of_copies);
+    pinned
+}
+
+/// The workload's pods that a halt keeps from running.
+pub(super) fn shut_out(pods: &[Pod], workload: Option<&ObservedWorkload>) -> Vec<Pod> {
+    let is_shut_out = |pod: &&Pod| {
+        let known = pod.health.origin.as_deref().zip(workload);
+        !pod.terminating
+            && known.is_some_and(|(origin, workload)| {
+                origin.is_shut_off && workload.version_of(origin).is_some()
+            })
+    };
+    pods.iter().filter(is_shut_out).cloned().collect()
 }

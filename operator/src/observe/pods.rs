@@ -30,7 +30,8 @@ use crate::{
     api::{ApiError, call},
     decide::{
         delivery::pin,
-        facts::{RestartOutcome, RolloutInputs, Times, Verdict, rollout_of},
+        facts::{ProtectedFacts, RestartOutcome, RolloutInputs, Times, Verdict, rollout_of},
+        pods::standbys,
         verdict::good,
     },
     store::{
@@ -65,11 +66,22 @@ pub fn rollout_inputs(
     let evicted = evicted.collect();
     let (pinned, mut pods): (Vec<_>, Vec<_>) =
         (living.into_iter()).partition(|pod| pod.health.origin.is_some());
+    let protected = ProtectedFacts {
+        shut_out: pinned::shut_out(&pinned, workload.as_deref()),
+        standbys: Vec::new(),
+        has_own_bake_time: (config.spec.rollout.as_ref())
+            .is_some_and(|rules| rules.bake_time.is_some()),
+        is_undone: (snapshot.head().zip(config.annotations().get(names::UNDO)))
+            .is_some_and(|(head, undone)| *undone == format!("{}/{}", head.revision, head.hash)),
+        peer_has_secret_since: protection.peer_has_secret_since,
+    };
     let pinned = pinned
         .into_iter()
         .filter(|_| workload.is_some() == config.spec.workload.is_some());
     let pinned = pinned.filter_map(|pod| pinned::with_content(pod, snapshot, workload.as_deref()));
-    let pinned = pinned.collect();
+    let pinned = pinned
+        .map(|pinned| pinned::with_restored(pinned, &protection.restored))
+        .collect();
     if config.spec.selector.is_none() {
         pods.retain(|pod| replicas.contains_key(&pod.uid));
     }
@@ -112,7 +124,8 @@ pub fn rollout_inputs(
         past::add(pod, report, (config, snapshot), &restarts);
     }
     let health = snapshot.head().map(|head| &head.rollout_state.health);
-    let inputs = RolloutInputs {
+    let mut inputs = RolloutInputs {
+        protected,
         pods,
         evicted,
         victims: health.and_then(|health| health.victims.clone()),
@@ -140,6 +153,7 @@ pub fn rollout_inputs(
         relisted: false,
         published_is_assessed: false,
     };
+    standbys::set_aside(&mut inputs, health.and_then(|health| health.standbys));
     let published_is_assessed = match snapshot.assessment() {
         Some(Assessment::Good) => {
             !store.pods_are_outdated(&key) && is_good(config, snapshot, &inputs)

@@ -29,7 +29,7 @@ use super::{configs, selected};
 use crate::{
     Key, Operator,
     api::{describe, in_scope, scopes},
-    store::{Refuser, Reload, ReplicaReport},
+    store::{Reload, ReplicaReport},
 };
 
 /// The lists that a decision requires: configs, ConfigMaps, Secrets and ConfigReplicas.
@@ -328,9 +328,9 @@ fn subject(raw: &Raw<ConfigReplica>) -> Option<(Key, String)> {
 #[must_use]
 pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
     let spec = object.spec.clone();
+    let refused_by = super::compat::refuser(&spec);
     let namespace = object.namespace().unwrap_or_default();
     let key = Key::of_report(namespace, spec.config, &spec.features);
-    let refused_by = spec.message.as_deref().and_then(refuser);
     let replica = ReplicaReport {
         pod_uid: spec.pod_uid,
         pod: spec.pod,
@@ -355,15 +355,6 @@ pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
             .unwrap_or_default(),
     };
     (key, replica)
-}
-
-/// The sidecars of all releases begin the message of a rejection with these words.
-fn refuser(message: &str) -> Option<Refuser> {
-    if message.starts_with("rejected by the pre-publish check") {
-        Some(Refuser::Check)
-    } else {
-        (message.starts_with("rejected by a reload hook")).then_some(Refuser::ReloadHook)
-    }
 }
 
 async fn config_maps(operator: &Arc<Operator>, namespace: Option<&str>, on_first_list: &impl Fn()) {

@@ -4,11 +4,12 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use kube::ResourceExt;
 use quorate_crds::{
-    DistributedConfig, RolloutState,
+    DistributedConfig, RolloutState, WorkloadRef,
     head::{Bundle, Head},
 };
 use quorate_resolve::workload::{Content, Source};
 
+use super::restored;
 use crate::{
     Key, Operator,
     api::ApiError,
@@ -18,7 +19,8 @@ use crate::{
         pods::Stage,
         sources::{
             Comparison, Hold, Holds,
-            pace::{Pace, SharedChange},
+            choose::Occasion,
+            pace::{Pace, SharedChange, keep_together},
             rejected,
             releases::Moment,
         },
@@ -36,7 +38,8 @@ use crate::{
 const MAX_CACHED: usize = 64 << 10;
 
 /// How soon a wait is looked at again: one that ends by itself, and one that a person ends.
-const INTERVALS: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60));
+const SHORTEST_RECHECK: Duration = Duration::from_secs(2);
+const LONGEST_RECHECK: Duration = Duration::from_secs(60);
 
 /// The sources of a protected workload during one run.
 pub struct Holder<'a> {
@@ -70,6 +73,12 @@ pub struct Held {
 impl Holder<'_> {
     fn key(&self) -> Key {
         Key::of(self.config)
+    }
+
+    /// The occasion on which the operator brings a change to the workload.
+    #[must_use]
+    pub fn occasion(&self) -> Occasion {
+        Occasion::of(self.head, &self.workload.template.code, false)
     }
 
     fn pace(&self) -> Pace<'_> {
@@ -126,10 +135,17 @@ impl Holder<'_> {
         let retry = self.inputs.control.retry;
         let is_retried =
             (state.rolled_back.as_ref()).is_some_and(|rollback| Some(rollback.revision) == retry);
-        // A new pod spec gets the sources as they are, as it would without Quorate.
-        let is_new_code = proofs::of_code(head, &self.workload.template.code).is_none();
-        if spec.pin.is_some() || spec.suspend || is_retried || is_new_code {
+        if spec.pin.is_some() || spec.suspend || is_retried {
             return Ok(Held::default());
+        }
+        if self.occasion() == Occasion::NewPodSpec {
+            let waits = restored::is_awaited(self);
+            let held = lacking.into_keys().filter(|_| waits);
+            return Ok(Held {
+                holds: held.map(|source| (source, Hold::FirstPods)).collect(),
+                recheck_after: waits.then_some(SHORTEST_RECHECK),
+                ..Held::default()
+            });
         }
         let failed = Box::pin(self.failed_content(comparison)).await?;
         let records = rejected::remember(head, comparison, failed.as_deref());
@@ -140,30 +156,33 @@ impl Holder<'_> {
                 .entry(source.clone())
                 .and_modify(|lack| lack.since = record.since);
         }
-        let wanted = comparison
-            .without(|source| holds.contains_key(source))
-            .hash();
+        let wanted = self.occasion().content(comparison, &holds).hash();
         let has_arrived =
             self.workload.current().and_then(|version| version.hash()) == Some(&wanted);
         let has_returned = state
             .rejected(&wanted)
             .is_some_and(|rejected| rejected.standing.has_returned());
-        if !has_arrived && !has_returned && retry != Some(head.revision) && self.pace().is_serving()
+        if !has_arrived
+            && !has_returned
+            && retry != Some(head.revision)
+            && !self.pace().has_nothing_to_lose()
         {
             let free = lacking
                 .iter()
                 .filter(|(source, _)| !holds.contains_key(*source));
-            let waits = Box::pin(self.waits(comparison, &free.collect::<Vec<_>>())).await;
+            let waits = Box::pin(self.waits(&free.collect::<Vec<_>>())).await;
             holds.extend(waits);
         }
         let protections = &self.operator.store.protections;
         protections.amend(&self.key(), |known| known.lacking = Arc::new(lacking));
         let recheck_after = holds.values().filter_map(|hold| match hold {
-            Hold::PendingRelease | Hold::Restless | Hold::Pioneer(None) => Some(INTERVALS.0),
+            Hold::FirstPods | Hold::PendingRelease | Hold::Restless | Hold::Pioneer(None) => {
+                Some(SHORTEST_RECHECK)
+            }
             Hold::Pioneer(Some(_)) | Hold::RejectedBy(_) | Hold::FailedRelease => {
                 Some(self.patience())
             }
-            Hold::Rejected | Hold::Unfit => None,
+            Hold::Rejected | Hold::Unfit | Hold::Reported => None,
         });
         let recheck_after = recheck_after.min();
         let is_waiting = |source: &Source| {
@@ -183,7 +202,7 @@ impl Holder<'_> {
     fn patience(&self) -> Duration {
         let deadline =
             Duration::from(crate::decide::rollout_of(&self.config.spec).progress_deadline());
-        (deadline / 10).clamp(INTERVALS.0, INTERVALS.1)
+        (deadline / 10).clamp(SHORTEST_RECHECK, LONGEST_RECHECK)
     }
 
     fn note_lacking(&self, comparison: &Comparison<'_>) -> BTreeMap<Source, Lack> {
@@ -198,8 +217,18 @@ impl Holder<'_> {
             let new = Lack {
                 since: write.map_or(now, |write| write.at.min(now)),
                 seen_at: now,
+                keys: comparison.changed_keys(source),
             };
-            (source.clone(), before.get(source).copied().unwrap_or(new))
+            let (since, seen_at) =
+                (before.get(source)).map_or((new.since, now), |known| (known.since, known.seen_at));
+            (
+                source.clone(),
+                Lack {
+                    since,
+                    seen_at,
+                    ..new
+                },
+            )
         };
         let lacking: BTreeMap<_, _> = comparison.changed().map(lack).collect();
         protections.amend(&key, |known| known.lacking = Arc::new(lacking.clone()));
@@ -247,7 +276,7 @@ impl Holder<'_> {
     }
 
     /// Why changes that were not rejected wait.
-    async fn waits(&self, comparison: &Comparison<'_>, changed: &[(&Source, &Lack)]) -> Holds {
+    async fn waits(&self, changed: &[(&Source, &Lack)]) -> Holds {
         let (key, pace) = (self.key(), self.pace());
         let write = |source: &Source| {
             self.sources
@@ -272,7 +301,7 @@ impl Holder<'_> {
             let change = SharedChange {
                 source,
                 version: self.sources.version(&source.within(&key.namespace)),
-                keys: comparison.changed_keys(source),
+                keys: lack.keys.clone(),
                 seen_at: lack.seen_at,
             };
             let hold = (write(source)
@@ -281,7 +310,9 @@ impl Holder<'_> {
             .or_else(|| is_restless.then_some(Hold::Restless));
             Some(((*source).clone(), hold?))
         };
-        changed.iter().filter_map(hold).collect()
+        let mut holds = changed.iter().filter_map(hold).collect();
+        keep_together(&mut holds, changed);
+        holds
     }
 
     /// Finds out whether Helm still waits for a release that is halted.
@@ -298,6 +329,43 @@ impl Holder<'_> {
         (self.operator.store.protections).amend(&key, |known| known.has_waiting_tool = is_waiting);
     }
 
+    /// Notes whether the Secrets of the last rollback work elsewhere. Returns each Secret in which
+    /// another workload differs from this one, with that workload.
+    #[must_use]
+    pub fn compare_secrets(&self, own: &Peer) -> Vec<(Source, WorkloadRef)> {
+        let (protections, key, state) = (
+            &self.operator.store.protections,
+            self.key(),
+            &self.head.rollout_state,
+        );
+        let last = state.rolled_back.as_ref().map(|rollback| rollback.revision);
+        let is_of_last = |source: &Source| {
+            let mut all = state.health.rejected_sources.iter();
+            all.any(|rejected| {
+                Some(rejected.revision) == last && rejected.source == source.to_string()
+            })
+        };
+        if state
+            .health
+            .rejected_sources
+            .iter()
+            .any(|source| !source.is_released)
+        {
+            protections.amend(&key, |known| known.waits_for_peer = true);
+        }
+        let (mut since, mut differences) = (None, Vec::new());
+        for peer in protections.peers_of(&key).iter().flatten() {
+            since = since.max(
+                peer.works_since
+                    .filter(|_| own.secrets_behind(peer).any(is_of_last)),
+            );
+            let differing = own.secrets_behind(peer).chain(peer.secrets_behind(own));
+            differences.extend(differing.map(|secret| (secret.clone(), peer.workload.clone())));
+        }
+        protections.amend(&key, |known| known.peer_has_secret_since = since);
+        differences
+    }
+
     /// What the other workloads need to know, given which sources the published content lacks.
     #[must_use]
     pub fn peer(&self, present: &Content, lacking: &BTreeMap<Source, Lack>, holds: &Holds) -> Peer {
@@ -311,10 +379,14 @@ impl Holder<'_> {
                 _ if lacking.contains_key(source) => Outcome::Lacking,
                 _ => published,
             };
+            let rejected = lacking
+                .get(source)
+                .filter(|_| holds.get(source) == Some(&Hold::Rejected));
             let stance = Stance {
                 version: self.sources.version(&source.within(&namespace)),
                 only_keys: usage.only_keys.clone(),
                 outcome,
+                rejected_keys: rejected.map(|lack| lack.keys.clone()).unwrap_or_default(),
             };
             (source.clone(), stance)
         });
@@ -322,6 +394,10 @@ impl Holder<'_> {
             workload: self.workload.reference.clone(),
             can_try: pace.can_try(),
             risk: pace.risk(),
+            is_starting: pace.is_starting(),
+            works_since: pace.works_since(),
+            follows_another: (holds.iter())
+                .any(|(source, hold)| !source.is_secret && matches!(hold, Hold::Pioneer(_))),
             sources: stances.collect(),
         }
     }

@@ -10,10 +10,10 @@ use quorate_resolve::workload::{references, uses_within};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::verdict;
+use super::{pacing, verdict};
 use crate::{
     observe::releases,
-    store::{ObservedWorkload, TemplateId, TemplateKind, TemplateVersion, Wait},
+    store::{ObservedWorkload, TemplateId, TemplateKind, TemplateVersion},
     workloads::template,
 };
 
@@ -41,7 +41,12 @@ pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<O
         template: identify(pods),
         template_seen_at: now,
         uses: uses_within(pods, &object),
-        wait: wait(&object).filter(|_| reference.kind == WorkloadKind::Deployment),
+        batch: pacing::batch([&object, &object]),
+        managed_entry: pacing::managed_entry(&object),
+        current_revision: object["status"]["currentRevision"]
+            .as_str()
+            .map(str::to_owned),
+        wait: pacing::wait(&object).filter(|_| reference.kind == WorkloadKind::Deployment),
         versions: Vec::new(),
         settings: Settings::of(&object),
         deployer: releases::deployer(&object["metadata"]),
@@ -129,29 +134,6 @@ fn without_names(pods: &Value) -> Value {
     nameless
 }
 
-/// Returns `None` if somebody else manages `minReadySeconds`. A literal 0 in a chart is missing
-/// from the object, so only the records of its appliers show it.
-fn wait(deployment: &Value) -> Option<Wait> {
-    let (metadata, spec) = (&deployment["metadata"], &deployment["spec"]);
-    let entries = || metadata["managedFields"].as_array().into_iter().flatten();
-    let owns = |entry: &Value, field: &str| entry["fieldsV1"]["f:spec"].get(field).is_some();
-    let is_ours = |entry: &Value| entry["manager"] == MANAGER;
-    let applied =
-        metadata["annotations"]["kubectl.kubernetes.io/last-applied-configuration"].as_str();
-    let is_taken = entries().any(|entry| owns(entry, "f:minReadySeconds") && !is_ours(entry))
-        || applied.is_some_and(|text| text.contains("\"minReadySeconds\""))
-        || !entries().any(|entry| owns(entry, "f:selector"));
-    let limit = match spec["strategy"]["type"].as_str() {
-        Some("Recreate") => 0,
-        _ => spec["progressDeadlineSeconds"].as_i64().unwrap_or(600) / 2,
-    };
-    (!is_taken).then(|| Wait {
-        seconds: spec["minReadySeconds"].as_i64().unwrap_or_default(),
-        limit,
-        entry: entries().position(|entry| owns(entry, "f:minReadySeconds")),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -206,27 +188,5 @@ mod tests {
         let (first, renamed) = (with(["app-1", "log"]), with(["app-2", "log"]));
         assert!(first.code == renamed.code && !first.is_like(&renamed));
         assert_ne!(first.code, with(["log", "log"]).code);
-    }
-
-    #[test]
-    fn only_a_field_that_nobody_manages_may_wait() {
-        let entry =
-            |manager, field: &str| json!({"manager": manager, "fieldsV1": {"f:spec": {field: {}}}});
-        let wait = |more: &[Value], annotations: Value| {
-            let entries = [&[entry("helm", "f:selector")], more].concat();
-            wait(
-                &json!({"metadata": {"managedFields": entries, "annotations": annotations},
-                         "spec": {"progressDeadlineSeconds": 40}}),
-            )
-        };
-        let free = wait(&[], json!({})).unwrap();
-        assert_eq!((free.seconds, free.limit, free.entry), (0, 20, None));
-        let own = wait(&[entry(MANAGER, "f:minReadySeconds")], json!({}));
-        assert_eq!(own.unwrap().entry, Some(1));
-        assert_eq!(wait(&[entry("helm", "f:minReadySeconds")], json!({})), None);
-        let applied = r#"{"spec":{"minReadySeconds":0}}"#;
-        let applied = json!({"kubectl.kubernetes.io/last-applied-configuration": applied});
-        assert_eq!(wait(&[], applied), None);
-        assert_eq!(super::wait(&json!({"spec": {"minReadySeconds": 5}})), None);
     }
 }

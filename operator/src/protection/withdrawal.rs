@@ -1,5 +1,5 @@
-//! Removes what would hinder a workload that is no longer protected: its wait, its verdict, and the
-//! pods that a halt keeps from becoming ready.
+//! Removes what would hinder a workload that is no longer protected: its wait, its small batch, its
+//! verdict, and the pods that a halt keeps from running.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -9,11 +9,11 @@ use kube::{
     core::PartialObjectMeta,
 };
 use quorate_crds::{WorkloadKind, WorkloadRef, names};
-use serde_json::json;
 
-use super::{verdict, workload::Workload};
+use super::{pacing, verdict, workload::Workload};
 use crate::{
     api::{ApiError, call, found, scopes},
+    decide::delivery::batch,
     store::TemplateKind,
     workloads::{resource, template},
 };
@@ -26,8 +26,15 @@ pub(super) async fn withdraw(api: &Workload<'_>) -> Result<(), ApiError> {
     let Some(read) = api.get(Timestamp::now()).await? else {
         return Ok(());
     };
-    if read.template.stamp.is_some() && read.wait.is_some_and(|wait| wait.seconds > 0) {
-        api.patch(&read, json!({"minReadySeconds": null})).await?;
+    let waits = read.template.stamp.is_some() && read.wait.is_some_and(|wait| wait.seconds > 0);
+    let usual = batch::wanted([&read.batch; 2], 0, false);
+    let patch = pacing::patch(
+        None,
+        waits.then_some(0),
+        (usual != read.batch).then_some(&usual),
+    );
+    if !patch.is_null() {
+        api.patch(&read, patch).await?;
     }
     if read.shown.is_some() {
         delete_shut_off_pods(api, &read.state.selector).await?;

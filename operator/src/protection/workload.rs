@@ -127,21 +127,18 @@ impl Workload<'_> {
         Ok(all.into_iter().map(|(_, version)| version).collect())
     }
 
-    /// Changes the spec, unless the workload has changed since it was read.
-    pub async fn patch(&self, read: &ObservedWorkload, spec: Value) -> Result<(), ApiError> {
-        let state = &read.state;
-        let metadata = json!({"uid": state.uid, "resourceVersion": state.version.to_string()});
-        let patch = Patch::Merge(json!({"metadata": metadata, "spec": spec}));
-        let written = self.send(&patch).await?;
+    /// Merges a patch into the workload, unless that has changed since it was read.
+    pub async fn patch(&self, read: &ObservedWorkload, patch: Value) -> Result<(), ApiError> {
+        let written = self.send(&Patch::Merge(if_unchanged(read, patch))).await?;
         let written = parse::workload(self.reference, &written, read.template_seen_at);
-        match written.and_then(|written| written.wait?.entry) {
+        match written.and_then(|written| written.managed_entry) {
             Some(entry) => self.disown(entry).await,
             None => Ok(()),
         }
     }
 
     /// Removes the operator's entry from `managedFields`. With it, a release that sets
-    /// `minReadySeconds` by server-side apply would fail with a conflict.
+    /// one of its fields by server-side apply would fail with a conflict.
     pub async fn disown(&self, entry: usize) -> Result<(), ApiError> {
         let path = format!("/metadata/managedFields/{entry}");
         let operations = json!([
@@ -191,6 +188,13 @@ impl Workload<'_> {
             .request_text(request.map_err(kube::Error::BuildRequest)?)
             .await
     }
+}
+
+/// Makes a merge patch fail if the workload has changed since it was read.
+pub fn if_unchanged(read: &ObservedWorkload, mut patch: Value) -> Value {
+    patch["metadata"]["uid"] = json!(read.state.uid);
+    patch["metadata"]["resourceVersion"] = json!(read.state.version.to_string());
+    patch
 }
 
 fn params() -> PatchParams {

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use jiff::Timestamp;
 use quorate_crds::{
     CertificateStatus, DistributedConfig, DistributedConfigStatus, GateTrial, RolloutState,
+    WorkloadRef,
 };
 use quorate_resolve::workload::{Content, Live, MAX_SOURCES, Source};
 
@@ -23,6 +24,8 @@ pub struct Findings {
     pub sources: Option<Content>,
     /// Those of them whose changes the published content lacks.
     pub lacking: Vec<LackingSource>,
+    /// The Secrets in which another workload differs from it, each with that workload.
+    pub differing_secrets: Vec<(Source, WorkloadRef)>,
     /// Its live sources that have changed since a pod was created, each with that time.
     pub outdated_by: BTreeMap<Source, Timestamp>,
     /// The state that its head needs before any decision.

@@ -52,11 +52,13 @@ pub use grounds::{grounds_event, with_grounds};
 pub use health::{with_health, with_untried};
 pub use notices::Notice;
 pub use protection::{
-    on_workload, refusal_event, with_leftovers, with_restart, workload_event, workload_verdict,
+    on_workload, refusal_event, with_leaks, with_leftovers, with_restart, workload_event,
+    workload_verdict,
 };
 pub use restart_limits::restart_limits;
 pub use sources::{
-    LackingSource, lacking_sources, outdating_sources, with_holds, workload_warnings,
+    LackingSource, lacking_sources, outdating_sources, short_deadline, trial_warnings,
+    with_differing_secrets, with_holds, workload_warnings,
 };
 pub use unstarted::{with_start_command, with_waiting_pods};
 pub use withheld::withheld;

@@ -3,22 +3,24 @@
 use jiff::Timestamp;
 use k8s_openapi::api::{core::v1::ObjectReference, events::v1::Event};
 use quorate_crds::{
-    DistributedConfig, PodCounts, RestartState, RestartStatus, RolledBack, WorkloadRef, head::Head,
+    DistributedConfig, FailedRelease, PodCounts, RestartState, RestartStatus, RolledBack,
+    WorkloadRef, head::Head,
 };
 
 use super::{
-    ConditionSet,
+    ConditionSet, Findings,
     conditions::{reconciling, stalled},
     count,
     events::{Draft, MAX_NOTE_BYTES},
     health::Troubles,
+    sources::differing_secrets,
     truncated,
 };
 use crate::{
     Reason,
     decide::{
         delivery::halt,
-        facts::{RolloutInputs, words::name_list},
+        facts::{RolloutInputs, Times, Traits, words::name_list},
     },
     store::ShownVerdict,
 };
@@ -109,10 +111,38 @@ pub fn with_leftovers(
     stalled(Reason::RestartFailed, message)
 }
 
+/// Names the pods that get traffic although their release has failed a gate.
+#[must_use]
+pub fn with_leaks(
+    mut conditions: ConditionSet,
+    head: &Head,
+    inputs: &RolloutInputs,
+) -> ConditionSet {
+    let failure =
+        halt::standing(head, inputs).filter(|failure| Traits::of(failure.cause).outlasts_readiness);
+    let ready = (inputs.staying_pinned()).filter(|pinned| pinned.pod.ready && pinned.has(head));
+    let names = name_list(ready.map(|pinned| pinned.pod.name.as_str()));
+    // An eviction takes a moment.
+    let has_lasted = |failure: &&FailedRelease| {
+        (failure.failed_at)
+            .is_none_or(|at| inputs.seconds_since(at).cast_signed() >= Times::REPORT_LAG)
+    };
+    if let Some(failure) = failure.filter(has_lasted).filter(|_| !names.is_empty()) {
+        let why = if failure.is_closed {
+            "until their disruption budget allows an eviction"
+        } else {
+            "because too few old pods serve"
+        };
+        conditions.message += &format!("; new pods still get traffic {why}: {names}");
+    }
+    conditions
+}
+
 /// What the workload itself is to show, while its pods do not run what was applied.
 #[must_use]
 pub fn workload_verdict(
     conditions: &ConditionSet,
+    findings: &Findings,
     head: &Head,
     inputs: &RolloutInputs,
 ) -> Option<ShownVerdict> {
@@ -122,16 +152,28 @@ pub fn workload_verdict(
         message: truncated(&format!("Quorate: {message}"), MAX_NOTE_BYTES),
         failed_template,
     };
+    let difference =
+        differing_secrets(findings).map_or_else(String::new, |text| format!(", and {text}"));
     if let Some(failure) = halt::failure(head, inputs) {
         let result = match halt::standing(head, inputs) {
             Some(_) => "the release has failed",
             None => "the release has failed, and its ConfigMaps and Secrets were taken back",
         };
-        let message = format!("{result}: {}", failure.reason);
+        let message = format!("{result}{difference}: {}", failure.reason);
         return Some(match failure.told_at {
             Some(_) => shown(RELEASE_FAILED, message, Some(failure.template.clone())),
             None => shown(Reason::PodsFailing.as_str(), message, None),
         });
+    }
+    if conditions.reason == Reason::Pinned && !findings.lacking.is_empty() {
+        let sources: Vec<_> = (findings.lacking.iter())
+            .map(|lacking| lacking.source.to_string())
+            .collect();
+        let sources = name_list(sources.iter().map(String::as_str));
+        let message = format!(
+            "a pin keeps the changes of {sources} from the pods: `kubectl quorate unpin` ends it"
+        );
+        return Some(shown(Reason::Pinned.as_str(), message, None));
     }
     let on_second_try = (state.rejected(&head.hash)).filter(|_| state.baking_since.is_some());
     let rollback =
@@ -139,7 +181,7 @@ pub fn workload_verdict(
     match rollback {
         Some(rollback) => {
             let message = format!(
-                "a change of its ConfigMaps or Secrets was taken back: {}",
+                "a change of its ConfigMaps or Secrets was taken back{difference}: {}",
                 rollback.reason
             );
             Some(shown(Reason::RolledBack.as_str(), message, None))
@@ -151,13 +193,9 @@ pub fn workload_verdict(
 
 /// Counts the pods by the content that they have started on.
 pub(super) fn pod_counts(head: &Head, inputs: &RolloutInputs) -> PodCounts {
-    let has_it = inputs
-        .staying_pinned()
-        .filter(|pod| pod.hash.as_ref() == Some(&head.hash));
-    let (applied, desired) = (
-        count(has_it.count()),
-        count(inputs.staying_pinned().count()),
-    );
+    let all = || inputs.staying_pinned().chain(&inputs.protected.standbys);
+    let has_it = all().filter(|pod| pod.hash.as_ref() == Some(&head.hash));
+    let (applied, desired) = (count(has_it.count()), count(all().count()));
     let unhealthy = count(Troubles::of(head, inputs).count());
     let mut summary = format!("{applied}/{desired}");
     if unhealthy > 0 {

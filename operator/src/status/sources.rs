@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use quorate_crds::WorkloadKind;
+use quorate_crds::{DistributedConfig, Span, WorkloadKind, head::Head};
 use quorate_resolve::workload::{Content, Live, Source};
 
 use super::{
@@ -14,10 +14,10 @@ use super::{
 use crate::{
     Reason,
     decide::{
-        facts::RolloutInputs,
+        facts::{RolloutInputs, rollout_of, words::name_list},
         sources::{Hold, Holds},
     },
-    store::{ObservedWorkload, protections::Lack},
+    store::{ObservedWorkload, Wait, protections::Lack},
 };
 
 /// The most sources that get a warning of each kind.
@@ -41,7 +41,8 @@ impl LackingSource {
         let why = match &self.hold {
             None => String::new(),
             Some(Hold::Rejected) => ", because it was taken back".to_owned(),
-            Some(Hold::Unfit) => ", because it is held".to_owned(),
+            Some(Hold::FirstPods) => ", because the restored pods have yet to become ready".to_owned(),
+            Some(Hold::Unfit | Hold::Reported) => ", because it is held".to_owned(),
             Some(Hold::PendingRelease) => ", because its release has yet to reach the workload".to_owned(),
             Some(Hold::FailedRelease) => {
                 format!(", because its release has failed: it waits until it is written again, and {retry}")
@@ -93,6 +94,58 @@ pub fn with_holds(conditions: ConditionSet, lacking: &[LackingSource]) -> Condit
     } else {
         reconciling(Reason::RolloutProgressing, message)
     }
+}
+
+/// Says in which Secrets other workloads differ from this one.
+pub(super) fn differing_secrets(findings: &Findings) -> Option<String> {
+    let all = findings.differing_secrets.iter();
+    let all: Vec<_> = all
+        .map(|(secret, other)| format!("{other} runs with other values of {secret}"))
+        .collect();
+    (!all.is_empty()).then(|| name_list(all.iter().map(String::as_str)))
+}
+
+/// Takes `Ready` from a workload whose server or client may have another password.
+#[must_use]
+pub fn with_differing_secrets(mut conditions: ConditionSet, findings: &Findings) -> ConditionSet {
+    match differing_secrets(findings) {
+        Some(difference) if conditions.reason == Reason::Published => {
+            let advice = "because the change was taken back there: correct the Secret, or run `kubectl quorate retry` for that workload";
+            return stalled(Reason::SecretsDiffer, format!("{difference}, {advice}"));
+        }
+        Some(difference) => conditions.message += &format!("; {difference}"),
+        None => {}
+    }
+    conditions
+}
+
+/// What a trial of this workload cannot show.
+#[must_use]
+pub fn trial_warnings(
+    config: &DistributedConfig,
+    head: Option<&Head>,
+    inputs: &RolloutInputs,
+) -> Vec<String> {
+    let gates = head
+        .into_iter()
+        .flat_map(|head| &head.rollout_state.health.failing_gates);
+    let blind = gates.map(|gate| format!("gate {gate} fails on the pods without any change, so it judges none until it passes: `kubectl quorate gates` shows why"));
+    let standbys =
+        name_list((inputs.protected.standbys.iter()).map(|pinned| pinned.pod.name.as_str()));
+    let standbys = (!standbys.is_empty()).then(|| format!("these pods are not ready, and count as standbys, because as many were not before the last change: {standbys}"));
+    let wait = inputs.workload.as_ref().and_then(|workload| workload.wait);
+    let short = (wait.zip(rollout_of(&config.spec).bake_time))
+        .and_then(|(wait, bake)| short_deadline(wait, bake));
+    blind.chain(standbys).chain(short).collect()
+}
+
+/// Says so if a Deployment cannot wait for its whole bake time.
+#[must_use]
+pub fn short_deadline(wait: Wait, bake: Span) -> Option<String> {
+    let longest = wait.longest_trial();
+    (wait.limit > 0 && longest < bake.seconds().cast_signed()).then(|| {
+        format!("progressDeadlineSeconds lets a canary wait for only {longest}s of its bake time of {bake}, so a later failure can reach all pods: raise it, or shorten the bake time")
+    })
 }
 
 /// The live sources that were written after a pod was created, each with that time.

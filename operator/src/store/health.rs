@@ -92,6 +92,7 @@ pub struct Recheck {
 
 /// The start of a pod's application.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Start {
     /// When the containers began to run that must now finish or become ready; `None` while one
     /// waits for its image or its volumes.
@@ -108,6 +109,12 @@ pub struct Start {
     pub uncreatable_since: Option<i64>,
     /// Whether the scheduler has found no node for the pod.
     pub is_unplaced: bool,
+    /// Whether its containers are ready, whatever its readiness gates say.
+    pub has_ready_containers: bool,
+    /// Whether a container that has never ended is not ready, as a proxy that starts late.
+    pub has_starting_container: bool,
+    /// The most runs that a container had begun when a list last showed that.
+    pub early_runs: i32,
     /// The first time that a list showed the pod ready.
     pub ready: Option<FirstReady>,
 }
@@ -134,7 +141,7 @@ pub struct Origin {
     pub pin: Option<i64>,
     /// The suffix of its copies, if it uses any.
     pub copies: Option<String>,
-    /// Whether a halted release has given it a readiness gate that nobody satisfies.
+    /// Whether a halted release keeps it from running.
     pub is_shut_off: bool,
     /// Its creation time, by the API server's clock.
     pub created_at: i64,
@@ -195,6 +202,8 @@ pub struct Probes {
     pub begin_at: i64,
     /// The seconds until the pod's status shows a failure.
     pub notice: i64,
+    /// The same for its readiness probes alone.
+    pub readiness_notice: i64,
     /// The seconds until it shows a recovery.
     pub recovery: i64,
     /// The seconds that a container may take to start.
@@ -280,6 +289,7 @@ impl PodHealth {
         if self.start.running_since == before.start.running_since {
             self.start.running_seen_at = before.start.running_seen_at;
         }
+        self.start.early_runs = before.start.early_runs.max(self.start.early_runs);
         self.start.ready = before.start.ready.or(self.start.ready);
         if self.start.uncreatable_since.is_some() {
             let since = before.start.uncreatable_since;

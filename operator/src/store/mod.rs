@@ -69,17 +69,20 @@ pub use delivery::{Checks, Delivery, OUTPUT_INTERVAL, OutputPass, SteadyClock};
 pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
 pub use holds::Verdict;
 pub use inspections::Surveys;
-pub use pods::{Pod, Refuser, Reload, ReplicaReport};
+pub use pods::{Pod, Reload, ReplicaReport};
 pub use protections::Protections;
+pub use quorate_crds::Refuser;
 pub use replicas::ReplicaListing;
-pub use rollout::{GateState, StepState};
+pub use rollout::{GateState, OldAnswers, StepState};
 pub use selected::{Collector, Member, Members, Outdated, Size};
 pub use snapshot::{
     ArchiveFailure, Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead,
     PublishedHead, Version,
 };
 pub use sources::{SourceChange, SourceContent, SourceSnapshot, SourceWrite, Unfetched, Writer};
-pub use versions::{Deployer, ObservedWorkload, ShownVerdict, TemplateId, TemplateVersion, Wait};
+pub use versions::{
+    Batch, Deployer, Limit, ObservedWorkload, ShownVerdict, TemplateId, TemplateVersion, Wait,
+};
 pub use volume_pods::VolumePod;
 pub use work_queue::{MAX_RUNS_OF_NAMESPACE, Priority, WorkQueue};
 pub use workloads::{

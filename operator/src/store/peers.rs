@@ -14,6 +14,12 @@ pub struct Peer {
     pub can_try: bool,
     /// What a bad change would cost it.
     pub risk: Risk,
+    /// Whether the first pod of a change has yet to become ready.
+    pub is_starting: bool,
+    /// Whether it waits for another workload's verdict on a ConfigMap.
+    pub follows_another: bool,
+    /// The Unix second since which all its pods work with the published content.
+    pub works_since: Option<i64>,
     /// Its copied sources.
     pub sources: BTreeMap<Source, Stance>,
 }
@@ -38,6 +44,49 @@ pub struct Stance {
     pub only_keys: Option<BTreeSet<String>>,
     /// How far that version has come.
     pub outcome: Outcome,
+    /// The keys whose changes it has taken back.
+    pub rejected_keys: BTreeSet<String>,
+}
+
+impl Peer {
+    /// A workload of which nothing is known.
+    #[must_use]
+    pub const fn unknown(workload: WorkloadRef) -> Self {
+        Self {
+            workload,
+            can_try: false,
+            risk: Risk::Outage,
+            is_starting: false,
+            follows_another: false,
+            works_since: None,
+            sources: BTreeMap::new(),
+        }
+    }
+
+    /// The Secrets in which this workload has taken back a key that `other` runs with.
+    pub fn secrets_behind<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Source> {
+        let is_behind = |(source, own): &(&Source, &Stance)| {
+            let theirs = other
+                .sources
+                .get(*source)
+                .filter(|theirs| theirs.version == own.version);
+            source.is_secret
+                && theirs.is_some_and(|theirs| {
+                    let is_used = |key| {
+                        theirs
+                            .only_keys
+                            .as_ref()
+                            .is_none_or(|keys| keys.contains(key))
+                    };
+                    matches!(theirs.outcome, Outcome::Baking | Outcome::Passed)
+                        && own.rejected_keys.iter().any(is_used)
+                })
+        };
+        self.sources
+            .iter()
+            .filter(is_behind)
+            .map(|(source, _)| source)
+    }
 }
 
 /// How far the content of a source has come with one workload.

@@ -1,7 +1,7 @@
 //! What is known of a config's pods.
 
 use jiff::Timestamp;
-use quorate_crds::{ContentRef, ReplicaState};
+use quorate_crds::{ContentRef, Refuser, ReplicaState};
 
 use super::health::PodHealth;
 
@@ -65,15 +65,6 @@ pub struct Reload {
     pub error: Option<String>,
     /// What has refused the files, if the pod rejects them.
     pub refused_by: Option<Refuser>,
-}
-
-/// What has refused a pod's new files.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refuser {
-    /// The pre-publish check, so the application has not seen them.
-    Check,
-    /// The application, after the switch.
-    ReloadHook,
 }
 
 impl ReplicaReport {

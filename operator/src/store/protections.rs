@@ -45,11 +45,29 @@ pub struct Protection {
     pub has_waiting_tool: bool,
     /// A digest of the objects that were last compared with the namespace's quotas.
     pub counted_for_quotas: Option<u64>,
+    /// The Unix second since which another workload works with a Secret of the last rollback.
+    pub peer_has_secret_since: Option<i64>,
+    /// By their suffix, the hashes of the copies that pods from a backup use.
+    pub restored: BTreeMap<String, String>,
+}
+
+impl Protection {
+    /// How many stamps were written for a revision.
+    #[must_use]
+    pub const fn stamps_for(&self, revision: i64) -> u8 {
+        if self.stamps.0 == revision {
+            self.stamps.1
+        } else {
+            0
+        }
+    }
 }
 
 /// Since when the pods lack the change of a source.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lack {
+    /// The keys that have changed.
+    pub keys: BTreeSet<String>,
     /// By the source's own record of its changes.
     pub since: Timestamp,
     /// When this operator first saw it.
@@ -245,9 +263,18 @@ impl Protections {
         let Some(known) = known.filter(|known| known.as_deref() != Some(&peer)) else {
             return Vec::new();
         };
+        let versions = known.as_deref().into_iter().chain([&peer]);
+        let stances = versions.flat_map(|version| &version.sources);
+        let disputed =
+            stances.filter(|(source, stance)| source.is_secret && !stance.rejected_keys.is_empty());
+        let disputed: BTreeSet<_> = disputed.map(|(source, _)| source.clone()).collect();
         *known = Some(Arc::new(peer));
+        let is_concerned = |other: &Protection| {
+            let mut used = other.peer.iter().flat_map(|peer| peer.sources.keys());
+            other.waits_for_peer || used.any(|source| disputed.contains(source))
+        };
         let all = inner.within(&config.namespace);
-        let waiting = all.filter(|(key, other)| other.state.waits_for_peer && *key != config);
+        let waiting = all.filter(|(key, other)| is_concerned(&other.state) && *key != config);
         waiting.map(|(key, _)| key.clone()).collect()
     }
 

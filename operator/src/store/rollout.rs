@@ -29,6 +29,7 @@ pub struct StepState {
 
 /// The results of a gate in the current step.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct GateState {
     /// The number of consecutive failures.
     pub failures: u32,
@@ -36,9 +37,62 @@ pub struct GateState {
     pub last: Option<(Timestamp, GateResult)>,
     /// Whether it has found that the pods without the revision clearly fail more.
     pub is_better: bool,
+    /// What the old pods of a protected workload have said.
+    pub old: Option<OldAnswers>,
+    /// When they have last failed it, or were down.
+    pub old_failed_at: Option<Timestamp>,
+    /// When both sides have last failed it.
+    pub shared_at: Option<Timestamp>,
+    /// Since when it has had nothing against the revision. After a failure, that takes a real pass.
+    pub passing_since: Option<Timestamp>,
+    /// Whether it has passed on any pod.
+    pub has_passed: bool,
+    /// Whether it has failed on a pod with the revision.
+    pub has_failed: bool,
+    /// Whether it does not count, because it has failed on all pods since before the trial.
+    pub is_blind: bool,
+}
+
+/// The latest answers of a gate about the old pods.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct OldAnswers {
+    /// When it last asked them.
+    pub at: Timestamp,
+    /// Since when they have failed each time.
+    pub failing_since: Option<Timestamp>,
 }
 
 impl GateState {
+    /// Adds the result of a check.
+    pub fn record(&mut self, result: GateResult, now: Timestamp) {
+        let is_failure = result.as_ref().is_err_and(GateError::is_failure);
+        self.has_failed |= is_failure || self.failures > 0;
+        self.failures = if is_failure {
+            self.failures.saturating_add(1)
+        } else {
+            0
+        };
+        let is_harmless = matches!(result, Err(GateError::Inconclusive(_)))
+            && (!self.has_failed || self.is_better);
+        self.passing_since =
+            (result.is_ok() || is_harmless).then(|| self.passing_since.unwrap_or(now));
+        self.last = Some((now, result));
+        self.shared_at = self.is_shared().then_some(now).or(self.shared_at);
+    }
+
+    /// Whether the last check has failed on both sides.
+    #[must_use]
+    pub fn is_shared(&self) -> bool {
+        matches!(self.error(), Some(GateError::Shared(_)))
+    }
+
+    /// The seconds between the first and the last of the checks that the old pods keep failing.
+    #[must_use]
+    pub fn old_failing_for(&self) -> Option<i64> {
+        let old = self.old?;
+        Some(old.at.as_second() - old.failing_since?.as_second())
+    }
+
     /// Why the last check has not passed.
     #[must_use]
     pub fn error(&self) -> Option<&GateError> {
@@ -96,6 +150,18 @@ impl Store {
         step_state: &StepState,
         (gate, result): (&str, GateResult),
     ) {
+        self.amend_gate((key, step_state), gate, |state| {
+            state.record(result, Timestamp::now());
+        });
+    }
+
+    /// Ends a gate check by changing what is known of the gate, unless another step has begun.
+    pub fn amend_gate(
+        &self,
+        (key, step_state): (&Key, &StepState),
+        gate: &str,
+        amend: impl FnOnce(&mut GateState),
+    ) {
         let mut inner = self.lock();
         let Some(known) = inner.same_step(key, step_state) else {
             return;
@@ -104,12 +170,7 @@ impl Store {
         let is_better = known.readings.is_better(gate);
         let gate = known.gates.entry(gate.to_owned()).or_default();
         gate.is_better = is_better;
-        gate.failures = if result.as_ref().is_err_and(GateError::is_failure) {
-            gate.failures.saturating_add(1)
-        } else {
-            0
-        };
-        gate.last = Some((Timestamp::now(), result));
+        amend(gate);
         self.queue.add(key.clone());
     }
 

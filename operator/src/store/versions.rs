@@ -30,10 +30,16 @@ pub struct ObservedWorkload {
     pub refused_since: Option<Timestamp>,
     /// The name of the version that a StatefulSet's controller has chosen for that template.
     pub update_revision: Option<String>,
+    /// The name of the version of its last complete rollout.
+    pub current_revision: Option<String>,
     /// The sources of that template.
     pub uses: BTreeMap<Source, Use>,
     /// A Deployment's `minReadySeconds`, unless the field is somebody else's.
     pub wait: Option<Wait>,
+    /// How many pods a Deployment replaces at once.
+    pub batch: Batch,
+    /// The index of the operator's entry for those fields in `managedFields`, until it is removed.
+    pub managed_entry: Option<usize>,
     /// Its ReplicaSets or ControllerRevisions.
     pub versions: Vec<TemplateVersion>,
     /// What its annotations ask for.
@@ -124,8 +130,50 @@ pub struct Wait {
     pub seconds: i64,
     /// The longest time that its strategy and its deadline allow, in seconds.
     pub limit: i64,
-    /// The index of the operator's entry for the field in `managedFields`, until it is removed.
-    pub entry: Option<usize>,
+}
+
+impl Wait {
+    /// The time that the operator needs to act before the limit is reached.
+    fn margin(self) -> i64 {
+        (self.limit / 20).max(3)
+    }
+
+    /// How long a pod may be ready before the operator must end it to keep a halt.
+    #[must_use]
+    pub fn last_moment(self) -> i64 {
+        self.limit - self.margin()
+    }
+
+    /// The longest bake time for which the Deployment can wait.
+    #[must_use]
+    pub fn longest_trial(self) -> i64 {
+        (self.last_moment() - self.margin()).max(1)
+    }
+}
+
+/// The fields of a Deployment's rolling update.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Batch {
+    /// `maxSurge`.
+    pub surge: Limit,
+    /// `maxUnavailable`.
+    pub unavailable: Limit,
+    /// How many pods the manifest demands to stay available.
+    pub min_available: usize,
+    /// Whether the annotation names a field as lowered that is not.
+    pub has_stale_mark: bool,
+}
+
+/// One of those fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Limit {
+    /// The manifest sets it, or the workload has no such field.
+    #[default]
+    Own,
+    /// It has the default of Kubernetes.
+    Default,
+    /// Quorate has lowered that default to this value.
+    Lowered(String),
 }
 
 /// A ReplicaSet or ControllerRevision.

@@ -5,7 +5,7 @@
 //! failed", although it admits the object.
 
 use http::StatusCode;
-use quorate_crds::{WorkloadKind, names::PROTECT};
+use quorate_crds::{Rollout, WorkloadKind, names::PROTECT};
 use quorate_injection::{
     LABEL, Parameters,
     protection::{Level, Settings},
@@ -13,6 +13,7 @@ use quorate_injection::{
 use serde_json::{Value, json};
 
 use super::review::{answer, check_size, parse};
+use crate::{protection::pacing, status::short_deadline};
 
 const CHECK_COMMAND: &str = "quorate.io/check-command";
 
@@ -29,6 +30,7 @@ pub fn review(
     let [new, old] = [&request["object"], &request["oldObject"]];
     let mut warnings = of_protection(new, protected);
     warnings.extend(of_injection(pod_of(new), parameters));
+    warnings.extend(of_canary(new).filter(|_| protected.contains(&WorkloadKind::Deployment)));
     warnings.extend(of_new_check(new, old));
     Ok(answer(&uid, json!({"allowed": true, "warnings": warnings})))
 }
@@ -99,6 +101,17 @@ fn of_protection(object: &Value, protected: &[WorkloadKind]) -> Vec<String> {
         misspelt.then(|| format!("an annotation has no effect: it must be exactly {PROTECT}"));
     let warnings = reasons.into_iter().map(warning).chain(misspelt);
     warnings.chain(Settings::of(object).warnings).collect()
+}
+
+/// What keeps a protected Deployment from waiting with its canary.
+fn of_canary(workload: &Value) -> Option<String> {
+    let settings = Settings::of(workload);
+    settings
+        .level
+        .filter(|level| *level != Level::Off && workload["kind"] == "Deployment")?;
+    let rules: Rollout =
+        serde_json::from_value(settings.spec["rollout"].clone()).unwrap_or_default();
+    short_deadline(pacing::wait(workload)?, rules.for_workload().bake_time?)
 }
 
 fn of_injection(pod: &Value, parameters: &Parameters) -> Vec<String> {

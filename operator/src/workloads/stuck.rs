@@ -1,5 +1,7 @@
 //! Deletes a pod that keeps its workload from going on, and evicts one that is broken.
 
+use std::time::Duration;
+
 use http::{Method, Request};
 use k8s_openapi::api::core::v1 as core;
 use kube::{
@@ -8,6 +10,7 @@ use kube::{
 };
 use quorate_crds::{DistributedConfig, RestartState, WorkloadKind};
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 use crate::{
     Key, Operator,
@@ -22,6 +25,9 @@ use crate::{
     },
     store::{HeadSnapshot, Pod, TemplateKind},
 };
+
+/// How long an eviction may go on after its run was given up.
+const EVICTION_LIMIT: Duration = Duration::from_secs(30);
 
 /// Deletes a pod, unless it has become ready or was replaced since it was listed.
 ///
@@ -123,7 +129,15 @@ pub async fn evict(operator: &Operator, key: &Key, pod: &Pod) -> Result<(), ApiE
         let request = request.header("content-type", "application/json");
         let request = request.body(eviction.to_string().into_bytes());
         let request = request.map_err(kube::Error::HttpError)?;
-        operator.client.request::<Value>(request).await
+        // An eviction that is given up halfway marks its pod as leaving, and leaves it running.
+        let client = operator.client.clone();
+        let sent = tokio::spawn(timeout(EVICTION_LIMIT, async move {
+            client.request::<Value>(request).await
+        }));
+        let answer = sent
+            .await
+            .map_err(|error| kube::Error::Service(error.into()))?;
+        answer.map_err(|error| kube::Error::Service(error.into()))?
     };
     // Before the call, since a later run must see its result even if this one is given up.
     operator.store.expire_pods(key);

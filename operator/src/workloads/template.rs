@@ -215,7 +215,8 @@ fn marks(workload: &Object, pods: &Metadata) -> Marks {
         keeps_its_pods: spec.update_strategy.r#type == "OnDelete",
         has_verdict: status.conditions.iter().flatten().any(is_verdict),
         has_controller: metadata.owner_references.iter().any(|of| of.controller),
-        may_wait: has_stamp && spec.min_ready_seconds > 0,
+        may_wait: (has_stamp && spec.min_ready_seconds > 0)
+            || metadata.annotations.contains_key(names::LOWERED),
         activity: has_stamp.then_some((metadata.generation, status.ready_replicas)),
     }
 }

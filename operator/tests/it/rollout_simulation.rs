@@ -572,6 +572,7 @@ impl Simulation {
             workload: None,
             is_held: false,
             has_waiting_tool: false,
+            protected: quorate_operator::decide::facts::ProtectedFacts::default(),
             evicted: Vec::new(),
             victims: None,
             has_lost_pods: false,

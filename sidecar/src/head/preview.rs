@@ -10,7 +10,7 @@ use futures::{FutureExt, StreamExt, future::OptionFuture};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, api::ListParams, runtime::watcher::Event};
 use quorate_client::{Backoff, Raw, error_chain};
-use quorate_crds::{ContentRef, ReplicaState, head::Head, names};
+use quorate_crds::{ContentRef, Refuser, ReplicaState, head::Head, names};
 use tokio::{sync::watch, time::sleep};
 
 use crate::{
@@ -153,8 +153,9 @@ async fn check<D: Disk + Send + Sync + 'static>(
     let report = |state| ReplicaReport::new(state, content.clone());
     match files.prepare(content, head, None).await {
         Ok(CheckResult::Accepted) => report(ReplicaState::Staged),
-        Ok(CheckResult::Rejected(reason)) => report(ReplicaState::Rejected)
-            .with_message(&format!("rejected by the pre-publish check: {reason}")),
+        Ok(CheckResult::Rejected(reason)) => {
+            ReplicaReport::refusal(content.clone(), Refuser::Check, &reason)
+        }
         Err(error) => report(ReplicaState::Stale).with_message(&error.to_string()),
     }
 }

@@ -14,7 +14,7 @@ use kube::{
     api::{GetParams, ListParams},
 };
 use quorate_coordination::Lamport;
-use quorate_crds::{ActiveRollout, ContentRef, ReplicaState, head::Head, names};
+use quorate_crds::{ActiveRollout, ContentRef, Refuser, ReplicaState, head::Head, names};
 
 use crate::{
     files::{
@@ -296,9 +296,8 @@ fn rejection<D: Disk + Send + Sync + 'static>(
     reason: &str,
 ) -> ReplicaReport {
     let judge = match files.refusal(content) {
-        Some(_) => "a reload hook",
-        None => "the pre-publish check",
+        Some(_) => Refuser::ReloadHook,
+        None => Refuser::Check,
     };
-    ReplicaReport::new(ReplicaState::Rejected, content.clone())
-        .with_message(&format!("rejected by {judge}: {reason}"))
+    ReplicaReport::refusal(content.clone(), judge, reason)
 }

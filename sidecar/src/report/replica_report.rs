@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
-use quorate_crds::{ConfigReplica, ConfigReplicaSpec, ContentRef, ReplicaState};
+use quorate_crds::{ConfigReplica, ConfigReplicaSpec, ContentRef, Refuser, ReplicaState};
 
 /// The longest message, in bytes.
 const MAX_MESSAGE: usize = 1024;
@@ -20,6 +20,8 @@ pub struct ReplicaReport {
     pub content: Option<ContentRef>,
     /// The reason for the state.
     pub message: Option<String>,
+    /// What has rejected the content.
+    pub refused_by: Option<Refuser>,
     /// Whether the content is a candidate's.
     pub is_candidate: bool,
     /// Whether a rollout is active.
@@ -48,6 +50,20 @@ fn shortened(text: &str) -> Option<String> {
 }
 
 impl ReplicaReport {
+    /// The report that this content was refused.
+    #[must_use]
+    pub fn refusal(content: ContentRef, refuser: Refuser, reason: &str) -> Self {
+        let judge = match refuser {
+            Refuser::Check => "the pre-publish check",
+            Refuser::ReloadHook => "a reload hook",
+        };
+        let report = Self {
+            refused_by: Some(refuser),
+            ..Self::new(ReplicaState::Rejected, content)
+        };
+        report.with_message(&format!("rejected by {judge}: {reason}"))
+    }
+
     /// Reports a state for the head's content, outside of a rollout and without a message.
     #[must_use]
     pub const fn new(state: ReplicaState, content: ContentRef) -> Self {
@@ -56,6 +72,7 @@ impl ReplicaReport {
             state,
             content: Some(content),
             message: None,
+            refused_by: None,
             is_candidate: false,
             in_rollout: false,
             window: Duration::ZERO,
@@ -89,6 +106,7 @@ impl ReplicaReport {
             state: spec.state,
             content,
             message: spec.message.clone(),
+            refused_by: spec.refused_by,
             is_candidate: false,
             in_rollout: false,
             window: Duration::ZERO,
@@ -195,6 +213,9 @@ impl ReplicaReport {
             hash: content.map(|content| content.hash.clone()),
             proposal: content.map(|content| content.uid.clone()),
             message: self.message.clone(),
+            refused_by: self
+                .refused_by
+                .filter(|_| self.state == ReplicaState::Rejected),
             lamport,
             since,
             applied_at: self.delivery.applied_at.map(MicroTime),

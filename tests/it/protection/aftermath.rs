@@ -319,7 +319,8 @@ async fn commands_need_a_right_on_the_workload() {
         r#"patch --type=merge -p {"spec":{"workload":null,"layers":[{"name":"a","inline":{}}]}}"#;
     let owner = r#"patch --type=merge -p {"metadata":{"ownerReferences":[{"apiVersion":"v1","kind":"Pod","name":"a","uid":"b"}]}}"#;
     for (command, allowed) in [
-        ("annotate quorate.io/abort=2", "patcher"),
+        ("annotate quorate.io/abort=2", "patcher approver"),
+        ("annotate quorate.io/undo=2/a", "patcher"),
         ("annotate quorate.io/retry=2", "patcher"),
         ("annotate quorate.io/paused=true", "patcher"),
         (other_spec, "patcher"),

@@ -82,31 +82,28 @@ async fn serve_metrics(env: &TestEnv<'_>) -> SharedMetrics {
     metrics
 }
 
-/// Starts the new pods, and spreads the load over those without a readiness gate.
+/// Starts the new pods, and spreads the load over those without a scheduling gate.
 fn play_pods(env: &TestEnv<'_>, metrics: &SharedMetrics, load: usize) {
     let pods = env.cluster.list("pod", &env.namespace).unwrap();
-    let serves = |pod: &Value| pod["spec"]["readinessGates"].is_null();
+    let serves = |pod: &Value| pod["spec"]["schedulingGates"].is_null();
     let now = format!("{:.0}", jiff::Timestamp::now());
     for pod in pods
         .iter()
-        .filter(|pod| pod["status"]["phase"] == "Pending")
+        .filter(|pod| pod["status"]["phase"] == "Pending" && serves(pod))
     {
-        let mut patch = status(true);
+        let mut patch = status_of(pod, true);
         patch["status"]["startTime"] = json!(now);
-        if !serves(pod) {
-            patch["status"]["conditions"][0]["status"] = json!("False");
-        }
         let path = format!("/api/v1/namespaces/{}/pods", env.namespace);
         // The pod may be gone.
         let _ = (env.cluster).merge(&format!("{path}/{}/status", name_of(pod)), &patch);
     }
     let share = load / pods.iter().filter(|pod| serves(pod)).count().max(1);
     let usage = |pod: &Value| {
-        let cpu = format!("{}m", if serves(pod) { share } else { 0 });
+        let cpu = format!("{share}m");
         json!({"metadata": {"name": name_of(pod), "labels": pod["metadata"]["labels"]},
             "timestamp": now, "window": "0s", "containers": [{"name": "app", "usage": {"cpu": cpu}}]})
     };
-    metrics.lock().pods = pods.iter().map(usage).collect();
+    metrics.lock().pods = pods.iter().filter(|pod| serves(pod)).map(usage).collect();
 }
 
 #[tokio::test(flavor = "multi_thread")]

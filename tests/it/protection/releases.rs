@@ -1,8 +1,15 @@
 //! A release that fails is halted, and the tool that deployed it fails.
 
-use std::{path::PathBuf, thread, time::Duration};
+use std::{
+    io::{Read, Write},
+    net::TcpListener,
+    path::PathBuf,
+    sync::LazyLock,
+    thread,
+    time::Duration,
+};
 
-use quorate_crds::names::HALTED;
+use quorate_crds::names::{HALTED, LOWERED};
 use quorate_harness::test_env::condition;
 use serde_json::{Value, json};
 
@@ -19,14 +26,27 @@ fn kind_with_image(kind: &str, image: &str) -> Value {
     web
 }
 
-/// Its pods have no address, so each change fails the gate.
+/// The port of a server that answers each request with 200.
+static GATE_PORT: LazyLock<u16> = LazyLock::new(|| {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let _ = stream.read(&mut [0; 1024]);
+            let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n");
+        }
+    });
+    port
+});
+
+/// Only the pods of a good image have an address, so any other fails the gate.
 pub(super) fn gated(image: &str) -> Value {
     let mut web = with_image(image);
     web["spec"]["template"]["spec"]["containers"][0]["readinessProbe"] =
         json!({"tcpSocket": {"port": 8080}});
     let annotations = &mut web["metadata"]["annotations"];
     annotations["quorate.io/bake-time"] = json!("1m");
-    annotations["quorate.io/gate-http"] = json!("8080/");
+    annotations["quorate.io/gate-http"] = json!(GATE_PORT.to_string());
     web
 }
 
@@ -59,7 +79,7 @@ async fn a_bad_image_is_halted_and_its_verdict_ends_with_its_template() {
         "{failure}"
     );
     let web = until_verdict(&env, ("deployment", "web"), Some("ReleaseFailed")).await;
-    assert_eq!(web["spec"]["minReadySeconds"], 300);
+    assert_eq!(web["spec"]["minReadySeconds"], 570);
 
     // The controller reports progress when an old pod is replaced.
     let second = replaced(&env, &first, &[&canary]).await;
@@ -181,6 +201,12 @@ async fn account_of_withdrawal(env: &TestEnv<'_>, halted: &Value, serving: &Valu
             "patch",
             "deployment/web",
             "-p",
+            r#"{"spec": {"strategy": {"rollingUpdate": {"maxUnavailable": "9%"}}}}"#,
+        ],
+        &[
+            "patch",
+            "deployment/web",
+            "-p",
             r#"{"spec": {"minReadySeconds": 9}}"#,
         ],
         &[
@@ -210,18 +236,21 @@ async fn pods_that_fail_a_gate_get_no_traffic_and_a_withdrawal_frees_them() {
     let Fixture { cluster, operator } = &mut *fixture;
     let env = with_sources(cluster);
     let first = running_as(&env, &gated("good")).await;
+    let lowered = json!({"metadata": {"annotations": {LOWERED: "maxSurge=1%"}}, "spec": {"strategy": {"rollingUpdate": {"maxSurge": "1%"}}}});
     env.apply(&gated("bad").to_string());
     let canary = new_pod(&env, "web", &[&first]).await;
-    assert_eq!(canary["spec"]["readinessGates"], Value::Null);
+    assert_eq!(canary["spec"]["schedulingGates"], Value::Null);
     report(&env, &canary, true);
     let successor = new_pod(&env, "web", &[&first, &canary]).await;
     assert_eq!(
-        successor["spec"]["readinessGates"],
-        json!([{"conditionType": HALTED}])
+        successor["spec"]["schedulingGates"],
+        json!([{"name": HALTED}])
     );
     until_verdict(&env, ("deployment", "web"), Some("ReleaseFailed")).await;
 
     drop(operator.take());
+    env.kubectl(&["patch", "deployment/web", "-p", &lowered.to_string()])
+        .unwrap();
     let account = account_of_withdrawal(&env, &successor, &first).await;
     let mut withdrawal = Command::new(programs::path_of("quorate-operator").unwrap());
     withdrawal.env("KUBECONFIG", account);
@@ -235,8 +264,9 @@ async fn pods_that_fail_a_gate_get_no_traffic_and_a_withdrawal_frees_them() {
     let web = until_verdict(&env, ("deployment", "web"), None).await;
     assert_eq!(web["spec"]["minReadySeconds"], Value::Null);
     assert_eq!(condition(&web, "Progressing")["status"], "True");
+    assert_eq!(web["spec"]["strategy"]["rollingUpdate"]["maxSurge"], "25%");
     let plain = new_pod(&env, "web", &[&first, &canary, &successor]).await;
-    assert_eq!(plain["spec"]["readinessGates"], Value::Null);
+    assert_eq!(plain["spec"]["schedulingGates"], Value::Null);
     // Without the operator, a release is a plain one.
     env.apply(&gated("next").to_string());
     let web = env.get("deployment", "web");
@@ -244,18 +274,31 @@ async fn pods_that_fail_a_gate_get_no_traffic_and_a_withdrawal_frees_them() {
     env.kubectl(&["delete", "deployment", "web"]).unwrap();
 }
 
-/// Reports the new pods of a namespace while a command runs: those with a bad mode crash.
-fn with_kubelet<T: Send>(env: &TestEnv<'_>, command: impl FnOnce() -> T + Send) -> T {
+/// The seconds after which the played kubelet restarts a container.
+const RESTART_PAUSE: i64 = 5;
+
+/// Reports the new pods of a namespace while a command runs: those with a bad mode keep crashing.
+pub(super) fn with_kubelet<T: Send>(env: &TestEnv<'_>, command: impl FnOnce() -> T + Send) -> T {
     let path = format!("/api/v1/namespaces/{}/pods", env.namespace);
     thread::scope(|scope| {
         let running = scope.spawn(command);
         while !running.is_finished() {
             let pods = env.cluster.list("pod", &env.namespace).unwrap();
-            for pod in pods
-                .iter()
-                .filter(|pod| pod["status"]["phase"] == "Pending")
-            {
-                let status = status(reads(env, pod).1 != "bad");
+            let starts = |pod: &&Value| {
+                let crashed_at =
+                    pod.pointer("/status/containerStatuses/0/lastState/terminated/finishedAt");
+                let age = |at: &str| {
+                    jiff::Timestamp::now()
+                        .duration_since(at.parse().unwrap())
+                        .as_secs()
+                };
+                let is_due = crashed_at.and_then(Value::as_str).map(age) >= Some(RESTART_PAUSE);
+                is_due
+                    || (pod["status"]["phase"] == "Pending"
+                        && pod["spec"]["schedulingGates"].is_null())
+            };
+            for pod in pods.iter().filter(starts) {
+                let status = status_of(pod, reads(env, pod).1 != "bad");
                 // The pod may be gone.
                 let _ = env
                     .cluster

@@ -44,6 +44,25 @@ async fn the_operator_has_only_what_protection_needs() {
         ]),
     );
 
+    let pace = |name, share: &str| {
+        let patch = json!({"spec": {"strategy": {"rollingUpdate": {"maxUnavailable": share}}}});
+        run(&["patch", name, "-p", &patch.to_string()])
+    };
+    pace("deployment/web", "9%").unwrap();
+    assert_denied("restarts", pace("deployment/web", "100%"));
+    assert_denied("restarts", pace("deployment/plain", "9%"));
+    let counts =
+        r#"{"spec": {"strategy": {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}}}"#;
+    env.kubectl(&["patch", "deployment/web", "-p", counts])
+        .unwrap();
+    run(&["patch", "deployment/web", "-p", wait]).unwrap();
+    assert_denied("restarts", pace("deployment/web", "25%"));
+    let recreate = r#"{"spec": {"strategy": {"type": "Recreate", "rollingUpdate": null}}}"#;
+    assert_denied(
+        "restarts",
+        run(&["patch", "deployment/web", "-p", recreate]),
+    );
+
     let status = |name, patch| run(&["patch", name, "--subresource=status", "-p", patch]);
     let verdict =
         r#"{"status": {"conditions": [{"type": "quorate.io/Accepted", "status": "False"}]}}"#;

@@ -9,6 +9,8 @@ use super::caveats::{Caveat, caveat};
 
 const DEFAULT_SETTLE_TIME: Span = Span::of_seconds(5);
 const DEFAULT_BAKE_TIME: Span = Span::of_seconds(60);
+/// How far a slow readiness probe extends that default.
+const LONGEST_DEFAULT_BAKE_TIME: Span = Span::of_seconds(120);
 /// The default of Helm's `--timeout`, and of a `HelmRelease`'s `spec.timeout`.
 const DEFAULT_TIME_LIMIT: Span = Span::of_seconds(300);
 /// The least time that the limit should leave for the rollout itself.
@@ -26,11 +28,12 @@ impl AddedTime {
     /// Returns `None` unless the rollout waits for its canary. `spec` is that of the config.
     pub fn of(kind: WorkloadKind, workload: &Value, spec: &Value) -> Option<Self> {
         let span = |value: &Value| value.as_str()?.parse::<Span>().ok();
-        let asked = span(&spec["rollout"]["bakeTime"]).unwrap_or(DEFAULT_BAKE_TIME);
         let containers = list(&workload["spec"]["template"]["spec"]["containers"]).iter();
-        let probes = containers
-            .flat_map(|container| [&container["readinessProbe"], &container["livenessProbe"]]);
-        let bake_seconds = probes.map(seconds_to_fail).fold(asked.seconds(), u64::max);
+        let notices = containers.map(|container| seconds_to_fail(&container["readinessProbe"]));
+        let default = notices
+            .fold(DEFAULT_BAKE_TIME.seconds(), u64::max)
+            .min(LONGEST_DEFAULT_BAKE_TIME.seconds());
+        let bake_seconds = span(&spec["rollout"]["bakeTime"]).map_or(default, Span::seconds);
         let is_rolling = workload["spec"]["strategy"]["type"] != "Recreate";
         (kind == WorkloadKind::Deployment && is_rolling).then(|| Self {
             settle_time: span(&spec["restart"]["settleTime"]).unwrap_or(DEFAULT_SETTLE_TIME),
@@ -77,7 +80,8 @@ mod tests {
     #[test]
     fn a_long_bake_outlasts_helms_default() {
         let added = |probe: Value, spec: Value| {
-            let containers = json!([{"livenessProbe": probe}]);
+            let containers =
+                json!([{"readinessProbe": probe, "livenessProbe": {"periodSeconds": 300}}]);
             let workload = json!({"spec": {"template": {"spec": {"containers": containers}}}});
             assert!(AddedTime::of(WorkloadKind::StatefulSet, &workload, &spec).is_none());
             let added = AddedTime::of(WorkloadKind::Deployment, &workload, &spec).unwrap();
@@ -87,6 +91,10 @@ mod tests {
         let long = json!({"rollout": {"bakeTime": "3m30s"}, "restart": {"settleTime": "1m"}});
         assert_eq!(added(Value::Null, long), (270, true));
         let slow = json!({"periodSeconds": 60, "timeoutSeconds": 1, "failureThreshold": 5});
-        assert_eq!(added(slow, Value::Null), (306, true));
+        assert_eq!(added(slow.clone(), Value::Null), (125, false));
+        assert_eq!(
+            added(slow, json!({"rollout": {"bakeTime": "15s"}})),
+            (20, false)
+        );
     }
 }

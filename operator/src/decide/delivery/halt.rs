@@ -1,18 +1,14 @@
 //! Decides how long a Deployment waits with its first new pods.
 //!
 //! A *halt* is an ordinary stalled rollout: the wait is not lifted, so the old pods stay.
-//! Guarantees that nothing waits beside old pods that fail, since the change may be their cure.
+//! Guarantees that nothing waits beside old pods that had failed before the change.
 
-use quorate_crds::{FailedRelease, Rollout, head::Head};
+use quorate_crds::{FailedRelease, head::Head};
 
-use super::{canary_time::canary_seconds, stamp::seconds_tried};
 use crate::{
     decide::{
-        facts::{PinnedPod, RolloutInputs, Times, proofs},
-        pods::{
-            self, Stage,
-            stage::{down_for, is_at_work},
-        },
+        facts::{RolloutInputs, Times, proofs},
+        pods::{self, Row, Sides, old_pods, stage::is_at_work},
     },
     store::Pod,
 };
@@ -41,105 +37,105 @@ pub fn standing<'a>(head: &'a Head, inputs: &RolloutInputs) -> Option<&'a Failed
     of_template(head, &inputs.workload.as_ref()?.template.digest())
 }
 
-/// The pods that have other content or another pod spec, and a node.
-pub fn old_pods<'a>(head: &Head, inputs: &'a RolloutInputs) -> impl Iterator<Item = &'a Pod> {
-    let old = inputs.staying_pinned().filter(|pinned| !pinned.has(head));
-    old.map(|pinned| &pinned.pod)
-        .filter(|pod| Stage::of(pod) != Stage::Stranded)
-}
-
-fn ready_pods<'a>(head: &Head, inputs: &'a RolloutInputs) -> impl Iterator<Item = &'a PinnedPod> {
-    (inputs.staying_pinned()).filter(|pinned| pinned.has(head) && pinned.pod.ready)
-}
-
-/// Whether the old pods are gone, or most of them have failed. One that is being replaced has not.
+/// Whether the workload can wait, and has old pods to keep. A ReplicaSet that has just lost its
+/// pods makes others.
 #[must_use]
-pub fn old_pods_fail(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
-    let starts = pods::starts(rollout, head, inputs).at_any_time();
-    let has_failed =
-        |pod: &&Pod| down_for(pod) >= Times::GRACE && starts.failure(pod).is_some() && !pod.ready;
-    let total = old_pods(head, inputs).count();
-    if total > 0 {
-        return old_pods(head, inputs).filter(has_failed).count() * 2 > total;
-    }
-    // A ReplicaSet that has just lost its pods makes others.
-    let mut versions = inputs.workload.iter().flat_map(|workload| {
-        let all = workload.versions.iter();
-        all.filter(|version| version.template != workload.template)
-    });
-    versions.all(|version| version.is_scaled_down)
-}
-
-/// Whether waiting keeps old pods that serve.
-#[must_use]
-pub fn is_possible(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
-    let wait = inputs.workload.as_ref().and_then(|workload| workload.wait);
-    wait.is_some_and(|wait| wait.limit > 0) && !old_pods_fail(rollout, head, inputs)
-}
-
-/// Whether the old pods can take the traffic of the new ones, since they are at least as many.
-#[must_use]
-pub fn can_do_without_new_pods(head: &Head, inputs: &RolloutInputs) -> bool {
-    let serving = old_pods(head, inputs).filter(|pod| pod.ready).count();
-    serving > 0 && serving >= ready_pods(head, inputs).count()
-}
-
-/// The next pod to evict, because it gets traffic although its release has failed a gate.
-#[must_use]
-pub fn pod_to_evict<'a>(head: &Head, inputs: &'a RolloutInputs) -> Option<&'a Pod> {
-    standing(head, inputs).filter(|failure| failure.is_closed)?;
-    let first = ready_pods(head, inputs).find(|pinned| pinned.is_current)?;
-    can_do_without_new_pods(head, inputs).then_some(&first.pod)
-}
-
-/// Whether the last check of a gate in the present bake time has failed.
-#[must_use]
-pub fn has_gate_failed(head: &Head, inputs: &RolloutInputs) -> bool {
-    let since = head.rollout_state.baking_since;
-    inputs.gates.values().any(|gate| {
-        let checked_at = gate.last.as_ref().map(|(at, _)| *at);
-        gate.failures > 0 && since.is_some() && checked_at >= since
+pub fn is_possible(head: &Head, inputs: &RolloutInputs) -> bool {
+    inputs.workload.as_ref().is_some_and(|workload| {
+        let mut old =
+            (workload.versions.iter()).filter(|version| version.template != workload.template);
+        workload.wait.is_some_and(|wait| wait.limit > 0)
+            && (!old_pods(head, inputs).is_empty() || old.any(|version| !version.is_scaled_down))
     })
 }
 
-/// The `minReadySeconds` that covers a bake time.
+/// Whether old pods serve, and can take all traffic. They can during the first batch, which leaves
+/// as many as the strategy demands, and later for as long as they are the majority.
 #[must_use]
-pub fn wait_for_bake(seconds: u64) -> i64 {
-    Times::WAIT_MARGIN.saturating_add_unsigned(seconds)
+pub fn can_do_without_new_pods(sides: &Sides, head: &Head, inputs: &RolloutInputs) -> bool {
+    let (old, new) = (old_pods(head, inputs), pods::started(head, inputs));
+    let demanded = (inputs.workload.as_ref()).map_or(0, |workload| workload.batch.min_available);
+    is_possible(head, inputs)
+        && sides.old_failing_for.is_none()
+        && old.iter().any(|pod| is_at_work(pod))
+        && old.len() >= demanded.min(new.len())
 }
 
-/// The `minReadySeconds` that a Deployment is to have: that of the bake time while its first new
-/// pods are tried, the longest possible time while they are in doubt or have failed, and otherwise
-/// none. Nothing waits on the way back to content with which this code has worked.
+/// The seconds for which the Deployment has counted a pod as ready. Kubelet may have reported that
+/// late, or to another operator.
+fn ready_for(pod: &Pod, inputs: &RolloutInputs) -> Option<i64> {
+    let since = pod.health.transition.filter(|_| pod.ready)?;
+    Some(inputs.now.as_second() - since)
+}
+
+/// The new pods to evict: those of a closed canary, and any that is about to outlast the longest
+/// wait of a release that must not go on. Its successor begins that wait anew.
 #[must_use]
-pub fn canary_wait(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<i64> {
-    let workload = inputs.workload.as_ref()?;
-    let wait = workload.wait?;
-    if standing(head, inputs).is_some() {
-        return Some(wait.limit);
-    }
-    let is_unproven = head.rollout_state.baking_since.is_some()
-        && proofs::of_content(head, &head.hash, &workload.template.code).is_none();
-    let working = old_pods(head, inputs).filter(|pod| is_at_work(pod)).count();
-    let starts = pods::starts(rollout, head, inputs).at_any_time();
-    // A pod that merely starts, as after a drain or a scale-up, needs no cure.
-    let needs_cure = |pod: &Pod| match Stage::of(pod) {
-        _ if is_at_work(pod) => false,
-        Stage::Starting | Stage::Preparing => working == 0 || starts.failure(pod).is_some(),
-        _ => true,
+pub fn pods_to_evict<'a>(sides: &Sides, head: &Head, inputs: &'a RolloutInputs) -> Vec<&'a Pod> {
+    let (failure, wait) = (
+        standing(head, inputs),
+        inputs.workload.as_ref().and_then(|workload| workload.wait),
+    );
+    let Some(wait) =
+        wait.filter(|wait| wait.seconds > 0 && head.rollout_state.baking_since.is_some())
+    else {
+        return Vec::new();
     };
-    let may_be_cure = working < workload.state.desired && old_pods(head, inputs).any(needs_cure);
-    if !is_unproven || may_be_cure {
-        return Some(0);
-    }
-    let tried = seconds_tried(head, inputs);
-    let is_in_doubt =
-        has_gate_failed(head, inputs) || pods::of_head(rollout, head, inputs).is_suspect();
-    if is_in_doubt && working > 0 {
-        return Some(wait.limit);
-    }
-    let seconds = pods::bake_time(rollout, rollout.bake_time, &pods::started(head, inputs));
-    let seconds = canary_seconds(seconds, inputs);
-    let rest = wait_for_bake(seconds).min(wait.limit);
-    Some(if tried < Some(seconds) { rest } else { 0 })
+    let can_spare_them = can_do_without_new_pods(sides, head, inputs);
+    let is_closed = can_spare_them && failure.is_some_and(|failure| failure.is_closed);
+    let fail_alike = sides.row == Row::Outage
+        && old_pods(head, inputs)
+            .iter()
+            .filter(|pod| pod.ready)
+            .count()
+            >= pods::started(head, inputs).len();
+    let must_stay =
+        fail_alike || (can_spare_them && (failure.is_some() || sides.row == Row::Failing));
+    let is_due = |pod: &&Pod| {
+        let has_run = pod.health.start.running_since.is_some();
+        (is_closed && has_run) || (must_stay && ready_for(pod, inputs) >= Some(wait.last_moment()))
+    };
+    let new = (inputs.staying_pinned()).filter(|pinned| pinned.is_current && pinned.has(head));
+    new.map(|pinned| &pinned.pod).filter(is_due).collect()
+}
+
+/// The pods to delete, so that their successors run. While a halt stands, one is enough to compare.
+#[must_use]
+pub fn pods_to_free<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<&'a Pod> {
+    let count = match standing(head, inputs) {
+        Some(failure) if failure.is_closed => 0,
+        Some(_) if is_possible(head, inputs) => pods::started(head, inputs).is_empty().into(),
+        _ => usize::MAX,
+    };
+    inputs.protected.shut_out.iter().take(count).collect()
+}
+
+/// Whether the first pods with this content and this pod spec are going to be a canary.
+#[must_use]
+pub fn is_trial(head: &Head, (hash, code): (&str, &str), tries_code: bool) -> bool {
+    let is_new_code = proofs::of_code(head, code).is_none();
+    let is_change = hash != head.hash || head.rollout_state.baking_since.is_some();
+    proofs::of_content(head, hash, code).is_none() && (is_change || (tries_code && is_new_code))
+}
+
+/// The `minReadySeconds` that a Deployment is to have. It is short at first, so that an operator
+/// that dies costs little. Nothing waits on the way back to what has worked.
+#[must_use]
+pub fn canary_wait(sides: &Sides, head: &Head, inputs: &RolloutInputs) -> Option<i64> {
+    let workload = inputs.workload.as_ref()?;
+    let (limit, first) = (workload.wait?.limit, sides.needed + Times::WAIT_MARGIN);
+    let ages =
+        (pods::started(head, inputs).into_iter()).filter_map(|new| ready_for(new.pod, inputs));
+    let is_running_out = ages.max() >= Some(first - Times::WAIT_RENEWAL);
+    Some(match sides.row {
+        _ if standing(head, inputs).is_some() => limit,
+        _ if sides.old_failed_before
+            || !is_trial(head, (&head.hash, &workload.template.code), false) =>
+        {
+            0
+        }
+        Row::Passed | Row::Cure => 0,
+        Row::Open if !is_running_out => first.min(limit),
+        Row::Open | Row::Failing | Row::Outage => limit,
+    })
 }

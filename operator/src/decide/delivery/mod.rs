@@ -2,7 +2,7 @@
 //! workload's template, or by the [`stamp`] of a protected workload. [`halt`] says how long a
 //! Deployment waits with its first new pods, and [`replace`] which pods the operator may end.
 
-mod canary_time;
+pub mod batch;
 pub mod checks;
 pub mod halt;
 pub mod pin;

@@ -177,6 +177,30 @@ impl Replacement<'_> {
         })
     }
 
+    /// Whether a parallel StatefulSet with a bare `type: RollingUpdate` is caught in a loop. Its
+    /// controller makes a lower member from the old version, and deletes it as outdated and
+    /// unready.
+    #[must_use]
+    pub fn remakes_a_member_for_ever(&self) -> bool {
+        let Template {
+            first_ordinal,
+            remade_below,
+            ..
+        } = *self.workload;
+        let is_ready =
+            |member| (self.peers.staying()).any(|pod| pod.ready && ordinal(pod) == Some(member));
+        let is_observed = self.workload.progress.is_some();
+        let lacks_member = remade_below.is_some_and(|top| !(first_ordinal..=top).all(is_ready));
+        let has_higher_one = self
+            .peers
+            .staying()
+            .any(|pod| pod.ready && ordinal(pod) > remade_below);
+        self.workload.succession == Succession::Parallel
+            && is_observed
+            && lacks_member
+            && has_higher_one
+    }
+
     /// The first of these pods that will not recover by itself, and may be deleted.
     pub fn broken<'p>(&self, pods: impl Iterator<Item = &'p PinnedPod>) -> Option<&'p Pod> {
         let lost = pods.filter(|pinned| self.may_go(pinned));

@@ -20,7 +20,7 @@ use super::{enter, first_sight, follow_progress, last_progress, settle_time};
 use crate::{
     decide::{
         facts::{PinnedPod, RolloutInputs, Times, rollout_of, words::name_list},
-        pods::{self, Stage},
+        pods::{self, Stage, working_times},
     },
     store::{Availability, ObservedWorkload, TemplateVersion},
 };
@@ -236,23 +236,6 @@ fn aside_message() -> String {
         names::STAMP,
         names::STAMP_ASIDE
     )
-}
-
-/// For each pod that works with the published content, the seconds since it became ready.
-fn working_times(head: &Head, inputs: &RolloutInputs) -> impl Iterator<Item = u64> {
-    let started = pods::started(head, inputs).into_iter();
-    let working =
-        started.filter(|exposure| matches!(Stage::of(exposure.pod), Stage::Ready | Stage::Resting));
-    working.filter_map(|exposure| {
-        let ready = exposure.pod.health.start.ready?;
-        Some(u64::try_from(inputs.now.as_second() - ready.seen_at).unwrap_or_default())
-    })
-}
-
-/// The seconds since the first pod with the published content became ready.
-#[must_use]
-pub fn seconds_tried(head: &Head, inputs: &RolloutInputs) -> Option<u64> {
-    working_times(head, inputs).max()
 }
 
 /// Whether a protected workload has replaced all pods that it is going to, once a pod works with

@@ -97,6 +97,21 @@ pub struct EvictedPod {
     pub since: i64,
 }
 
+/// The facts that only a protected workload has.
+#[derive(Clone, Debug, Default)]
+pub struct ProtectedFacts {
+    /// The pods that a halt keeps from running. They are in no other list.
+    pub shut_out: Vec<Pod>,
+    /// The pods that are not expected to become ready. They are in no other list.
+    pub standbys: Vec<PinnedPod>,
+    /// Whether the user has set the bake time.
+    pub has_own_bake_time: bool,
+    /// Whether a person has asked to take the published revision back.
+    pub is_undone: bool,
+    /// The Unix second since which another workload works with a Secret of the last rollback.
+    pub peer_has_secret_since: Option<i64>,
+}
+
 /// Everything that a rollout decision depends on, except the spec and the stored objects.
 #[derive(Clone, Debug)]
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
@@ -117,6 +132,8 @@ pub struct RolloutInputs {
     pub pinned: Vec<PinnedPod>,
     /// The protected workload.
     pub workload: Option<Arc<ObservedWorkload>>,
+    /// What else is known of it.
+    pub protected: ProtectedFacts,
     /// Whether somebody holds that workload on an earlier template.
     pub is_held: bool,
     /// Whether Helm still waits for a release of that workload that is halted.

@@ -1,5 +1,6 @@
 //! What a decision is given, and what it returns. No rule of blame stands here.
 
+mod causes;
 mod inputs;
 mod inputs_hash;
 pub mod proofs;
@@ -11,6 +12,7 @@ use std::borrow::Cow;
 
 use quorate_crds::{DistributedConfigSpec, Rollout};
 
+pub use causes::Traits;
 pub use inputs::*;
 pub use inputs_hash::{inputs_hash, secrets_hash};
 pub use times::{Arrival, Phase, Timeline, Times, Window};

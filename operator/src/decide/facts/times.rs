@@ -51,6 +51,13 @@ impl Times {
     /// How much longer than the bake time a Deployment waits by itself. The operator ends the wait
     /// before that, so a crash in its last seconds counts even if it is reported or handled late.
     pub const WAIT_MARGIN: i64 = 30;
+    /// How long before the end of that wait the operator extends it, if it has yet to decide.
+    pub const WAIT_RENEWAL: i64 = 20;
+    /// How far a slow readiness probe may extend the default bake time of a protected workload. It
+    /// leaves three of Helm's five minutes for the rollout.
+    pub const LONGEST_DEFAULT_BAKE: i64 = 120;
+    /// How long the errors of a pod that has just started do not count.
+    pub const WARM_UP: u64 = 20;
     /// How long a step waits for a canary pod that does not report.
     pub const REPORT_TIMEOUT: u64 = 60;
     /// How long before its end the confirmation of a step is renewed. It covers a fail-over.

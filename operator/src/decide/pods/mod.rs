@@ -7,7 +7,9 @@ mod exposure;
 mod outdated;
 pub mod rejections;
 pub mod restarted;
+mod sides;
 pub mod stage;
+pub mod standbys;
 mod starts;
 mod trial;
 mod victims;
@@ -19,6 +21,7 @@ use crate::store::Pod;
 
 pub use exposure::{Baseline, Exposure};
 pub use outdated::History;
+pub use sides::{Row, Sides, old_pods, working_times};
 pub use stage::Stage;
 pub use starts::{Starts, start_up};
 pub use trial::{Finding, Trial};
@@ -135,6 +138,24 @@ pub fn bake_time(rollout: &Rollout, asked: Option<Span>, pods: &[Exposure<'_>]) 
         .fold(asked.map_or(0, Span::seconds), u64::max)
 }
 
+/// The same for the published revision. A deploy tool waits for a protected workload, whose
+/// observation period follows anyway. So only its default grows, and only for a readiness probe.
+#[must_use]
+pub fn bake_time_of_head(
+    rollout: &Rollout,
+    asked: Option<Span>,
+    pods: &[Exposure<'_>],
+    inputs: &RolloutInputs,
+) -> u64 {
+    if inputs.workload.is_none() {
+        return bake_time(rollout, asked, pods);
+    }
+    let probed = pods.iter().filter(|_| !inputs.protected.has_own_bake_time);
+    let notices = probed.map(|exposure| exposure.pod.health.probes.readiness_notice);
+    let needed = notices.fold(0, i64::max).min(Times::LONGEST_DEFAULT_BAKE);
+    asked.map_or(0, Span::seconds).max(needed.cast_unsigned())
+}
+
 /// Judges a candidate in a step with this bake time, in which `allowed` pods may still fail.
 #[must_use]
 pub fn of_candidate<'a>(
@@ -195,7 +216,7 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
     exposed.extend(started(head, inputs));
     exposed.extend(evicted(head.revision, inputs));
     let timeline = inputs.timeline(rollout, head);
-    let bake = bake_time(rollout, rollout.bake_time, &exposed);
+    let bake = bake_time_of_head(rollout, rollout.bake_time, &exposed, inputs);
     // Its steps have judged what came before the publication.
     let is_canary = rollout.strategy == Strategy::Canary;
     let rejected = rejections::counted(rollout, head, inputs);

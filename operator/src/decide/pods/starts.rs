@@ -7,7 +7,10 @@
 
 use quorate_crds::StartUp;
 
-use super::{Exposure, stage::running_for};
+use super::{
+    Exposure,
+    stage::{down_for, running_for},
+};
 use crate::{
     decide::facts::{Times, Window},
     store::{
@@ -78,7 +81,10 @@ impl Starts {
             let is_evicted = health.lifetime == Lifetime::Evicted;
             let has_crashed_at_work = follows_readiness(crash) && unusual > 0;
             // Kubelet repeats a failed start at once, so the second crash costs no time.
-            let cannot_start = !pod.ready && unusual > 1;
+            let cannot_start = !pod.ready
+                && !health.start.has_ready_containers
+                && unusual > 1
+                && !has_only_crashed_early(pod);
             if is_evicted || has_crashed_at_work || cannot_start {
                 return whole_life.failure(&[crash]);
             }
@@ -127,13 +133,21 @@ impl Starts {
         let health = &pod.health;
         // A pod with a sidecar gets its old files back, and goes on running.
         let is_spared = health.origin.is_none() || (self.are_surplus && !health.is_member);
-        let expected = if is_spared {
+        let expected = if is_spared && !health.start.has_ready_containers {
             self.expected(pod)
         } else {
             self.deadline
         };
         expected.min(self.deadline).max(health.probes.startup) + health.probes.recovery
     }
+}
+
+/// An application may exit until its proxy is up, so those runs do not count. But the other
+/// container may also be waiting for the application, so it gets only a minute.
+fn has_only_crashed_early(pod: &Pod) -> bool {
+    let (health, start) = (&pod.health, pod.health.start);
+    let is_overdue = start.has_starting_container && down_for(pod) >= Times::STRAY;
+    health.origin.is_some() && health.crashes() <= start.early_runs && !is_overdue
 }
 
 /// The losses of readiness that speak against the content: one that has lasted too long and still

@@ -183,7 +183,12 @@ impl<'a> Trial<'a> {
         let Some((incident, how)) = failure else {
             return otherwise;
         };
-        match outage_end.filter(|end| incident.from < *end) {
+        // A pod that stays down after an outage gets the time of a fresh start, and no more.
+        let has_outlasted = |end: i64| {
+            let is_down = health.origin.is_some() && incident.until.is_none();
+            is_down && health.listed_at >= end.saturating_add(self.starts.expected(one.pod))
+        };
+        match outage_end.filter(|end| incident.from < *end && !has_outlasted(*end)) {
             Some(_) if is_steady => Evidence::Sound,
             Some(_) => Evidence::Shared,
             None if !self.others.is_empty()

@@ -6,16 +6,15 @@ use quorate_crds::{RollbackCause, Rollout, RolloutState, Span, Strategy, head::H
 
 use crate::{
     decide::{
-        delivery::stamp,
+        delivery::{halt, stamp},
         facts::{
             Action, BlockReason, Decision, DecisionInput, Desired, NoOpReason, Progress,
             RolloutInputs, Times, Verdict, words::rough_duration,
         },
-        pods::{self, Exposure, Stage},
+        pods::{self, Exposure, Row, Sides, Stage},
         verdict::{
             Case, comparisons,
             gates::{Bake, GateResults},
-            implied_gates::with_implied,
             returns,
         },
     },
@@ -72,7 +71,8 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     // No pod is going to try it now. It stays unproven, and is judged when one does.
     let has_no_pods =
         (inputs.workload.as_ref()).is_some_and(|workload| workload.state.desired == 0);
-    let is_untried = inputs.is_held || inputs.is_aside() || has_no_pods;
+    let is_halted = halt::standing(head, inputs).is_some();
+    let is_untried = inputs.is_held || inputs.is_aside() || (has_no_pods && !is_halted);
     let Some(time) = time(rollout, inputs).filter(|_| !is_promoted && !is_untried) else {
         return Some(set_start(head, None).into());
     };
@@ -82,7 +82,12 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     let mut readers = pods::readers(head, inputs);
     let started = pods::started(head, inputs).into_iter();
     readers.extend(started.filter(|exposure| Stage::of(exposure.pod).is_witness()));
-    let time = Span::of_seconds(pods::bake_time(rollout, Some(time), &readers));
+    let time = Span::of_seconds(pods::bake_time_of_head(
+        rollout,
+        Some(time),
+        &readers,
+        inputs,
+    ));
     let finding = case.finding();
     let witnesses = finding.witnesses(&readers.iter().map(|reader| reader.pod).collect::<Vec<_>>());
     let Length { seconds, waits } = match &inputs.workload {
@@ -100,18 +105,10 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     };
     let is_late = inputs.seconds_since(since) >= seconds + rollout.progress_deadline().seconds();
     let mut gates = bake.evaluate(&rollout.gates, is_late, inputs);
-    // What a gate says before the first new pod runs, it says of the old content. Only a comparison
-    // has a use for that.
-    if inputs.workload.is_some() && stamp::seconds_tried(head, inputs).is_none() {
-        let all = with_implied(&rollout.gates, inputs);
-        let reads_metrics = |name: &String| {
-            all.iter()
-                .any(|gate| gate.name == *name && gate.metrics.is_some())
-        };
-        let is_pod_expected = inputs.seconds_since(since) < rollout.progress_deadline().seconds();
-        gates
-            .due
-            .retain(|name| is_pod_expected && reads_metrics(name));
+    // Gates ask the old pods before a new one runs, but not for ever if none does.
+    let is_pod_expected = inputs.seconds_since(since) < rollout.progress_deadline().seconds();
+    if inputs.workload.is_some() && readers.is_empty() && !is_pod_expected && !is_halted {
+        gates.due.clear();
     }
     let mut excused = None;
     if let Some(gate) = rollout.health_gate() {
@@ -163,13 +160,19 @@ fn of_workload(
     let (head, inputs, name) = (case.head, case.inputs, &workload.reference);
     let (passed, tried) = (
         inputs.seconds_since(since),
-        stamp::seconds_tried(head, inputs),
+        pods::working_times(head, inputs).max(),
     );
     let end = (passed + time.seconds()).saturating_sub(tried.unwrap_or_default());
+    let sides = Sides::of(&case.rollout, head, inputs);
+    let is_outage =
+        sides.row == Row::Outage && sides.old_failing_for.is_some() && !sides.old_failed_before;
     let waits = match tried {
         None if workload.state.availability == Availability::Paused => {
             Some(format!("{name} replaces no pod until a person does"))
         }
+        _ if is_outage => Some(format!(
+            "the old pods of {name} fail too, so the trial waits until they are well"
+        )),
         None => Some(format!(
             "waiting for a pod of {name} to become ready with it"
         )),

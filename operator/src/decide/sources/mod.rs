@@ -10,6 +10,7 @@
 //! | While its release has yet to reach the workload, or has failed | [`releases`] |
 //! | While another workload tries it first, or while it keeps changing | [`pace`] |
 
+pub mod choose;
 pub mod pace;
 pub mod rejected;
 pub mod releases;
@@ -36,6 +37,11 @@ pub enum Hold {
     RejectedBy(WorkloadRef),
     /// It keeps changing, so the present trial ends first.
     Restless,
+    /// The config has no history, and its pods have yet to show that their content works.
+    FirstPods,
+    /// The status lists it as waiting. Admission runs in every replica, and knows no more than
+    /// that.
+    Reported,
 }
 
 /// The sources that are held.

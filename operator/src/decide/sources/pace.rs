@@ -1,29 +1,49 @@
 //! Paces restarts: one workload tries a shared change first, and one trial ends before the next.
 //!
-//! Guarantees that each wait ends. Only a ConfigMap that has failed elsewhere waits for a person,
-//! because a Secret may be about to be revoked.
+//! Guarantees that each wait ends. Only a ConfigMap that has failed elsewhere waits for a person. A
+//! Secret waits for no verdict, because a server and its client must change together.
 
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
-use quorate_crds::{DistributedConfigSpec, ObjectVersion, WorkloadRef, head::Head};
+use quorate_crds::{
+    DistributedConfigSpec, ObjectVersion, Span, WorkloadKind, WorkloadRef, head::Head,
+};
 use quorate_resolve::workload::Source;
 
-use super::Hold;
+use super::{Hold, Holds};
 use crate::{
     decide::{
         delivery::{halt, settle_time},
         facts::{RolloutInputs, Times, proofs, rollout_of},
-        pods::{self, Exposure, Stage, stage::running_for},
+        pods::{self, Stage, stage::running_for},
     },
     store::{
-        Log, ObservedWorkload, Succession,
+        Log, ObservedWorkload, Pod, Succession,
         peers::{Outcome, Peer, Risk, Stance},
+        protections::Lack,
     },
 };
 
 /// This many changes in a short time show that a source keeps changing.
 const RESTLESS_CHANGES: i64 = 5;
+
+/// Has a Secret wait with a ConfigMap that was written at the same time, and that another workload
+/// tries first. They may be a login and its password.
+pub fn keep_together(holds: &mut Holds, changed: &[(&Source, &Lack)]) {
+    for (secret, own) in changed.iter().filter(|(source, _)| source.is_secret) {
+        let is_close = |other: &Lack| {
+            other.since.duration_since(own.since).as_secs().abs() < Times::NEXT_RELEASE_STEP
+        };
+        let maps = changed
+            .iter()
+            .filter(|(source, other)| !source.is_secret && is_close(other));
+        let mut waits = maps.filter_map(|(map, _)| holds.get(*map));
+        if let Some(wait) = waits.find(|hold| matches!(hold, Hold::Pioneer(_))).cloned() {
+            holds.entry((*secret).clone()).or_insert(wait);
+        }
+    }
+}
 
 /// A protected workload with its published revision.
 pub struct Pace<'a> {
@@ -50,9 +70,24 @@ pub struct SharedChange<'a> {
 }
 
 impl Pace<'_> {
-    /// Whether a pod serves. Without one, a change can only help, and waits for nothing.
+    /// Whether a change waits for nothing, because it can only help. Pods that are merely being
+    /// replaced, as by a restart or a drain, need no help.
     #[must_use]
-    pub fn is_serving(&self) -> bool {
+    pub fn has_nothing_to_lose(&self) -> bool {
+        let has_failed = (self.inputs.staying_pinned()).any(|pinned| !self.goes_well(&pinned.pod));
+        !self.is_serving() && (has_failed || self.workload.state.desired == 0)
+    }
+
+    fn goes_well(&self, pod: &Pod) -> bool {
+        let starts = pods::starts(&rollout_of(self.spec), self.head, self.inputs);
+        match Stage::of(pod) {
+            Stage::Ready | Stage::Resting | Stage::Stranded | Stage::Preparing => true,
+            Stage::Starting => running_for(pod) < starts.expected(pod),
+            Stage::Unready | Stage::Crashing | Stage::Uncreatable => false,
+        }
+    }
+
+    fn is_serving(&self) -> bool {
         let mut all = self.inputs.staying_pinned();
         all.any(|pinned| matches!(Stage::of(&pinned.pod), Stage::Ready | Stage::Resting))
     }
@@ -126,6 +161,9 @@ impl Pace<'_> {
             ))
         });
         let sharing: Vec<_> = sharing.collect();
+        if change.source.is_secret {
+            return self.turn_for_secret(&sharing).filter(|_| !is_overdue);
+        }
         let first_with = |wanted: Outcome| -> Option<WorkloadRef> {
             let found = sharing.iter().find(|(_, outcome)| *outcome == wanted);
             found.map(|(peer, _)| peer.workload.clone())
@@ -134,7 +172,7 @@ impl Pace<'_> {
             return None;
         }
         if let Some(workload) = first_with(Outcome::Failed) {
-            return (!is_overdue || !change.source.is_secret).then_some(Hold::RejectedBy(workload));
+            return Some(Hold::RejectedBy(workload));
         }
         if is_overdue {
             return None;
@@ -149,6 +187,55 @@ impl Pace<'_> {
             .filter(|other| !self.can_try() || *other < (self.risk(), &self.workload.reference));
         let pioneer = first_with(Outcome::Baking).or_else(|| Some(goes_first?.1.clone()))?;
         Some(Hold::Pioneer(Some(pioneer)))
+    }
+
+    /// Workloads without a surplus pod take a Secret one at a time. A StatefulSet goes first, since
+    /// it is likely to be the server.
+    fn turn_for_secret(&self, sharing: &[(&Peer, Outcome)]) -> Option<Hold> {
+        let place =
+            |workload: &WorkloadRef| (workload.kind != WorkloadKind::StatefulSet, workload.clone());
+        let goes_before = |(peer, outcome): &&(&Peer, Outcome)| match outcome {
+            _ if [peer.risk, self.risk()].contains(&Risk::SurplusPod) => false,
+            // Whoever goes first with a ConfigMap must not wait for those that follow.
+            Outcome::Lacking => {
+                !peer.follows_another
+                    && peer.can_try
+                    && place(&peer.workload) < place(&self.workload.reference)
+            }
+            Outcome::Baking => peer.is_starting,
+            Outcome::Untried | Outcome::Passed | Outcome::Failed => false,
+        };
+        let (first, _) = sharing.iter().find(goes_before)?;
+        Some(Hold::Pioneer(Some(first.workload.clone())))
+    }
+
+    /// Whether no pod works with the published content yet. That holds others for at most a bake
+    /// time, since the pod may be waiting for one of them.
+    #[must_use]
+    pub fn is_starting(&self) -> bool {
+        let limit = rollout_of(self.spec).bake_time.map_or(0, Span::seconds)
+            + settle_time(self.spec).seconds();
+        self.inputs.seconds_since(self.head.decided_at) < limit
+            && pods::working_times(self.head, self.inputs).next().is_none()
+    }
+
+    /// The Unix second since which all pods work with the published content.
+    #[must_use]
+    pub fn works_since(&self) -> Option<i64> {
+        let placed = (self.inputs.staying_pinned())
+            .filter(|pinned| Stage::of(&pinned.pod) != Stage::Stranded);
+        let times = placed.map(|pinned| {
+            Some(
+                pinned
+                    .pod
+                    .health
+                    .start
+                    .ready
+                    .filter(|_| pinned.has(self.head))?
+                    .at,
+            )
+        });
+        times.collect::<Option<Vec<_>>>()?.into_iter().max()
     }
 
     /// Whether changes come so fast that the present trial must end first. A trial that goes badly
@@ -169,14 +256,10 @@ impl Pace<'_> {
             .filter(|(_, entry)| entry.restored.is_some())
             .count();
         let changes = head.revision - first + 1 - 2 * i64::try_from(rollbacks).unwrap_or_default();
-        let starts = pods::starts(&rollout_of(self.spec), head, inputs);
-        let goes_well = |Exposure { pod, .. }: &Exposure<'_>| match Stage::of(pod) {
-            Stage::Ready | Stage::Resting | Stage::Stranded | Stage::Preparing => true,
-            Stage::Starting => running_for(pod) < starts.expected(pod),
-            Stage::Unready | Stage::Crashing | Stage::Uncreatable => false,
-        };
         changes >= RESTLESS_CHANGES
             && self.outcome() == Outcome::Baking
-            && pods::started(head, inputs).iter().all(goes_well)
+            && pods::started(head, inputs)
+                .iter()
+                .all(|new| self.goes_well(new.pod))
     }
 }

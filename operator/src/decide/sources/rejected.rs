@@ -2,18 +2,21 @@
 //!
 //! Sources that failed together stay together: a change of one releases all, because it may be the
 //! correction. Guarantees that the change of any other source neither waits for them nor brings
-//! them back.
+//! them back. But before two that have failed apart stay rejected, they get one trial together.
 
 use std::collections::BTreeSet;
 
 use quorate_crds::{
-    RejectedSource, RolledBack, RolloutState,
+    ContentStanding, RejectedSource, RolledBack, RolloutState,
     head::{Bundle, Head},
 };
 use quorate_resolve::workload::{Source, View};
 
 use super::Comparison;
-use crate::decide::verdict::rejected::{carry_over, latest_withheld};
+use crate::decide::{
+    facts::Traits,
+    verdict::rejected::{carry_over, latest_withheld, of_revision},
+};
 
 /// The last rollback, if its sources have yet to be recorded.
 #[must_use]
@@ -38,9 +41,21 @@ pub fn remember(
     let mut all = state.health.rejected_sources.clone();
     if let Some((rollback, failed)) = state.rolled_back.as_ref().zip(failed) {
         let new = suspects(rollback, (comparison, failed), &all);
-        let is_replaced = |old: &RejectedSource| new.iter().any(|new| new.source == old.source);
-        all.retain(|old| !old.is_released && !is_replaced(old));
-        all.extend(new);
+        let was_joint = |new: &RejectedSource| {
+            all.iter()
+                .any(|old| old.is_on_joint_trial && old.digest == new.digest)
+        };
+        if !new.is_empty() && new.iter().all(was_joint) {
+            // Each keeps its own rollback, so that a password is still retried without a typo.
+            for old in all.iter_mut().filter(|old| old.is_on_joint_trial) {
+                (old.is_released, old.is_on_joint_trial) = (false, false);
+            }
+        } else {
+            let is_replaced = |old: &RejectedSource| new.iter().any(|new| new.source == old.source);
+            all.retain(|old| !old.is_released && !is_replaced(old));
+            all.extend(new);
+            try_together(state, &mut all);
+        }
     }
     // A tool may delete a source in order to create it again.
     let incomplete = &comparison.content.incomplete;
@@ -59,6 +74,32 @@ pub fn remember(
             state.rolled_back.is_none() || corrected.contains(&rejected.revision);
     }
     all
+}
+
+/// Releases sources that have each failed beside the old content of the other, as a login and its
+/// password do. What a person has taken back stays away.
+fn try_together(state: &RolloutState, all: &mut [RejectedSource]) {
+    let Some(last) = all.last().cloned() else {
+        return;
+    };
+    let is_refused = |source: &RejectedSource| {
+        let cause = of_revision(state, source.revision).and_then(|rejected| rejected.cause);
+        cause.is_some_and(|cause| Traits::of(cause).is_refusal)
+    };
+    let is_untried = |earlier: &RejectedSource| {
+        earlier.revision != last.revision
+            && !earlier.tried_without.contains(&last.digest)
+            && earlier.tried_with.as_ref() != Some(&last.digest)
+            && last.tried_with.as_ref() != Some(&earlier.digest)
+    };
+    let returns_anyway = of_revision(state, last.revision)
+        .is_some_and(|rejected| rejected.standing == ContentStanding::Withdrawn);
+    if all.iter().any(is_untried) && !all.iter().any(is_refused) && !returns_anyway {
+        for source in all {
+            (source.is_released, source.is_on_joint_trial) = (true, true);
+            source.tried_with = Some(last.digest.clone());
+        }
+    }
 }
 
 /// The sources in which the content of a rollback differs from the published one. A Secret goes
@@ -87,6 +128,8 @@ fn suspects(
             revision: rollback.revision,
             since: earlier.map_or(rollback.at, |earlier| earlier.since),
             is_released: false,
+            is_on_joint_trial: false,
+            tried_with: earlier.and_then(|earlier| earlier.tried_with.clone()),
             tried_without: earlier
                 .map(|earlier| earlier.tried_without.clone())
                 .unwrap_or_default(),
@@ -118,6 +161,14 @@ pub fn upkeep(head: &Head, all: Vec<RejectedSource>, hash: &str) -> Option<Rollo
     let before = &head.rollout_state;
     let mut state = before.clone();
     state.health.rejected_sources = all;
+    let is_joint = |state: &RolloutState| {
+        (state.health.rejected_sources.iter()).any(|source| source.is_on_joint_trial)
+    };
+    if is_joint(&state) && !is_joint(before) {
+        state.rolled_back = None;
+        (state.health.rejected).retain(|rejected| rejected.rollback.hash != hash);
+        return Some(state);
+    }
     let latest = latest_withheld(&state);
     if let Some(revision) = latest {
         let is_current =

@@ -151,7 +151,8 @@ fn a_rejected_source_neither_blocks_another_nor_returns_with_it() {
     use ContentStanding::{Excused, Retried};
     let typo = || Team::new().write("typo info first").fail();
     let together = || Team::new().write("typo info second").fail();
-    let apart = || typo().write("typo info second").fail();
+    let halves = || typo().write("typo info second").fail();
+    let apart = || halves().fail();
     #[rustfmt::skip]
     let cases = [
         ("a typo", typo(), "good info first", true),
@@ -159,6 +160,9 @@ fn a_rejected_source_neither_blocks_another_nor_returns_with_it() {
         ("and a third change", typo().write("typo info second").write("typo debug second"), "good debug second", true),
         ("an unused key of the typo's source", typo().write("typo+new info first"), "good info first", true),
         ("the correction", typo().write("typo info second").write("fixed info second"), "fixed info second", false),
+        ("two that failed apart", halves(), "typo info second", false),
+        ("and then together", apart(), "good info first", true),
+        ("which they do only once", apart().returns(Retried).fail(), "good info first", true),
         ("a change beside two that failed apart", apart().write("typo debug second"), "good debug first", true),
         ("the correction of the later one", apart().write("typo info third"), "good info third", true),
         ("a second try of the later one", apart().returns(Retried), "good info second", true),
@@ -185,13 +189,44 @@ fn settings_that_have_failed_beside_a_revoked_password_are_not_blamed() {
         state.rejected(hash).unwrap().standing
     };
     let first = |words| Team::new().write(words).fail();
-    let later = first("good info second").write("new info second").fail();
-    let earlier = first("new info first").write("new info second").fail();
+    let later = first("good info second")
+        .write("new info second")
+        .fail()
+        .fail();
+    let earlier = first("new info first")
+        .write("new info second")
+        .fail()
+        .fail();
     let together = first("new info second");
     assert_eq!(
         [later, earlier, together].map(standing),
         [Withdrawn, Blamed, Blamed]
     );
+}
+
+#[test]
+fn each_occasion_honours_its_holds() {
+    use crate::decide::sources::choose::Occasion::{NewPodSpec, Release, Restart};
+    let (team, present) = (Team::new(), content("typo info second"));
+    let comparison = Comparison::new(&present, &team.head.bundle, &team.uses);
+    let other = serde_json::from_str(r#"{"kind": "Deployment", "name": "api"}"#).unwrap();
+    for (hold, expected) in [
+        (Hold::Rejected, ["typo", "good", "good"]),
+        (Hold::FailedRelease, ["typo", "good", "good"]),
+        (Hold::RejectedBy(other), ["typo", "typo", "good"]),
+        (Hold::Pioneer(None), ["typo", "typo", "good"]),
+        (Hold::Reported, ["typo", "typo", "good"]),
+        (Hold::FirstPods, ["good"; 3]),
+    ] {
+        let holds = [(origin(SOURCES[0]).unwrap().0, hold)].into();
+        let chosen =
+            [NewPodSpec, Release, Restart].map(|occasion| occasion.content(&comparison, &holds));
+        assert_eq!(
+            chosen,
+            expected.map(|word| content(&format!("{word} info second")).bundle),
+            "{holds:?}"
+        );
+    }
 }
 
 #[test]

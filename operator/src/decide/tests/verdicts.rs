@@ -3,8 +3,10 @@
 
 pub mod comparisons;
 mod pace;
+mod plans;
 mod releases;
 pub mod shop;
+mod sides;
 
 use quorate_crds::{
     ContentStanding::{self, Excused, Retried},
@@ -232,6 +234,8 @@ fn still_older_content_is_tried_only_soon_and_after_a_rejected_secret() {
         let health = &mut shop.head.rollout_state.health;
         health.rejected[0].alternative = Some(1);
         health.rejected_sources = vec![quorate_crds::RejectedSource {
+            tried_with: None,
+            is_on_joint_trial: false,
             source: source.into(),
             digest: String::new(),
             revision: 2,

@@ -143,6 +143,14 @@ impl Bake<'_> {
                 }
                 (error.to_string(), is_old(at))
             }
+            Some((at, Err(error @ GateError::Shared(_)))) => (error.to_string(), is_old(at)),
+            // A port that does not answer must cost no time, and the comparison goes on anyway.
+            Some((at, Err(GateError::Inconclusive(_))))
+                if is_over && gate.metrics.is_some() && inputs.workload.is_some() =>
+            {
+                results.due.extend(is_old(at).then(|| gate.name.clone()));
+                return None;
+            }
             Some((at, _)) => {
                 if is_over && at.as_second() >= end {
                     return None;

@@ -111,6 +111,21 @@ pub(super) fn restorable(head: &Head, log: &Log) -> Option<i64> {
     good.filter(|good| log.get(good).is_some_and(|entry| entry.hash != head.hash))
 }
 
+/// The newest earlier revision with other content, unless a rollback has replaced that content.
+pub(super) fn before_last_change(head: &Head, log: &Log) -> Option<i64> {
+    let was_taken_back = |hash: &String| {
+        let mut pairs = log.values().zip(log.values().skip(1));
+        pairs.any(|(entry, next)| {
+            entry.hash == *hash && next.hash != *hash && next.restored.is_some()
+        })
+    };
+    let others = log
+        .range(..head.revision)
+        .filter(|(_, entry)| entry.hash != head.hash && !was_taken_back(&entry.hash));
+    let best = others.max_by_key(|(_, entry)| proofs::with_any_code(head, &entry.hash).is_some());
+    best.map(|(revision, _)| *revision)
+}
+
 /// Whether the present pod spec of a protected workload has worked with a revision.
 pub(super) fn suits(revision: i64, head: &Head, log: &Log, inputs: &RolloutInputs) -> bool {
     let known = inputs.code().zip(log.get(&revision));
@@ -118,13 +133,17 @@ pub(super) fn suits(revision: i64, head: &Head, log: &Log, inputs: &RolloutInput
 }
 
 /// Whether the observation period of a revision is over. The first one is no change, and restored
-/// content is as old as its source.
+/// content is as old as its source. The pods of a protected workload are observed only until the
+/// next change replaces them.
 fn has_passed(revision: i64, bake: u64, log: &Log, inputs: &RolloutInputs) -> bool {
     log.get(&revision).is_none_or(|entry| {
         let source = entry.restored.filter(|source| *source < revision);
         let observation = inputs.times.observation_after(entry.time, bake);
+        let mut later = log.range(revision..).map(|(_, later)| later);
+        let successor = later.find(|later| inputs.workload.is_some() && later.hash != entry.hash);
+        let observed_until = successor.map_or(inputs.now, |successor| successor.time);
         revision == 1
-            || !observation.covers(inputs.now.as_second())
+            || !observation.covers(observed_until.as_second())
             || source.is_some_and(|source| has_passed(source, bake, log, inputs))
     })
 }

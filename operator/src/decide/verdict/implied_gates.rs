@@ -35,14 +35,17 @@ pub fn with_implied<'g>(own: &'g [Gate], inputs: &RolloutInputs) -> Cow<'g, [Gat
             ..Gate::default()
         });
     }
+    let named = (inputs.workload.as_ref()).and_then(|workload| workload.settings.metrics.as_ref());
     if inputs.workload.is_some()
         && own.iter().all(|gate| gate.metrics.is_none())
-        && offers.iter().any(|offer| offer.metrics.is_some())
+        && (named.is_some() || offers.iter().any(|offer| offer.metrics.is_some()))
     {
         all.to_mut().push(Gate {
             name: ERROR_RATE.to_owned(),
             metrics: Some(MetricsGate {
                 tolerance: Some(GROSS),
+                port: named.map(|(port, _)| i32::from(*port)),
+                path: named.map(|(_, path)| path.clone()),
                 ..MetricsGate::default()
             }),
             ..Gate::default()

@@ -9,6 +9,7 @@
 //! beside a candidate, and a late failure goes back to content that has passed its own observation.
 
 pub mod archive;
+pub mod baseline;
 pub mod comparisons;
 pub mod fallback;
 pub mod gates;
@@ -91,9 +92,14 @@ impl<'a> Case<'a> {
             cause: RollbackCause::Deadline,
             reason: format!("{deadline} after the bake time: {}", gates.unmet.join("; ")),
         };
+        let counts = |verdict: &Verdict| {
+            verdict.cause != RollbackCause::SharedOutage || !self.sits_out_outages()
+        };
         self.verdict()
             .or_else(|| rejections::excess(&self.rollout, head, inputs))
-            .or_else(|| gates.failure.clone())
+            .or_else(|| {
+                (gates.failure.clone().or_else(|| self.shared_gate_failure())).filter(counts)
+            })
             .or_else(|| self.verdict_of_failed_release())
             .or_else(|| is_late.then(lateness))
     }

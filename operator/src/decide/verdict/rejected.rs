@@ -5,11 +5,9 @@
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ContentStanding as Standing, DistributedConfigSpec, PodSet, Proof, RejectedContent,
-    RejectedSource, RollbackCause, RolledBack, Rollout, RolloutState, Validation, head::Head,
-    pod_id,
+    ContentStanding as Standing, PodSet, Proof, RejectedContent, RejectedSource, RollbackCause,
+    RolledBack, Rollout, RolloutState, head::Head, pod_id,
 };
-use quorate_resolve::workload::Content;
 
 use super::good::with_proof;
 use crate::{
@@ -99,9 +97,10 @@ impl Rollback<'_> {
 
     /// Whether the pods without the content have failed too, whichever gate was the first to tell.
     fn is_shared(&self) -> bool {
-        self.rollout.health_gate().is_some()
-            && self.finding.blame().is_none()
-            && self.finding.shared_failure().is_some()
+        self.cause == RollbackCause::SharedOutage
+            || (self.rollout.health_gate().is_some()
+                && self.finding.blame().is_none()
+                && self.finding.shared_failure().is_some())
     }
 
     fn standing(&self, has_had_second_try: bool) -> Standing {
@@ -283,7 +282,8 @@ pub fn latest_withheld(state: &RolloutState) -> Option<i64> {
 }
 
 /// What is remembered of the content of a revision.
-fn of_revision(state: &RolloutState, revision: i64) -> Option<&RejectedContent> {
+#[must_use]
+pub fn of_revision(state: &RolloutState, revision: i64) -> Option<&RejectedContent> {
     let mut all = state.health.rejected.iter();
     all.rfind(|rejected| rejected.rollback.revision == revision)
 }
@@ -329,7 +329,7 @@ fn amend(state: &mut RolloutState, hash: &str, change: impl Fn(&mut RejectedCont
 }
 
 /// The earlier rollbacks whose content is not proposed again by itself.
-fn remembered(head: &Head, times: Times, now: Timestamp) -> impl Iterator<Item = &RolledBack> {
+pub fn remembered(head: &Head, times: Times, now: Timestamp) -> impl Iterator<Item = &RolledBack> {
     let all = head.rollout_state.health.rejected.iter();
     all.filter(|rejected| !rejected.standing.has_returned())
         .map(|rejected| &rejected.rollback)
@@ -350,38 +350,6 @@ pub fn recall(head: &Head, desired: &Desired, inputs: &RolloutInputs) -> Option<
         rolled_back: Some(earlier.clone()),
         ..state.clone()
     })
-}
-
-/// A new version of a protected workload's pod template.
-pub struct NewVersion<'a> {
-    /// The digest of its pod spec.
-    pub code: &'a str,
-    /// What its sources amount to.
-    pub sources: &'a Content,
-    /// The windows of time.
-    pub times: Times,
-    /// The current time.
-    pub now: Timestamp,
-}
-
-impl NewVersion<'_> {
-    /// Whether it gets the published content in place of its sources.
-    ///
-    /// A new pod spec gets the sources as they are, as it would without Quorate, unless a person
-    /// holds the config. A known one is spared what was rejected, lacks a key, is held as an
-    /// accident, or has yet to pass the rules.
-    #[must_use]
-    pub fn gets_published(&self, spec: &DistributedConfigSpec, head: &Head) -> bool {
-        let earlier = remembered(head, self.times, self.now);
-        let mut rejected = head.rollout_state.rolled_back.iter().chain(earlier);
-        let hash = self.sources.bundle.hash();
-        let is_doubtful = spec.validation.as_ref().is_some_and(Validation::has_rules)
-            || self.sources.is_held
-            || !self.sources.problems.is_empty()
-            || rejected.any(|rollback| rollback.hash == hash);
-        let is_known = proofs::of_code(head, self.code).is_some();
-        spec.pin.is_some() || spec.suspend || (is_doubtful && is_known)
-    }
 }
 
 /// The state in which a new pod spec tries the rejected content of its sources, which it may be

@@ -3,20 +3,21 @@
 //! 1. A verdict during its bake time is recorded, which halts a rolling Deployment.
 //! 2. The tool is told once waiting is unlikely to help, because it acts on that at once.
 //! 3. Content alone is taken back when the tool has had its answer.
-//! 4. The record ends with the template, by a command, when the new pods recover, or when the old
-//!    pods fail while the new ones are well.
+//! 4. The record ends with the template, by a command, or when the new pods have been well for a
+//!    bake time. Pods that have failed a gate get that chance only while the old ones fail.
 //!
-//! Guarantees that each template is judged anew, so no verdict outlives the template that earned
-//! it.
+//! Guarantees that a trial belongs to one pod spec and one content, so no verdict and no time is
+//! carried over to another.
 
 use quorate_crds::{FailedRelease, RollbackCause, RolloutState, WorkloadKind};
 
 use super::{Case, Obstacle, Remedy};
 use crate::decide::{
     delivery::halt,
-    facts::{Action, PinnedPod, Verdict, proofs},
-    pods::{self, Exposure, Stage},
+    facts::{Action, PinnedPod, Times, Traits, Verdict, proofs},
+    pods::{self, Exposure, Row, Sides, Stage, stage::running_for},
 };
+use crate::store::{Pod, health::Incident};
 
 /// The most characters of the reason that a head keeps.
 const MAX_REASON: usize = 600;
@@ -38,7 +39,20 @@ impl Case<'_> {
             && earlier.any(|version| !version.template.is_like(&workload.template))
     }
 
-    /// Records the first verdict on a release that bakes.
+    pub(super) fn sides(&self) -> Sides {
+        Sides::of(&self.rollout, self.head, self.inputs)
+    }
+
+    /// Whether a release stays at its canary through an outage. After the deadline, it is treated
+    /// as a lone change, since it may be what overloads their database.
+    #[must_use]
+    pub fn sits_out_outages(&self) -> bool {
+        self.is_release()
+            && halt::is_possible(self.head, self.inputs)
+            && self.sides().old_failing_for < Some(self.deadline())
+    }
+
+    /// Records the first verdict on a release that bakes, and that of a gate after a milder one.
     pub(super) fn record_failed_release(
         &self,
         verdict: &Verdict,
@@ -51,21 +65,24 @@ impl Case<'_> {
             Remedy::Report(_) => verdict.cause == RollbackCause::SharedOutage,
             Remedy::Halt | Remedy::TakeBack(_) => false,
         };
-        let is_first =
-            head.rollout_state.baking_since.is_some() && halt::failure(head, inputs).is_none();
-        if is_another_cause || !is_first || !self.is_release() {
+        let is_milder = |earlier: &FailedRelease| {
+            earlier.revision == head.revision
+                && verdict.cause == RollbackCause::Gate
+                && !Traits::of(earlier.cause).outlasts_readiness
+        };
+        let is_news = head.rollout_state.baking_since.is_some()
+            && halt::failure(head, inputs).is_none_or(is_milder);
+        if is_another_cause || !is_news || !self.is_release() {
             return None;
         }
-        let is_closed = verdict.cause == RollbackCause::Gate
-            && halt::is_possible(&self.rollout, head, inputs)
-            && halt::can_do_without_new_pods(head, inputs);
         Some(self.with_failure(Some(FailedRelease {
             template: inputs.workload.as_ref()?.template.digest(),
             revision: head.revision,
             cause: verdict.cause,
             reason: verdict.reason.chars().take(MAX_REASON).collect(),
+            failed_at: Some(inputs.now),
             told_at: None,
-            is_closed,
+            is_closed: false,
         })))
     }
 
@@ -89,7 +106,10 @@ impl Case<'_> {
         let has_answer = failure.told_at.is_some_and(has_seen_it) && !inputs.has_waiting_tool;
         let goes_back = matches!(remedy, Remedy::TakeBack(_))
             && (has_answer || verdict.cause == RollbackCause::Aborted);
-        !goes_back && halt::is_possible(&self.rollout, head, inputs)
+        let sides = self.sides();
+        let has_nothing_to_keep = sides.old_failing_for.is_some()
+            && (sides.old_failed_before || !self.sits_out_outages());
+        !goes_back && !has_nothing_to_keep && halt::is_possible(head, inputs)
     }
 
     /// The next step of a release, which comes before all judging.
@@ -97,7 +117,7 @@ impl Case<'_> {
     pub fn advance_release(&self) -> Option<Action> {
         let (head, inputs, state) = (self.head, self.inputs, &self.head.rollout_state);
         let Some(failure) = &state.health.failed_release else {
-            return self.begin_trial().or_else(|| self.forget_gates());
+            return self.begin_trial();
         };
         if halt::standing(head, inputs).is_some() {
             return self.advance_failure(failure);
@@ -126,28 +146,30 @@ impl Case<'_> {
         })
     }
 
-    /// Gives a new pod spec a bake time although the content stays, if the config asks for that.
+    /// Gives each pod spec a bake time of its own: during that of another, or if the config asks
+    /// for it.
     fn begin_trial(&self) -> Option<Action> {
-        let (state, code) = (&self.head.rollout_state, self.inputs.code()?);
+        let (head, state, code) = (self.head, &self.head.rollout_state, self.inputs.code()?);
+        let is_other_code = state.health.baked_code.as_ref() != Some(code);
+        if state.baking_since.is_some() {
+            let needs_trial = proofs::of_content(head, &head.hash, code).is_none();
+            let anew = RolloutState {
+                baking_since: needs_trial.then_some(self.inputs.now),
+                ..state.clone()
+            };
+            return (is_other_code && state.health.baked_code.is_some())
+                .then(|| Action::UpdateRollout(Box::new(anew)));
+        }
         let is_wanted = self.context.spec.workload.as_ref()?.releases;
-        let is_new = proofs::of_code(self.head, code).is_none()
-            && state.health.baked_code.as_ref() != Some(code);
+        let is_new = is_other_code && proofs::of_code(head, code).is_none();
         // A release can follow the first pods so closely that they have no proof yet.
         let serves_earlier_code = |pinned: &PinnedPod| {
             pinned.pod.ready && pinned.hash.is_some() && !pinned.has_current_code
         };
         let has_predecessor =
             !state.proven.is_empty() || self.inputs.staying_pinned().any(serves_earlier_code);
-        let is_due = is_wanted && is_new && has_predecessor && state.baking_since.is_none();
+        let is_due = is_wanted && is_new && has_predecessor;
         is_due.then(|| self.publish_again()).flatten()
-    }
-
-    /// Begins the bake time anew if a gate has failed with a pod spec that is gone.
-    fn forget_gates(&self) -> Option<Action> {
-        let (state, code) = (&self.head.rollout_state, self.inputs.code()?);
-        let is_other_code = state.health.baked_code.as_ref()? != code;
-        let is_outdated = is_other_code && halt::has_gate_failed(self.head, self.inputs);
-        is_outdated.then(|| self.publish_again()).flatten()
     }
 
     fn advance_failure(&self, failure: &FailedRelease) -> Option<Action> {
@@ -158,44 +180,79 @@ impl Case<'_> {
         if inputs.control.retry == Some(head.revision) {
             return self.publish_again();
         }
-        let new: Vec<_> = (pods::started(head, inputs).into_iter())
-            .filter(|exposure| Stage::of(exposure.pod) != Stage::Stranded)
-            .collect();
-        let have_been_well_for = |seconds| {
-            let is_steady = |exposure: &Exposure<'_>| exposure.is_steady(seconds);
-            !new.is_empty() && new.iter().all(is_steady)
+        let sides = self.sides();
+        if Traits::of(failure.cause).outlasts_readiness {
+            return self
+                .advance_closure(failure, &sides)
+                .or_else(|| self.tell(failure));
+        }
+        let mut new = pods::started(head, inputs);
+        new.retain(|exposure| Stage::of(exposure.pod) != Stage::Stranded);
+        // Kubelet may report the next crash late, so a pod must also clearly outlive its last run.
+        let has_recovered = |exposure: &Exposure<'_>| {
+            let last_crash = exposure.pod.health.ends().rfind(|end| end.is_crash());
+            let last_run = last_crash.and_then(Incident::run_time).unwrap_or_default();
+            exposure.is_steady(
+                sides
+                    .needed
+                    .max(last_run + last_run.min(Times::WAIT_MARGIN)),
+            )
         };
-        let bake = pods::bake_time(&self.rollout, self.rollout.bake_time, &new).cast_signed();
-        if !is_final(failure.cause) && have_been_well_for(bake) {
+        if !new.is_empty() && new.iter().all(has_recovered) {
             return Some(self.with_failure(None));
         }
-        // The release may have migrated their database.
-        let are_needed = halt::old_pods_fail(&self.rollout, head, inputs)
-            && (failure.is_closed || halt::old_pods(head, inputs).next().is_some());
-        if are_needed && (failure.is_closed || have_been_well_for(0)) {
-            return Some(self.let_through());
-        }
-        self.is_time_to_tell(failure, bake)
-            .then(|| self.tell(failure))
-            .flatten()
+        let failed_at = failure.failed_at.or(head.rollout_state.baking_since)?;
+        let due = failed_at.as_second() + sides.needed;
+        let still_fails =
+            |exposure: &Exposure<'_>| self.still_fails(exposure.pod, due, sides.needed);
+        let is_known = sides.row != Row::Outage || sides.old_failed_before;
+        let is_due = inputs.now.as_second() >= due
+            && (new.iter().any(still_fails) || !inputs.evicted.is_empty());
+        self.tell(failure).filter(|_| is_known && is_due)
     }
 
-    /// Pods that crash may have met a brief outage, and new code that only runs may be a slow
-    /// start.
-    fn is_time_to_tell(&self, failure: &FailedRelease, bake: i64) -> bool {
+    /// Keeps pods from running that would be ready in spite of their verdict. When the old pods
+    /// fail, the release may have migrated their database, so one may start and show that it is
+    /// well.
+    fn advance_closure(&self, failure: &FailedRelease, sides: &Sides) -> Option<Action> {
         let (head, inputs) = (self.head, self.inputs);
-        let since = head.rollout_state.baking_since.unwrap_or(inputs.now);
-        let age = inputs.seconds_since(since).cast_signed();
-        let is_broken = |exposure: &Exposure<'_>| {
-            exposure.pod.health.crashes() > 0 || Stage::of(exposure.pod).is_broken()
+        if sides.new_well_for.min(sides.old_failing_for) >= Some(sides.needed.max(Times::GRACE)) {
+            return Some(self.let_through());
+        }
+        let is_closed = if failure.is_closed {
+            halt::is_possible(head, inputs) && sides.old_failing_for < Some(Times::GRACE)
+        } else {
+            halt::can_do_without_new_pods(sides, head, inputs)
         };
-        let has_known_code = inputs
-            .code()
-            .is_some_and(|code| proofs::of_code(head, code).is_some());
-        let is_plain = has_known_code
-            || failure.cause != RollbackCause::NeverWorked
-            || pods::started(head, inputs).iter().any(is_broken);
-        is_final(failure.cause) || age >= if is_plain { bake } else { self.deadline() }
+        (is_closed != failure.is_closed).then(|| {
+            self.with_failure(Some(FailedRelease {
+                is_closed,
+                ..failure.clone()
+            }))
+        })
+    }
+
+    /// Whether a pod fails at the Unix second `due` or later. One that waits for its restart shows
+    /// nothing new, unless that is overdue: kubelet's pauses only double.
+    fn still_fails(&self, pod: &Pod, due: i64, bake: i64) -> bool {
+        let (head, inputs) = (self.head, self.inputs);
+        let has_crashed_again = pod
+            .health
+            .ends()
+            .any(|end| end.is_crash() && end.seen_at >= due);
+        // A new pod spec may simply start more slowly.
+        let longest_start = match inputs.code().and_then(|code| proofs::of_code(head, code)) {
+            Some(_) => pods::starts(&self.rollout, head, inputs).expected(pod),
+            None => self.deadline(),
+        };
+        match Stage::of(pod) {
+            Stage::Ready | Stage::Resting | Stage::Stranded | Stage::Preparing => false,
+            Stage::Unready | Stage::Uncreatable => true,
+            Stage::Starting => has_crashed_again || running_for(pod) >= longest_start,
+            Stage::Crashing => {
+                has_crashed_again || inputs.now.as_second() >= due + bake + Times::RECOVERY
+            }
+        }
     }
 
     fn tell(&self, failure: &FailedRelease) -> Option<Action> {
@@ -231,9 +288,4 @@ impl Case<'_> {
         state.health.failed_release = failure;
         state
     }
-}
-
-/// Whether the pods cannot refute a verdict by staying ready.
-const fn is_final(cause: RollbackCause) -> bool {
-    matches!(cause, RollbackCause::Gate | RollbackCause::Aborted)
 }

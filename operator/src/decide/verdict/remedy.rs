@@ -1,11 +1,9 @@
 //! Answers a verdict with the mildest remedy that ends the damage.
 
-use quorate_crds::RollbackCause;
-
 use super::{Case, good};
 use crate::decide::{
     delivery::replace::{self, Hindrance},
-    facts::{Action, BlockReason, RestoreReason, Verdict},
+    facts::{Action, BlockReason, RestoreReason, Traits, Verdict},
 };
 
 /// What the operator does about a verdict.
@@ -62,28 +60,31 @@ impl Case<'_> {
         // A rejection, or a failure in the bake time, points at the last change, and so does one
         // of sources that have failed before. Any other may be the work of any change that is still
         // under observation.
-        let is_about_health = matches!(
-            verdict.cause,
-            RollbackCause::NeverWorked | RollbackCause::Crashed | RollbackCause::Unready
-        );
         let state = &head.rollout_state;
         let has_failed_before = inputs.workload.is_some() && state.rejected(&head.hash).is_some();
-        let is_late = is_about_health && state.baking_since.is_none() && !has_failed_before;
+        let is_late = Traits::of(verdict.cause).can_be_late
+            && state.baking_since.is_none()
+            && !has_failed_before;
         Remedy::TakeBack(if is_late { safest } else { newest })
     }
 
     /// Pods that are merely down are weak evidence, since any outage looks like that.
     pub(super) fn hindrance(&self, verdict: &Verdict) -> Option<Hindrance> {
-        let is_weak = matches!(
-            verdict.cause,
-            RollbackCause::Unready
-                | RollbackCause::SharedOutage
-                | RollbackCause::NeverWorked
-                | RollbackCause::Deadline
-        );
-        is_weak
+        Traits::of(verdict.cause)
+            .is_weak_evidence
             .then(|| replace::hindrance(self.head, self.inputs, self.deadline()))
             .flatten()
+    }
+
+    /// Takes a change back that a person regrets after its bake time. That person knows whether the
+    /// earlier content suits the pod spec.
+    #[must_use]
+    pub fn undo(&self) -> Option<Action> {
+        let earlier = good::before_last_change(self.head, self.context.log);
+        Some(Action::Restore {
+            revision: earlier.filter(|_| self.inputs.protected.is_undone)?,
+            reason: RestoreReason::Rejected(Verdict::aborted()),
+        })
     }
 
     /// Whether the health of its pods takes the published revision back.

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | Pods fail on the old content too, at any later time | *Excused*: for a while, pods that cannot start do not take it back |
 //! | The outage is over in which it was taken back, or a Secret has ended it | *Retried*, once |
+//! | Another workload has got its Secret since, and may be its server | *Retried*, at once |
 //! | Its pods have failed only to start, and others serve | *Retried*, twice and minutes apart |
 //!
 //! Guarantees that content returns a bounded number of times. If both contents keep failing, the
@@ -20,7 +21,7 @@ use super::{Case, rejected};
 use crate::{
     decide::{
         delivery::replace,
-        facts::{RolloutInputs, Times},
+        facts::{RolloutInputs, Times, Traits},
         pods::{
             self, Exposure, Finding, Stage, Starts, Victims,
             stage::{down_for, running_for},
@@ -31,6 +32,9 @@ use crate::{
 
 /// With this many excuses, content stays for good.
 const LAST_EXCUSE: u8 = 5;
+
+/// Content that has been retried this often no longer follows other workloads.
+const LAST_RETRY: u8 = 3;
 
 /// Whether these failures do not take the published content back, because the old content has
 /// failed too. A pod that has worked since shows that the outage is over.
@@ -91,7 +95,9 @@ pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<Standing> {
         witnesses,
         starts: pods::starts(&case.rollout, head, inputs).at_any_time(),
     };
-    if aftermath.has_not_helped() {
+    if aftermath.has_gone_before_its_server() {
+        Some(Standing::Retried)
+    } else if aftermath.has_not_helped() {
         aftermath.may_excuse().then_some(Standing::Excused)
     } else {
         aftermath.deserves_retry().then_some(Standing::Retried)
@@ -149,6 +155,25 @@ impl<'a> Aftermath<'a> {
         self.is_open && self.rejected.standing == Standing::Blamed
     }
 
+    /// A client cannot log in with a new password until its server has restarted with it.
+    fn has_gone_before_its_server(&self) -> bool {
+        let (
+            Case {
+                head,
+                inputs,
+                context,
+                ..
+            },
+            rollback,
+        ) = (self.case, &self.rejected.rollback);
+        let tried_at =
+            (context.log.get(&rollback.revision)).map_or(rollback.at, |entry| entry.time);
+        inputs.protected.peer_has_secret_since > Some(tried_at.as_second())
+            && self.rejected.retries < LAST_RETRY
+            && !Traits::of(self.cause).is_refusal
+            && replace::hindrance(head, inputs, self.starts.deadline).is_none()
+    }
+
     fn has_not_helped(&self) -> bool {
         if self.are_pinned() {
             // A restart may be what ends the outage.
@@ -167,13 +192,6 @@ impl<'a> Aftermath<'a> {
     /// Whether pods fail on the old content, as they do when its password has been revoked. One pod
     /// that cannot start is enough if the newer content can be tried without ending any other.
     fn old_content_fails(&self) -> bool {
-        let is_final = matches!(
-            self.cause,
-            RollbackCause::Aborted
-                | RollbackCause::VotedDown
-                | RollbackCause::RefusedByCanary
-                | RollbackCause::RefusedBeforeRestart
-        );
         let failing = self.witnesses.iter().map(|witness| witness.pod);
         let failing: Vec<_> = failing.filter(|pod| self.keeps_failing(pod)).collect();
         let ends_others = self.case.inputs.workload.as_ref().is_some_and(|workload| {
@@ -184,7 +202,8 @@ impl<'a> Aftermath<'a> {
         });
         let one_is_enough = self.are_pinned() && !ends_others;
         let cannot_start = failing.iter().any(|pod| Stage::of(pod) != Stage::Unready);
-        !is_final && (self.is_most(failing.len()) || (one_is_enough && cannot_start))
+        !Traits::of(self.cause).is_refusal
+            && (self.is_most(failing.len()) || (one_is_enough && cannot_start))
     }
 
     /// Whether a pod has failed since the rollback, and not by a stray crash or a brief outage.
@@ -228,7 +247,9 @@ impl<'a> Aftermath<'a> {
         let is_due = self.is_withdrawn()
             || (self.is_open && is_time && can_spare_a_pod)
             || (self.is_blamed() && was_innocent());
-        is_due && self.are_all_well()
+        let mut gates = self.case.inputs.gates.values();
+        let fail_a_gate = gates.any(|gate| gate.old_failing_for().is_some());
+        is_due && self.are_all_well() && (!fail_a_gate || self.has_waited())
     }
 
     /// Whether a pod that still has the rejected content has become ready again by itself.

@@ -142,6 +142,11 @@ impl History {
         self.has_been_better
     }
 
+    /// Whether the others have served, and now fail most of their requests.
+    pub fn has_lost_its_baseline(&self) -> bool {
+        (self.counters.values()).any(|counter| counter.series.has_lost_its_baseline())
+    }
+
     /// The gravest verdict of a counter, with its numbers.
     fn gravest(&self, rules: &MetricsGate) -> Option<(Verdict, String)> {
         let tolerance = rules.tolerance.unwrap_or(TOLERANCE) / 100.0;
@@ -193,6 +198,9 @@ impl History {
             (_, Some(silence), _) => silence,
             _ if changed.is_empty() => "no ready pod has the revision".to_owned(),
             (Some((_, text)), ..) if has_memory && self.counters.values().any(Counter::is_down) => {
+                if !baseline.is_empty() && self.has_lost_its_baseline() {
+                    return Err(GateError::Shared(text));
+                }
                 format!("most requests fail with and without the revision; {text}")
             }
             // A counter of errors often appears with the first one, but it may also be misspelt.

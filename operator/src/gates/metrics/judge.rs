@@ -95,6 +95,7 @@ pub struct Series {
     /// The newest requests that make a baseline, and those after them.
     newest_baseline: (Count, Count),
     is_from_memory: bool,
+    has_had_sound_baseline: bool,
     /// The successful answers of the intervals in which the revision did as well as the baseline.
     served: f64,
 }
@@ -153,6 +154,7 @@ impl Series {
         *next = *next + interval.baseline;
         if next.requests >= BASELINE_REQUESTS {
             *newest = std::mem::take(next);
+            self.has_had_sound_baseline |= newest.share() <= DRIFT;
         }
         if interval.changed.seconds > 0.0 {
             self.is_from_memory = false;
@@ -189,6 +191,11 @@ impl Series {
             }
             self.complete.push(std::mem::take(&mut self.open));
         }
+    }
+
+    /// Whether the baseline has served, and now fails most of its requests.
+    pub fn has_lost_its_baseline(&self) -> bool {
+        self.has_had_sound_baseline && self.newest_baseline.0.share() > GROSS.excess
     }
 
     /// All requests that were counted.

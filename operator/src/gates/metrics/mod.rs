@@ -50,6 +50,15 @@ const MAX_REDIRECTS: usize = 3;
 pub struct Readings(Arc<Mutex<BTreeMap<String, History>>>);
 
 impl Readings {
+    /// Whether the pods without the revision have served, and now fail most of their requests.
+    #[must_use]
+    pub fn has_lost_its_baseline(&self, gate: &str) -> bool {
+        self.0
+            .lock()
+            .get(gate)
+            .is_some_and(History::has_lost_its_baseline)
+    }
+
     /// Whether a gate has found that the pods without the revision clearly fail more.
     #[must_use]
     pub fn is_better(&self, gate: &str) -> bool {

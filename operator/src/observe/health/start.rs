@@ -22,11 +22,18 @@ pub(super) fn read(spec: &PodSpec, status: &PodStatus, health: &PodHealth) -> St
         Some(second(end.finished_at.as_ref())? - second(end.started_at.as_ref())?)
     });
     let ready = health.transition.filter(|_| status.is("Ready"));
+    // The time that a load balancer takes to meet its readiness gate is not the application's.
+    let containers = status.condition("ContainersReady");
+    let containers_ready_at =
+        containers.and_then(|ready| second(ready.last_transition_time.as_ref()));
     let ready = ready.map(|at| FirstReady {
         at,
         seen_at: health.listed_at,
         took: steps
-            .fold(at - running_since.unwrap_or(at), i64::max)
+            .fold(
+                containers_ready_at.unwrap_or(at) - running_since.unwrap_or(at),
+                i64::max,
+            )
             .max(0),
     });
     let unfinished = init().filter(|one| !(is_step(one) && one.has_succeeded()));
@@ -40,8 +47,18 @@ pub(super) fn read(spec: &PodSpec, status: &PodStatus, health: &PodHealth) -> St
         waiting.any(|state| reasons.contains(&state.reason.as_deref().unwrap_or_default()))
     };
     let is_uncreatable = waits_for(&["CreateContainerConfigError", "CreateContainerError"]);
+    let mut lasting = main().chain(init().filter(|container| !is_step(container)));
+    let has_starting_container = main().any(|container| container.ends().next().is_some())
+        && lasting.any(|container| !container.ready && container.ends().next().is_none());
+    let runs = main().map(|container| container.restart_count.saturating_add(1));
     Start {
         running_since,
+        has_ready_containers: status.is("ContainersReady"),
+        has_starting_container,
+        early_runs: runs
+            .max()
+            .filter(|_| has_starting_container)
+            .unwrap_or_default(),
         running_seen_at: health.listed_at,
         oldest_run: main().map(running).min().flatten(),
         crashes: ends.max().unwrap_or_default(),

@@ -1,11 +1,11 @@
 //! Chooses the content for a new version of a pod template, from reads by quorum.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use quorate_crds::{
-    DistributedConfig,
+    Cause, DistributedConfig,
     head::{Bundle, Head},
 };
 use quorate_resolve::{
@@ -15,14 +15,18 @@ use quorate_resolve::{
 };
 use serde_json::{Value, json};
 
-use super::{Admission, CopyError};
+use super::{Admission, CopyError, write::Edit};
 use crate::{
     api::ApiError,
     compat,
     decide::{
-        facts::{Times, proofs},
-        sources::{Comparison, Hold, rejected, releases::Moment},
-        verdict::rejected::NewVersion,
+        facts::Times,
+        sources::{
+            Comparison, Hold, Holds,
+            choose::{NewVersion, Occasion, keep_copies},
+            rejected,
+            releases::Moment,
+        },
     },
     observe::{fetch, releases},
     protection::parse,
@@ -36,6 +40,8 @@ const MAX_SOURCE_BYTES: usize = 4 << 20;
 pub(super) struct NewTemplate<'a> {
     pub workload: &'a ObservedWorkload,
     pub id: TemplateId,
+    /// How it differs from the template before it.
+    pub edit: Edit,
     pub uses: BTreeMap<Source, Use>,
 }
 
@@ -45,6 +51,7 @@ impl<'a> NewTemplate<'a> {
         Self {
             workload,
             id: parse::identify(pods),
+            edit: Edit::Content,
             uses: uses_within(
                 pods,
                 &json!({"spec": {"updateStrategy": {"type": strategy}}}),
@@ -58,8 +65,8 @@ pub(super) struct Choice {
     pub bundle: Bundle,
     /// What the sources amount to.
     pub present: Content,
-    /// The sources that a failed release has written.
-    pub of_failed_release: BTreeSet<Source>,
+    /// The sources whose changes it lacks.
+    pub holds: Holds,
     pub head: Option<Head>,
 }
 
@@ -71,21 +78,42 @@ impl Admission<'_> {
     ) -> Result<Choice, CopyError> {
         let sources = self.read_sources(&template.uses).await?;
         let choices = self.choices(template.workload, config);
-        let present = sources.of_workload(self.namespace, &choices, &template.uses);
-        let (mut content, mut of_failed_release, mut head) =
-            (present.clone(), BTreeSet::new(), None);
+        let mut present = sources.of_workload(self.namespace, &choices, &template.uses);
+        let (mut holds, mut head) = (Holds::new(), None);
         if let Some(config) = config {
             head = self.head(config).await?;
         }
+        let published = head.iter().flat_map(|head| head.bundle.files.keys());
+        if let Some(kept) = keep_copies(&choices, &present, published) {
+            present = sources.of_workload(self.namespace, &kept, &template.uses);
+        }
+        let mut content = present.clone();
         if let Some((config, head)) = config.zip(head.as_mut()) {
             if let Some(state) = compat::proofs::with_places(head, [&template.id]) {
                 head.rollout_state = state;
             }
-            if proofs::of_code(head, &template.id.code).is_some() {
-                of_failed_release = self.of_failed_release(template, &sources).await;
-            }
             let comparison = Comparison::new(&present, &head.bundle, &template.uses);
-            content.bundle = without_failures(head, (template, &comparison), &of_failed_release);
+            let writes = comparison
+                .changed()
+                .filter_map(|source| sources.writes.get(&source.within(self.namespace)));
+            let brings_sources = template
+                .edit
+                .brings_sources(writes.map(|write| write.writer));
+            let occasion = Occasion::of(head, &template.id.code, brings_sources);
+            let reported = comparison
+                .changed()
+                .filter(|source| self.is_reported(source, config, &sources));
+            holds.extend(reported.map(|source| (source.clone(), Hold::Reported)));
+            let records = rejected::remember(head, &comparison, None);
+            holds.extend(
+                rejected::withheld(&records, &comparison)
+                    .map(|(source, _)| (source.clone(), Hold::Rejected)),
+            );
+            if occasion.honours(&Hold::FailedRelease) {
+                holds.extend(self.of_failed_release(template, &sources).await);
+            }
+            holds.retain(|_, hold| occasion.honours(hold));
+            content.bundle = occasion.content(&comparison, &holds);
             content.is_held = self.is_accident(config, head, &content.bundle);
             let version = NewVersion {
                 code: &template.id.code,
@@ -105,7 +133,7 @@ impl Admission<'_> {
             None => Ok(Choice {
                 bundle: content.bundle,
                 present,
-                of_failed_release,
+                holds,
                 head,
             }),
         }
@@ -135,12 +163,30 @@ impl Admission<'_> {
         Ok(sources)
     }
 
+    /// Whether the status says that a source waits, as it is now.
+    fn is_reported(
+        &self,
+        source: &Source,
+        config: &DistributedConfig,
+        sources: &SourceSnapshot,
+    ) -> bool {
+        let source = source.within(self.namespace);
+        let read: Cause = [(source.to_string(), sources.version(&source))]
+            .into_iter()
+            .collect();
+        let mut both = read.versions().zip(&config.status);
+        both.any(|((name, version), status)| {
+            status.waiting_sources.contains(&name)
+                && status.observed_sources.get(&name) == Some(&version)
+        })
+    }
+
     /// A pending release holds nothing here, since it is what brings the template.
     async fn of_failed_release(
         &self,
         template: &NewTemplate<'_>,
         sources: &SourceSnapshot,
-    ) -> BTreeSet<Source> {
+    ) -> Holds {
         let writes = (template.uses.keys()).filter_map(|source| {
             Some((source, *sources.writes.get(&source.within(self.namespace))?))
         });
@@ -161,7 +207,9 @@ impl Admission<'_> {
         };
         let failed = (writes.into_iter())
             .filter(|(_, write)| releases.hold(*write, moment) == Some(Hold::FailedRelease));
-        failed.map(|(source, _)| source.clone()).collect()
+        failed
+            .map(|(source, _)| (source.clone(), Hold::FailedRelease))
+            .collect()
     }
 
     /// Whether the operator holds these files back, which it may not have seen yet.
@@ -179,17 +227,4 @@ impl Admission<'_> {
         let found = accidents::find([&old, &new], self.store.clock.now());
         found.iter().any(|accident| accident.is_grave)
     }
-}
-
-/// The present content without the changes that have failed. A new pod spec may be made for them.
-fn without_failures(
-    head: &Head,
-    (template, comparison): (&NewTemplate<'_>, &Comparison<'_>),
-    of_failed_release: &BTreeSet<Source>,
-) -> Bundle {
-    let records = rejected::remember(head, comparison, None);
-    let is_known = proofs::of_code(head, &template.id.code).is_some();
-    let rejected = rejected::withheld(&records, comparison).filter(|_| is_known);
-    let rejected: BTreeSet<_> = rejected.map(|(source, _)| source).collect();
-    comparison.without(|source| rejected.contains(source) || of_failed_release.contains(source))
 }

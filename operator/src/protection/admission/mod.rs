@@ -9,6 +9,7 @@ mod config;
 mod content;
 mod pod;
 mod template;
+mod write;
 
 use std::sync::Arc;
 

@@ -192,15 +192,20 @@ fn keep_in_use(pod: &Value, sources: &BTreeSet<&Source>) -> Vec<Value> {
     )
 }
 
-/// The operations that keep a pod from becoming ready. Refusing it instead would make an autoscaler
-/// scale down.
+/// The operations that keep a pod from running, so that no load balancer or queue reaches it.
+/// Refusing it instead would make an autoscaler scale down.
 fn shut_off(pod: &Value) -> Vec<Value> {
     let label = format!("/metadata/labels/{}", names::HALTED.replace('/', "~1"));
-    let mut operations = append(
-        pod,
-        "readinessGates",
-        vec![json!({"conditionType": names::HALTED})],
-    );
+    // The API server refuses a scheduling gate on a pod that names its node.
+    let mut operations = if pod["spec"]["nodeName"].is_string() {
+        append(
+            pod,
+            "readinessGates",
+            vec![json!({"conditionType": names::HALTED})],
+        )
+    } else {
+        append(pod, "schedulingGates", vec![json!({"name": names::HALTED})])
+    };
     operations.push(json!({"op": "add", "path": label, "value": "true"}));
     operations
 }

@@ -1,23 +1,26 @@
 //! Stamps the pod template that a manifest brings, and sets a Deployment's wait in the same write.
 //!
-//! Guarantees that such a template gets the present sources, even if it equals an old one. Only a
-//! write that carries another stamp, as that of `kubectl rollout undo` does, brings old content.
+//! Guarantees that such a template gets the present sources, even if it equals an old one. Only
+//! `kubectl rollout undo`, or a write with another stamp, brings old content.
 
-use quorate_crds::{DistributedConfig, WorkloadRef, head::Head, names};
+use futures::future::OptionFuture;
+use quorate_crds::{DistributedConfig, WorkloadRef};
 use quorate_injection::protection::Level;
 use serde_json::{Value, json};
 
 use super::{
-    Admission, CopyError, annotate,
+    Admission, CopyError,
     content::{Choice, NewTemplate},
     reference,
+    write::Write,
 };
 use crate::{
     api::ApiError,
+    compat,
     decide::{
         delivery::halt,
-        facts::{proofs, rollout_of},
-        sources::Comparison,
+        facts::{Times, rollout_of},
+        sources::{Comparison, Hold},
     },
     protection::{
         parse::{self, pod_template},
@@ -33,13 +36,13 @@ const FIRST_STAMP: &str = "0";
 /// What a new template gets.
 struct Release {
     stamp: String,
-    /// Its `minReadySeconds`; `None` leaves the field as it is.
+    /// Its `minReadySeconds`; `None` keeps the stored one.
     wait: Option<i64>,
 }
 
 impl Admission<'_> {
-    /// The operations for a write of a protected workload. An unchanged template is left to the
-    /// operator. `is_labelled` says that the API server has seen the label of the namespace.
+    /// The operations for a write of a protected workload. An unchanged template keeps its stamp
+    /// and its wait. `is_labelled` says that the API server has seen the label of the namespace.
     pub async fn stamp(&self, [new, old]: [&Value; 2], is_labelled: bool) -> Vec<Value> {
         let Some(workload) =
             reference(&json!({"kind": new["kind"], "name": new["metadata"]["name"]}))
@@ -52,33 +55,32 @@ impl Admission<'_> {
         } else {
             Level::Off
         });
-        let (pods, before) = (pod_template(new), pod_template(old));
         let asks = config.is_some() || template::marks_of(new).asks(label);
-        if !asks || !pods["metadata"].is_object() {
+        if !asks || !pod_template(new)["metadata"].is_object() {
             return Vec::new();
         }
-        let (id, earlier) = (parse::identify(pods), parse::identify(before));
-        let is_new = old.is_null() || !id.is_like(&earlier);
-        let has_own_stamp = id.stamp.is_some() && id.stamp != earlier.stamp;
-        let kept = (id.stamp.clone().or_else(|| earlier.stamp.clone()))
-            .or_else(|| is_new.then(|| FIRST_STAMP.to_owned()));
+        let write = Write::of([new, old]);
+        let (is_new, earlier) = (write.has_new_template(), &write.earlier);
+        let kept = (write
+            .template
+            .stamp
+            .clone()
+            .or_else(|| earlier.stamp.clone()))
+        .or_else(|| is_new.then(|| FIRST_STAMP.to_owned()));
         let Some(stamp) = kept else {
             return Vec::new();
         };
         let mut release = Release { stamp, wait: None };
-        let observed = self
+        if let Some(observed) = &self
             .observed(&workload, new)
-            .filter(|_| is_new && !earlier.is_aside());
-        if let Some(observed) = &observed {
+            .filter(|_| is_new && !earlier.is_aside())
+        {
             let decided = match config.as_deref() {
-                // The template that it returns to has had its canary.
-                _ if has_own_stamp => Ok(Some(Release {
-                    wait: Some(0),
-                    stamp: release.stamp.clone(),
-                })),
-                _ if old.is_null() => Box::pin(self.adoption(observed)).await.map_err(Into::into),
+                _ if old.is_null() && write.template.stamp.is_none() => {
+                    Box::pin(self.adoption(observed)).await.map_err(Into::into)
+                }
                 Some(config) if earlier.stamp.is_some() => {
-                    Box::pin(self.release((observed, config), pods, old)).await
+                    Box::pin(self.release((observed, config), &write)).await
                 }
                 _ => Ok(None),
             };
@@ -89,26 +91,7 @@ impl Admission<'_> {
                 }
             }
         }
-        let mut operations = Vec::new();
-        if id.stamp.as_ref() != Some(&release.stamp) {
-            operations.push(annotate(
-                ("/spec/template", pods),
-                names::STAMP,
-                release.stamp.into(),
-            ));
-        }
-        let present = observed
-            .and_then(|observed| observed.wait)
-            .filter(|_| !old.is_null());
-        let path = "/spec/minReadySeconds";
-        operations.extend(match release.wait.zip(present) {
-            Some((wanted, present)) if wanted.min(present.limit) == present.seconds => None,
-            Some((wanted, present)) => {
-                Some(json!({"op": "add", "path": path, "value": wanted.min(present.limit)}))
-            }
-            None => None,
-        });
-        operations
+        write.operations(&release.stamp, release.wait)
     }
 
     /// Reads a workload that may not be stored yet.
@@ -133,22 +116,78 @@ impl Admission<'_> {
     async fn release(
         &self,
         (workload, config): (&ObservedWorkload, &DistributedConfig),
-        pods: &Value,
-        old: &Value,
+        write: &Write<'_>,
     ) -> Result<Option<Release>, CopyError> {
-        let mut template = NewTemplate::of(workload, pods);
-        template.id.stamp = None;
-        let choice = self.choose(&template, Some(config)).await?;
-        let Some(head) = &choice.head else {
-            return Ok(None);
-        };
-        let is_own = |owner: &Value| owner["uid"] == old["metadata"]["uid"];
+        let is_own = |owner: &Value| owner["uid"] == write.old["metadata"]["uid"];
         let mut versions = self
             .workload(&workload.reference)
             .list_versions(workload, is_own)
             .await?;
         versions.sort_by_key(|version| std::cmp::Reverse(version.number));
-        let (earlier, hash) = (parse::identify(pod_template(old)), choice.bundle.hash());
+        let known = versions
+            .iter()
+            .find(|version| version.template == write.template);
+        let keeps_stamp =
+            write.is_undo() && (known.is_some() || write.template.stamp != write.earlier.stamp);
+        let (head, hash, stamp) =
+            if let Some(stamp) = write.template.stamp.clone().filter(|_| keeps_stamp) {
+                let record = OptionFuture::from(
+                    known.map(|version| record::read(self.client, self.namespace, version)),
+                );
+                let hash = record
+                    .await
+                    .transpose()?
+                    .flatten()
+                    .map(|record| record.content.hash);
+                (self.head(config).await?, hash, stamp)
+            } else {
+                let mut template = NewTemplate::of(workload, pod_template(write.new));
+                (template.id.stamp, template.edit) = (None, write.edit());
+                let choice = self.choose(&template, Some(config)).await?;
+                let (hash, stamp) = self
+                    .version_for((&template, &choice), &versions, &write.earlier)
+                    .await?;
+                (choice.head, Some(hash), stamp)
+            };
+        let Some(mut head) = head else {
+            return Ok(None);
+        };
+        if let Some(state) = compat::proofs::with_places(&head, [&write.template]) {
+            head.rollout_state = state;
+        }
+        // The operator lifts the wait if it finds that other old pods have failed.
+        let old_pods_serve = write.old["status"]["readyReplicas"].as_i64() > Some(0);
+        let code = &write.template.code;
+        let tries_code =
+            self.choices(workload, Some(config)).releases && write.earlier.code != *code;
+        let waits = old_pods_serve
+            && config.spec.pin.is_none()
+            && !config.spec.suspend
+            && hash.is_some_and(|hash| halt::is_trial(&head, (&hash, code), tries_code));
+        let bake_time = rollout_of(&config.spec).bake_time.filter(|_| waits);
+        let wait = Some(bake_time.map_or(0, |time| {
+            Times::WAIT_MARGIN.saturating_add_unsigned(time.seconds())
+        }));
+        Ok(Some(Release { stamp, wait }))
+    }
+
+    /// The hash of the content that a template gets, and the stamp that leads to it.
+    async fn version_for(
+        &self,
+        (template, choice): (&NewTemplate<'_>, &Choice),
+        versions: &[TemplateVersion],
+        earlier: &TemplateId,
+    ) -> Result<(String, String), ApiError> {
+        let (workload, hash) = (template.workload, choice.bundle.hash());
+        // The first pod cannot tell a restart from a release, so the stamp must ask for the
+        // content.
+        let has_waiting_source = choice.holds.values().any(|hold| *hold == Hold::Reported);
+        if let Some(head) = choice.head.as_ref().filter(|_| has_waiting_source) {
+            return Ok((
+                head.hash.clone(),
+                template.id.stamp_for(head.revision, workload.generation),
+            ));
+        }
         let alike = || {
             versions
                 .iter()
@@ -157,7 +196,7 @@ impl Admission<'_> {
         let mut returning = None;
         for version in alike().filter(|version| version.template.stamp.is_some()) {
             returning = self
-                .content_if_fit(version, (&template, &choice))
+                .content_if_fit(version, (template, choice))
                 .await?
                 .zip(version.template.stamp.clone());
             if returning.is_some() {
@@ -171,7 +210,7 @@ impl Admission<'_> {
             earlier.stamp.clone().filter(|stamp| !is_taken(stamp)),
         ) {
             (Some(returning), _) => returning,
-            (None, Some(stamp)) if self.has_content(&versions, &earlier, &hash).await? => {
+            (None, Some(stamp)) if self.has_content(versions, earlier, &hash).await? => {
                 (hash, stamp)
             }
             _ => {
@@ -186,17 +225,7 @@ impl Admission<'_> {
                 (hash, unused.unwrap_or_default())
             }
         };
-        // The operator lifts the wait if it finds that other old pods have failed.
-        let old_pods_serve = old["status"]["readyReplicas"].as_i64() > Some(0);
-        let tries_code =
-            self.choices(workload, Some(config)).releases && earlier.code != template.id.code;
-        let waits = old_pods_serve
-            && config.spec.pin.is_none()
-            && !config.spec.suspend
-            && is_trial(head, (&hash, &template.id.code), tries_code);
-        let bake_time = rollout_of(&config.spec).bake_time.filter(|_| waits);
-        let wait = Some(bake_time.map_or(0, |time| halt::wait_for_bake(time.seconds())));
-        Ok(Some(Release { stamp, wait }))
+        Ok((hash, stamp))
     }
 
     /// The hash of a version's content, if that is the chosen one. The rollback of a failed release
@@ -211,7 +240,8 @@ impl Admission<'_> {
             let comparison =
                 Comparison::new(&choice.present, &record.content.bundle, &template.uses);
             let differs_by_failure = comparison.changed().next().is_some()
-                && (comparison.changed()).all(|source| choice.of_failed_release.contains(source));
+                && (comparison.changed())
+                    .all(|source| choice.holds.get(source) == Some(&Hold::FailedRelease));
             let lacks_live_source = (record.layout.absent.iter())
                 .any(|source| choice.present.live.contains_key(source));
             !lacks_live_source
@@ -235,12 +265,4 @@ impl Admission<'_> {
         let record = record::read(self.client, self.namespace, version).await?;
         Ok(record.is_none_or(|record| record.content.hash == hash))
     }
-}
-
-/// Whether the first pods with this content and this code are going to be a canary.
-fn is_trial(head: &Head, (hash, code): (&str, &str), tries_code: bool) -> bool {
-    let state = &head.rollout_state;
-    let is_new_code = proofs::of_code(head, code).is_none();
-    let is_change = hash != head.hash || state.baking_since.is_some();
-    proofs::of_content(head, hash, code).is_none() && (is_change || (tries_code && is_new_code))
 }

@@ -29,7 +29,7 @@ pub fn checked(shop: &Shop, problem: Option<Problem>, ago: i64) -> RolloutInputs
     let state = GateState {
         failures: result.as_ref().is_err_and(GateError::is_failure).into(),
         last: Some((Timestamp::from_second(shop.now - ago).unwrap(), result)),
-        is_better: false,
+        ..GateState::default()
     };
     RolloutInputs {
         gates: [("errors".to_owned(), state)].into(),
@@ -116,7 +116,7 @@ fn the_canary_waits_as_long_as_the_comparison_needs() {
     let cases = [
         ("usually", 30, 60, None, false, 90),
         ("a fix", 10, 60, OPEN, true, 0),
-        ("suspect", 55, 60, SUSPECT, false, 300),
+        ("suspect", 70, 60, SUSPECT, false, 300),
         ("beyond the bake time", 200, 300, SUSPECT, false, 300),
         ("no longer suspect", 200, 300, None, false, 0),
         ("not beyond the limit", 300, 300, SUSPECT, false, 0),
@@ -127,11 +127,14 @@ fn the_canary_waits_as_long_as_the_comparison_needs() {
         shop.workload.wait = Some(Wait {
             seconds,
             limit: 300,
-            entry: None,
         });
         let mut inputs = checked(&shop, problem, 0);
         inputs.gates.get_mut("errors").unwrap().is_better = is_better;
-        let wait = canary_wait(&rollout_of(&shop.spec), &shop.head, &inputs);
+        let wait = canary_wait(
+            &pods::Sides::of(&rollout_of(&shop.spec), &shop.head, &inputs),
+            &shop.head,
+            &inputs,
+        );
         assert_eq!(wait, Some(expected), "{case}");
     }
 }

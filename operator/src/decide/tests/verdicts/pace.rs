@@ -28,16 +28,17 @@ fn peer(name: &str, outcome: Outcome, change: impl Fn(&mut Stance)) -> Peer {
     let mut stance = Stance {
         version: version("2"),
         only_keys: None,
+        rejected_keys: BTreeSet::new(),
         outcome,
     };
     change(&mut stance);
     let sources =
         ["configmap/shared", "secret/shared"].map(|name| (origin(name).unwrap().0, stance.clone()));
     Peer {
-        workload: named(name),
         can_try: true,
         risk: Risk::SurplusPod,
         sources: sources.into(),
+        ..Peer::unknown(named(name))
     }
 }
 
@@ -58,6 +59,13 @@ fn one_workload_goes_first_and_its_verdict_holds_the_others() {
     let rejected = || Some(Hold::RejectedBy(named("zoo")));
     let (map, secret) = ("configmap/shared", "secret/shared");
     let other_key = |stance: &mut Stance| stance.only_keys = Some(["OTHER".to_owned()].into());
+    let alone = |name, outcome, is_starting| {
+        plain(name, outcome).map(|peer| Peer {
+            risk: Risk::Outage,
+            is_starting,
+            ..peer
+        })
+    };
     let api = |change: fn(&mut Peer)| {
         plain("api", Lacking).map(|mut peer| {
             change(&mut peer);
@@ -77,8 +85,14 @@ fn one_workload_goes_first_and_its_verdict_holds_the_others() {
         ("after a pass", Recreate, map, 0, plain("api", Passed), None),
         ("after the pass of an earlier change", Surge, map, 0, Some(peer("api", Passed, |stance| stance.version = version("1"))), waits_for("api")),
         ("a rejected ConfigMap", Surge, map, 9000, plain("zoo", Failed), rejected()),
-        ("a rejected Secret", Surge, secret, 599, plain("zoo", Failed), rejected()),
-        ("that Secret after the deadline", Surge, secret, 600, plain("zoo", Failed), None),
+        ("a rejected Secret", Surge, secret, 0, plain("zoo", Failed), None),
+        ("a Secret on trial", Surge, secret, 0, alone("zoo", Baking, true), None),
+        ("a Secret beside a surplus pod", Recreate, secret, 0, plain("api", Lacking), None),
+        ("a Secret of two without one", Recreate, secret, 0, alone("api", Lacking, false), waits_for("api")),
+        ("the first of these", Recreate, secret, 0, alone("zoo", Lacking, false), None),
+        ("while the other starts", Recreate, secret, 0, alone("zoo", Baking, true), waits_for("zoo")),
+        ("once it is ready", Recreate, secret, 0, alone("api", Baking, false), None),
+        ("or taken back", Recreate, secret, 0, alone("api", Failed, false), None),
         ("right after the operator's start", Surge, map, 0, None, Some(Hold::Pioneer(None))),
         ("beside a config that never runs", Surge, map, 30, None, None),
     ];
@@ -120,4 +134,38 @@ fn a_trial_that_goes_well_ends_before_a_restless_source_begins_the_next() {
             "{case}"
         );
     }
+}
+
+#[test]
+fn workloads_differ_in_a_secret_only_by_a_key_that_both_use() {
+    let client = peer("api", Outcome::Failed, |stance| {
+        stance.rejected_keys = ["PASSWORD".to_owned()].into();
+    });
+    let differences = |outcome, key: &str| {
+        let server = peer("db", outcome, |stance| {
+            stance.only_keys = Some([key.to_owned()].into());
+        });
+        client
+            .secrets_behind(&server)
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(differences(Outcome::Passed, "PASSWORD"), ["secret/shared"]);
+    assert!(differences(Outcome::Passed, "TOKEN").is_empty());
+    assert!(differences(Outcome::Failed, "PASSWORD").is_empty());
+}
+
+#[test]
+fn a_client_tries_again_when_its_server_has_the_password() {
+    let content = |shop: Shop, since| {
+        let mut shop = rolled_back(shop, FailedStarts(2)).with(&[("old", Down(5))]);
+        shop.log.get_mut(&2).unwrap().time = Timestamp::from_second(shop::PUBLISHED).unwrap();
+        shop.facts.peer_has_secret_since = since;
+        shop.step().content()
+    };
+    let (client, later) = (|| Shop::new(Surge, 1), Some(shop::PUBLISHED + 5));
+    assert_eq!(content(client(), later), "new");
+    assert_eq!(content(client(), None), "old");
+    assert_eq!(content(client(), Some(shop::PUBLISHED - 5)), "old");
+    assert_eq!(content(client().aborted(), later), "old");
 }

@@ -1,36 +1,26 @@
 //! A release from its first verdict to its end.
 
-use serde_json::{from_value, json};
-
 use super::*;
-use crate::{decide::delivery::halt, gates::GateError, store::GateState};
+use crate::decide::delivery::halt;
 
 const CRASHING: (&str, Doing) = ("new", FailedStarts(2));
 
 /// Two old pods and a canary, 30 s into the bake time.
-fn release(code: &str, canary: (&'static str, Doing)) -> Shop {
+pub fn release(code: &str, canary: (&'static str, Doing)) -> Shop {
     let shop = Shop::new(Surge, 2).by_a_tool().release(code);
     shop.with(&[OLD, OLD, canary]).after(-70).step()
 }
 
-fn failing_a_gate(code: &str) -> Shop {
-    let mut shop = release(code, ("new", Serving(20)));
-    let rollout = json!({"gates": [{"name": "site", "http": {"port": 80}}]});
-    shop.spec.rollout = from_value(rollout).unwrap();
-    let last = Some((shop.inputs().now, Err(GateError::NoPods)));
-    let state = GateState {
-        failures: 1,
-        last,
-        is_better: false,
-    };
-    shop.gates.insert("site".into(), state);
-    shop.step()
+pub fn failing_a_gate(code: &str) -> Shop {
+    release(code, ("new", Serving(20)))
+        .asked(Some(false), Some(true))
+        .step()
 }
 
 /// The published content, the Deployment's wait, and what the tool sees.
-fn state(shop: &Shop) -> (&'static str, i64, &'static str) {
+pub fn state(shop: &Shop) -> (&'static str, i64, &'static str) {
     let (head, inputs) = (&shop.head, shop.inputs());
-    let wait = halt::canary_wait(&rollout_of(&shop.spec), head, &inputs);
+    let wait = halt::canary_wait(&shop.sides(), head, &inputs);
     let verdict = match halt::failure(head, &inputs) {
         Some(failure) if failure.told_at.is_some() => "failed",
         Some(_) => "waiting",
@@ -46,7 +36,7 @@ fn with(mut shop: Shop, change: impl FnOnce(&mut Shop)) -> Shop {
 
 #[test]
 fn a_failing_release_is_halted_then_told_and_only_content_goes_back() {
-    let told = |code| release(code, CRASHING).after(30).step();
+    let told = |code| release(code, CRASHING).after(63).step();
     let helm_waits = |shop: &mut Shop| shop.has_waiting_tool = true;
     let recreated = Shop::new(Recreate, 1).by_a_tool().with(&[CRASHING]);
     let in_an_outage = |code| {
@@ -59,9 +49,11 @@ fn a_failing_release_is_halted_then_told_and_only_content_goes_back() {
     #[rustfmt::skip]
     let cases = vec![
         ("a sound canary", release("image-b", ("new", Serving(20))), ("new", 90, "none")),
-        ("after its bake time", release("image-b", ("new", Serving(61))), ("new", 0, "none")),
+        ("after its bake time", release("image-b", ("new", Serving(61))).after(31), ("new", 0, "none")),
         ("a crash", release("image-b", CRASHING), ("new", 300, "waiting")),
         ("a crash after the first minute", release("image-b", ("new", Doing::Crashed(1))), ("new", 300, "waiting")),
+        ("no start since the bake time", release("image-b", CRASHING).after(62).step(), ("new", 300, "waiting")),
+        ("a canary that is well by then", release("image-b", CRASHING).after(70).with(&[OLD, OLD, ("new", Serving(30))]).step(), ("new", 300, "waiting")),
         ("crashes for a bake time", told("image-b"), ("new", 300, "failed")),
         ("an image is never taken back", told("image-b").after(900).step(), ("new", 300, "failed")),
         ("a slow start", release("image-b", ("new", Starting(200))).after(200).step(), ("new", 300, "waiting")),
@@ -72,8 +64,8 @@ fn a_failing_release_is_halted_then_told_and_only_content_goes_back() {
         ("content while Helm waits", with(told("image-a").after(200), helm_waits), ("new", 300, "failed")),
         ("content that a person aborts", release("image-a", CRASHING).aborted().step().step(), ("old", 0, "failed")),
         ("content without old pods", recreated.step().step(), ("old", 0, "failed")),
-        ("content in an outage of all pods", in_an_outage("image-a"), ("old", 0, "failed")),
-        ("an image in one", in_an_outage("image-b"), ("new", 0, "none")),
+        ("content in an outage of all pods", in_an_outage("image-a"), ("new", 300, "none")),
+        ("an image in one", in_an_outage("image-b"), ("new", 300, "none")),
         ("a lone change", lone.with(&[OLD, OLD, CRASHING]).step(), ("old", 0, "none")),
     ];
     for (case, shop, expected) in cases {
@@ -93,7 +85,7 @@ fn a_halt_ends_only_for_a_reason() {
         ("it is ready for a while", beside(&[OLD, OLD, ("new", Serving(40))]), stands),
         ("it has recovered", beside(&[OLD, OLD, ("new", Serving(60))]), ends),
         ("the old pods are replaced", beside(&[replaced, replaced, ("new", Serving(15))]), stands),
-        ("they fail, and the canary is well", beside(&[down, down, ("new", Serving(15))]), ends),
+        ("they fail, and the canary is well", beside(&[down, down, ("new", Serving(15))]), stands),
         ("they fail, and so does the canary", beside(&[down, down, CRASHING]), stands),
         ("promote --force", with(halted(), |shop| shop.control.force_promote = Some(2)), ends),
         ("retry", with(halted(), |shop| shop.control.retry = Some(2)).with(&[OLD, OLD]).step(), ("new", 90, "none")),
@@ -103,19 +95,6 @@ fn a_halt_ends_only_for_a_reason() {
     for (case, shop, expected) in cases {
         assert_eq!(state(&shop), expected, "{case}");
     }
-}
-
-#[test]
-fn pods_that_fail_a_gate_lose_their_traffic_if_the_old_ones_can_take_it() {
-    let evicted =
-        |shop: Shop| halt::pod_to_evict(&shop.head, &shop.inputs()).map(|pod| pod.name.clone());
-    assert_eq!(evicted(failing_a_gate("image-b")).as_deref(), Some("web-2"));
-    assert_eq!(
-        evicted(failing_a_gate("image-b").with(&[OLD, NEW, NEW])),
-        None
-    );
-    let crashed = release("image-b", CRASHING).with(&[OLD, OLD, ("new", Serving(5))]);
-    assert_eq!(evicted(crashed), None);
 }
 
 #[test]
@@ -148,18 +127,21 @@ fn a_release_is_tried_beside_first_pods_that_have_no_proof_yet() {
 }
 
 #[test]
-fn a_gate_that_failed_with_another_pod_spec_says_nothing() {
-    let revision = |code: &str| {
-        let mut set = failing_a_gate("image-b");
-        set.workload.reference.kind = quorate_crds::WorkloadKind::StatefulSet;
-        set.head.rollout_state.health.failed_release = None;
-        set.release(code).step().head.revision
+fn each_pod_spec_has_a_trial_of_its_own() {
+    let start = |code: &str| {
+        let mut shop = release("image-b", ("new", Serving(20)));
+        shop.head.rollout_state.health.baked_code = Some("image-b".into());
+        let shop = shop.release(code).step().after(5).step();
+        (
+            shop.head.revision,
+            shop.head.rollout_state.baking_since.unwrap().as_second(),
+        )
     };
-    assert_eq!((revision("image-c"), revision("image-b")), (3, 2));
+    assert_eq!([start("image-b"), start("image-c")], [(2, 1000), (2, 1030)]);
 }
 
 #[test]
-fn a_canary_waits_unless_it_may_cure_the_old_pods() {
+fn nothing_waits_beside_old_pods_that_had_failed_before() {
     let old = |doing| ("old", doing);
     #[rustfmt::skip]
     let cases = vec![
@@ -167,14 +149,51 @@ fn a_canary_waits_unless_it_may_cure_the_old_pods() {
         ("all rest", [old(Resting); 2], 90),
         ("one starts", [OLD, old(Starting(3))], 90),
         ("one has no node", [OLD, old(Pending)], 90),
-        ("all start", [old(Starting(3)); 2], 0),
+        ("all are replaced", [old(Starting(3)); 2], 90),
+        ("none has been ready", [old(Starting(31)); 2], 0),
         ("one does not become ready", [OLD, old(Starting(900))], 0),
-        ("one is down", [OLD, old(Down(20))], 0),
-        ("one crashes", [OLD, old(FailedStarts(2))], 0),
+        ("one was down", [OLD, old(Down(40))], 0),
+        ("one has gone down since", [OLD, old(Down(20))], 90),
     ];
     for (case, [first, second], expected) in cases {
         let canary = ("new", Serving(20));
         let shop = release("image-b", canary).with(&[first, second, canary]);
         assert_eq!(state(&shop).1, expected, "{case}");
+    }
+}
+
+#[test]
+fn a_closed_halt_outlasts_an_outage_and_ends_for_a_release_that_works() {
+    let down = |seconds| ("old", Down(seconds));
+    let is_closed =
+        |shop: &Shop| halt::standing(&shop.head, &shop.inputs()).map(|failure| failure.is_closed);
+    let outage = |seconds| {
+        failing_a_gate("image-b")
+            .after(100)
+            .with(&[down(seconds); 2])
+            .step()
+    };
+    let tried = |passes, seconds| {
+        let shop = outage(10).asked(Some(passes), None).after(seconds);
+        shop.with(&[
+            down(10 + seconds),
+            down(10 + seconds),
+            ("new", Serving(seconds)),
+        ])
+        .step()
+    };
+    let scaled_to_zero = |shop: &mut Shop| shop.workload.state.desired = 0;
+    #[rustfmt::skip]
+    let cases = vec![
+        ("a blip", outage(5), Some(true)),
+        ("an outage", outage(10), Some(false)),
+        ("after it", outage(30).with(&[OLD, OLD, NEW]).step(), Some(true)),
+        ("the new pod fails too", tried(false, 200), Some(false)),
+        ("it is well", tried(true, 59), Some(false)),
+        ("for a bake time", tried(true, 60), None),
+        ("no pod is wanted", with(failing_a_gate("image-b").with(&[]), scaled_to_zero), Some(true)),
+    ];
+    for (case, shop, expected) in cases {
+        assert_eq!(is_closed(&shop), expected, "{case}");
     }
 }

@@ -11,11 +11,11 @@ use super::super::*;
 use crate::{
     decide::{
         delivery::replace::{Peers, Replacement},
-        facts::PinnedPod,
+        facts::{PinnedPod, ProtectedFacts},
     },
     store::{
-        Availability, Deployer, GateState, ObservedWorkload, Succession, Template, TemplateId,
-        TemplateVersion, Wait,
+        Availability, Batch, Deployer, GateState, ObservedWorkload, Succession, Template,
+        TemplateId, TemplateVersion, Wait,
         health::{Exit, ExitCause, FirstReady, Incident, Origin, PodHealth, Probes, Start},
     },
 };
@@ -61,6 +61,9 @@ pub struct Shop {
     pub has_waiting_tool: bool,
     pub pods_have_earlier_code: bool,
     pub gates: BTreeMap<String, GateState>,
+    pub facts: ProtectedFacts,
+    /// Changes the health of each pod.
+    pub amend: fn(&mut PodHealth),
 }
 
 fn time(second: i64) -> Timestamp {
@@ -101,6 +104,9 @@ impl Shop {
                 update_revision: None,
                 uses: BTreeMap::new(),
                 wait: None,
+                batch: Batch::default(),
+                managed_entry: None,
+                current_revision: None,
                 versions: Vec::new(),
                 settings: Settings::default(),
                 deployer: Deployer::default(),
@@ -113,6 +119,8 @@ impl Shop {
             has_waiting_tool: false,
             pods_have_earlier_code: false,
             gates: BTreeMap::new(),
+            facts: ProtectedFacts::default(),
+            amend: |_| {},
         };
         shop.prove("old", 0);
         shop
@@ -188,9 +196,36 @@ impl Shop {
         self.workload.wait = Some(Wait {
             seconds: 60,
             limit: if is_rolling { 300 } else { 0 },
-            entry: None,
         });
         self
+    }
+
+    /// The gate `site` has just asked the new pods and the old ones, and they have passed or not.
+    pub fn asked(mut self, new: Option<bool>, old_pass: Option<bool>) -> Self {
+        self.spec.rollout =
+            from_value(json!({"gates": [{"name": "site", "http": {"port": 80}}]})).unwrap();
+        let answers = verdict::baseline::Answers {
+            new: new.map(|passes| {
+                passes
+                    .then_some(None)
+                    .ok_or(crate::gates::GateError::NoPods)
+            }),
+            old_pass,
+            has_failed_before: self
+                .head
+                .rollout_state
+                .health
+                .failing_gates
+                .contains("site"),
+            is_first_look: self.now == PUBLISHED,
+            ..Default::default()
+        };
+        answers.add_to(self.gates.entry("site".into()).or_default(), time(self.now));
+        self
+    }
+
+    pub fn sides(&self) -> pods::Sides {
+        pods::Sides::of(&rollout_of(&self.spec), &self.head, &self.inputs())
     }
 
     pub fn aborted(mut self) -> Self {
@@ -206,6 +241,7 @@ impl Shop {
         let pinned = |(ordinal, (content, doing)): (i64, &(&str, Doing))| {
             let mut health = health(*doing, self.now);
             health.is_member = is_member;
+            (self.amend)(&mut health);
             let hash = bundle(content).hash();
             PinnedPod {
                 pod: Pod {
@@ -222,7 +258,8 @@ impl Shop {
             }
         };
         let ordinals = self.workload.state.first_ordinal..;
-        RolloutInputs {
+        let mut inputs = RolloutInputs {
+            protected: self.facts.clone(),
             pinned: ordinals.zip(&self.pods).map(pinned).collect(),
             workload: Some(Arc::new(self.workload.clone())),
             control: self.control,
@@ -230,7 +267,9 @@ impl Shop {
             gates: self.gates.clone(),
             now: time(self.now),
             ..inputs()
-        }
+        };
+        pods::standbys::set_aside(&mut inputs, self.head.rollout_state.health.standbys);
+        inputs
     }
 
     /// The next action.
@@ -378,6 +417,7 @@ fn health(doing: Doing, now: i64) -> PodHealth {
         .map(|incident| incident.until.unwrap_or(incident.from));
     PodHealth {
         listed_at: now,
+        transition: changes.clone().chain([began]).max(),
         changed_at: changes.fold(began, i64::max),
         is_backing_off: incidents.iter().any(|incident| incident.exit.is_some()),
         incidents,

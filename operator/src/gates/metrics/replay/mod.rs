@@ -235,7 +235,7 @@ fn an_outage_that_begins_with_the_canary_is_not_its_fault() {
     let mut replay = Replay::warm(good(20), good(20));
     for _ in 0..8 {
         let result = replay.repeat(1, broken(20), broken(20));
-        says(&result, "Inconclusive");
+        says(&result, "Shared");
     }
 }
 

@@ -1,0 +1,136 @@
+//! Has a gate ask the old pods of a protected workload beside its new ones.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorate_crds::{Gate, Rollout, head::Head};
+
+use super::gates::{check, concerned, subject, warm_up};
+use crate::{
+    Key, Operator,
+    decide::{
+        facts::{PinnedPod, RolloutInputs, Times, proofs},
+        pods::{self, Sides},
+        verdict::baseline::Answers,
+    },
+    gates::{Check, GateError, Pods, Subject},
+};
+
+/// The most old pods that are asked. One that passes is enough.
+const MAX_OLD_PODS: usize = 3;
+
+/// What one check needs to know of a trial.
+pub(super) struct BothSides {
+    /// The ready pods whose pod spec has worked with their content.
+    old: Vec<Subject>,
+    has_new_pod: bool,
+    has_just_asked_them: bool,
+    /// The circumstances, without any answer.
+    answers: Answers,
+}
+
+impl BothSides {
+    /// Returns `None` without a protected workload.
+    pub fn of(
+        gate: &Gate,
+        (rollout, head): (&Rollout, &Head),
+        inputs: &RolloutInputs,
+    ) -> Option<Self> {
+        let (workload, state) = (inputs.workload.as_ref()?, &head.rollout_state);
+        let (is_baking, new) = (state.baking_since.is_some(), pods::started(head, inputs));
+        let proof = |pinned: &PinnedPod| {
+            let version = workload.version_of(pinned.pod.health.origin.as_ref()?)?;
+            proofs::of_content(head, pinned.hash.as_ref()?, &version.template.code)
+        };
+        // A gate that names no pod speaks of the old ones only while they are alone.
+        let can_tell_them = gate.needs_pods() || !is_baking || new.is_empty();
+        let is_old = |pinned: &&PinnedPod| {
+            can_tell_them
+                && pinned.pod.ready
+                && pinned.has(head) != is_baking
+                && proof(pinned).is_some()
+        };
+        let old = inputs.staying_pinned().filter(is_old).take(MAX_OLD_PODS);
+        let last = inputs.gates.get(&gate.name).and_then(|state| state.old);
+        let age = (state.baking_since).map(|since| inputs.seconds_since(since).cast_signed());
+        Some(Self {
+            old: old.map(|pinned| subject(&pinned.pod)).collect(),
+            has_new_pod: is_baking && pods::working_times(head, inputs).next().is_some(),
+            has_just_asked_them: last
+                .is_some_and(|last| inputs.seconds_since(last.at) < gate.interval().seconds()),
+            answers: Answers {
+                are_old_pods_down: is_baking
+                    && Sides::have_old_pods_gone_down(rollout, head, inputs),
+                has_failed_before: state.health.failing_gates.contains(&gate.name),
+                is_first_look: !gate.compares() && age.is_some_and(|age| age < Times::GRACE),
+                is_warming_up: pods::working_times(head, inputs)
+                    .any(|seconds| seconds < warm_up(rollout).as_secs()),
+                ..Answers::default()
+            },
+        })
+    }
+
+    fn asks_new_pods(&self, gate: &Gate, pods: &Pods) -> bool {
+        gate.metrics.is_some()
+            || (self.has_new_pod && !(gate.needs_pods() && pods.changed.is_empty()))
+    }
+
+    /// Whether there is a pod to ask.
+    pub fn is_due(&self, gate: &Gate, pods: &Pods) -> bool {
+        let asks_old_pods = !gate.compares() && !self.old.is_empty() && !self.has_just_asked_them;
+        asks_old_pods || self.asks_new_pods(gate, pods)
+    }
+
+    /// Returns `None` if the pods have left meanwhile.
+    pub async fn ask(self, operator: &Operator, key: &Key, asked: Check<'_>) -> Option<Answers> {
+        let Check {
+            gate,
+            pods,
+            readings,
+        } = asked;
+        let of_new = async {
+            if self.asks_new_pods(gate, pods) {
+                Box::pin(check(operator, key, asked)).await
+            } else {
+                None
+            }
+        };
+        let (new, mut old_pass) = futures::join!(of_new, self.ask_old(operator, key, asked));
+        let has_failed =
+            (new.as_ref()).is_some_and(|new| new.as_ref().is_err_and(GateError::is_failure));
+        if gate.metrics.is_some() {
+            old_pass =
+                Some(pods.baseline.is_empty() || !readings.has_lost_its_baseline(&gate.name));
+        } else if has_failed && old_pass == Some(true) {
+            // An outage may have reached the new pods a moment before the old ones.
+            tokio::time::sleep(Duration::from_secs(Times::CONFIRMATION.cast_unsigned())).await;
+            old_pass = self.ask_old(operator, key, asked).await;
+        }
+        (new.is_some() || old_pass.is_some()).then_some(Answers {
+            new,
+            old_pass,
+            ..self.answers
+        })
+    }
+
+    async fn ask_old(&self, operator: &Operator, key: &Key, asked: Check<'_>) -> Option<bool> {
+        let ask = async |pod: Subject| {
+            let pods = &concerned(
+                asked.gate,
+                Pods {
+                    changed: vec![pod],
+                    ..Pods::default()
+                },
+            );
+            let result = Box::pin(check(operator, key, Check { pods, ..asked })).await?;
+            Some(!result.is_err_and(|error| error.is_failure()))
+        };
+        let count = match asked.gate {
+            gate if gate.compares() => 0,
+            gate if gate.needs_pods() => MAX_OLD_PODS,
+            _ => 1,
+        };
+        let questions: Vec<_> = self.old.iter().take(count).cloned().map(ask).collect();
+        join_all(questions).await.into_iter().max()?
+    }
+}

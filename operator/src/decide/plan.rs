@@ -1,0 +1,187 @@
+//! The plan for a protected workload: its stamp, its wait, and the pods to end.
+
+use quorate_crds::{RestartState, RestartStatus, WorkloadKind, names};
+
+use super::{
+    delivery::{
+        batch, halt,
+        replace::{Peers, Replacement},
+        stamp::{Restart, Stamp},
+    },
+    facts::{PinnedPod, Times, rollout_of},
+    pods::{Sides, starts},
+};
+use crate::store::{Availability, Batch, Pod};
+
+/// The most stamps for one revision. Another controller may keep removing them.
+const MAX_STAMPS: u8 = 3;
+
+/// What the operator remembers of its earlier steps.
+#[derive(Clone, Copy, Default)]
+pub struct Earlier<'a> {
+    /// The state of the restart.
+    pub restart: Option<&'a RestartStatus>,
+    /// How many stamps it has written for the published revision.
+    pub stamps: u8,
+    /// Whether it has stepped aside for the present template.
+    pub has_stepped_aside: bool,
+    /// Whether the status shows a failure. Admission goes by that, so an evicted pod's successor
+    /// would run until then.
+    pub has_reported_failure: bool,
+}
+
+/// What is to be done now. The writes come first, and pods are ended when none is left.
+#[derive(Debug)]
+pub struct Plan {
+    /// The next state of the restart.
+    pub restart: RestartStatus,
+    /// Whether the workload may be restarted for new content.
+    pub may_restart: bool,
+    /// The next stamp, which may not be due yet.
+    pub stamp: Option<Stamp>,
+    /// The `minReadySeconds` to write.
+    pub wait: Option<i64>,
+    /// The batch to write.
+    pub batch: Option<Batch>,
+    /// The version that a StatefulSet is to make all its pods from.
+    pub current_revision: Option<String>,
+    /// The pods to delete, unless they are ready.
+    pub delete: Vec<Pod>,
+    /// The pods to evict, within their budget.
+    pub evict: Vec<Pod>,
+}
+
+impl Plan {
+    /// Plans the next steps.
+    #[must_use]
+    pub fn of(facts: &Restart<'_>, earlier: Earlier<'_>) -> Self {
+        let Restart {
+            spec,
+            head,
+            workload,
+            inputs,
+            ..
+        } = *facts;
+        let mut restart = facts.advance(earlier.restart);
+        let for_content = facts.stamp_for_content(&restart);
+        let keeps_losing_it = for_content.is_some() && earlier.stamps >= MAX_STAMPS;
+        if keeps_losing_it {
+            restart.message = Some(format!(
+                "{} keeps losing the annotation {} of its pod template, so it is not restarted \
+                 again: have its controller keep that, or stop protecting it",
+                workload.reference,
+                names::STAMP
+            ));
+        }
+        let may_restart = !(spec.suspend || inputs.control.paused || keeps_losing_it);
+        let stamp = (for_content.filter(|_| may_restart))
+            .or_else(|| facts.stamp_for_refusal(earlier.has_stepped_aside));
+        let rollout = rollout_of(spec);
+        let sides = Sides::of(&rollout, head, inputs);
+        let wait = next_wait(facts, &sides, (&restart, stamp.as_ref()));
+        let batch = batch::wanted([&workload.batch; 2], workload.state.desired, wait > Some(0));
+        let replacement = Replacement {
+            workload: &workload.state,
+            restart: &restart,
+            head,
+            starts: starts(&rollout, head, inputs),
+            peers: Peers {
+                pods: inputs.pinned.iter().map(|pinned| &pinned.pod).collect(),
+                desired: Some(workload.state.desired),
+            },
+        };
+        let stuck =
+            stuck_pod(facts, &replacement).filter(|_| restart.state != RestartState::Pending);
+        let may_evict = earlier.has_reported_failure || halt::standing(head, inputs).is_none();
+        let evict = halt::pods_to_evict(&sides, head, inputs).into_iter();
+        Self {
+            current_revision: current_revision(facts)
+                .filter(|_| replacement.remakes_a_member_for_ever()),
+            delete: (stuck.into_iter().chain(halt::pods_to_free(head, inputs)))
+                .cloned()
+                .collect(),
+            evict: evict.filter(|_| may_evict).cloned().collect(),
+            wait: wait.filter(|_| wait != workload.wait.map(|present| present.seconds)),
+            batch: (batch != workload.batch).then_some(batch),
+            restart,
+            may_restart,
+            stamp,
+        }
+    }
+
+    /// The stamp to write now.
+    #[must_use]
+    pub fn due_stamp(&self) -> Option<&str> {
+        let due = self.stamp.as_ref().filter(|stamp| stamp.due_in.is_zero());
+        due.map(|stamp| stamp.value.as_str())
+    }
+}
+
+/// A Deployment passes `minReadySeconds` on to the ReplicaSet of its present template, which keeps
+/// it. Young pods of that ReplicaSet then count as unavailable, and are the first that the next
+/// rollout ends. So only a template with the published content gets a longer wait.
+fn next_wait(
+    facts: &Restart<'_>,
+    sides: &Sides,
+    (restart, stamp): (&RestartStatus, Option<&Stamp>),
+) -> Option<i64> {
+    let Restart {
+        head,
+        workload,
+        inputs,
+        ..
+    } = *facts;
+    let (present, wanted) = (
+        workload.wait?.seconds,
+        halt::canary_wait(sides, head, inputs)?,
+    );
+    let content = workload.current().and_then(|version| version.hash());
+    let age = inputs
+        .seconds_since(workload.template_seen_at)
+        .cast_signed();
+    // Admission has set the wait of a release whose content may be about to be published.
+    let is_ahead_of_head = present > 0 && content != Some(&head.hash) && age < Times::GRACE;
+    let has_head = restart.state != RestartState::Pending
+        && content.is_none_or(|content| *content == head.hash);
+    Some(match stamp {
+        Some(stamp) if stamp.due_in.is_zero() => wanted,
+        _ if stamp.is_some() || is_ahead_of_head => present,
+        _ if has_head => wanted,
+        _ => wanted.min(present),
+    })
+}
+
+/// The pod at which a workload is stuck, or one that fails on the sources because it has missed its
+/// copies.
+fn stuck_pod<'a>(facts: &Restart<'a>, replacement: &Replacement<'_>) -> Option<&'a Pod> {
+    let workload = facts.workload;
+    let version = |pinned: &PinnedPod| workload.version_of(pinned.pod.health.origin.as_ref()?);
+    let is_stamped = |pinned: &&PinnedPod| {
+        version(pinned).is_some_and(|version| version.template.stamp.is_some())
+    };
+    let stamped = || facts.inputs.pinned.iter().filter(is_stamped);
+    let is_stuck_behind_pods = match workload.reference.kind {
+        WorkloadKind::StatefulSet => true,
+        WorkloadKind::DaemonSet => workload.state.availability == Availability::Paused,
+        WorkloadKind::Deployment | WorkloadKind::Rollout => false,
+    };
+    let outdated = stamped().filter(|pinned| is_stuck_behind_pods && !pinned.is_current);
+    let plain = stamped().filter(|pinned| {
+        let has_missed_them = version(pinned).is_some_and(|version| version.content.is_some());
+        has_missed_them && !pinned.has_copies() && pinned.pod.health.is_backing_off
+    });
+    replacement
+        .stuck(outdated)
+        .or_else(|| replacement.broken(plain))
+}
+
+/// The newest version of a StatefulSet, if its last complete one has the same pod spec.
+fn current_revision(facts: &Restart<'_>) -> Option<String> {
+    let workload = facts.workload;
+    let mut versions = workload.versions.iter();
+    let last =
+        versions.find(|version| Some(&version.name) == workload.current_revision.as_ref())?;
+    let has_same_code =
+        last.template.code == workload.template.code && workload.template.stamp.is_some();
+    (workload.update_revision.clone()).filter(|newest| has_same_code && *newest != last.name)
+}

@@ -1,0 +1,147 @@
+//! Weighs a gate's answer about the new pods of a protected workload against that about the old
+//! ones, and remembers how those did before a trial, since they may be gone when it begins.
+
+use jiff::Timestamp;
+use quorate_crds::{Gate, RollbackCause};
+
+use super::{Case, implied_gates::with_implied};
+use crate::{
+    decide::{
+        facts::{Action, Decision, Times, Verdict, proofs},
+        pods::standbys,
+    },
+    gates::{GateError, GateResult},
+    store::{GateState, OldAnswers},
+};
+
+/// One check of a gate on both sides.
+#[derive(Clone, Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
+pub struct Answers {
+    /// What the new pods have said, if there are any.
+    pub new: Option<GateResult>,
+    /// Whether an old pod has passed, if any was asked.
+    pub old_pass: Option<bool>,
+    /// Whether the old pods have lost their health during the trial.
+    pub are_old_pods_down: bool,
+    /// Whether the gate has failed before the trial.
+    pub has_failed_before: bool,
+    /// Whether the trial has only just begun, so that a failure of the old pods is older.
+    pub is_first_look: bool,
+    /// Whether a new pod is so young that its proxy may still be starting.
+    pub is_warming_up: bool,
+}
+
+impl Answers {
+    /// Adds them to what is known of the gate.
+    pub fn add_to(self, state: &mut GateState, now: Timestamp) {
+        if let Some(has_passed) = self.old_pass {
+            let before = state.old.unwrap_or_default();
+            let failing_since = (!has_passed).then(|| before.failing_since.unwrap_or(now));
+            state.old = Some(OldAnswers {
+                at: now,
+                failing_since,
+            });
+        }
+        if self.are_old_pods_down || self.old_pass == Some(false) {
+            state.old_failed_at = Some(now);
+        }
+        state.has_passed |= self.old_pass == Some(true) || matches!(self.new, Some(Ok(_)));
+        let fails_from_the_start =
+            self.has_failed_before || (self.is_first_look && self.old_pass == Some(false));
+        state.is_blind = !state.has_passed && (state.is_blind || fails_from_the_start);
+        let is_outage = (state.old_failed_at)
+            .is_some_and(|at| now.as_second() - at.as_second() < Times::OUTAGE_SPREAD);
+        let weigh = |error: GateError| match error {
+            error if !error.is_failure() => error,
+            error if state.is_blind => {
+                GateError::Inconclusive(format!("it failed before the change too; {error}"))
+            }
+            error if is_outage => GateError::Shared(error.to_string()),
+            error @ GateError::Silent { .. } if self.is_warming_up => {
+                GateError::Suspect(error.to_string())
+            }
+            error => error,
+        };
+        if let Some(result) = self.new {
+            let result = result.map_err(weigh);
+            state.record(result, now);
+        }
+    }
+}
+
+impl Case<'_> {
+    /// The verdict when both sides have failed a gate for long enough.
+    pub(super) fn shared_gate_failure(&self) -> Option<Verdict> {
+        let (name, state) = self
+            .inputs
+            .gates
+            .iter()
+            .find(|(_, state)| state.is_shared())?;
+        let reason = format!("gate {name}: {}", state.error()?);
+        (self.sides().old_failing_for >= Some(Times::GRACE)).then_some(Verdict {
+            cause: RollbackCause::SharedOutage,
+            reason,
+        })
+    }
+
+    /// The gates that do not compare by themselves.
+    fn plain_gates(&self) -> Vec<Gate> {
+        let mut gates = with_implied(&self.rollout.gates, self.inputs).into_owned();
+        gates.retain(|gate| gate.pods_ready.is_none() && !gate.compares());
+        gates
+    }
+
+    /// Since when the workload rests on content that has worked.
+    fn at_rest_since(&self) -> Option<Timestamp> {
+        let proof = proofs::of_content(self.head, &self.head.hash, self.inputs.code()?)?;
+        (self.head.rollout_state.baking_since.is_none()).then(|| proof.at.max(self.head.decided_at))
+    }
+
+    fn answer_at_rest(&self, gate: &Gate) -> Option<OldAnswers> {
+        let (since, answers) = (
+            self.at_rest_since()?,
+            self.inputs.gates.get(&gate.name)?.old?,
+        );
+        (answers.at > since).then_some(answers)
+    }
+
+    /// Has each gate ask the pods of a workload at rest, until it passes.
+    #[must_use]
+    pub fn with_gates_at_rest(&self, mut decision: Decision) -> Decision {
+        if self.at_rest_since().is_some() {
+            let is_due = |gate: &Gate| {
+                (self.answer_at_rest(gate)).is_none_or(|answers| answers.failing_since.is_some())
+            };
+            for gate in self.plain_gates().into_iter().filter(is_due) {
+                let progress = decision.progress.get_or_insert_default();
+                progress
+                    .recheck_after
+                    .get_or_insert(Times::STILL_DOWN.cast_unsigned());
+                progress.gates_due.push(gate.name);
+            }
+        }
+        decision
+    }
+
+    /// Records the standbys, and the gates that fail without any change.
+    #[must_use]
+    pub fn note_baseline(&self) -> Option<Action> {
+        let before = &self.head.rollout_state;
+        let fails = |gate: &Gate| {
+            let state =
+                (self.inputs.gates.get(&gate.name)).filter(|_| before.baking_since.is_some());
+            match (self.answer_at_rest(gate), state) {
+                (Some(answers), _) => answers.failing_since.is_some(),
+                (None, Some(state)) if state.has_passed || state.is_blind => state.is_blind,
+                _ => before.health.failing_gates.contains(&gate.name),
+            }
+        };
+        let mut state = before.clone();
+        state.health.failing_gates = (self.plain_gates().into_iter().filter(fails))
+            .map(|gate| gate.name)
+            .collect();
+        standbys::count(&mut state.health, (&self.rollout, self.head), self.inputs);
+        (state != *before).then(|| Action::UpdateRollout(Box::new(state)))
+    }
+}
