@@ -60,6 +60,10 @@ impl Namespace {
         self.call(Method::PATCH, resource, patch).await
     }
 
+    pub async fn replace(&self, resource: &str, object: &Value) -> Result<Answer> {
+        self.call(Method::PUT, resource, object).await
+    }
+
     pub async fn delete(&self, resource: &str, options: &Value) -> Result<Answer> {
         self.call(Method::DELETE, resource, options).await
     }

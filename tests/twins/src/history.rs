@@ -20,6 +20,8 @@ pub struct History {
     pub plain: Timeline,
     /// The tool's waits for the protected twin.
     pub waits: Vec<Wait>,
+    /// How many pods the protected twin has had, however briefly.
+    pub creations: usize,
     /// The pods that the operator has ended.
     pub endings: Vec<Ending>,
     /// Whether a pod or a StatefulSet was created without an answer of the webhook.
@@ -83,7 +85,9 @@ pub enum Activity {
     /// It runs, and has never been ready.
     Starting,
     Ready,
-    /// It works, and a readiness gate keeps requests from it.
+    /// It works, and leaves the requests to its leader.
+    Standby,
+    /// A halt keeps requests from it.
     Gated,
     /// It runs, has been ready, and is not now.
     Unready,
@@ -148,7 +152,10 @@ impl Status {
 
 impl PodView {
     pub const fn serves(&self) -> bool {
-        matches!(self.activity, Activity::Ready | Activity::BetweenRuns)
+        matches!(
+            self.activity,
+            Activity::Ready | Activity::BetweenRuns | Activity::Standby
+        )
     }
 
     pub fn is_same_pod(&self, other: &Self) -> bool {

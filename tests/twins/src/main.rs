@@ -8,6 +8,7 @@ mod crowd;
 mod draw;
 mod exceptions;
 mod feed;
+mod gate;
 mod history;
 mod invariants;
 mod manifests;
@@ -16,6 +17,7 @@ mod pod;
 mod pod_status;
 mod report;
 mod scenario;
+mod server;
 mod site;
 mod time;
 mod tool;
@@ -41,7 +43,7 @@ const START_INTERVAL: Duration = Duration::from_millis(700);
 #[derive(Parser)]
 struct Options {
     /// The first seed.
-    #[arg(long, default_value_t = 0)]
+    #[arg(long, default_value_t = draw::trials::FIRST_SEED)]
     from: u64,
     /// The number of seeds.
     #[arg(long, default_value_t = 300)]

@@ -1,11 +1,15 @@
 //! The objects of a scenario, and how a played kubelet reads them.
 
+use anyhow::Result;
 use k8s_openapi::api::core::v1::Secret;
 use quorate_crds::names::{PROTECT, PROTECT_RELEASES};
 use serde_json::{Value, json};
 
 use crate::{
-    scenario::{Content, Defect, Delivery, Flaw, Kind, Scenario, SourceUse, Spelling, Strategy},
+    gate,
+    scenario::{
+        Content, Defect, Delivery, Flaw, Gate, Kind, Scenario, SourceUse, Spelling, Strategy,
+    },
     time::{BAKE_TIME, FAILURE_THRESHOLD, PROBE_PERIOD, PROGRESS_DEADLINE, SETTLE_TIME},
 };
 
@@ -113,10 +117,21 @@ pub fn source_names(spec: &Value, sources: SourceUse) -> Option<SourceNames> {
     })
 }
 
+const fn mode(defect: Option<Defect>) -> &'static str {
+    match defect {
+        Some(Defect::Variable) => "bad",
+        Some(Defect::Requests) => "errors",
+        Some(Defect::Image) | None => "good",
+    }
+}
+
 pub fn defect(spec: &Value) -> Option<Defect> {
     let container = &spec["containers"][0];
-    let is_bad = |variable: &Value| variable["name"] == MODE && variable["value"] == "bad";
-    let variable = (items(&container["env"]).any(is_bad)).then_some(Defect::Variable);
+    let has = |defect: &Defect| {
+        items(&container["env"])
+            .any(|variable| variable["name"] == MODE && variable["value"] == mode(Some(*defect)))
+    };
+    let variable = [Defect::Variable, Defect::Requests].into_iter().find(has);
     ((container["image"] == BROKEN_IMAGE).then_some(Defect::Image)).or(variable)
 }
 
@@ -155,20 +170,24 @@ pub fn budget(scenario: &Scenario) -> Value {
     json!({"metadata": {"name": APP}, "spec": spec})
 }
 
-pub fn config(scenario: &Scenario) -> Value {
+pub fn config(scenario: &Scenario) -> Result<Value> {
     let [settle, bake, deadline] =
         [SETTLE_TIME, BAKE_TIME, PROGRESS_DEADLINE].map(|span| format!("{}s", span.as_secs()));
     let mut workload = json!({"kind": kind_name(scenario.workload.kind), "name": APP});
     if scenario.workload.releases.are_guarded {
         workload["releases"] = true.into();
     }
-    json!({"apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig",
-    "metadata": {"name": APP},
-    "spec": {
-        "workload": workload,
-        "restart": {"settleTime": settle},
-        "rollout": {"bakeTime": bake, "progressDeadline": deadline},
-    }})
+    let gate = json!([{"name": "site", "http": {"port": gate::port()?}, "interval": "2s"}]);
+    let gates = (scenario.workload.releases.gate != Gate::Absent).then_some(gate);
+    Ok(
+        json!({"apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig",
+        "metadata": {"name": APP},
+        "spec": {
+            "workload": workload,
+            "restart": {"settleTime": settle},
+            "rollout": {"bakeTime": bake, "progressDeadline": deadline, "gates": gates},
+        }}),
+    )
 }
 
 /// With the annotation, admission stamps the workload before it has pods.
@@ -218,6 +237,7 @@ fn deployment_strategy(strategy: Strategy) -> Value {
         Strategy::NoSurge { max_unavailable } => {
             json!({"rollingUpdate": {"maxSurge": 0, "maxUnavailable": max_unavailable}})
         }
+        Strategy::Default => Value::Null,
         Strategy::Recreate => json!({"type": "Recreate"}),
     }
 }
@@ -278,11 +298,7 @@ fn pod(scenario: &Scenario, version: Version) -> Value {
         );
     }
     if releases.are_guarded {
-        let is_bad = version.defect == Some(Defect::Variable);
-        append(
-            "env",
-            json!({"name": MODE, "value": if is_bad { "bad" } else { "good" }}),
-        );
+        append("env", json!({"name": MODE, "value": mode(version.defect)}));
     }
     let volumes = (field == "volumeMounts").then(|| {
         json!([{"name": SETTINGS, "configMap": {"name": settings}},

@@ -154,6 +154,13 @@ impl<'a> Play<'a> {
         if !self.scenario.has(Event::Protection) {
             self.protected.protect().await?;
         }
+        if self.protected.create_server().await? && self.plain.create_server().await? {
+            let serves = |twin: &Twin<'_>| twin.world.accepts(0, time::now());
+            self.until(REST_LIMIT, |play| {
+                serves(&play.protected) && serves(&play.plain)
+            })
+            .await?;
+        }
         let version = self.version;
         for twin in self.twins() {
             twin.create_workload(version).await?;
@@ -202,6 +209,7 @@ impl<'a> Play<'a> {
             plain: self.plain.timeline.clone(),
             waits: self.waits.clone(),
             endings: audit.endings,
+            creations: self.protected.known_pods.len(),
             has_missed_webhook: audit.has_missed_webhook,
             operator_absence: self.site.absence_since(self.began),
             lag: self.lag,
@@ -242,6 +250,7 @@ impl<'a> Play<'a> {
             }
             Event::BrokenImage => self.set_defect(Some(Defect::Image)).await?,
             Event::BadVariable => self.set_defect(Some(Defect::Variable)).await?,
+            Event::FailingRequests => self.set_defect(Some(Defect::Requests)).await?,
             Event::Revert => self.set_defect(None).await?,
             Event::OrphaningRecreation => self.recreate_over_pods().await?,
             Event::Recreation => self.recreate().await?,
@@ -382,6 +391,7 @@ async fn disturb(
     let now = time::now();
     let mut pods = twin.pods.iter_mut().filter(|pod| pod.is_on_live_node());
     match event {
+        Event::Replace => twin.replace(version).await?,
         Event::Restart => twin.restart().await?,
         Event::Scale { replicas } => twin.patch_spec(json!({"replicas": replicas})).await?,
         Event::UnusedKey => twin.write_unused_key(version).await?,

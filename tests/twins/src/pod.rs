@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 use crate::{
     api::{Answer, Namespace},
     container::{Container, SYNC, State},
+    gate::Endpoint,
     history::{Activity, PodView},
     manifests::{self, APP, NODES, SourceNames},
     pod_status,
-    scenario::{Content, Defect, Flaw, Kind, Scenario, SourceUse},
+    scenario::{Content, Defect, Flaw, Gate, Kind, Role, Scenario, SourceUse},
     time::{self, Time},
     world::{Behaviour, Run, World},
 };
@@ -19,6 +20,7 @@ use crate::{
 const WANTED_NODE: &str = "/affinity/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution\
     /nodeSelectorTerms/0/matchFields/0/values/0";
 
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Pod {
     pub name: String,
     pub uid: String,
@@ -34,6 +36,10 @@ pub struct Pod {
     pub is_gone: bool,
     /// Whether a readiness gate is not met.
     pub is_gated: bool,
+    /// Whether it has a scheduling gate.
+    pub is_shut_out: bool,
+    stands_by: bool,
+    endpoint: Endpoint,
     seen_at: Time,
     image: String,
     defect: Option<Defect>,
@@ -61,6 +67,9 @@ impl Pod {
             is_gone: false,
             is_gated: manifests::is_gated(&object.data),
             seen_at: now,
+            is_shut_out: spec["schedulingGates"].is_array(),
+            stands_by: false,
+            endpoint: Endpoint::new(),
             defect: manifests::defect(spec),
             image: image.context("a pod has no image")?.to_owned(),
             sources: manifests::source_names(spec, scenario.workload.sources)
@@ -126,6 +135,19 @@ impl Pod {
         };
         let behaviour = world.behaviour(application, &run, now);
         world.needs_recovery &= !(run.is_recovering && behaviour == Behaviour::Works);
+        let works = behaviour == Behaviour::Works;
+        if scenario.workload.releases.gate == Gate::Answered {
+            let passes = works
+                && world.accepts(run.content.password, now)
+                && self.defect != Some(Defect::Requests);
+            self.endpoint.answer(passes).await?;
+        }
+        self.stands_by = works && application.role == Role::Leader && world.leader != self.uid;
+        let behaviour = if self.stands_by {
+            Behaviour::FailsProbe
+        } else {
+            behaviour
+        };
         self.container.observe(behaviour, application, now);
         Ok(())
     }
@@ -189,12 +211,14 @@ impl Pod {
     /// Writes the status if it has changed, and removes a pod that has stopped.
     pub async fn report(&mut self, namespace: &Namespace) -> Result<()> {
         let status = match (self.placed_at, self.lost_at) {
+            _ if self.is_shut_out => return Ok(()),
             (None, _) => pod_status::unschedulable(self.seen_at),
             (Some(_), Some(lost_at)) => pod_status::on_lost_node(lost_at),
             (Some(placed_at), None) => {
                 let (container, image) = (&self.container, &self.image);
                 let mut status =
                     pod_status::of_container(container, image, placed_at, self.has_stopped);
+                status["podIP"] = self.endpoint.address.to_string().into();
                 if self.is_gated {
                     pod_status::hold_at_gate(&mut status, placed_at);
                 }
@@ -225,6 +249,8 @@ impl Pod {
         let activity = match container.state {
             _ if self.lost_at.is_some() => Activity::Lost,
             _ if self.deleted_at.is_some() => Activity::Terminating,
+            _ if self.is_shut_out => Activity::Gated,
+            _ if self.stands_by => Activity::Standby,
             _ if self.placed_at.is_none() => Activity::Pending,
             _ if self.is_gated && (container.is_ready || container.is_between_runs()) => {
                 Activity::Gated

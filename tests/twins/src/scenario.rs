@@ -28,8 +28,20 @@ pub struct Releases {
     pub settings: Delivery,
     /// Whether `quorate.io/protect` is `releases`.
     pub are_guarded: bool,
+    pub gate: Gate,
     /// Whether a tool waits for each release of a Deployment, and rolls a failed one back.
     pub has_tool: bool,
+}
+
+/// An HTTP gate that asks each pod.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub enum Gate {
+    #[default]
+    Absent,
+    /// A pod passes while it works, and its database is there.
+    Answered,
+    /// No pod takes the connection, as behind a mesh.
+    Unreachable,
 }
 
 /// Where new settings are written, and whether the pod template changes with them.
@@ -68,6 +80,8 @@ pub enum Kind {
 pub enum Strategy {
     /// A surplus pod starts before an old one ends.
     Surge,
+    /// The manifest sets no strategy.
+    Default,
     NoSurge {
         max_unavailable: usize,
     },
@@ -105,6 +119,10 @@ pub enum Role {
     Server,
     /// One of three, which is ready only while two of them run.
     QuorumMember,
+    /// Only the oldest running pod is ready, and the others stand by.
+    Leader,
+    /// Its database is a protected StatefulSet, which reads its password from the same Secret.
+    Client,
     /// It has no probe, and exits with 0 after this time of work.
     Worker {
         recycle_seconds: u64,
@@ -147,6 +165,10 @@ pub enum Event {
     BrokenImage,
     /// A new value of a variable in the pod template, with which each run works only for a while.
     BadVariable,
+    /// Such a value with which the pods are ready, and fail each request.
+    FailingRequests,
+    /// `kubectl replace` with the same manifest.
+    Replace,
     /// The pod template before the broken one returns.
     Revert,
     /// The image before the last good release returns.
@@ -193,6 +215,7 @@ pub enum Event {
 pub enum Defect {
     Image,
     Variable,
+    Requests,
 }
 
 /// What bad settings do to an application.
@@ -240,14 +263,17 @@ impl Workload {
     /// Whether it can serve while one pod tries other content.
     pub const fn can_spare_a_pod(&self) -> bool {
         match self.kind {
-            Kind::Deployment(Strategy::Surge) => true,
+            Kind::Deployment(Strategy::Surge | Strategy::Default) => true,
             Kind::Deployment(Strategy::Recreate) => false,
             _ => self.replicas > 1,
         }
     }
 
-    pub fn has_surplus_pods(&self) -> bool {
-        self.kind == Kind::Deployment(Strategy::Surge)
+    pub const fn has_surplus_pods(&self) -> bool {
+        matches!(
+            self.kind,
+            Kind::Deployment(Strategy::Surge | Strategy::Default)
+        )
     }
 
     pub fn is_rolling_deployment(&self) -> bool {
@@ -268,7 +294,7 @@ impl Application {
     pub const fn needed_pods(&self) -> usize {
         match self.role {
             Role::QuorumMember => 2,
-            Role::Server | Role::Worker { .. } => 1,
+            Role::Server | Role::Leader | Role::Client | Role::Worker { .. } => 1,
         }
     }
 }

@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 use crate::{
     audit::Audit,
     feed::Feed,
+    gate,
     manifests::NODES,
     time::{self, TIME_SCALE, Time, seconds},
 };
@@ -184,12 +185,19 @@ fn install_chart(cluster: &Cluster) -> Result<Vec<String>> {
     let given = deployment["spec"]["template"]["spec"]["containers"][0]["args"].as_array();
     let given = given.context("the chart's operator has no arguments")?;
     let is_kept = |argument: &&str| {
-        let replaced = ["--leader-elect", "--listen", "--webhook-listen", "--log-"];
+        let replaced = [
+            "--leader-elect",
+            "--listen",
+            "--webhook-listen",
+            "--log-",
+            "--allowed-destinations",
+        ];
         !replaced.iter().any(|flag| argument.starts_with(flag))
     };
     let kept = given.iter().filter_map(Value::as_str).filter(is_kept);
     let own = [
         "--listen=127.0.0.1:0".to_owned(),
+        format!("--allowed-destinations={}", gate::NETWORK),
         format!("--webhook-listen=127.0.0.1:{port}"),
     ];
     Ok(kept.map(str::to_owned).chain(own).collect())

@@ -14,6 +14,7 @@ use crate::{
     manifests::{self, APP, LOGIN, Version},
     pod::Pod,
     scenario::{Content, Delivery, Scenario},
+    server::{self, Server},
     site::Site,
     time,
     world::World,
@@ -34,7 +35,8 @@ pub struct Twin<'a> {
     site: &'a Site,
     scenario: &'a Scenario,
     /// The uids of all pods so far, since news of a pod can arrive after its removal.
-    known_pods: HashSet<String>,
+    pub known_pods: HashSet<String>,
+    server: Option<Server>,
     /// The status of the config.
     status: Value,
     /// The resource versions of the ConfigMap and the Secret.
@@ -77,6 +79,7 @@ impl<'a> Twin<'a> {
             site,
             scenario,
             known_pods: HashSet::new(),
+            server: Server::of(scenario),
             status: Value::Null,
             source_versions: sources.map(resource_version),
             restarted_at: None,
@@ -85,7 +88,7 @@ impl<'a> Twin<'a> {
 
     pub async fn protect(&mut self) -> Result<()> {
         self.is_protected = true;
-        let config = manifests::config(self.scenario);
+        let config = manifests::config(self.scenario)?;
         let created = self.namespace.create("distributedconfigs", &config).await;
         created.map(drop)
     }
@@ -95,17 +98,35 @@ impl<'a> Twin<'a> {
         format!("{}s", kind.to_lowercase())
     }
 
+    /// Creates the server of a client. Returns whether there is one.
+    pub async fn create_server(&self) -> Result<bool> {
+        if let Some(server) = &self.server {
+            server.create(&self.namespace, self.is_protected).await?;
+        }
+        Ok(self.server.is_some())
+    }
+
     pub async fn create_workload(&mut self, version: Version) -> Result<()> {
         (self.world.has_formed, self.restarted_at) = (false, None);
         self.adopt_pods(version).await
     }
 
-    /// Creates the workload with the pod template that its user has last written.
-    pub async fn adopt_pods(&self, version: Version) -> Result<()> {
+    /// The workload with the pod template that its user has last written.
+    fn manifest(&self, version: Version) -> Value {
         let mut workload = manifests::workload(self.scenario, version, self.is_protected);
         if let Some(time) = &self.restarted_at {
             workload["spec"]["template"]["metadata"]["annotations"][RESTARTED_AT] = json!(time);
         }
+        workload
+    }
+
+    pub async fn replace(&self, version: Version) -> Result<()> {
+        let (path, workload) = (self.workload_path(), self.manifest(version));
+        self.namespace.replace(&path, &workload).await.map(drop)
+    }
+
+    pub async fn adopt_pods(&self, version: Version) -> Result<()> {
+        let workload = self.manifest(version);
         let created = self.namespace.create(&self.workloads(), &workload).await;
         created.map(drop)
     }
@@ -143,6 +164,10 @@ impl<'a> Twin<'a> {
         self.restarted_at = Some(time::text(time::now()));
         let annotations = json!({RESTARTED_AT: self.restarted_at});
         let spec = json!({"template": {"metadata": {"annotations": annotations}}});
+        if self.server.is_some() {
+            let path = format!("statefulsets/{}", server::NAME);
+            self.namespace.patch(&path, &json!({"spec": spec})).await?;
+        }
         self.patch_spec(spec).await
     }
 
@@ -201,12 +226,18 @@ impl<'a> Twin<'a> {
                     let uid = object.metadata.uid.unwrap_or_default();
                     self.pods.retain(|pod| pod.uid != uid);
                 }
+                News::Config(config) if config.name_any().ends_with(server::NAME) => {}
                 News::Config(mut config) => self.status = config.data["status"].take(),
             }
         }
         self.schedule().await?;
+        if let Some(server) = &mut self.server {
+            self.world.of_server = Some(server.step(&self.namespace).await?.into_iter().collect());
+        }
         let is_running = |pod: &&Pod| pod.container.run().is_some() && pod.lost_at.is_none();
         self.world.running_pods = self.pods.iter().filter(is_running).count();
+        self.world.leader =
+            (self.pods.iter().find(is_running)).map_or_else(String::new, |pod| pod.uid.clone());
         let ready = self.pods.iter().filter(|pod| pod.container.is_ready);
         self.world.has_formed |= ready.count() >= self.scenario.workload.replicas;
         for pod in &mut self.pods {
@@ -229,10 +260,16 @@ impl<'a> Twin<'a> {
 
     fn see(&mut self, object: &DynamicObject) -> Result<()> {
         let uid = object.uid().unwrap_or_default();
+        let (pods, scenario) = match &mut self.server {
+            Some(server) if object.name_any().starts_with(server::NAME) => {
+                (&mut server.pods, &server.scenario)
+            }
+            _ => (&mut self.pods, self.scenario),
+        };
         if self.known_pods.insert(uid.clone()) {
-            self.pods.push(Pod::new(object, self.scenario)?);
+            pods.push(Pod::new(object, scenario)?);
         }
-        if let Some(pod) = self.pods.iter_mut().find(|pod| pod.uid == uid) {
+        if let Some(pod) = pods.iter_mut().find(|pod| pod.uid == uid) {
             pod.is_gated = manifests::is_gated(&object.data);
             if object.metadata.deletion_timestamp.is_some() {
                 pod.deleted_at.get_or_insert_with(time::now);
@@ -244,7 +281,9 @@ impl<'a> Twin<'a> {
     async fn schedule(&mut self) -> Result<()> {
         let placed = self.pods.iter().filter(|pod| pod.placed_at.is_some());
         let free = self.room.saturating_sub(placed.count());
-        let is_waiting = |pod: &&mut Pod| pod.placed_at.is_none() && pod.deleted_at.is_none();
+        let is_waiting = |pod: &&mut Pod| {
+            pod.placed_at.is_none() && pod.deleted_at.is_none() && !pod.is_shut_out
+        };
         for pod in self.pods.iter_mut().filter(is_waiting).take(free) {
             pod.bind(&self.namespace).await?;
         }
@@ -260,6 +299,9 @@ impl<'a> Twin<'a> {
     pub async fn remove(&self) -> Result<()> {
         self.site.feed.unsubscribe(&self.namespace.name);
         self.delete_workload().await?;
+        if self.server.is_some() {
+            Server::remove(&self.namespace).await?;
+        }
         let config = format!("distributedconfigs/{APP}");
         self.namespace.delete(&config, &Value::Null).await.map(drop)
     }

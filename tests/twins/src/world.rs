@@ -30,6 +30,10 @@ pub struct World {
     /// Whether the members have all been ready once. Until then, one alone is ready too.
     pub has_formed: bool,
     pub running_pods: usize,
+    /// The uid of the oldest running pod.
+    pub leader: String,
+    /// The passwords that a client's server accepts now: one, or none while it restarts.
+    pub of_server: Option<Vec<u32>>,
 }
 
 /// One run of an application's process.
@@ -55,6 +59,9 @@ pub enum Behaviour {
 
 impl World {
     pub fn accepts(&self, password: u32, now: Time) -> bool {
+        if let Some(accepted) = &self.of_server {
+            return accepted.contains(&password);
+        }
         let is_known = match (password as usize).checked_sub(1) {
             Some(index) => (self.accepted_from.get(index)).is_some_and(|from| now >= *from),
             None => true,
@@ -88,7 +95,7 @@ impl World {
         let is_defect_fatal = match run.defect {
             Some(Defect::Image) => true,
             Some(Defect::Variable) => age >= start + LATE_CRASH,
-            None => false,
+            Some(Defect::Requests) | None => false,
         };
         if is_defect_fatal || is_locked_out || is_flaw_fatal {
             return if age >= FAILED_START {

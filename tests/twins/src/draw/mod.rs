@@ -1,6 +1,7 @@
 //! Draws the scenario of a seed. Any change here gives the seeds other scenarios.
 
 mod releases;
+pub mod trials;
 
 use quorate_coordination::Random;
 
@@ -56,6 +57,15 @@ pub fn scenario(seed: u64) -> Scenario {
         steps: Vec::new(),
     };
     scenario.workload.has_budget |= scenario.application.role == Role::QuorumMember;
+    if seed >= trials::FIRST_SEED {
+        trials::add(
+            &Dice(Random::from_seed(&format!("trials {seed}"))),
+            &mut scenario,
+        );
+    }
+    if !scenario.steps.is_empty() {
+        return scenario;
+    }
     let length = dice.weighted(&[(4, 3), (3, 4), (2, 5), (1, 6)]);
     while scenario.steps.len() < length {
         let left = length - scenario.steps.len();
@@ -267,6 +277,25 @@ mod tests {
                 last,
                 Some(Event::BrokenImage | Event::BadVariable)
             ));
+        }
+    }
+
+    #[test]
+    fn the_latest_seeds_disturb_trials() {
+        let all: String = (trials::FIRST_SEED..)
+            .take(300)
+            .map(|seed| scenario(seed).to_string())
+            .collect();
+        for word in [
+            "FailingRequests",
+            "Replace",
+            "Answered",
+            "Unreachable",
+            "Leader",
+            "Client",
+            "replicas: 12",
+        ] {
+            assert!(all.contains(word), "{word}");
         }
     }
 

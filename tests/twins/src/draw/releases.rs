@@ -2,7 +2,7 @@
 
 use super::{Dice, only_if};
 use crate::scenario::{
-    DatabaseUse, Delivery, Event, Kind, Releases, Scenario, SourceUse, Strategy, Workload,
+    DatabaseUse, Delivery, Event, Gate, Kind, Releases, Scenario, SourceUse, Strategy, Workload,
 };
 
 pub const FIRST_SEED: u64 = 1000;
@@ -20,6 +20,7 @@ pub fn workload(dice: &Dice, mut workload: Workload) -> Workload {
             (2, Delivery::OptionalSource),
         ]),
         are_guarded: dice.percent(50),
+        gate: Gate::Absent,
         has_tool: matches!(workload.kind, Kind::Deployment(_)) && dice.percent(50),
     };
     workload.refuses_copies &= workload.releases == Releases::default();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Violation;
 use crate::{
     history::{Activity, Ending, History, Means, Moment, PodView},
-    scenario::Scenario,
+    scenario::{Defect, Scenario},
     time::{PROGRESS_DEADLINE, seconds},
 };
 
@@ -46,7 +46,7 @@ fn judge(scenario: &Scenario, history: &History, ending: &Ending) -> Option<Viol
         Some(Violation::MemberEndedWhileOthersAreDown { pod })
     } else if was_always(Activity::Starting) && may_be_recovering {
         Some(Violation::StartCutShort { pod })
-    } else if is_beside_another(history, ending, ended) {
+    } else if ended.defect != Some(Defect::Requests) && is_beside_another(history, ending, ended) {
         Some(Violation::TwoPodsEndedAtOnce { pod })
     } else {
         None

@@ -1,5 +1,6 @@
 //! The invariants, as pure functions of a history. docs/development/twins.md states them.
 
+mod canary;
 mod endings;
 mod releases;
 mod sources;
@@ -81,6 +82,11 @@ pub enum Violation {
     /// Rejected settings keep a later password from the pods.
     RotationBlocked,
     NeedlessRestart,
+    TooManyPods,
+    /// A bad release has cost more old pods than its first batch may.
+    HaltLeaks,
+    CanaryTooLarge,
+    GreenOverBadRelease,
     GoodReleaseHalted,
     HaltServesLess,
     FalseSuccess,
@@ -99,9 +105,11 @@ impl Violation {
             Self::GoodChangeLost | Self::BakeNeverEnds | Self::RotationBlocked => {
                 Invariant::GoodChange
             }
-            Self::BadChangeStays => Invariant::BadChange,
-            Self::GreenWithoutPods | Self::RolledBackOverRejectedContent => Invariant::Status,
-            Self::NeedlessRestart => Invariant::Restarts,
+            Self::BadChangeStays | Self::HaltLeaks | Self::CanaryTooLarge => Invariant::BadChange,
+            Self::GreenWithoutPods
+            | Self::GreenOverBadRelease
+            | Self::RolledBackOverRejectedContent => Invariant::Status,
+            Self::NeedlessRestart | Self::TooManyPods => Invariant::Restarts,
             Self::GoodReleaseHalted | Self::HaltServesLess => Invariant::Halts,
             Self::FalseSuccess | Self::GoodReleaseFailed | Self::RollbackFailedOnOldVerdict => {
                 Invariant::Tool
@@ -115,6 +123,8 @@ pub fn violations(scenario: &Scenario, history: &History) -> Vec<Violation> {
     found.extend(longer_downtime(scenario, history));
     found.extend(endings::violations(scenario, history));
     found.extend(sources::needless_restart(history));
+    found.extend(sources::too_many_pods(scenario, history));
+    found.extend(canary::violations(scenario, history));
     found.extend(releases::violations(scenario, history));
     found
 }

@@ -3,7 +3,7 @@
 use super::Violation;
 use crate::{
     history::{History, Occurrence, Timeline},
-    scenario::Event,
+    scenario::{Event, Scenario},
 };
 
 /// Whether a valid password was the last change, and came after a rollback of the settings.
@@ -21,6 +21,17 @@ pub fn is_rotation_due(occurrences: &[Occurrence], protected: &Timeline) -> bool
                 && last.content.flaw.is_some()
                 && protected.at(last.at).status.is_rolled_back()
         })
+}
+
+/// Finds a loop. Each event may replace all pods for three tries and their rollbacks.
+pub fn too_many_pods(scenario: &Scenario, history: &History) -> Option<Violation> {
+    let scales = scenario.events().filter_map(|event| match event {
+        Event::Scale { replicas } => Some(replicas),
+        _ => None,
+    });
+    let replicas = scales.fold(scenario.workload.replicas, usize::max);
+    (history.creations > replicas * (1 + 6 * scenario.steps.len()))
+        .then_some(Violation::TooManyPods)
 }
 
 /// Finds a new pod after an event that changes nothing for pods, and before the next event.

@@ -253,3 +253,40 @@ fn a_workload_has_as_many_pods_as_its_twin() {
     assert_eq!(judge(&[(Ready, OLD), (Ready, OLD)]), []);
     assert_eq!(judge(&[(Ready, OLD)]), [Violation::PodsMissing]);
 }
+
+#[test]
+fn a_loop_or_a_release_beyond_its_canary_is_found() {
+    let mut scenario = scenario(Strategy::Default);
+    (scenario.workload.replicas, scenario.steps) = (2, Vec::new());
+    let found = |creations, pods: &[_], reason| {
+        let revert = Occurrence {
+            at: seconds(9),
+            event: Event::Revert,
+            content: OLD,
+        };
+        let mut history = History {
+            creations,
+            occurrences: vec![revert],
+            ..History::default()
+        };
+        history.protected.record(moment(1, pods, reason));
+        let mut found = super::canary::violations(&scenario, &history);
+        found.extend(super::sources::too_many_pods(&scenario, &history));
+        found
+    };
+    let (old, bad) = ((Ready, OLD), (Crashed, BAD));
+    assert_eq!(found(2, &[old, old, bad], "PodsFailing"), []);
+    assert_eq!(
+        found(3, &[old, old, bad], "PodsFailing"),
+        [Violation::TooManyPods]
+    );
+    assert_eq!(found(2, &[old, bad], "PodsFailing"), [Violation::HaltLeaks]);
+    assert_eq!(
+        found(2, &[old, old, bad, bad, bad], "PodsFailing"),
+        [Violation::CanaryTooLarge]
+    );
+    assert_eq!(
+        found(2, &[old, old, bad], "Published"),
+        [Violation::GreenOverBadRelease]
+    );
+}

@@ -1,0 +1,49 @@
+//! A bad release of a Deployment with the default strategy stays at a small canary.
+
+use super::Violation;
+use crate::{
+    history::{Activity, History, Moment},
+    scenario::{Defect, Event, Kind, Scenario, Strategy},
+};
+
+pub fn violations(scenario: &Scenario, history: &History) -> Vec<Violation> {
+    let revert = (history.occurrences.iter()).find(|occurrence| occurrence.event == Event::Revert);
+    let Some(revert) =
+        revert.filter(|_| scenario.workload.kind == Kind::Deployment(Strategy::Default))
+    else {
+        return Vec::new();
+    };
+    let (last, replicas) = (history.protected.at(revert.at), scenario.workload.replicas);
+    // Scaling adds pods to both versions, and takes some from both.
+    let has_scaled = scenario
+        .events()
+        .any(|event| matches!(event, Event::Scale { .. }));
+    let kept = if has_scaled {
+        1
+    } else {
+        replicas - usize::from(replicas >= 4)
+    };
+    let bad_pods = |moment: &Moment| {
+        moment
+            .live_pods()
+            .filter(|pod| {
+                !pod.is_sound() && pod.activity != Activity::Gated && pod.content.is_some()
+            })
+            .count()
+    };
+    let largest = (history.protected.between(history.began, revert.at).iter())
+        .map(bad_pods)
+        .max();
+    let fails_requests =
+        (last.live_pods()).any(|pod| pod.serves() && pod.defect == Some(Defect::Requests));
+    let checks = [
+        (
+            fails_requests || last.live_pods().filter(|pod| pod.is_sound()).count() < kept,
+            Violation::HaltLeaks,
+        ),
+        (!has_scaled && largest > Some(2), Violation::CanaryTooLarge),
+        (last.status.is_green(), Violation::GreenOverBadRelease),
+    ];
+    let broken = checks.into_iter().filter(|(is_broken, _)| *is_broken);
+    broken.map(|(_, violation)| violation).collect()
+}
