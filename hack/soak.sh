@@ -51,6 +51,10 @@ soak REQUESTS=5000 quorate-sim-api-server cluster::
 make simulate SEEDS=10000 || failed+=("make simulate SEEDS=10000")
 twins=(twins "FROM=$(cksum <<<"$QUORATE_SEED" | cut -d ' ' -f 1)")
 make "${twins[@]}" || failed+=("make ${twins[*]}")
+# These scenarios are rarely drawn, and too long for test-all.
+for seed in 86044 86107; do
+  make twins "SEED=$seed" || failed+=("make twins SEED=$seed")
+done
 tests/fuzz/run.sh 120 || failed+=("make fuzz")
 hack/fresh.sh || failed+=("make soak PART=fresh")
 

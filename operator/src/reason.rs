@@ -79,7 +79,7 @@ pub enum Reason {
     RestartFailed,
     /// A workload cannot be restarted.
     RestartBlocked,
-    /// Another protected workload has taken back the change of a Secret that this one runs with.
+    /// Another protected workload withholds the change of a Secret that this one runs with.
     SecretsDiffer,
     /// Somebody holds a workload on older content.
     RestartHeld,

@@ -93,9 +93,9 @@ pub enum Command {
     Dashboard(DashboardArgs),
     /// Publish the content of an earlier revision again, and pin the config to it (spec.pin).
     Rollback(RollbackArgs),
-    /// Undo the last change: abort its rollout, or roll back if it is published.
+    /// Undo the last change. A protected workload still gets later ones, and a config is pinned.
     Undo(UndoArgs),
-    /// Remove spec.pin, so that the content of the layers is published again.
+    /// Return to the current content after a rollback or an undo.
     Unpin(ConfigFollowArgs),
     /// Skip the remaining steps of a Canary rollout.
     Promote(PromoteArgs),

@@ -19,6 +19,14 @@ use crate::{
 /// The most old pods that are asked. One that passes is enough.
 const MAX_OLD_PODS: usize = 3;
 
+/// What an old pod makes of a gate. The best answer counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum OldAnswer {
+    Silent,
+    Wrong,
+    Right,
+}
+
 /// What one check needs to know of a trial.
 pub(super) struct BothSides {
     /// The ready pods whose pod spec has worked with their content.
@@ -53,6 +61,11 @@ impl BothSides {
         let old = inputs.staying_pinned().filter(is_old).take(MAX_OLD_PODS);
         let last = inputs.gates.get(&gate.name).and_then(|state| state.old);
         let age = (state.baking_since).map(|since| inputs.seconds_since(since).cast_signed());
+        let lately = inputs.now.as_second() - warm_up(rollout).as_secs().cast_signed();
+        let young = new.iter().filter(|new| {
+            let start = new.pod.health.start;
+            start.has_several_containers && start.ready.is_some_and(|ready| ready.seen_at > lately)
+        });
         Some(Self {
             old: old.map(|pinned| subject(&pinned.pod)).collect(),
             has_new_pod: is_baking && pods::working_times(head, inputs).next().is_some(),
@@ -63,8 +76,7 @@ impl BothSides {
                     && Sides::have_old_pods_gone_down(rollout, head, inputs),
                 has_failed_before: state.health.failing_gates.contains(&gate.name),
                 is_first_look: !gate.compares() && age.is_some_and(|age| age < Times::GRACE),
-                is_warming_up: pods::working_times(head, inputs)
-                    .any(|seconds| seconds < warm_up(rollout).as_secs()),
+                warming_up: young.map(|new| new.pod.name.clone()).collect(),
                 ..Answers::default()
             },
         })
@@ -95,25 +107,31 @@ impl BothSides {
                 None
             }
         };
-        let (new, mut old_pass) = futures::join!(of_new, self.ask_old(operator, key, asked));
+        let (new, mut old) = futures::join!(of_new, self.ask_old(operator, key, asked));
         let has_failed =
             (new.as_ref()).is_some_and(|new| new.as_ref().is_err_and(GateError::is_failure));
-        if gate.metrics.is_some() {
-            old_pass =
-                Some(pods.baseline.is_empty() || !readings.has_lost_its_baseline(&gate.name));
-        } else if has_failed && old_pass == Some(true) {
+        if has_failed && old == Some(OldAnswer::Right) {
             // An outage may have reached the new pods a moment before the old ones.
             tokio::time::sleep(Duration::from_secs(Times::CONFIRMATION.cast_unsigned())).await;
-            old_pass = self.ask_old(operator, key, asked).await;
+            old = self.ask_old(operator, key, asked).await;
         }
+        let old_pass = match gate.metrics {
+            Some(_) => {
+                Some(pods.baseline.is_empty() || !readings.has_lost_its_baseline(&gate.name))
+            }
+            None => old.map(|old| old == OldAnswer::Right),
+        };
+        let has_passed = old == Some(OldAnswer::Right) || matches!(new, Some(Ok(_)));
+        let has_ever_passed = gate.needs_pods() && operator.store.note_gate(key, gate, has_passed);
         (new.is_some() || old_pass.is_some()).then_some(Answers {
             new,
             old_pass,
+            is_sound: has_ever_passed && old == Some(OldAnswer::Wrong),
             ..self.answers
         })
     }
 
-    async fn ask_old(&self, operator: &Operator, key: &Key, asked: Check<'_>) -> Option<bool> {
+    async fn ask_old(&self, operator: &Operator, key: &Key, asked: Check<'_>) -> Option<OldAnswer> {
         let ask = async |pod: Subject| {
             let pods = &concerned(
                 asked.gate,
@@ -123,7 +141,11 @@ impl BothSides {
                 },
             );
             let result = Box::pin(check(operator, key, Check { pods, ..asked })).await?;
-            Some(!result.is_err_and(|error| error.is_failure()))
+            Some(match result {
+                Err(GateError::Silent { .. }) => OldAnswer::Silent,
+                Err(error) if error.is_failure() => OldAnswer::Wrong,
+                _ => OldAnswer::Right,
+            })
         };
         let count = match asked.gate {
             gate if gate.compares() => 0,

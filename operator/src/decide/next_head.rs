@@ -114,7 +114,9 @@ impl NextHead<'_> {
             || lacks_code
             || state.baking_since != before.and_then(|before| before.rollout_state.baking_since)
         {
-            state.health.baked_code = inputs.code().cloned();
+            // A bake time that ends for lack of pods has tried nothing.
+            let is_tried = state.baking_since.is_some() || !inputs.wants_no_pods();
+            state.health.baked_code = inputs.code().filter(|_| is_tried).cloned();
         }
         if is_change {
             state.health.standbys = state.health.next_standbys;

@@ -151,7 +151,7 @@ pub enum GateError {
     /// The gate is about pods, and there are none.
     #[error("no pod has the revision")]
     NoPods,
-    /// A pod took no connection.
+    /// A pod gave no answer.
     #[error("pod {name}: {problem}")]
     Silent {
         /// The pod's name.

@@ -68,7 +68,7 @@ impl Subject {
     /// The same for the error of a request.
     fn failure_of(&self, error: &GateError) -> GateError {
         match error {
-            GateError::Unreachable { .. } => GateError::Silent {
+            GateError::Unreachable { .. } | GateError::TimeOut { .. } => GateError::Silent {
                 name: self.name.clone(),
                 problem: error.to_string(),
             },
@@ -157,7 +157,7 @@ pub async fn tcp(
             "{host} did not send the expected text within {} s",
             limit.as_secs_f64()
         )),
-        Err(_) => pod.failure(GateError::TimeOut { host, limit }),
+        Err(_) => pod.failure_of(&GateError::TimeOut { host, limit }),
     })
 }
 

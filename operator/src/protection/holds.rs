@@ -345,11 +345,10 @@ impl Holder<'_> {
                 Some(rejected.revision) == last && rejected.source == source.to_string()
             })
         };
-        if state
-            .health
-            .rejected_sources
-            .iter()
-            .any(|source| !source.is_released)
+        if own
+            .sources
+            .values()
+            .any(|stance| !stance.withheld_keys.is_empty())
         {
             protections.amend(&key, |known| known.waits_for_peer = true);
         }
@@ -370,7 +369,7 @@ impl Holder<'_> {
     #[must_use]
     pub fn peer(&self, present: &Content, lacking: &BTreeMap<Source, Lack>, holds: &Holds) -> Peer {
         let (pace, namespace) = (self.pace(), self.key().namespace);
-        let published = pace.outcome();
+        let (published, spec) = (pace.outcome(), &self.config.spec);
         let copied =
             (self.workload.uses.iter()).filter(|(source, _)| !present.live.contains_key(*source));
         let stances = copied.map(|(source, usage)| {
@@ -379,14 +378,18 @@ impl Holder<'_> {
                 _ if lacking.contains_key(source) => Outcome::Lacking,
                 _ => published,
             };
-            let rejected = lacking
+            let needs_person = matches!(
+                holds.get(source),
+                Some(Hold::Rejected | Hold::Unfit | Hold::FailedRelease)
+            );
+            let withheld = lacking
                 .get(source)
-                .filter(|_| holds.get(source) == Some(&Hold::Rejected));
+                .filter(|_| needs_person || spec.pin.is_some() || spec.suspend);
             let stance = Stance {
                 version: self.sources.version(&source.within(&namespace)),
                 only_keys: usage.only_keys.clone(),
                 outcome,
-                rejected_keys: rejected.map(|lack| lack.keys.clone()).unwrap_or_default(),
+                withheld_keys: withheld.map(|lack| lack.keys.clone()).unwrap_or_default(),
             };
             (source.clone(), stance)
         });

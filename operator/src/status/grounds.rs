@@ -8,7 +8,7 @@ use super::{ConditionSet, events::Draft, gates::statuses};
 use crate::{
     Reason,
     decide::{
-        facts::{RolloutInputs, rollout_of},
+        facts::{RolloutInputs, proofs, rollout_of},
         pods,
         verdict::implied_gates::with_implied,
     },
@@ -28,6 +28,7 @@ impl Grounds {
         let rollout = rollout_of(&config.spec);
         let is_change = head.previous_hash.is_some() && head.restored.is_none();
         if !is_change
+            || is_pod_spec_taken_back(head, inputs)
             || rollout.gates.is_empty()
             || pods::of_head(&rollout, head, inputs).is_untried()
         {
@@ -96,6 +97,13 @@ impl Grounds {
             (false, false) => format!("judged by {judges}, but not by {gaps}"),
         }
     }
+}
+
+/// Whether the revision was made for a release, and the earlier pod spec is back.
+fn is_pod_spec_taken_back(head: &Head, inputs: &RolloutInputs) -> bool {
+    let proof = (inputs.code()).and_then(|code| proofs::of_content(head, &head.hash, code));
+    head.previous_hash.as_ref() == Some(&head.hash)
+        && proof.is_some_and(|proof| proof.at < head.decided_at)
 }
 
 fn joined(items: &[String], conjunction: &str) -> String {
@@ -209,6 +217,11 @@ mod tests {
             assert_eq!(message, format!("published; judged by {expected}"));
             assert!(note.unwrap().ends_with(expected));
         }
+        let mut undone = Shop::new(Surge, 2).with(&[NEW, NEW]).observed_for(1);
+        undone.head.previous_hash = Some(undone.head.hash.clone());
+        assert_ne!(grounds(&undone, undone.inputs(), Answer).0, "published");
+        undone.head.decided_at = undone.inputs().now;
+        assert_eq!(grounds(&undone, undone.inputs(), Answer).0, "published");
         bare.head.restored = Some(1);
         let of_rollback = grounds(&bare, bare.inputs(), Answer);
         assert_eq!(of_rollback, ("published".into(), None));

@@ -189,6 +189,11 @@ fn symptom(exposure: Exposure<'_>) -> Option<(Reason, String)> {
         return None;
     }
     let last = health.incidents.last()?.from;
+    let has_stayed_ready =
+        exposure.pod.ready && health.start.ready.is_some_and(|ready| last < ready.at);
+    if has_stayed_ready && pods::has_only_crashed_early(exposure.pod) {
+        return None;
+    }
     let recent: Vec<_> = exposure
         .incidents()
         .rev()
@@ -259,4 +264,31 @@ fn failing_pinned(inputs: &RolloutInputs) -> Option<String> {
         current().all(|of| !of.pod.ready) && current().any(|pod| symptom(pod).is_some());
     (!failing.is_empty() && (failing.len() * 2 >= total || is_stalled && inputs.pods.is_empty()))
         .then(|| name_list(failing.iter().map(String::as_str)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        decide::tests::verdicts::shop::{Doing, Shop},
+        store::{Succession::Surge, health::FirstReady},
+    };
+
+    #[test]
+    fn a_pod_that_has_waited_for_its_proxy_is_healthy_once_it_is_ready() {
+        for (early_runs, unhealthy) in [(2, 0), (0, 1)] {
+            let shop = Shop::new(Surge, 1).with(&[("new", Doing::FailedStarts(2))]);
+            let mut inputs = shop.inputs();
+            let pod = &mut inputs.pinned[0].pod;
+            pod.ready = true;
+            pod.health.incidents[0].until = Some(shop.now);
+            pod.health.start.early_runs = early_runs;
+            pod.health.start.ready = Some(FirstReady {
+                at: shop.now,
+                seen_at: shop.now,
+                took: 1,
+            });
+            assert_eq!(Troubles::of(&shop.head, &inputs).count(), unhealthy);
+        }
+    }
 }

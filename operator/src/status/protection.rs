@@ -171,7 +171,7 @@ pub fn workload_verdict(
             .collect();
         let sources = name_list(sources.iter().map(String::as_str));
         let message = format!(
-            "a pin keeps the changes of {sources} from the pods: `kubectl quorate unpin` ends it"
+            "a pin keeps the changes of {sources} from the pods{difference}: `kubectl quorate unpin` ends it"
         );
         return Some(shown(Reason::Pinned.as_str(), message, None));
     }

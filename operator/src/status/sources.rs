@@ -110,7 +110,7 @@ pub(super) fn differing_secrets(findings: &Findings) -> Option<String> {
 pub fn with_differing_secrets(mut conditions: ConditionSet, findings: &Findings) -> ConditionSet {
     match differing_secrets(findings) {
         Some(difference) if conditions.reason == Reason::Published => {
-            let advice = "because the change was taken back there: correct the Secret, or run `kubectl quorate retry` for that workload";
+            let advice = "because the change was taken back or is held there: the status of that workload says what to do";
             return stalled(Reason::SecretsDiffer, format!("{difference}, {advice}"));
         }
         Some(difference) => conditions.message += &format!("; {difference}"),

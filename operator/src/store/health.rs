@@ -111,6 +111,8 @@ pub struct Start {
     pub is_unplaced: bool,
     /// Whether its containers are ready, whatever its readiness gates say.
     pub has_ready_containers: bool,
+    /// Whether several containers run side by side.
+    pub has_several_containers: bool,
     /// Whether a container that has never ended is not ready, as a proxy that starts late.
     pub has_starting_container: bool,
     /// The most runs that a container had begun when a list last showed that.

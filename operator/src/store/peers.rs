@@ -44,8 +44,8 @@ pub struct Stance {
     pub only_keys: Option<BTreeSet<String>>,
     /// How far that version has come.
     pub outcome: Outcome,
-    /// The keys whose changes it has taken back.
-    pub rejected_keys: BTreeSet<String>,
+    /// The keys whose changes it has taken back, or holds until a person acts.
+    pub withheld_keys: BTreeSet<String>,
 }
 
 impl Peer {
@@ -63,7 +63,7 @@ impl Peer {
         }
     }
 
-    /// The Secrets in which this workload has taken back a key that `other` runs with.
+    /// The Secrets in which this workload withholds a key that `other` runs with.
     pub fn secrets_behind<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Source> {
         let is_behind = |(source, own): &(&Source, &Stance)| {
             let theirs = other
@@ -79,7 +79,7 @@ impl Peer {
                             .is_none_or(|keys| keys.contains(key))
                     };
                     matches!(theirs.outcome, Outcome::Baking | Outcome::Passed)
-                        && own.rejected_keys.iter().any(is_used)
+                        && own.withheld_keys.iter().any(is_used)
                 })
         };
         self.sources

@@ -266,7 +266,7 @@ impl Protections {
         let versions = known.as_deref().into_iter().chain([&peer]);
         let stances = versions.flat_map(|version| &version.sources);
         let disputed =
-            stances.filter(|(source, stance)| source.is_secret && !stance.rejected_keys.is_empty());
+            stances.filter(|(source, stance)| source.is_secret && !stance.withheld_keys.is_empty());
         let disputed: BTreeSet<_> = disputed.map(|(source, _)| source.clone()).collect();
         *known = Some(Arc::new(peer));
         let is_concerned = |other: &Protection| {

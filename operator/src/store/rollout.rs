@@ -3,13 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use quorate_crds::GateTrial;
+use quorate_crds::{Gate, GateTrial};
 
 use super::{Inner, Store};
 use crate::{
     Key,
     gates::{GateError, GateResult, Readings},
 };
+
+/// The most gates that a config remembers as passed.
+const MAX_PASSED_GATES: usize = 16;
 
 /// The state of a rollout step. Another step, another candidate and a resumed step begin with a new
 /// one.
@@ -172,6 +175,20 @@ impl Store {
         gate.is_better = is_better;
         amend(gate);
         self.queue.add(key.clone());
+    }
+
+    /// Whether a pod has ever passed exactly this gate, now or before.
+    #[must_use]
+    pub fn note_gate(&self, key: &Key, gate: &Gate, has_passed: bool) -> bool {
+        let mut inner = self.lock();
+        let Some(entry) = inner.live_entry(key) else {
+            return has_passed;
+        };
+        if has_passed && !entry.passed_gates.contains(gate) {
+            entry.passed_gates.insert(0, gate.clone());
+            entry.passed_gates.truncate(MAX_PASSED_GATES);
+        }
+        entry.passed_gates.contains(gate)
     }
 
     /// The last trial of the config's gates.

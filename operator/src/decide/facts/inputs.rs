@@ -181,6 +181,12 @@ impl RolloutInputs {
         })
     }
 
+    /// Whether the protected workload is scaled to zero.
+    #[must_use]
+    pub fn wants_no_pods(&self) -> bool {
+        (self.workload.as_ref()).is_some_and(|workload| workload.state.desired == 0)
+    }
+
     /// The times of the published revision.
     #[must_use]
     pub const fn timeline<'a>(&self, rollout: &'a Rollout, head: &'a Head) -> Timeline<'a> {

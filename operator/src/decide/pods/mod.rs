@@ -23,7 +23,7 @@ pub use exposure::{Baseline, Exposure};
 pub use outdated::History;
 pub use sides::{Row, Sides, old_pods, working_times};
 pub use stage::Stage;
-pub use starts::{Starts, start_up};
+pub use starts::{Starts, has_only_crashed_early, start_up};
 pub use trial::{Finding, Trial};
 pub use victims::{Damage, Victims};
 

@@ -144,7 +144,8 @@ impl Starts {
 
 /// An application may exit until its proxy is up, so those runs do not count. But the other
 /// container may also be waiting for the application, so it gets only a minute.
-fn has_only_crashed_early(pod: &Pod) -> bool {
+#[must_use]
+pub fn has_only_crashed_early(pod: &Pod) -> bool {
     let (health, start) = (&pod.health, pod.health.start);
     let is_overdue = start.has_starting_container && down_for(pod) >= Times::STRAY;
     health.origin.is_some() && health.crashes() <= start.early_runs && !is_overdue

@@ -69,8 +69,7 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     }
     let is_promoted = inputs.control.force_promote == Some(head.revision);
     // No pod is going to try it now. It stays unproven, and is judged when one does.
-    let has_no_pods =
-        (inputs.workload.as_ref()).is_some_and(|workload| workload.state.desired == 0);
+    let has_no_pods = inputs.wants_no_pods();
     let is_halted = halt::standing(head, inputs).is_some();
     let is_untried = inputs.is_held || inputs.is_aside() || (has_no_pods && !is_halted);
     let Some(time) = time(rollout, inputs).filter(|_| !is_promoted && !is_untried) else {

@@ -26,10 +26,13 @@ pub struct Answers {
     pub are_old_pods_down: bool,
     /// Whether the gate has failed before the trial.
     pub has_failed_before: bool,
+    /// Whether it has passed earlier and still reaches the old pods, so that their failure is an
+    /// outage and no fault of the gate.
+    pub is_sound: bool,
     /// Whether the trial has only just begun, so that a failure of the old pods is older.
     pub is_first_look: bool,
-    /// Whether a new pod is so young that its proxy may still be starting.
-    pub is_warming_up: bool,
+    /// The new pods that are so young that their proxies may still be starting.
+    pub warming_up: Vec<String>,
 }
 
 impl Answers {
@@ -46,7 +49,8 @@ impl Answers {
         if self.are_old_pods_down || self.old_pass == Some(false) {
             state.old_failed_at = Some(now);
         }
-        state.has_passed |= self.old_pass == Some(true) || matches!(self.new, Some(Ok(_)));
+        state.has_passed |=
+            self.is_sound || self.old_pass == Some(true) || matches!(self.new, Some(Ok(_)));
         let fails_from_the_start =
             self.has_failed_before || (self.is_first_look && self.old_pass == Some(false));
         state.is_blind = !state.has_passed && (state.is_blind || fails_from_the_start);
@@ -58,7 +62,7 @@ impl Answers {
                 GateError::Inconclusive(format!("it failed before the change too; {error}"))
             }
             error if is_outage => GateError::Shared(error.to_string()),
-            error @ GateError::Silent { .. } if self.is_warming_up => {
+            GateError::Silent { ref name, .. } if self.warming_up.contains(name) => {
                 GateError::Suspect(error.to_string())
             }
             error => error,

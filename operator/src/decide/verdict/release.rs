@@ -146,19 +146,29 @@ impl Case<'_> {
         })
     }
 
-    /// Gives each pod spec a bake time of its own: during that of another, or if the config asks
-    /// for it.
+    /// Gives a pod spec a bake time of its own: during that of another, when a change gets its
+    /// first pods, or if the config asks for it.
     fn begin_trial(&self) -> Option<Action> {
         let (head, state, code) = (self.head, &self.head.rollout_state, self.inputs.code()?);
         let is_other_code = state.health.baked_code.as_ref() != Some(code);
-        if state.baking_since.is_some() {
-            let needs_trial = proofs::of_content(head, &head.hash, code).is_none();
-            let anew = RolloutState {
-                baking_since: needs_trial.then_some(self.inputs.now),
+        let needs_trial = proofs::of_content(head, &head.hash, code).is_none();
+        let anew = || {
+            let baking_since = needs_trial.then_some(self.inputs.now);
+            Action::UpdateRollout(Box::new(RolloutState {
+                baking_since,
                 ..state.clone()
-            };
-            return (is_other_code && state.health.baked_code.is_some())
-                .then(|| Action::UpdateRollout(Box::new(anew)));
+            }))
+        };
+        let is_change =
+            head.previous_hash.is_some() && head.restored.is_none() && head.last_good.is_some();
+        match (state.baking_since, &state.health.baked_code) {
+            (Some(_), Some(_)) if is_other_code => return Some(anew()),
+            (Some(_), _) => return None,
+            (None, _) if self.inputs.wants_no_pods() => return None,
+            (None, None) if is_change && proofs::with_any_code(head, &head.hash).is_none() => {
+                return Some(anew());
+            }
+            (None, _) => {}
         }
         let is_wanted = self.context.spec.workload.as_ref()?.releases;
         let is_new = is_other_code && proofs::of_code(head, code).is_none();

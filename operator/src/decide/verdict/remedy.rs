@@ -110,6 +110,10 @@ impl Case<'_> {
         let kept =
             |why: &str| Action::Block(BlockReason::Kept(format!("{}; {why}", verdict.reason)));
         match remedy {
+            Remedy::Halt if self.sides().old_failing_for.is_some() => kept(
+                "the release is halted, and the old pods fail too: look for an outage of what they \
+                 depend on; `kubectl quorate promote --force` lets the release through",
+            ),
             Remedy::Halt => kept(
                 "the release is halted, and the old pods keep serving: correct it, or take it back \
                  by `helm rollback` or `kubectl rollout undo`; `kubectl quorate retry` judges it \

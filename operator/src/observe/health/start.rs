@@ -47,14 +47,15 @@ pub(super) fn read(spec: &PodSpec, status: &PodStatus, health: &PodHealth) -> St
         waiting.any(|state| reasons.contains(&state.reason.as_deref().unwrap_or_default()))
     };
     let is_uncreatable = waits_for(&["CreateContainerConfigError", "CreateContainerError"]);
-    let mut lasting = main().chain(init().filter(|container| !is_step(container)));
+    let lasting = || main().chain(init().filter(|container| !is_step(container)));
     let has_starting_container = main().any(|container| container.ends().next().is_some())
-        && lasting.any(|container| !container.ready && container.ends().next().is_none());
+        && lasting().any(|container| !container.ready && container.ends().next().is_none());
     let runs = main().map(|container| container.restart_count.saturating_add(1));
     Start {
         running_since,
         has_ready_containers: status.is("ContainersReady"),
         has_starting_container,
+        has_several_containers: lasting().count() > 1,
         early_runs: runs
             .max()
             .filter(|_| has_starting_container)

@@ -28,7 +28,7 @@ fn peer(name: &str, outcome: Outcome, change: impl Fn(&mut Stance)) -> Peer {
     let mut stance = Stance {
         version: version("2"),
         only_keys: None,
-        rejected_keys: BTreeSet::new(),
+        withheld_keys: BTreeSet::new(),
         outcome,
     };
     change(&mut stance);
@@ -139,7 +139,7 @@ fn a_trial_that_goes_well_ends_before_a_restless_source_begins_the_next() {
 #[test]
 fn workloads_differ_in_a_secret_only_by_a_key_that_both_use() {
     let client = peer("api", Outcome::Failed, |stance| {
-        stance.rejected_keys = ["PASSWORD".to_owned()].into();
+        stance.withheld_keys = ["PASSWORD".to_owned()].into();
     });
     let differences = |outcome, key: &str| {
         let server = peer("db", outcome, |stance| {

@@ -182,6 +182,7 @@ fn a_closed_halt_outlasts_an_outage_and_ends_for_a_release_that_works() {
         ])
         .step()
     };
+    assert!(format!("{:?}", outage(30).action()).contains("the old pods fail too"));
     let scaled_to_zero = |shop: &mut Shop| shop.workload.state.desired = 0;
     #[rustfmt::skip]
     let cases = vec![
@@ -196,4 +197,14 @@ fn a_closed_halt_outlasts_an_outage_and_ends_for_a_release_that_works() {
     for (case, shop, expected) in cases {
         assert_eq!(is_closed(&shop), expected, "{case}");
     }
+}
+
+#[test]
+fn a_trial_that_lost_all_its_pods_begins_again_with_the_next() {
+    let bakes = |shop: &Shop| shop.head.rollout_state.baking_since.is_some();
+    let idle = with(release("image-b", ("new", Serving(5))).with(&[]), |shop| {
+        shop.workload.state.desired = 0;
+    });
+    assert!(!bakes(&idle));
+    assert!(bakes(&with(idle, |shop| shop.workload.state.desired = 2)));
 }

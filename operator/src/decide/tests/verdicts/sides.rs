@@ -52,6 +52,24 @@ fn crashes_readiness_and_gates_share_four_rows() {
 }
 
 #[test]
+fn an_outage_that_precedes_a_trial_does_not_blind_a_gate() {
+    for is_sound in [true, false] {
+        let answers = verdict::baseline::Answers {
+            new: Some(Err(crate::gates::GateError::NoPods)),
+            old_pass: Some(false),
+            is_first_look: true,
+            is_sound,
+            ..Default::default()
+        };
+        let mut shop = canary(90);
+        let now = shop.inputs().now;
+        answers.add_to(shop.gates.entry("site".into()).or_default(), now);
+        let expected = if is_sound { Row::Outage } else { Row::Passed };
+        assert_eq!(shop.sides().row, expected);
+    }
+}
+
+#[test]
 fn a_lone_change_is_withdrawn_when_all_pods_keep_failing_a_gate() {
     let ask = |shop: Shop| shop.asked(Some(false), Some(false)).step();
     let shop = ask(canary(30));
@@ -166,4 +184,24 @@ fn a_late_failure_skips_content_whose_observation_was_cut_short() {
         judged(&shop.with(&[("new", Doing::Crashed(2))])).unwrap().1
     };
     assert_eq!([100, 700].map(restored), [TakeBack(1), TakeBack(2)]);
+}
+
+#[test]
+fn only_a_pod_whose_proxy_may_be_starting_may_refuse_a_connection() {
+    use crate::{decide::verdict::baseline::Answers, gates::GateError, store::GateState};
+    let failures = |name: &str| {
+        let refusal = GateError::Silent {
+            name: name.into(),
+            problem: String::new(),
+        };
+        let answers = Answers {
+            new: Some(Err(refusal)),
+            warming_up: vec!["young".into()],
+            ..Answers::default()
+        };
+        let mut state = GateState::default();
+        answers.add_to(&mut state, Timestamp::UNIX_EPOCH);
+        state.failures
+    };
+    assert_eq!(["young", "older"].map(failures), [0, 1]);
 }
