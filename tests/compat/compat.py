@@ -32,7 +32,7 @@ PROGRAMS = ("kubectl-quorate", "quorate-operator", "quorate-sidecar")
 CRATES = ("quorate_client", "quorate_coordination", "quorate_crds")
 CONTROL_PLANES = 3
 # The recordings of protected workloads, each with its scripts record_NAME.py and replay_NAME.py.
-PROTECTED = ("workloads", "verdicts")
+PROTECTED = ("workloads", "verdicts", "versions")
 # The seconds between the recording of protected workloads and each replay, which takes minutes.
 AGES = (300,)
 

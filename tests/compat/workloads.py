@@ -36,7 +36,9 @@ CONTROLS = {"control-web": "Deployment", "control-db": "StatefulSet"}
 WORKLOADS = UNCHANGED | RESTING | BAKING | REJECTED | CONTROLS
 # Those of record_verdicts.py.
 JUDGED = dict.fromkeys(("halted", "closed", "held", "gated", "retried"), "Deployment")
-KIND_OF = WORKLOADS | JUDGED
+# Those of record_versions.py.
+VERSIONED = {"calm": "StatefulSet", "hurt": "StatefulSet", "released": "Deployment"}
+KIND_OF = WORKLOADS | JUDGED | VERSIONED
 
 
 def replicas(name: str) -> int:
