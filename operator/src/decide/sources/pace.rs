@@ -238,6 +238,16 @@ impl Pace<'_> {
         times.collect::<Option<Vec<_>>>()?.into_iter().max()
     }
 
+    /// Whether the first settle time after a pause still runs. What is written during it is one
+    /// change, such as a login and its password.
+    fn is_settling(&self, log: &Log) -> bool {
+        let settle = settle_time(self.spec).seconds();
+        let earlier = (1..RESTLESS_CHANGES).map_while(|back| log.get(&(self.head.revision - back)));
+        let mut ages = earlier.map(|entry| self.inputs.seconds_since(entry.time));
+        self.inputs.seconds_since(self.head.decided_at) < settle
+            && ages.find(|age| *age >= settle) >= Some(2 * settle)
+    }
+
     /// Whether changes come so fast that the present trial must end first. A trial that goes badly
     /// does not hold them, since one may be the correction.
     #[must_use]
@@ -257,6 +267,7 @@ impl Pace<'_> {
             .count();
         let changes = head.revision - first + 1 - 2 * i64::try_from(rollbacks).unwrap_or_default();
         changes >= RESTLESS_CHANGES
+            && !self.is_settling(log)
             && self.outcome() == Outcome::Baking
             && pods::started(head, inputs)
                 .iter()

@@ -160,7 +160,7 @@ impl Case<'_> {
             }))
         };
         let is_change =
-            head.previous_hash.is_some() && head.restored.is_none() && head.last_good.is_some();
+            head.previous_hash.is_some() && head.restored.is_none() && !state.proven.is_empty();
         match (state.baking_since, &state.health.baked_code) {
             (Some(_), Some(_)) if is_other_code => return Some(anew()),
             (Some(_), _) => return None,

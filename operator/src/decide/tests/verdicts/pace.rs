@@ -137,6 +137,20 @@ fn a_trial_that_goes_well_ends_before_a_restless_source_begins_the_next() {
 }
 
 #[test]
+fn a_fifth_change_of_two_sources_stays_whole() {
+    for (pause, is_held) in [(60, false), (6, true), (1, true)] {
+        let mut shop = Shop::new(Surge, 1).with(&[OLD]).after(-99);
+        shop.head.revision = 6;
+        let mut entry = shop.log[&2].clone();
+        entry.time = Timestamp::from_second(shop.now - pause).unwrap();
+        shop.log
+            .extend((2..6).map(|revision| (revision, entry.clone())));
+        let is_restless = with_pace(&shop, |pace| pace.is_restless(&shop.log));
+        assert_eq!(is_restless, is_held, "after {pause} s");
+    }
+}
+
+#[test]
 fn workloads_differ_in_a_secret_only_by_a_key_that_both_use() {
     let client = peer("api", Outcome::Failed, |stance| {
         stance.withheld_keys = ["PASSWORD".to_owned()].into();
