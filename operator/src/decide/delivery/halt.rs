@@ -50,11 +50,17 @@ pub fn is_possible(head: &Head, inputs: &RolloutInputs) -> bool {
 }
 
 /// Whether old pods serve, and can take all traffic. They can during the first batch, which leaves
-/// as many as the strategy demands, and later for as long as they are the majority.
+/// as many as the strategy demands, and later for as long as they are the majority or half of the
+/// replicas. Scaling adds pods to both versions, and leaves at least that half.
 #[must_use]
 pub fn can_do_without_new_pods(sides: &Sides, head: &Head, inputs: &RolloutInputs) -> bool {
     let (old, new) = (old_pods(head, inputs), pods::started(head, inputs));
-    let demanded = (inputs.workload.as_ref()).map_or(0, |workload| workload.batch.min_available);
+    let demanded = (inputs.workload.as_ref()).map_or(0, |workload| {
+        workload
+            .batch
+            .min_available
+            .min(workload.state.desired.div_ceil(2))
+    });
     is_possible(head, inputs)
         && sides.old_failing_for.is_none()
         && old.iter().any(|pod| is_at_work(pod))

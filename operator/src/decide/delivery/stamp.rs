@@ -63,6 +63,11 @@ impl Restart<'_> {
             first_sight(workload.reference.clone(), uid, head, self.now)
         });
         restart.since.0 = restart.since.0.min(self.now);
+        // Content can return before its take-back is seen to arrive, which is nobody's undo.
+        let has_returned = restart.revision < head.revision
+            && restart.state != Held
+            && head.restored.is_none()
+            && head.previous_hash.as_ref() != Some(&head.hash);
         let was_delivered = restart.hash == head.hash;
         let mut pods = self.inputs.pinned.iter().filter(|pod| pod.is_current);
         let state = match workload
@@ -79,7 +84,11 @@ impl Restart<'_> {
             Some((hash, _)) if *hash == head.hash => self.delivered(&mut restart),
             Some((_, at)) if !self.gets_head || self.is_recent(*at) => self.progress(&restart),
             // Somebody went back to an earlier template. That holds for as long as it works.
-            Some((_, at)) if was_delivered && self.is_earlier(*at) && !self.fails() => Held,
+            Some((_, at))
+                if was_delivered && !has_returned && self.is_earlier(*at) && !self.fails() =>
+            {
+                Held
+            }
             Some(_) => Pending,
             // Such pods use the sources, which may have been others when they started.
             None if !was_delivered && pods.any(|pod| !pod.has(head)) && self.gets_head => Pending,

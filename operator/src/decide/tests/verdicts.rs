@@ -475,5 +475,11 @@ fn only_a_return_to_an_earlier_template_holds() {
             ..TemplateVersion::default()
         }];
         assert_eq!(advance(&shop.workload, Some(&delivered)).state, expected);
+        let mut before_a_take_back = delivered.clone();
+        before_a_take_back.revision -= 2;
+        assert_eq!(
+            advance(&shop.workload, Some(&before_a_take_back)).state,
+            Pending
+        );
     }
 }

@@ -32,6 +32,7 @@ fn a_plan_has_the_wait_and_the_pods_to_end() {
     let closed = |min_available, pods: &[_]| {
         let mut shop = failing_a_gate("image-b").after(100).with(pods);
         shop.workload.batch.min_available = min_available;
+        shop.workload.state.desired = min_available + 1;
         shop.facts.shut_out = vec![shop.inputs().pinned[0].pod.clone(); 2];
         shop.step()
     };
@@ -53,6 +54,7 @@ fn a_plan_has_the_wait_and_the_pods_to_end() {
         ("one that was reported late", release("image-b", new(Serving(70))), (300, 0, 0)),
         ("a closed one", closed(2, &[OLD, OLD, NEW]), (300, 1, 0)),
         ("that outnumbers the old pods", closed(1, &[OLD, NEW, new(Starting(3))]), (300, 2, 0)),
+        ("that scaling has multiplied", closed(3, &[OLD, OLD, NEW, NEW, NEW]), (300, 3, 0)),
         ("after most were replaced", closed(3, &[OLD, NEW, NEW, NEW]), (300, 0, 0)),
         ("while no old pod serves", closed(1, &[("old", Starting(3)), NEW]), (300, 0, 0)),
         ("when they fail", closed(2, &[down, down]), (300, 0, 1)),
