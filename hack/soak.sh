@@ -52,7 +52,7 @@ make simulate SEEDS=10000 || failed+=("make simulate SEEDS=10000")
 twins=(twins "FROM=$(cksum <<<"$QUORATE_SEED" | cut -d ' ' -f 1)")
 make "${twins[@]}" || failed+=("make ${twins[*]}")
 # These scenarios are rarely drawn, and too long for test-all.
-for seed in 86044 86107; do
+for seed in 86044 86107 101089 101117; do
   make twins "SEED=$seed" || failed+=("make twins SEED=$seed")
 done
 tests/fuzz/run.sh 120 || failed+=("make fuzz")
