@@ -143,6 +143,10 @@
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [list]
+# Names the CronJobs that still read a source whose change was rejected.
+- apiGroups: [batch]
+  resources: [cronjobs]
+  verbs: [list]
 # Reads the label that protects the workloads of a namespace.
 - apiGroups: [""]
   resources: [namespaces]
