@@ -213,7 +213,7 @@ metrics:
     # percentile): 1s, or a fraction such as 0.5s.
     propagationAbove: 1s
     # An alert fires if a config is not ready for this long, unless a rollout or a pause is the
-    # reason.
+    # reason. The same time holds for a protected workload that is at risk.
     notReadyFor: 10m
     # An alert fires if the pods of a config have different revisions for this long. Set it longer
     # than your canaries take.

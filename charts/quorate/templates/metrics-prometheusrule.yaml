@@ -2,6 +2,8 @@
        is a template of Prometheus. */}}
 {{- with .Values.metrics.prometheusRule }}
 {{- if .enabled }}
+{{- $workload := `{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.workload }}` }}
+{{- $status := `kubectl quorate status {{ $labels.kind | toLower }}/{{ $labels.workload }} -n {{ $labels.namespace }} shows the cause and the next step.` }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -41,17 +43,23 @@ spec:
         description: More than one request or watch per minute has failed for ten minutes. Changes may be late.
         runbook_url: {{ .runbookURL }}#quorateoperatorapierrors
     # Every replica of the operator has this metric for every config. An active rollout, a pause and
-    # spec.suspend are normal.
+    # spec.suspend are normal. A rollback has its own alert. This rule and the next two leave out
+    # what the group quorate-workloads reports, so that one failure does not page twice.
     - alert: QuorateConfigNotReady
-      expr: max by (namespace, name) (quorate_operator_config_ready{reason!~"RolloutProgressing|RolloutPaused|Suspended"}) == 0
+      expr: >-
+        max by (namespace, name) (quorate_operator_config_ready{reason!~"RolloutProgressing|RolloutPaused|Suspended|RolledBack"}) == 0
+        unless on (namespace, name) quorate_operator_workload_state{state=~"Failing|Halted|TakenBack|Held|SecretsDiffer|Unprotected|Unknown"}
       for: {{ .notReadyFor }}
       labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
       annotations:
         summary: {{ `Config {{ $labels.namespace }}/{{ $labels.name }} is not ready` }}
-        description: {{ `Its latest change is not published, was taken back, or fails in its pods. kubectl -n {{ $labels.namespace }} get dcfg {{ $labels.name }} -o wide shows why.` }}
+        description: {{ `Its latest change is not published, or fails in its pods. kubectl -n {{ $labels.namespace }} get dcfg {{ $labels.name }} -o wide shows why.` }}
         runbook_url: {{ .runbookURL }}#quorateconfignotready
+    # While a change is held or taken back, no pod has it, so unhealthy pods are a second failure.
     - alert: QuoratePodsUnhealthy
-      expr: max by (namespace, name) (quorate_operator_config_pods{state="unhealthy"}) > 0
+      expr: >-
+        max by (namespace, name) (quorate_operator_config_pods{state="unhealthy"}) > 0
+        unless on (namespace, name) quorate_operator_workload_state{state=~"Failing|Halted"}
       for: 2m
       labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
       annotations:
@@ -59,7 +67,9 @@ spec:
         description: {{ `kubectl quorate -n {{ $labels.namespace }} status {{ $labels.name }} names them in the condition PodsHealthy.` }}
         runbook_url: {{ .runbookURL }}#quoratepodsunhealthy
     - alert: QuorateSourceWaiting
-      expr: max by (namespace, name, source) (quorate_operator_config_source_waiting) > 0
+      expr: >-
+        max by (namespace, name, source) (quorate_operator_config_source_waiting) > 0
+        unless on (namespace, name) quorate_operator_workload_state{state=~"Halted|TakenBack|Held"}
       for: 30m
       labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
       annotations:
@@ -74,11 +84,20 @@ spec:
         summary: {{ `The pods of config {{ $labels.namespace }}/{{ $labels.name }} need another certificate from {{ $labels.source }}; theirs ends at {{ $value | humanizeTimestamp }}` }}
         description: It expires soon, is out of date, or does not match its key. The conditions CertificatesValid and SourcesPublished say which, and whether a renewal waits.
         runbook_url: {{ .runbookURL }}#quoratecertificateexpiring
+    # The first half names the config, unless it protects a workload. The second half reports a
+    # rollback that no scrape saw in a config's reason. Only the counter has it, without a name. The
+    # counter rises before the reason changes, which `for` waits for.
     - alert: QuorateRolloutRolledBack
-      expr: sum(increase(quorate_operator_rollouts_total{namespace="{{ $.Release.Namespace }}",outcome="rolled_back"}[15m])) > 0
+      expr: >-
+        (max by (namespace, name) (max_over_time(quorate_operator_config_ready{reason="RolledBack"}[15m]))
+          unless on (namespace, name) max_over_time(quorate_operator_workload_state[15m]))
+        or (sum(increase(quorate_operator_rollouts_total{namespace="{{ $.Release.Namespace }}",outcome="rolled_back"}[15m])) > 0
+          unless on () (max_over_time(quorate_operator_config_ready{reason="RolledBack"}[15m])
+            and on (namespace, name) max_over_time(quorate_operator_config_ready{reason!="RolledBack"}[15m])))
+      for: 1m
       labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
       annotations:
-        summary: A revision was rolled back
+        summary: {{ `A revision{{ if $labels.name }} of config {{ $labels.namespace }}/{{ $labels.name }}{{ end }} was rolled back` }}
         description: Pods or a gate rejected it, it missed its deadline, or a person aborted it. The config's condition Stalled says why.
         runbook_url: {{ .runbookURL }}#quoraterolloutrolledback
     - alert: QuoratePropagationSlow
@@ -89,6 +108,35 @@ spec:
         summary: Changes are published slowly ({{ `{{ $value | humanizeDuration }}` }} at the 99th percentile)
         description: The API server is slow, or the operator has too little CPU.
         runbook_url: {{ .runbookURL }}#quoratepropagationslow
+  # Every replica of the operator reports every protected workload, so the labels of the replica are
+  # dropped. The window of two minutes keeps an alert firing while the only replica restarts, and
+  # counts towards `for`: with 3m, a state must last for about a minute.
+  - name: quorate-workloads
+    rules:
+    - alert: QuorateWorkloadFailing
+      expr: max by (namespace, name, kind, workload, state) (max_over_time(quorate_operator_workload_state{state="Failing"}[2m]))
+      for: 3m
+      labels: {{ merge (dict "severity" "critical") .alertLabels | toJson }}
+      annotations:
+        summary: {{ print `Pods are failing: ` $workload | quote }}
+        description: {{ print `Its pods fail, and Quorate has not stopped that. ` $status | quote }}
+        runbook_url: {{ .runbookURL }}#quorateworkloadfailing
+    - alert: QuorateChangeStopped
+      expr: max by (namespace, name, kind, workload, state) (max_over_time(quorate_operator_workload_state{state=~"Halted|TakenBack|Held"}[2m]))
+      for: 3m
+      labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
+      annotations:
+        summary: {{ print `{{ if eq $labels.state "Halted" }}Release halted{{ else if eq $labels.state "TakenBack" }}Change taken back{{ else }}Change held{{ end }}: ` $workload | quote }}
+        description: {{ print `The workload does not run what was deployed. ` $status | quote }}
+        runbook_url: {{ .runbookURL }}#quoratechangestopped
+    - alert: QuorateWorkloadAtRisk
+      expr: max by (namespace, name, kind, workload, state) (max_over_time(quorate_operator_workload_state{state=~"SecretsDiffer|Unprotected|Unknown"}[2m]))
+      for: {{ .notReadyFor }}
+      labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
+      annotations:
+        summary: {{ print `{{ if eq $labels.state "SecretsDiffer" }}A Secret differs from that of another workload{{ else if eq $labels.state "Unprotected" }}Not protected{{ else }}State unknown{{ end }}: ` $workload | quote }}
+        description: {{ print `{{ if eq $labels.state "SecretsDiffer" }}Another workload lacks a change of a Secret that both use.{{ else }}Quorate may not stop a bad change of this workload.{{ end }} ` $status | quote }}
+        runbook_url: {{ .runbookURL }}#quorateworkloadatrisk
   - name: quorate-sidecars
     rules:
     - alert: QuorateSidecarStale

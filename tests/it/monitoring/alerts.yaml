@@ -1,5 +1,5 @@
 # Unit tests of the chart's alerts, for `promtool test rules`. Series have a sample a minute. A case
-# without exp_alerts expects silence.
+# without exp_alerts expects silence. A lone 0x20 needs quotes, or YAML reads a hexadecimal number.
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
@@ -9,7 +9,7 @@ tests:
   - series: quorate_operator_leader{namespace="quorate-system",pod="a"}
     values: 1x10 stale
   - series: quorate_operator_leader{namespace="quorate-system",pod="b"}
-    values: 0x30
+    values: "0x30"
   alert_rule_test:
   - {alertname: QuorateOperatorAbsent, eval_time: 10m}
   - {alertname: QuorateOperatorAbsent, eval_time: 14m}
@@ -77,7 +77,7 @@ tests:
   - series: quorate_operator_config_ready{namespace="shop",name="web",reason="SourceInvalid"}
     values: _x6 0x20
   - series: quorate_operator_config_ready{namespace="shop",name="db",reason="RolloutProgressing"}
-    values: 0x20
+    values: "0x20"
   alert_rule_test:
   - {alertname: QuorateConfigNotReady, eval_time: 9m}
   - alertname: QuorateConfigNotReady
@@ -111,6 +111,240 @@ tests:
   - {alertname: QuorateRolloutRolledBack, eval_time: 25m}
   - alertname: QuorateRolloutRolledBack
     eval_time: 7m
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations: {summary: "A revision was rolled back"}
+# Each way to stop a change is named, with the namespace of its workload.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-web",kind="Deployment",workload="web",state="Halted",pod="a"}
+    values: 1x20
+  - series: quorate_operator_workload_state{namespace="bank",name="deployment-web",kind="Deployment",workload="web",state="TakenBack",pod="a"}
+    values: 1x20
+  - series: quorate_operator_workload_state{namespace="shop",name="statefulset-db",kind="StatefulSet",workload="db",state="Held",pod="a"}
+    values: 1x20
+  alert_rule_test:
+  - {alertname: QuorateChangeStopped, eval_time: 2m}
+  - {alertname: QuorateWorkloadFailing, eval_time: 15m}
+  - {alertname: QuorateWorkloadAtRisk, eval_time: 15m}
+  - alertname: QuorateChangeStopped
+    eval_time: 4m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: deployment-web, kind: Deployment, workload: web, state: Halted}
+      exp_annotations: {summary: "Release halted: Deployment shop/web"}
+    - exp_labels: {severity: warning, namespace: bank, name: deployment-web, kind: Deployment, workload: web, state: TakenBack}
+      exp_annotations: {summary: "Change taken back: Deployment bank/web"}
+    - exp_labels: {severity: warning, namespace: shop, name: statefulset-db, kind: StatefulSet, workload: db, state: Held}
+      exp_annotations: {summary: "Change held: StatefulSet shop/db"}
+# A change that goes well is no alert, however long it takes.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-a",kind="Deployment",workload="a",state="Stable",pod="a"}
+    values: 1x20
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-b",kind="Deployment",workload="b",state="Waiting",pod="a"}
+    values: 1x20
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-c",kind="Deployment",workload="c",state="Trying",pod="a"}
+    values: 1x20
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-d",kind="Deployment",workload="d",state="RollingOut",pod="a"}
+    values: 1x20
+  alert_rule_test:
+  - {alertname: QuorateWorkloadFailing, eval_time: 20m}
+  - {alertname: QuorateChangeStopped, eval_time: 20m}
+  - {alertname: QuorateWorkloadAtRisk, eval_time: 20m}
+# Failing pods are critical, unless only one scrape sees them. The alert ends with the failure.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-web",kind="Deployment",workload="web",state="Failing",pod="a"}
+    values: 1x10 stale
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-web",kind="Deployment",workload="web",state="Stable",pod="a"}
+    values: _x11 1x10
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-api",kind="Deployment",workload="api",state="Failing",pod="a"}
+    values: _ 1 stale
+  alert_rule_test:
+  - {alertname: QuorateWorkloadFailing, eval_time: 2m}
+  - {alertname: QuorateWorkloadFailing, eval_time: 13m}
+  - {alertname: QuorateChangeStopped, eval_time: 4m}
+  - alertname: QuorateWorkloadFailing
+    eval_time: 4m
+    exp_alerts:
+    - exp_labels: {severity: critical, namespace: shop, name: deployment-web, kind: Deployment, workload: web, state: Failing}
+      exp_annotations: {summary: "Pods are failing: Deployment shop/web"}
+# Two replicas make one alert. It goes on through a fail-over, and through a minute without any.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-web",kind="Deployment",workload="web",state="Halted",pod="a"}
+    values: 1x5 stale
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-web",kind="Deployment",workload="web",state="Halted",pod="b"}
+    values: 1x10 stale
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-web",kind="Deployment",workload="web",state="Halted",pod="c"}
+    values: _x12 1x10
+  alert_rule_test:
+  - alertname: QuorateChangeStopped
+    eval_time: 4m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: deployment-web, kind: Deployment, workload: web, state: Halted}
+      exp_annotations: {summary: "Release halted: Deployment shop/web"}
+  - alertname: QuorateChangeStopped
+    eval_time: 7m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: deployment-web, kind: Deployment, workload: web, state: Halted}
+      exp_annotations: {summary: "Release halted: Deployment shop/web"}
+  - alertname: QuorateChangeStopped
+    eval_time: 11m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: deployment-web, kind: Deployment, workload: web, state: Halted}
+      exp_annotations: {summary: "Release halted: Deployment shop/web"}
+  - alertname: QuorateChangeStopped
+    eval_time: 13m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: deployment-web, kind: Deployment, workload: web, state: Halted}
+      exp_annotations: {summary: "Release halted: Deployment shop/web"}
+# A risk must last as long as a config may be not ready.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-a",kind="Deployment",workload="a",state="SecretsDiffer",pod="a"}
+    values: 1x20
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-b",kind="Deployment",workload="b",state="Unprotected",pod="a"}
+    values: 1x20
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-c",kind="Deployment",workload="c",state="Unknown",pod="a"}
+    values: 1x20
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-d",kind="Deployment",workload="d",state="Unknown",pod="a"}
+    values: 1x3 stale
+  - series: quorate_operator_config_ready{namespace="shop",name="deployment-a",reason="SecretsDiffer"}
+    values: "0x20"
+  alert_rule_test:
+  - {alertname: QuorateWorkloadAtRisk, eval_time: 9m}
+  - {alertname: QuorateConfigNotReady, eval_time: 11m}
+  - alertname: QuorateWorkloadAtRisk
+    eval_time: 11m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: deployment-a, kind: Deployment, workload: a, state: SecretsDiffer}
+      exp_annotations: {summary: "A Secret differs from that of another workload: Deployment shop/a"}
+    - exp_labels: {severity: warning, namespace: shop, name: deployment-b, kind: Deployment, workload: b, state: Unprotected}
+      exp_annotations: {summary: "Not protected: Deployment shop/b"}
+    - exp_labels: {severity: warning, namespace: shop, name: deployment-c, kind: Deployment, workload: c, state: Unknown}
+      exp_annotations: {summary: "State unknown: Deployment shop/c"}
+# A halt pages once.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-web",kind="Deployment",workload="web",state="Halted",pod="a"}
+    values: 1x40
+  - series: quorate_operator_config_ready{namespace="shop",name="deployment-web",reason="PodsFailing"}
+    values: "0x40"
+  - series: quorate_operator_config_pods{namespace="shop",name="deployment-web",state="unhealthy"}
+    values: 1x40
+  - series: quorate_operator_config_source_waiting{namespace="shop",name="deployment-web",source="Secret shop/tls"}
+    values: 1x40
+  alert_rule_test:
+  - {alertname: QuorateConfigNotReady, eval_time: 35m}
+  - {alertname: QuoratePodsUnhealthy, eval_time: 35m}
+  - {alertname: QuorateSourceWaiting, eval_time: 35m}
+  - alertname: QuorateChangeStopped
+    eval_time: 35m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: deployment-web, kind: Deployment, workload: web, state: Halted}
+      exp_annotations: {summary: "Release halted: Deployment shop/web"}
+# So does a take-back, even if the counter is scraped before the state.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-web",kind="Deployment",workload="web",state="Trying",pod="a"}
+    values: 1x5 stale
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-web",kind="Deployment",workload="web",state="TakenBack",pod="a"}
+    values: _x6 1x40
+  - series: quorate_operator_config_ready{namespace="shop",name="deployment-web",reason="RolloutProgressing"}
+    values: 0x5 stale
+  - series: quorate_operator_config_ready{namespace="shop",name="deployment-web",reason="RolledBack"}
+    values: _x6 0x40
+  - series: quorate_operator_rollouts_total{namespace="quorate-system",outcome="rolled_back"}
+    values: 0x4 1x40
+  - series: quorate_operator_config_source_waiting{namespace="shop",name="deployment-web",source="Secret shop/tls"}
+    values: 1x40
+  alert_rule_test:
+  - {alertname: QuorateRolloutRolledBack, eval_time: 5m}
+  - {alertname: QuorateRolloutRolledBack, eval_time: 7m}
+  - {alertname: QuorateRolloutRolledBack, eval_time: 19m}
+  - {alertname: QuorateRolloutRolledBack, eval_time: 20m}
+  - {alertname: QuorateRolloutRolledBack, eval_time: 21m}
+  - {alertname: QuorateConfigNotReady, eval_time: 35m}
+  - {alertname: QuorateSourceWaiting, eval_time: 35m}
+  - alertname: QuorateChangeStopped
+    eval_time: 35m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: deployment-web, kind: Deployment, workload: web, state: TakenBack}
+      exp_annotations: {summary: "Change taken back: Deployment shop/web"}
+# A workload's alert hides neither a second failure nor one in another namespace.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-web",kind="Deployment",workload="web",state="Failing",pod="a"}
+    values: 1x40
+  - series: quorate_operator_config_pods{namespace="shop",name="deployment-web",state="unhealthy"}
+    values: 1x40
+  - series: quorate_operator_config_pods{namespace="bank",name="deployment-web",state="unhealthy"}
+    values: 1x40
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-api",kind="Deployment",workload="api",state="Held",pod="a"}
+    values: 1x40
+  - series: quorate_operator_config_pods{namespace="shop",name="deployment-api",state="unhealthy"}
+    values: 1x40
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-cart",kind="Deployment",workload="cart",state="Waiting",pod="a"}
+    values: 1x40
+  - series: quorate_operator_config_ready{namespace="shop",name="deployment-cart",reason="AwaitingArchive"}
+    values: "0x40"
+  - series: quorate_operator_config_source_waiting{namespace="shop",name="deployment-cart",source="Secret shop/tls"}
+    values: 1x40
+  alert_rule_test:
+  - alertname: QuoratePodsUnhealthy
+    eval_time: 35m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: bank, name: deployment-web}
+      exp_annotations: {summary: "Pods of config bank/deployment-web crash, are not ready, or fail to reload"}
+    - exp_labels: {severity: warning, namespace: shop, name: deployment-api}
+      exp_annotations: {summary: "Pods of config shop/deployment-api crash, are not ready, or fail to reload"}
+  - alertname: QuorateConfigNotReady
+    eval_time: 35m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: deployment-cart}
+      exp_annotations: {summary: "Config shop/deployment-cart is not ready"}
+  - alertname: QuorateSourceWaiting
+    eval_time: 35m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: deployment-cart, source: Secret shop/tls}
+      exp_annotations: {summary: "Config shop/deployment-cart has not published a change of Secret shop/tls"}
+# The rollback of a sidecar's config names it, pages once, and lasts until after its correction.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_config_ready{namespace="shop",name="web",reason="Published"}
+    values: 1x5 stale _x24 1x20
+  - series: quorate_operator_config_ready{namespace="shop",name="web",reason="RolledBack"}
+    values: _x6 0x24 stale
+  - series: quorate_operator_rollouts_total{namespace="quorate-system",outcome="rolled_back"}
+    values: 0x5 1x45
+  alert_rule_test:
+  - {alertname: QuorateRolloutRolledBack, eval_time: 5m}
+  - {alertname: QuorateRolloutRolledBack, eval_time: 47m}
+  - {alertname: QuorateConfigNotReady, eval_time: 28m}
+  - alertname: QuorateRolloutRolledBack
+    eval_time: 8m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: web}
+      exp_annotations: {summary: "A revision of config shop/web was rolled back"}
+  - alertname: QuorateRolloutRolledBack
+    eval_time: 28m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: web}
+      exp_annotations: {summary: "A revision of config shop/web was rolled back"}
+# An old rollback does not hide a new one that only the counter has.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_workload_state{namespace="shop",name="deployment-web",kind="Deployment",workload="web",state="TakenBack",pod="a"}
+    values: 1x30
+  - series: quorate_operator_config_ready{namespace="shop",name="deployment-web",reason="RolledBack"}
+    values: "0x30"
+  - series: quorate_operator_rollouts_total{namespace="quorate-system",outcome="rolled_back"}
+    values: 1x20 2x10
+  alert_rule_test:
+  - {alertname: QuorateRolloutRolledBack, eval_time: 20m}
+  - alertname: QuorateRolloutRolledBack
+    eval_time: 23m
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations: {summary: "A revision was rolled back"}

@@ -197,9 +197,13 @@ async fn every_query_has_data_in_a_real_run() {
         "QuorateQueueAlmostFull",
         "QuorateDeadLetters",
     ];
+    // This run protects no workload, and another change follows its rollback at once.
+    let is_absent = |selector: &str| {
+        selector.contains("workload_state") || selector.contains(r#"reason="RolledBack""#)
+    };
     for rule in rules() {
         let expression = rule["expr"].as_str().unwrap();
-        for selector in selectors(expression) {
+        for selector in selectors(expression).filter(|selector| !is_absent(selector)) {
             prometheus.until(selector).await;
         }
         if firing.iter().any(|name| rule["alert"] == *name) {
