@@ -37,6 +37,10 @@ spec:
       jsonPath: .status.phase
       name: Phase
       type: string
+    - description: The state of the workload that it protects.
+      jsonPath: .status.account.state
+      name: State
+      type: string
     - description: The reason of the condition Ready.
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
@@ -1466,6 +1470,434 @@ spec:
               observedGeneration: -1
             description: The last observed state. The conditions follow kstatus.
             properties:
+              account:
+                description: |-
+                  With spec.workload: what is happening to that workload, and what has become of its last
+                  changes.
+                properties:
+                  actions:
+                    description: The commands of the plugin that have an effect in this state.
+                    items:
+                      description: A command of the plugin.
+                      enum:
+                      - Retry
+                      - Promote
+                      - Undo
+                      - Halt
+                      - Allow
+                      - Unpin
+                      type: string
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  bake:
+                    description: The bake time of the change that is being tried.
+                    properties:
+                      endsAt:
+                        description: When that time is over. It is absent while no new pod is well.
+                        format: date-time
+                        pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                        type: string
+                      seconds:
+                        description: How long a new pod must be well.
+                        format: int64
+                        type: integer
+                    required:
+                    - seconds
+                    type: object
+                  cause:
+                    description: Why the change has failed, is held, or makes no progress.
+                    maxLength: 32768
+                    type: string
+                  change:
+                    description: The change that the state is about.
+                    properties:
+                      by:
+                        description: The tool that made it, by metadata.managedFields.
+                        maxLength: 32768
+                        type: string
+                      cause:
+                        description: Why it last failed or was held.
+                        maxLength: 32768
+                        type: string
+                      earlierOutcomes:
+                        description: The other outcomes that it has had, oldest first.
+                        items:
+                          description: How far a change has come, or how it has ended.
+                          enum:
+                          - First
+                          - Waiting
+                          - Trying
+                          - Passed
+                          - Untried
+                          - Promoted
+                          - Reverted
+                          - Replaced
+                          - Halted
+                          - TakenBack
+                          - Held
+                          - Failed
+                          type: string
+                        maxItems: 256
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      fields:
+                        description: What it changed in the pod template, such as image web:1.8 or variable MODE.
+                        items:
+                          maxLength: 32768
+                          type: string
+                        maxItems: 256
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      from:
+                        description: What the workload had before. It is absent if that is not known.
+                        properties:
+                          hash:
+                            description: The hash of the content.
+                            maxLength: 32768
+                            type: string
+                          name:
+                            description: The name of a ReplicaSet or ControllerRevision with that template.
+                            maxLength: 32768
+                            type: string
+                          revision:
+                            description: The revision with that content.
+                            format: int64
+                            type: integer
+                          template:
+                            description: A digest of the pod template.
+                            maxLength: 32768
+                            type: string
+                        required:
+                        - template
+                        type: object
+                      outcome:
+                        description: |-
+                          How far it has come, or how it has ended. First: protection began with it. Untried: it was
+                          rolled out without a trial. Promoted: a person let it through. Reverted: it went back from a
+                          failed change. Replaced: another change came before its verdict.
+                        enum:
+                        - First
+                        - Waiting
+                        - Trying
+                        - Passed
+                        - Untried
+                        - Promoted
+                        - Reverted
+                        - Replaced
+                        - Halted
+                        - TakenBack
+                        - Held
+                        - Failed
+                        type: string
+                      sources:
+                        description: The ConfigMaps and Secrets that it changed.
+                        items:
+                          description: A ConfigMap or Secret that has changed.
+                          properties:
+                            keys:
+                              description: The keys that were added, changed or removed, at most eight.
+                              items:
+                                maxLength: 32768
+                                type: string
+                              maxItems: 256
+                              type: array
+                              x-kubernetes-list-type: atomic
+                            name:
+                              description: Its kind and name, such as configmap/web.
+                              maxLength: 32768
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        maxItems: 256
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      time:
+                        description: When it was made.
+                        format: date-time
+                        pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                        type: string
+                      to:
+                        description: What the workload has with it. It is absent until the change is on its way to the pods.
+                        properties:
+                          hash:
+                            description: The hash of the content.
+                            maxLength: 32768
+                            type: string
+                          name:
+                            description: The name of a ReplicaSet or ControllerRevision with that template.
+                            maxLength: 32768
+                            type: string
+                          revision:
+                            description: The revision with that content.
+                            format: int64
+                            type: integer
+                          template:
+                            description: A digest of the pod template.
+                            maxLength: 32768
+                            type: string
+                        required:
+                        - template
+                        type: object
+                    required:
+                    - outcome
+                    - time
+                    type: object
+                  desired:
+                    description: How many pods the workload wants.
+                    format: int32
+                    type: integer
+                  history:
+                    description: The last ten changes, newest first.
+                    items:
+                      description: One change of a workload's pod template, of its sources, or of both.
+                      properties:
+                        by:
+                          description: The tool that made it, by metadata.managedFields.
+                          maxLength: 32768
+                          type: string
+                        cause:
+                          description: Why it last failed or was held.
+                          maxLength: 32768
+                          type: string
+                        earlierOutcomes:
+                          description: The other outcomes that it has had, oldest first.
+                          items:
+                            description: How far a change has come, or how it has ended.
+                            enum:
+                            - First
+                            - Waiting
+                            - Trying
+                            - Passed
+                            - Untried
+                            - Promoted
+                            - Reverted
+                            - Replaced
+                            - Halted
+                            - TakenBack
+                            - Held
+                            - Failed
+                            type: string
+                          maxItems: 256
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        fields:
+                          description: What it changed in the pod template, such as image web:1.8 or variable MODE.
+                          items:
+                            maxLength: 32768
+                            type: string
+                          maxItems: 256
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        from:
+                          description: What the workload had before. It is absent if that is not known.
+                          properties:
+                            hash:
+                              description: The hash of the content.
+                              maxLength: 32768
+                              type: string
+                            name:
+                              description: The name of a ReplicaSet or ControllerRevision with that template.
+                              maxLength: 32768
+                              type: string
+                            revision:
+                              description: The revision with that content.
+                              format: int64
+                              type: integer
+                            template:
+                              description: A digest of the pod template.
+                              maxLength: 32768
+                              type: string
+                          required:
+                          - template
+                          type: object
+                        outcome:
+                          description: |-
+                            How far it has come, or how it has ended. First: protection began with it. Untried: it was
+                            rolled out without a trial. Promoted: a person let it through. Reverted: it went back from a
+                            failed change. Replaced: another change came before its verdict.
+                          enum:
+                          - First
+                          - Waiting
+                          - Trying
+                          - Passed
+                          - Untried
+                          - Promoted
+                          - Reverted
+                          - Replaced
+                          - Halted
+                          - TakenBack
+                          - Held
+                          - Failed
+                          type: string
+                        sources:
+                          description: The ConfigMaps and Secrets that it changed.
+                          items:
+                            description: A ConfigMap or Secret that has changed.
+                            properties:
+                              keys:
+                                description: The keys that were added, changed or removed, at most eight.
+                                items:
+                                  maxLength: 32768
+                                  type: string
+                                maxItems: 256
+                                type: array
+                                x-kubernetes-list-type: atomic
+                              name:
+                                description: Its kind and name, such as configmap/web.
+                                maxLength: 32768
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          maxItems: 256
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        time:
+                          description: When it was made.
+                          format: date-time
+                          pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                          type: string
+                        to:
+                          description: What the workload has with it. It is absent until the change is on its way to the pods.
+                          properties:
+                            hash:
+                              description: The hash of the content.
+                              maxLength: 32768
+                              type: string
+                            name:
+                              description: The name of a ReplicaSet or ControllerRevision with that template.
+                              maxLength: 32768
+                              type: string
+                            revision:
+                              description: The revision with that content.
+                              format: int64
+                              type: integer
+                            template:
+                              description: A digest of the pod template.
+                              maxLength: 32768
+                              type: string
+                          required:
+                          - template
+                          type: object
+                      required:
+                      - outcome
+                      - time
+                      type: object
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  judged:
+                    description: Which probes and gates have judged the change, and which could not.
+                    maxLength: 32768
+                    type: string
+                  next:
+                    description: What a person should do.
+                    maxLength: 32768
+                    type: string
+                  notes:
+                    description: Why pods lack other changes, and who else reads a source that was rejected.
+                    items:
+                      maxLength: 32768
+                      type: string
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  observedCommands:
+                    description: A digest of the commands in the config's annotations that the operator has acted on.
+                    maxLength: 32768
+                    type: string
+                  pods:
+                    description: The pods, grouped by their version and their state. Those in trouble come first.
+                    items:
+                      description: Pods with the same version and the same state.
+                      properties:
+                        count:
+                          description: How many they are.
+                          format: int32
+                          type: integer
+                        names:
+                          description: The names of the first three.
+                          items:
+                            maxLength: 32768
+                            type: string
+                          maxItems: 256
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        ready:
+                          description: Whether they are ready.
+                          type: boolean
+                        state:
+                          description: What they are doing, with kubelet's reason if they wait.
+                          maxLength: 32768
+                          type: string
+                        version:
+                          description: New if they have the change, and Old if they do not.
+                          enum:
+                          - New
+                          - Old
+                          type: string
+                      required:
+                      - count
+                      - names
+                      - ready
+                      - state
+                      - version
+                      type: object
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  retryAt:
+                    description: When a change that was taken back is tried again by itself.
+                    format: date-time
+                    pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
+                  serving:
+                    description: How many old and new pods serve, in words.
+                    maxLength: 32768
+                    type: string
+                  since:
+                    description: When this state began.
+                    format: date-time
+                    pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
+                  state:
+                    description: |-
+                      Stable: the pods run what was deployed. Waiting: a change has yet to reach them. Trying: the
+                      first pods have it. RollingOut: the others are being replaced. Halted: a release stays at
+                      its first pods. TakenBack: the pods have the last good ConfigMaps and Secrets again. Held:
+                      a change reaches no pod until a person acts. Failing: pods fail, and nothing has stopped
+                      that. SecretsDiffer: another workload lacks a change of a Secret that both use.
+                      Unprotected: Quorate leaves the workload alone. Unknown: the operator cannot look at it.
+                    enum:
+                    - Stable
+                    - Waiting
+                    - Trying
+                    - RollingOut
+                    - Halted
+                    - TakenBack
+                    - Held
+                    - Failing
+                    - SecretsDiffer
+                    - Unprotected
+                    - Unknown
+                    type: string
+                  summary:
+                    description: The state in a few words.
+                    maxLength: 32768
+                    type: string
+                  wayBack:
+                    description: How to take the change back, if it has changed the pod template. Quorate cannot do that.
+                    maxLength: 32768
+                    type: string
+                required:
+                - desired
+                - serving
+                - since
+                - state
+                - summary
+                type: object
               agreement:
                 description: 'With spec.agreement: the latest decision of the clusters that this cluster knows of.'
                 properties:

@@ -9,6 +9,7 @@
 //! (`serde_json::from_value`), and end each `match` on them with a wildcard.
 
 mod acceptor;
+mod account;
 mod agreement;
 mod bounds;
 mod cause;
@@ -41,6 +42,7 @@ mod workload;
 mod yaml;
 
 pub use acceptor::*;
+pub use account::*;
 pub use agreement::*;
 pub use cause::{Cause, ObjectVersion};
 pub use cluster_quorum::*;

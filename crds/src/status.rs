@@ -7,7 +7,9 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{AgreementStatus, GateTrial, OutputStatus, PinStatus, RestartStatus, Strategy};
+use crate::{
+    Account, AgreementStatus, GateTrial, OutputStatus, PinStatus, RestartStatus, Strategy,
+};
 
 /// The last observed state. The conditions follow kstatus.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -35,6 +37,12 @@ pub struct DistributedConfigStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
+
+    /// With spec.workload: what is happening to that workload, and what has become of its last
+    /// changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::skew::if_known")]
+    pub account: Option<Box<Account>>,
 
     /// The published revision. Numbers only increase: a rollback publishes old content under a new
     /// number.

@@ -119,7 +119,7 @@ async fn take_a_change_back(cluster: &Cluster, old: &Value) -> Result<()> {
     println!(
         "   {:.1} s: {}",
         start.elapsed().as_secs_f64(),
-        first_clause(&message)
+        first_sentence(&message)
     );
     println!("   The ConfigMap is still wrong, but the next pod starts:");
     ensure!(
@@ -169,7 +169,7 @@ async fn halt_a_release(cluster: &Cluster) -> Result<()> {
     println!(
         "   {:.1} s: {}",
         start.elapsed().as_secs_f64(),
-        first_clause(message.as_str().unwrap_or_default())
+        first_sentence(message.as_str().unwrap_or_default())
     );
     println!(
         "   The old pods stay, and the Deployment says ProgressDeadlineExceeded, at which Helm, \
@@ -179,8 +179,8 @@ async fn halt_a_release(cluster: &Cluster) -> Result<()> {
 }
 
 /// A verdict without its advice.
-fn first_clause(message: &str) -> &str {
-    message.split("; ").next().unwrap_or_default()
+fn first_sentence(message: &str) -> &str {
+    message.split(". ").next().unwrap_or_default()
 }
 
 fn stamp(object: &Value) -> &Value {

@@ -70,11 +70,15 @@ pub fn vanished(
 pub(crate) fn denial(config: &DistributedConfig, reason: &str) -> Problem {
     Problem::new(
         ProblemKind::TransitionDenied,
-        format!(
-            "{reason:.450}; if the change is meant, run `kubectl quorate allow {}`",
-            config.name_any()
-        ),
+        format!("{reason:.450}{}", way_past_denial(config)),
     )
+}
+
+/// The end of the reason of such a problem.
+#[must_use]
+pub fn way_past_denial(config: &DistributedConfig) -> String {
+    let name = config.name_any();
+    format!("; if the change is meant, run `kubectl quorate allow {name}`")
 }
 
 /// Returns why new files may not replace the published ones.

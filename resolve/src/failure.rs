@@ -35,6 +35,9 @@ pub fn secret_name(config: &str) -> String {
 pub struct FailedPod {
     /// The hash of that content.
     pub hash: String,
+    /// A digest of the pod template of its protected workload. Older operators leave it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<String>,
     /// The pod's name.
     pub name: String,
     /// The containers that failed.

@@ -27,14 +27,14 @@ pub async fn emit_events(
         if operator.store.was_emitted(&key, &name) {
             continue;
         }
-        // People look at their workload, and may not know of its config.
+        // People look for warnings at their workload, and may not know of its config.
         let workload = operator.store.protections.get(&key).workload;
         let is_own = event
             .regarding
             .as_ref()
             .is_some_and(|of| of.uid == config.metadata.uid);
         let copy = workload
-            .filter(|_| is_own)
+            .filter(|_| is_own && event.type_.as_deref() == Some("Warning"))
             .map(|of| status::on_workload(&event, (&key.namespace, &of.reference, &of.state.uid)));
         let written = async {
             let created = create_event(&operator.client, &event).await;
@@ -46,7 +46,7 @@ pub async fn emit_events(
             {
                 operator
                     .notifier
-                    .tell(status::Notice::of_event(&key, &event));
+                    .tell(status::Notice::of_event(config, &event));
             }
             created?;
             match &copy {

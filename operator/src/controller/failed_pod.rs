@@ -14,19 +14,20 @@ use kube::{
     Api, Client, Resource, ResourceExt,
     api::{LogParams, ObjectMeta, PostParams},
 };
-use quorate_crds::{DistributedConfig, head::Head, names};
+use quorate_crds::{DistributedConfig, names};
 use quorate_resolve::{
     Keys, SourceKind, Sources,
     failure::{self, FailedContainer, FailedPod, excerpt},
 };
 use tokio::time::timeout;
 
+use super::run::Run;
 use crate::{
     Key, Operator,
     api::{ApiError, call, found},
+    decide::{ApplyOutcome, BlockReason},
     observe::pods,
     protection::is_reported_as_failing,
-    store::HeadSnapshot,
 };
 
 /// How long a rollback waits. A slower read goes on beside it, and may still find the pod.
@@ -43,13 +44,14 @@ const MAX_READ_BYTES: u32 = 256 << 10;
 
 /// The hash of the content whose rollback or failed release the status does not show yet. A deploy
 /// tool may roll that release back, which deletes its pods too.
-fn newly_failed<'a>(config: &DistributedConfig, head: &'a Head) -> Option<&'a String> {
+fn newly_failed<'a>(config: &DistributedConfig, run: &'a Run) -> Option<&'a String> {
+    let head = run.snapshot.head()?;
     let state = &head.rollout_state;
     let shown = config.status.as_ref().and_then(|status| status.rolled_back);
     let rollback = (state.rolled_back.as_ref()).filter(|rollback| Some(rollback.revision) != shown);
-    let is_new_failure = !is_reported_as_failing(config)
-        && (state.health.failed_release.as_ref())
-            .is_some_and(|failure| failure.revision == head.revision);
+    let has_failed = matches!(run.outcome, ApplyOutcome::Blocked(BlockReason::Kept(_)));
+    let is_new_failure =
+        has_failed && config.spec.workload.is_some() && !is_reported_as_failing(config);
     (rollback.map(|rollback| &rollback.hash)).or(is_new_failure.then_some(&head.hash))
 }
 
@@ -57,10 +59,11 @@ fn newly_failed<'a>(config: &DistributedConfig, head: &'a Head) -> Option<&'a St
 pub(super) async fn keep(
     operator: &Operator,
     config: &Arc<DistributedConfig>,
-    snapshot: &HeadSnapshot,
+    run: &Run,
     sources: &Sources,
 ) {
-    let Some(hash) = snapshot.head().and_then(|head| newly_failed(config, head)) else {
+    let snapshot = &run.snapshot;
+    let Some(hash) = newly_failed(config, run) else {
         return;
     };
     // Pods with a sidecar stay, and so do their logs.
@@ -81,6 +84,7 @@ pub(super) async fn keep(
         client: operator.client.clone(),
         config: Arc::clone(config),
         secrets: secrets.cloned().collect(),
+        template: (inputs.workload.as_ref()).map(|workload| workload.template.digest()),
     };
     let (pod, hash) = (pod.name.clone(), hash.clone());
     let task = tokio::spawn(async move {
@@ -96,6 +100,8 @@ struct Keeper {
     config: Arc<DistributedConfig>,
     /// The Secrets among the config's sources.
     secrets: Vec<Arc<Keys>>,
+    /// The digest of a protected workload's pod template.
+    template: Option<String>,
 }
 
 impl Keeper {
@@ -114,6 +120,7 @@ impl Keeper {
         }
         let failed = FailedPod {
             hash: hash.to_owned(),
+            template: self.template.clone(),
             name: name.to_owned(),
             containers,
         };
@@ -302,6 +309,7 @@ mod tests {
         let config = json!({"metadata": {"name": "web", "namespace": "shop"}, "spec": {}});
         let keeper = Keeper {
             client: Client::new(service, "shop"),
+            template: None,
             config: Arc::new(serde_json::from_value(config).unwrap()),
             secrets: vec![Arc::new(Keys(
                 [("password".into(), "hunter2".into())].into(),

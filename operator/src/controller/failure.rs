@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     Key, Operator,
+    status::account,
     store::{AccessStatus, shows_failure},
 };
 
@@ -70,15 +71,26 @@ impl<'a> Attempt<'a> {
         let persists = store.failures(&key).is_some_and(|failures| {
             failures.count >= PATIENCE.0 || failures.since.elapsed() >= PATIENCE.1
         });
-        let conditions = error.conditions(self.config);
+        let mut conditions = error.conditions(self.config);
         if conditions.reason.is_transient() && !persists {
             return;
+        }
+        let told = self.config.spec.workload.as_ref().map(|_| {
+            let previous = store.account(self.config);
+            let known = (self.config, previous.as_deref());
+            account::without_verdict(known, &conditions, None, store.clock.now())
+        });
+        if let Some(told) = &told {
+            conditions.message.clone_from(&told.message);
+            let kept = Some(told.account.clone().into());
+            store.protections.amend(&key, |known| known.account = kept);
         }
         let write = || {
             let report = Report {
                 run: None,
                 access,
                 conditions: &conditions,
+                told: told.as_ref(),
             };
             Box::pin(write_status(self.operator, self.config, report))
         };

@@ -153,7 +153,7 @@ pub(super) fn start(
 pub(super) async fn check(operator: &Operator, key: &Key, check: Check<'_>) -> Option<GateResult> {
     let (client, store, pods) = (&operator.client, &operator.store, &check.pods.changed);
     if check.gate.name == COMMAND && pods.is_empty() {
-        let reason = "no pod that has the revision names a command";
+        let reason = "no pod that has the change names a command";
         return Some(Err(GateError::Inconclusive(reason.into())));
     }
     let result = operator.gates.check(client, &key.namespace, check).await;

@@ -23,7 +23,7 @@ use crate::{
     decide::{ApplyOutcome, Desired, NoOpReason, RestoreReason},
     observe::ReadError,
     revisions,
-    status::{Change, Findings},
+    status::Findings,
     store::{HeadSnapshot, ObservedHead},
 };
 
@@ -222,17 +222,11 @@ impl Inspection<'_> {
                 _ if is_at_rest(run) => self.changed(head, &survey, content),
                 _ => BTreeSet::new(),
             };
-            let unpublished = content.filter(|_| !is_published);
-            let change = unpublished.map(|content| {
-                let files = desired.map_or(&content.bundle, |desired| &desired.bundle);
-                Change::between(&survey, files).as_seen(&run.findings.lacking)
-            });
             let certificates = self.certificates(&survey, content).await?;
-            Ok::<_, RunError>((waiting, certificates, change))
+            Ok::<_, RunError>((waiting, certificates))
         };
         let (waiting, certificates) = match described.await {
-            Ok((waiting, certificates, change)) => {
-                run.findings.change = change.unwrap_or_default();
+            Ok((waiting, certificates)) => {
                 let names = waiting.iter().take(MAX_WAITING).map(ToString::to_string);
                 (names.collect(), certificates)
             }

@@ -2,6 +2,7 @@
 //!
 //! Calls the API server, mostly through the other modules.
 
+mod account;
 mod agreed;
 mod both_sides;
 mod compression;

@@ -21,7 +21,7 @@ use crate::{
     observe::{ReadError, pods},
     protection::{self, Holder, restored::Running},
     status::{self, Findings},
-    store::{HeadSnapshot, ObservedWorkload, SourceSnapshot, peers::Peer},
+    store::{HeadSnapshot, LastWrite, ObservedWorkload, SourceSnapshot, Tool, peers::Peer},
 };
 
 /// The content that is to be published, or why there is none.
@@ -118,8 +118,17 @@ impl Protected<'_> {
         } else {
             Box::pin(self.first(&running)).await?
         };
-        let written =
-            |source: &Source| Some(self.sources.writes.get(&source.within(&key.namespace))?.at);
+        let last_write = |source: &Source| {
+            let object = source.within(&key.namespace);
+            let write = LastWrite {
+                at: self.sources.writes.get(&object)?.at,
+                tool: Tool::of(self.sources.managers.get(&object)?),
+            };
+            Some((source.clone(), write))
+        };
+        findings.writes = workload.uses.keys().filter_map(last_write).collect();
+        findings.template = Some(workload.template.clone());
+        let written = |source: &Source| Some(findings.writes.get(source)?.at);
         findings.outdated_by = status::outdating_sources(present, &inputs, written);
         let is_baking = self.snapshot.baking_since().is_some();
         let warnings = status::workload_warnings(workload, &findings, is_baking);

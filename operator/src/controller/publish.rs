@@ -24,8 +24,7 @@ use crate::{
     apply::{Applier, archive_published, emit_events},
     decide::{Action, ApplyOutcome, Desired, RestoreReason},
     observe::{self, ReadError, View},
-    protection, revisions,
-    status::{self, Change, Wording},
+    protection, revisions, status,
     store::{HeadSnapshot, ObservedCandidate, ObservedHead, SourceSnapshot, key_of},
 };
 
@@ -59,7 +58,6 @@ pub(super) async fn publish(
     Box::pin(archive_published(operator, config, &mut snapshot)).await?;
     // These events come before the next step, which may replace the state they are derived from.
     let events = status::rollout_events(config, &snapshot, Timestamp::now());
-    let events = Wording::of(config, &Change::default()).events(snapshot.head(), events);
     (emit_events(operator, config, events).await).map_err(RunError::Report)?;
     attempt.step(super::run_error::RESOLVING);
     let for_agreed = config.spec.agreement.as_ref().map(|_| sources.clone());
@@ -219,7 +217,7 @@ async fn annotate(
     (inspection, desired): (&Inspection<'_>, Option<&Desired>),
     mut run: Run,
 ) -> Run {
-    failed_pod::keep(operator, config, &run.snapshot, &inspection.sources).await;
+    failed_pod::keep(operator, config, &run, &inspection.sources).await;
     inspection.describe(&mut run, desired).await;
     let doubts = config.spec.rollout.iter().flat_map(Rollout::doubts);
     run.findings

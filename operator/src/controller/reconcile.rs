@@ -6,7 +6,7 @@ use futures::FutureExt;
 use quorate_crds::DistributedConfig;
 
 use super::{
-    RunError,
+    RunError, account,
     deliver::{deliver, yielding},
     evaluate::{PODS_AGE, assess_at_rest},
     failure::Attempt,
@@ -157,6 +157,12 @@ async fn finish(
     access: Option<&AccessStatus>,
 ) -> Result<Option<Duration>, RunError> {
     let (client, store, key) = (&operator.client, &operator.store, Key::of(&**config));
+    // A write of the workload may have shown a template that this run has not judged.
+    let template = (store.protections.get(&key).workload).map(|workload| workload.template.clone());
+    let both = run.findings.template.as_ref().zip(template.as_ref());
+    if both.is_some_and(|(judged, present)| !judged.is_like(present)) {
+        return Ok(Some(Duration::ZERO));
+    }
     let is_active = run.snapshot.active_rollout().is_some();
     // Pods that appear meanwhile are counted from the next run on.
     let age = match run.outcome {
@@ -180,7 +186,7 @@ async fn finish(
     let next_volume_refresh = refresh_volumes(operator, config, &run.snapshot)
         .await
         .map_err(RunError::Report)?;
-    let mut conditions = status::Wording::of(config, &run.findings.change).conditions(
+    let mut conditions = status::conditions(
         &run.outcome,
         &run.snapshot,
         run.progress.as_ref(),
@@ -202,22 +208,34 @@ async fn finish(
         if config.spec.workload.is_some() {
             conditions = status::with_holds(conditions, &run.findings.lacking);
             conditions = status::with_restart(conditions, restarts.first(), head, &inputs);
-            conditions = status::with_leaks(conditions, head, &inputs);
             conditions = status::with_differing_secrets(conditions, &run.findings);
-            let verdict = status::workload_verdict(&conditions, &run.findings, head, &inputs);
+        }
+    }
+    let mut told = None;
+    if config.spec.workload.is_some() {
+        let inputs = pods::rollout_inputs(store, config, &run.snapshot);
+        conditions = status::with_start_command(conditions, config, &run.snapshot);
+        let new = Box::pin(account::tell(operator, (config, run), &conditions, &inputs)).await;
+        if let Some(head) = run.snapshot.head() {
+            let verdict =
+                status::workload_verdict((&conditions, &new), &run.findings, head, &inputs);
             let show = protection::show_verdict(operator, config, verdict);
             next_verdict = yielding(operator, &key, Box::pin(show)).await;
         }
+        conditions.message.clone_from(&new.message);
+        told = Some(new);
+    } else {
+        if let Some(head) = run.snapshot.head().filter(|_| !rollout.gates.is_empty()) {
+            let inputs = pods::rollout_inputs(store, config, &run.snapshot);
+            conditions = status::with_grounds(conditions, config, head, &inputs);
+        }
+        conditions = status::with_start_command(conditions, config, &run.snapshot);
     }
-    if let Some(head) = run.snapshot.head().filter(|_| !rollout.gates.is_empty()) {
-        let inputs = pods::rollout_inputs(store, config, &run.snapshot);
-        conditions = status::with_grounds(conditions, config, head, &inputs);
-    }
-    let conditions = status::with_start_command(conditions, config, &run.snapshot);
     let report = Report {
         run: Some(run),
         access,
         conditions: &conditions,
+        told: told.as_ref(),
     };
     let wait = write_status(operator, config, report)
         .await

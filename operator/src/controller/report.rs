@@ -4,16 +4,19 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::events::v1::Event;
-use quorate_crds::{DistributedConfig, DistributedConfigStatus, WorkloadRef};
+use quorate_crds::{DistributedConfig, DistributedConfigStatus, WorkloadRef, WorkloadState};
 
 use super::run::Run;
 use crate::{
-    Key, Operator,
+    Key, Operator, Reason,
     api::ApiError,
     apply::{self, emit_events},
     decide::facts::RolloutInputs,
     observe::{pods, read_config},
-    status::{self, ConditionSet, DeliveryInputs, Notice, StatusInputs},
+    status::{
+        self, ConditionSet, DeliveryInputs, Notice, StatusInputs,
+        account::{self, Told},
+    },
     store::{AccessStatus, HeadSnapshot, STATUS_INTERVAL, has_same_spec},
     volume_refresh,
     workloads::pins,
@@ -48,6 +51,8 @@ pub(super) struct Report<'a> {
     pub access: Option<&'a AccessStatus>,
     /// The other conditions.
     pub conditions: &'a ConditionSet,
+    /// The account of a protected workload.
+    pub told: Option<&'a Told>,
 }
 
 impl Report<'_> {
@@ -60,22 +65,63 @@ impl Report<'_> {
         let outcome = self.run.map(|run| &run.outcome);
         let mut events = status::publication_events(config, outcome, self.snapshot(), now);
         if let Some(run) = self.run {
-            let of_rollout = status::rollout_events(config, &run.snapshot, now);
-            let wording = status::Wording::of(config, &run.findings.change);
-            events.extend(wording.events(run.snapshot.head(), of_rollout));
+            events.extend(status::rollout_events(config, &run.snapshot, now));
+        }
+        if let Some(told) = self
+            .told
+            .filter(|told| told.account.state == WorkloadState::TakenBack)
+        {
+            let is_rollback =
+                |event: &&mut Event| event.reason.as_deref() == Some(Reason::RolledBack.as_str());
+            for event in events.iter_mut().filter(is_rollback) {
+                told.word(event);
+            }
         }
         events
     }
 
-    /// The warnings about conditions.
+    /// The event about the conditions, or about the state of a protected workload.
+    fn state_event(
+        &self,
+        operator: &Operator,
+        config: &DistributedConfig,
+        now: Timestamp,
+    ) -> Option<Event> {
+        let Some(told) = self.told else {
+            return status::condition_warning(config, self.conditions, self.snapshot(), now);
+        };
+        let key = Key::of(config);
+        let workload = (operator.store.protections.get(&key).workload).map(|workload| {
+            status::reference((&key.namespace, &workload.reference, &workload.state.uid))
+        });
+        account::state_event((config, workload), told, self.conditions, now)
+    }
+
+    /// The warning about unhealthy pods. A protected workload needs it only if nothing else says so.
+    fn health_warning(
+        &self,
+        config: &DistributedConfig,
+        inputs: &RolloutInputs,
+        now: Timestamp,
+    ) -> Option<Event> {
+        let mut warning = status::health_warning(config, self.snapshot()?.head()?, inputs, now)?;
+        let Some(told) = self.told else {
+            return Some(warning);
+        };
+        told.word(&mut warning);
+        let is_untold =
+            told.account.state == WorkloadState::Failing && self.conditions.ready == Some(true);
+        is_untold.then_some(warning)
+    }
+
+    /// The warnings about access and the history.
     fn warnings(&self, config: &DistributedConfig, now: Timestamp) -> impl Iterator<Item = Event> {
-        let warning = status::condition_warning(config, self.conditions, self.snapshot(), now);
         let access = self.access;
         let access = access.and_then(|access| status::access_warning(config, access, now));
         let archive = self
             .snapshot()
             .and_then(|snapshot| status::archive_warning(config, snapshot, now));
-        warning.into_iter().chain(access).chain(archive)
+        access.into_iter().chain(archive)
     }
 
     /// The status to write, or `None` if it is unchanged.
@@ -104,6 +150,7 @@ impl Report<'_> {
             }),
             conditions: self.conditions,
             access: self.access,
+            account: self.told.map(|told| &told.account),
             snapshot,
             rollout,
             progress: self.run.and_then(|run| run.progress.as_ref()),
@@ -142,19 +189,10 @@ pub(super) async fn write_status(
         .snapshot()
         .map(|snapshot| pods::rollout_inputs(&operator.store, &newest, snapshot));
     if is_current {
-        if let Some((head, inputs)) = report
-            .snapshot()
-            .and_then(HeadSnapshot::head)
-            .zip(inputs.as_ref())
-        {
-            events.extend(status::health_warning(&newest, head, inputs, now));
-            events.extend(status::grounds_event(
-                &newest,
-                report.conditions,
-                (head, inputs),
-                now,
-            ));
-        }
+        let of_health =
+            (inputs.as_ref()).and_then(|inputs| report.health_warning(&newest, inputs, now));
+        events.extend(of_health);
+        events.extend(report.state_event(operator, &newest, now));
         events.extend(report.warnings(&newest, now));
         events.extend(
             report
@@ -189,7 +227,7 @@ pub(super) async fn write_status(
                 tracing::info!(config = %key, revision = status.revision, %reason, message);
             }
             operator.store.status_attempted(&key, false);
-            let notice = Notice::of_status(&key, newest.status.as_ref(), &status);
+            let notice = Notice::of_status(&newest, &status);
             operator.notifier.tell(notice);
             if let Ok(mut written) = written.parse() {
                 // The watch has the current managedFields.

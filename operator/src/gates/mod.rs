@@ -112,7 +112,7 @@ pub enum GateError {
     #[error("the errors may be a burst; {0}")]
     Suspect(String),
     /// Their requests fail, and no other pod shows whether the revision is the cause.
-    #[error("requests fail, and no pod without the revision shows why; {0}")]
+    #[error("requests fail, and no pod without the change shows why; {0}")]
     Failing(String),
     /// The pods without the revision fail too, since the trial began. This is no failure, and the
     /// bake time begins anew.
@@ -149,7 +149,7 @@ pub enum GateError {
         bound: String,
     },
     /// The gate is about pods, and there are none.
-    #[error("no pod has the revision")]
+    #[error("no pod has the change")]
     NoPods,
     /// A pod gave no answer.
     #[error("pod {name}: {problem}")]

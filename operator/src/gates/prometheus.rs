@@ -25,7 +25,7 @@ pub async fn check(
 ) -> GateResult {
     let compares = gate.names_baseline();
     if compares && pods.baseline.is_empty() {
-        let reason = "no ready pod lacks the revision, so the query has no baseline";
+        let reason = "no ready pod lacks the change, so the query has no baseline";
         return Err(GateError::Inconclusive(reason.into()));
     }
     let body = ask(caller, &gate.url, &form(&gate.plain_query(), pods)).await;

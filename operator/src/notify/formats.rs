@@ -76,14 +76,11 @@ fn without_markdown(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Key;
 
     fn body(path: &str) -> Value {
-        let key = Key {
-            namespace: "shop".into(),
-            name: "web".into(),
-        };
-        let notice = Notice::new(&key, "Held", "a_b > 1 & <users/all>");
+        let config = json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {}});
+        let config = serde_json::from_value(config).unwrap();
+        let notice = Notice::new(&config, "Held", "a_b > 1 & <users/all>");
         let url = format!("https://chat.test{path}").parse().unwrap();
         let body = Format::of(&url).body(&notice).to_string();
         serde_json::from_str(&body.replace('\u{200b}', "·")).unwrap()

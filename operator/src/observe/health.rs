@@ -4,6 +4,7 @@ pub(super) mod ends;
 pub(super) mod readers;
 mod start;
 pub(super) mod waiting;
+mod waits;
 
 use k8s_openapi::{
     api::core::v1::{ContainerState, ContainerStateTerminated, PodCondition},
@@ -166,6 +167,7 @@ pub(super) fn read(
         is_pending: status.phase.as_deref() == Some("Pending"),
         lifetime: lifetime(spec, status),
         address: status.address.parse().ok(),
+        waits: waits::read(spec, status),
         ..PodHealth::default()
     };
     let is_job = health.lifetime != Lifetime::Service;

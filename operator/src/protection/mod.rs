@@ -11,6 +11,7 @@ mod holds;
 mod namespaces;
 pub(crate) mod pacing;
 mod parse;
+mod readers;
 pub(crate) mod record;
 mod restart;
 pub(crate) mod restored;
@@ -24,8 +25,8 @@ use std::{sync::Arc, time::Duration};
 use quorate_crds::{DistributedConfig, ProtectedWorkload, RestartState, head::Head};
 
 pub use self::{
-    holds::Holder, namespaces::watch_namespaces, restart::Restarter, room::make_room,
-    verdict::admit_status, withdrawal::withdraw_from_all,
+    holds::Holder, namespaces::watch_namespaces, readers::other_readers, restart::Restarter,
+    room::make_room, verdict::admit_status, withdrawal::withdraw_from_all,
 };
 use crate::{
     Key, Operator, Reason,

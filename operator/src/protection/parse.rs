@@ -6,19 +6,22 @@ use jiff::Timestamp;
 use quorate_client::Raw;
 use quorate_crds::{WorkloadKind, WorkloadRef, head::hex, names};
 use quorate_injection::protection::Settings;
-use quorate_resolve::workload::{references, uses_within};
+use quorate_resolve::workload::{field_changes, main_changes, references, uses_within};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::{pacing, verdict};
 use crate::{
     observe::releases,
-    store::{ObservedWorkload, TemplateId, TemplateKind, TemplateVersion},
+    store::{LastWrite, ObservedWorkload, TemplateId, TemplateKind, TemplateVersion, Tool},
     workloads::template,
 };
 
 /// The field manager of the operator's changes to protected workloads.
 pub const MANAGER: &str = "quorate-protection";
+
+/// The most differences that are named of a version.
+const MAX_DIFFERENCES: usize = 8;
 
 /// Reads a workload, without its versions.
 pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<ObservedWorkload> {
@@ -40,6 +43,7 @@ pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<O
             .unwrap_or_default(),
         template: identify(pods),
         template_seen_at: now,
+        template_write: template_write(&object),
         uses: uses_within(pods, &object),
         batch: pacing::batch([&object, &object]),
         managed_entry: pacing::managed_entry(&object),
@@ -52,6 +56,28 @@ pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<O
         deployer: releases::deployer(&object["metadata"]),
         shown: verdict::shown(&object),
     })
+}
+
+fn template_write(workload: &Value) -> Option<LastWrite> {
+    let entries = workload["metadata"]["managedFields"].as_array()?.iter();
+    let writes = entries.filter_map(|entry| {
+        entry["fieldsV1"]["f:spec"].get("f:template")?;
+        let manager = entry["manager"]
+            .as_str()
+            .filter(|manager| *manager != MANAGER)?;
+        Some(LastWrite {
+            at: entry["time"].as_str()?.parse().ok()?,
+            tool: Tool::of(manager),
+        })
+    });
+    writes.max_by_key(|write| write.at)
+}
+
+/// Names what a workload's template has changed of that of a version.
+pub fn differences(version: &Value, workload: &Value) -> Vec<String> {
+    let changes = main_changes(field_changes(pod_template(version), pod_template(workload)));
+    let names = changes.into_iter().map(|change| change.name);
+    names.take(MAX_DIFFERENCES).collect()
 }
 
 /// Reads a ReplicaSet or ControllerRevision, without its content.
@@ -69,6 +95,7 @@ pub fn version(object: &Value) -> TemplateVersion {
         number: number.unwrap_or_default(),
         is_scaled_down: object.get("data").is_none() && has_none("spec") && has_none("status"),
         absent: BTreeSet::new(),
+        differences: Vec::new(),
         name: text("name"),
         uid: text("uid"),
         template: identify(pod_template(object)),

@@ -42,9 +42,13 @@ impl Workload<'_> {
 
     /// Reads the workload alone, by quorum.
     pub async fn get(&self, now: Timestamp) -> Result<Option<ObservedWorkload>, ApiError> {
-        let read = self.text(|all| all.get(&self.reference.name, &GetParams::default()));
-        let read = found(call(|| format!("get {}", self.reference), read).await)?;
+        let read = self.get_text().await?;
         Ok(read.and_then(|json| parse::workload(self.reference, &json, now)))
+    }
+
+    async fn get_text(&self) -> Result<Option<String>, ApiError> {
+        let read = self.text(|all| all.get(&self.reference.name, &GetParams::default()));
+        found(call(|| format!("get {}", self.reference), read).await)
     }
 
     /// Reads the workload, and then its versions. Their content never changes, so `before` has it.
@@ -53,7 +57,8 @@ impl Workload<'_> {
         before: Option<&ObservedWorkload>,
         now: Timestamp,
     ) -> Result<Option<ObservedWorkload>, ApiError> {
-        let Some(mut workload) = self.get(now).await? else {
+        let json = self.get_text().await?.unwrap_or_default();
+        let Some(mut workload) = parse::workload(self.reference, &json, now) else {
             return Ok(None);
         };
         let before = before.filter(|before| before.state.uid == workload.state.uid);
@@ -82,7 +87,9 @@ impl Workload<'_> {
             Ok::<_, ApiError>(version)
         };
         let is_own = |owner: &Value| owner["uid"] == workload.state.uid;
-        let mut versions = self.list_versions(&workload, is_own).await?;
+        let present: Value = serde_json::from_str(&json).unwrap_or_default();
+        let differences = |version: &Value| parse::differences(version, &present);
+        let mut versions = self.list_described(&workload, is_own, differences).await?;
         follow_controller(&workload, &mut versions);
         let mut all = Vec::new();
         // Each record may have a megabyte.
@@ -100,6 +107,16 @@ impl Workload<'_> {
         of: &ObservedWorkload,
         is_wanted: impl Fn(&Value) -> bool,
     ) -> Result<Vec<TemplateVersion>, ApiError> {
+        self.list_described(of, is_wanted, |_| Vec::new()).await
+    }
+
+    /// The same with the `differences` of each version.
+    async fn list_described(
+        &self,
+        of: &ObservedWorkload,
+        is_wanted: impl Fn(&Value) -> bool,
+        differences: impl Fn(&Value) -> Vec<String>,
+    ) -> Result<Vec<TemplateVersion>, ApiError> {
         let api = api(
             self.client,
             self.namespace,
@@ -109,7 +126,10 @@ impl Workload<'_> {
         let listed = quorate_client::list(&api, &params, |raw| {
             let object: Value = serde_json::from_str(raw.json()).unwrap_or_default();
             if is_wanted(parse::controller(&object)) {
-                let version = parse::version(&object);
+                let mut version = parse::version(&object);
+                if !version.template.is_like(&of.template) {
+                    version.differences = differences(&object);
+                }
                 let has_pods = object["status"]["replicas"].as_i64() > Some(0);
                 let created_at = object["metadata"]["creationTimestamp"].to_string();
                 let is_current = version.template == of.template;

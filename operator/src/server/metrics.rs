@@ -9,7 +9,7 @@ use prometheus_client::{
 use quorate_telemetry::{Category, Errors};
 use tokio::sync::Notify;
 
-use super::{gauges::Gauges, readiness, sources::Sources};
+use super::{gauges::Gauges, readiness, sources::Sources, workloads::Workloads};
 
 /// The buckets for durations, in seconds: from a millisecond to a minute.
 const DURATION_BUCKETS: [f64; 14] = [
@@ -44,6 +44,8 @@ pub struct Metrics {
     pub pods: Gauges,
     /// The sources that wait, and the certificates.
     pub sources: Sources,
+    /// The state of each protected workload.
+    pub workloads: Workloads,
     /// The locks, counters and queues.
     pub inventory: Gauges,
     /// Notified at each scrape.
@@ -74,6 +76,7 @@ impl Default for Metrics {
             configs: readiness::Configs::default(),
             pods: Gauges::default(),
             sources: Sources::default(),
+            workloads: Workloads::default(),
             inventory: Gauges::default(),
             scraped: Notify::new(),
             locks_reclaimed: Counter::default(),
@@ -117,6 +120,7 @@ impl Default for Metrics {
         registry.register_collector(Box::new(m.configs.clone()));
         registry.register_collector(Box::new(m.pods.clone()));
         registry.register_collector(Box::new(m.sources.clone()));
+        registry.register_collector(Box::new(m.workloads.clone()));
         registry.register_collector(Box::new(m.inventory.clone()));
         registry.register(
             "locks_reclaimed",

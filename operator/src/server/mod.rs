@@ -8,6 +8,7 @@ pub mod health;
 pub mod metrics;
 pub mod readiness;
 pub mod sources;
+mod workloads;
 
 use std::sync::Arc;
 
@@ -56,6 +57,7 @@ async fn metrics(
         .map(|config| (Key::of(&**config), gauges::of_config(config)));
     operator.metrics.pods.set(pods.collect());
     operator.metrics.sources.set(&configs);
+    operator.metrics.workloads.set(&configs);
     operator.metrics.scraped.notify_one();
     operator.metrics.configs.set(
         configs

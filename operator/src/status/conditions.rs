@@ -1,13 +1,18 @@
-//! Computes the conditions Ready, Reconciling and Stalled.
+//! Computes the conditions Ready, Reconciling and Stalled. Those of a protected workload get their
+//! message from its [`account`](super::account).
 
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, Phase, head::Head};
+use quorate_crds::{
+    ContentStanding, DistributedConfig, Phase, RollbackCause, RolledBack, head::Head, names,
+};
 use quorate_resolve::{ProblemKind, Problems, SourceKind, SourceRef};
 
-use super::{Change, Wording};
 use crate::{
     Reason,
-    decide::{ApplyOutcome, BlockReason, NoOpReason, RestoreReason, facts::Progress},
+    decide::{
+        ApplyOutcome, BlockReason, NoOpReason, RestoreReason,
+        facts::{Kept, Progress, Stay},
+    },
     store::{HeadSnapshot, ObservedHead, PublishedHead},
 };
 
@@ -29,84 +34,128 @@ pub struct ConditionSet {
     pub message: String,
 }
 
-/// The conditions of a config without a protected workload.
-#[cfg(test)]
+/// The conditions that follow from a run's outcome. `progress` and `problems` belong to the active
+/// rollout.
+#[must_use]
 pub fn conditions(
     outcome: &ApplyOutcome,
     snapshot: &HeadSnapshot,
     progress: Option<&Progress>,
     problems: Option<&Problems>,
 ) -> ConditionSet {
-    Wording::Revisions.conditions(outcome, snapshot, progress, problems)
-}
-
-impl Wording<'_> {
-    /// The conditions that follow from a run's outcome. `progress` and `problems` belong to the
-    /// active rollout.
-    #[must_use]
-    #[allow(clippy::too_many_arguments, reason = "independent inputs")]
-    pub fn conditions(
-        &self,
-        outcome: &ApplyOutcome,
-        snapshot: &HeadSnapshot,
-        progress: Option<&Progress>,
-        problems: Option<&Problems>,
-    ) -> ConditionSet {
-        let head = match &snapshot.observed {
-            ObservedHead::Owned(PublishedHead { head, .. }) => Some(head),
-            _ => None,
-        };
-        let current_state = self.stays(head.map(|head| head.revision));
-        let revision = head.map_or(0, |head| head.revision);
-        match outcome {
-            ApplyOutcome::NoOp(NoOpReason::Current | NoOpReason::Progressing)
-            | ApplyOutcome::Published { .. }
-                if snapshot.baking_since().is_some() =>
-            {
-                // The run that publishes has the progress of the candidate.
-                let progress = progress.filter(|_| matches!(outcome, ApplyOutcome::NoOp(_)));
-                let waits = progress.map_or("baking", |progress| &progress.message);
-                let message = format!("{}; {waits}", self.is_published(revision));
-                match problems {
-                    Some(problems) => invalid(problems, &message),
-                    None => reconciling(Reason::RolloutProgressing, message),
-                }
+    let head = match &snapshot.observed {
+        ObservedHead::Owned(PublishedHead { head, .. }) => Some(head),
+        _ => None,
+    };
+    let current_state = stays(head.map(|head| head.revision));
+    let revision = head.map_or(0, |head| head.revision);
+    match outcome {
+        ApplyOutcome::NoOp(NoOpReason::Current | NoOpReason::Progressing)
+        | ApplyOutcome::Published { .. }
+            if snapshot.baking_since().is_some() =>
+        {
+            // The run that publishes has the progress of the candidate.
+            let progress = progress.filter(|_| matches!(outcome, ApplyOutcome::NoOp(_)));
+            let waits = progress.map_or("baking", |progress| &progress.message);
+            let message = format!("{}; {waits}", is_published(revision));
+            match problems {
+                Some(problems) => invalid(problems, &message),
+                None => reconciling(Reason::RolloutProgressing, message),
             }
-            ApplyOutcome::NoOp(NoOpReason::Current)
-            | ApplyOutcome::Published { restored: None, .. } => {
-                let message = self.is_published(revision);
-                // The layers may have become invalid during the rollout that has just ended.
-                match problems {
-                    Some(problems) => invalid(problems, &message),
-                    None => ready(Reason::Published, message),
-                }
-            }
-            ApplyOutcome::Published {
-                restored: Some(reason),
-                ..
-            } => restored(reason, head, self),
-            ApplyOutcome::NoOp(NoOpReason::Pinned(pin)) if *pin == revision => ready(
-                Reason::Pinned,
-                format!("revision {revision} is pinned by spec.pin"),
-            ),
-            ApplyOutcome::NoOp(NoOpReason::Pinned(pin)) => pinned(revision, *pin),
-            ApplyOutcome::NoOp(NoOpReason::Suspended) => ConditionSet {
-                ready: Some(head.is_some()),
-                ..ready(
-                    Reason::Suspended,
-                    format!("spec.suspend is true: {current_state}"),
-                )
-            },
-            ApplyOutcome::NoOp(NoOpReason::Progressing) | ApplyOutcome::Continue => {
-                progressing(snapshot, progress, problems, &current_state)
-            }
-            ApplyOutcome::Blocked(reason) => blocked(reason, head, self),
         }
+        ApplyOutcome::NoOp(NoOpReason::Current)
+        | ApplyOutcome::Published { restored: None, .. } => {
+            let message = is_published(revision);
+            // The layers may have become invalid during the rollout that has just ended.
+            match problems {
+                Some(problems) => invalid(problems, &message),
+                None => ready(Reason::Published, message),
+            }
+        }
+        ApplyOutcome::Published {
+            restored: Some(reason),
+            ..
+        } => restored(reason, head),
+        ApplyOutcome::NoOp(NoOpReason::Pinned(pin)) if *pin == revision => ready(
+            Reason::Pinned,
+            format!("revision {revision} is pinned by spec.pin"),
+        ),
+        ApplyOutcome::NoOp(NoOpReason::Pinned(pin)) => pinned(revision, *pin),
+        ApplyOutcome::NoOp(NoOpReason::Suspended) => ConditionSet {
+            ready: Some(head.is_some()),
+            ..ready(
+                Reason::Suspended,
+                format!("spec.suspend is true: {current_state}"),
+            )
+        },
+        ApplyOutcome::NoOp(NoOpReason::Progressing) | ApplyOutcome::Continue => {
+            progressing(snapshot, progress, problems, &current_state)
+        }
+        ApplyOutcome::Blocked(reason) => blocked(reason, head),
     }
 }
 
+fn is_published(revision: i64) -> String {
+    format!("revision {revision} is published")
+}
+
+/// Says that newer content is not published.
+fn stays(published: Option<i64>) -> String {
+    published.map_or_else(
+        || "nothing is published yet".to_owned(),
+        |revision| format!("revision {revision} stays published"),
+    )
+}
+
+/// Says what was rolled back and why, and what to do. It advises a correction only if the change is
+/// to blame.
+fn rollback(head: Option<&Head>, rollback: &RolledBack) -> String {
+    let state = head.map(|head| &head.rollout_state);
+    let is_withdrawn = (state.and_then(|state| state.rejected(&rollback.hash)))
+        .is_some_and(|rejected| rejected.standing == ContentStanding::Withdrawn);
+    let advice = match state.map(|state| state.rollback_cause(rollback)) {
+        Some(RollbackCause::Aborted) => "its source still has the change: undo it there",
+        cause if is_withdrawn || cause == Some(RollbackCause::SharedOutage) => {
+            "the change may not be the cause: look for a failure that all pods share"
+        }
+        Some(RollbackCause::Deadline) => {
+            "the change may not be the cause: find out what has delayed it"
+        }
+        _ => "correct the change in its source",
+    };
+    let RolledBack {
+        revision, reason, ..
+    } = rollback;
+    format!(
+        "{}: revision {revision} was rolled back: {reason}; {advice}, or try it again with \
+         `kubectl quorate retry`, which annotates the config with {}={revision}",
+        stays(head.map(|head| head.revision)),
+        names::RETRY
+    )
+}
+
+/// Says what has failed, and why the revision stays.
+fn kept(Kept { failure, stay, .. }: &Kept) -> String {
+    let why = match stay {
+        Stay::Quorum => {
+            "it stays, because several members are down without a crash, and ending one could cost \
+             their quorum: look for another cause, or correct the change and delete the pods yourself"
+        }
+        Stay::NoPodToSpare(deadline) => &format!(
+            "no pod can be spared to try the old content, so it stays unless the pods crash or are \
+             down for {deadline}"
+        ),
+        Stay::OldContentFails => {
+            "it stays, since the last good content has failed too: look for another cause"
+        }
+        // Only a protected workload has these.
+        Stay::Halted | Stay::NewPodSpec | Stay::NoPodStarted | Stay::Unexplained => "it stays",
+    };
+    format!("{failure}; {why}")
+}
+
 /// The conditions after the content of an older revision was published again.
-fn restored(reason: &RestoreReason, head: Option<&Head>, wording: &Wording<'_>) -> ConditionSet {
+fn restored(reason: &RestoreReason, head: Option<&Head>) -> ConditionSet {
     let revision = head.map_or(0, |head| head.revision);
     let source = head.and_then(|head| head.restored).unwrap_or_default();
     match reason {
@@ -125,38 +174,29 @@ fn restored(reason: &RestoreReason, head: Option<&Head>, wording: &Wording<'_>) 
         ),
         RestoreReason::Rejected(_) => {
             match head.and_then(|head| head.rollout_state.rolled_back.as_ref()) {
-                Some(entry) => stalled(Reason::RolledBack, wording.rollback(head, entry)),
-                None => stalled(Reason::RolledBack, wording.stays(Some(revision))),
+                Some(entry) => stalled(Reason::RolledBack, rollback(head, entry)),
+                None => stalled(Reason::RolledBack, stays(Some(revision))),
             }
         }
     }
 }
 
 /// The conditions if the desired state cannot be reached.
-fn blocked(reason: &BlockReason, head: Option<&Head>, wording: &Wording<'_>) -> ConditionSet {
+fn blocked(reason: &BlockReason, head: Option<&Head>) -> ConditionSet {
     let revision = head.map(|head| head.revision);
-    let (current_state, published) = (
-        wording.stays(revision),
-        wording.is_published(revision.unwrap_or_default()),
-    );
+    let (current_state, published) = (stays(revision), is_published(revision.unwrap_or_default()));
     match reason {
-        BlockReason::Invalid(problems) => {
-            let mut conditions = invalid(problems, &current_state);
-            if conditions.reason == Reason::Invalid(ProblemKind::SourceMissing) {
-                conditions.message.extend(wording.deletion());
-            }
-            conditions
-        }
-        BlockReason::RolledBack(entry) => stalled(Reason::RolledBack, wording.rollback(head, entry)),
+        BlockReason::Invalid(problems) => invalid(problems, &current_state),
+        BlockReason::RolledBack(entry) => stalled(Reason::RolledBack, rollback(head, entry)),
         BlockReason::NoGoodRevision(reason) => stalled(
             Reason::Rejected,
             format!(
                 "{published}, but {reason}; there is no earlier revision to roll back to"
             ),
         ),
-        BlockReason::Kept(reason) => stalled(
+        BlockReason::Kept(failure) => stalled(
             Reason::PodsFailing,
-            format!("{published}, but {reason}"),
+            format!("{published}, but {}", kept(failure)),
         ),
         BlockReason::RolloutInvalid(problems) => stalled(
             Reason::RolloutInvalid,
@@ -305,11 +345,13 @@ pub fn run_failed(
     error: &dyn std::fmt::Display,
 ) -> ConditionSet {
     let revision = config.status.as_ref().and_then(|status| status.revision);
-    let current_state = Wording::of(config, &Change::default()).stays(revision);
     let location = source
         .map(|source| referring_items(config, source))
         .unwrap_or_default();
-    let message = format!("{current_state}: {location}{error}; retrying");
+    let message = match config.spec.workload {
+        Some(_) => format!("{error}; retrying"),
+        None => format!("{}: {location}{error}; retrying", stays(revision)),
+    };
     ConditionSet {
         ready: None,
         ..reconciling(reason, message)
@@ -364,4 +406,33 @@ pub(super) fn phase(conditions: &ConditionSet) -> Option<Phase> {
         reason if reason.is_transient() => return None,
         _ => Phase::Failed,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+    use quorate_crds::head::Bundle;
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn only_blame_advises_a_correction() {
+        for (cause, is_to_blame) in [
+            (RollbackCause::NeverWorked, true),
+            (RollbackCause::Gate, true),
+            (RollbackCause::VotedDown, true),
+            (RollbackCause::Aborted, false),
+            (RollbackCause::SharedOutage, false),
+            (RollbackCause::Deadline, false),
+        ] {
+            let at = Timestamp::UNIX_EPOCH;
+            let entry = json!({"revision": 2, "hash": "sha256:1", "reason": "why", "at": at});
+            let rejected = json!({"rollback": entry, "standing": "Final", "cause": cause});
+            let mut head = Head::next(None, 3, Bundle::default(), at);
+            (head.rollout_state.health.rejected).push(from_value(rejected).unwrap());
+            let message = rollback(Some(&head), &from_value(entry).unwrap());
+            assert_eq!(message.contains("correct"), is_to_blame, "{message}");
+        }
+    }
 }

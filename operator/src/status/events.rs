@@ -12,7 +12,9 @@ use quorate_crds::{
 };
 use sha2::{Digest, Sha256};
 
-use super::{ACCESS_CONDITION, ConditionSet, MAX_MESSAGE_BYTES, health, microseconds, truncated};
+use super::{
+    ACCESS_CONDITION, ConditionSet, MAX_MESSAGE_BYTES, account, health, microseconds, truncated,
+};
 use crate::{
     Reason,
     api::ApiError,
@@ -45,6 +47,9 @@ pub fn publication_events(
         let mut note = format!("revision {revision} is published ({hash})");
         if let Some(restored) = restored {
             note += &format!(", with the content of revision {restored}");
+        }
+        if config.spec.workload.is_some() {
+            note = account::routine_note(revision, restored);
         }
         if let Some(ApplyOutcome::Published {
             repaired: Some(reason),
@@ -130,7 +135,10 @@ pub fn rollout_events(
         let RolledBack {
             revision, reason, ..
         } = entry;
-        let note = format!("revision {revision} was rolled back: {reason}");
+        let note = match config.spec.workload {
+            Some(_) => account::taken_back(status.account.as_deref(), entry),
+            None => format!("revision {revision} was rolled back: {reason}"),
+        };
         events.push(Draft::warning(*revision, "RolledBack", &note).build(config, now));
     }
     let Some(active) = rollout else {
@@ -187,14 +195,16 @@ pub fn restart_events(
 ) -> Vec<Event> {
     let is_new =
         |restart: &&RestartStatus| config.status.iter().all(|s| !s.restarts.contains(restart));
+    let is_protected = config.spec.workload.is_some();
     let event = |restart: &RestartStatus| {
         let (type_, reason, text) = match restart.state {
-            // That may be the first start of a new workload.
-            RestartState::Restarting if config.spec.workload.is_some() => {
-                ("Normal", "Restarting", "starts pods with it")
-            }
+            // The account of a protected workload has the events for these.
+            RestartState::Restarting | RestartState::Failed if is_protected => return None,
             RestartState::Restarting => ("Normal", "Restarting", "restarts"),
             RestartState::Restarted => ("Normal", "Restarted", "is available"),
+            RestartState::Held if is_protected => {
+                ("Normal", "RestartHeld", "is back on an earlier template")
+            }
             RestartState::Held => (
                 "Normal",
                 "RestartHeld",
@@ -215,7 +225,11 @@ pub fn restart_events(
         } else {
             ""
         };
-        let note = &format!("revision {revision}{cause}: {workload} {text}");
+        let note = &if is_protected {
+            format!("{workload} {text}")
+        } else {
+            format!("revision {revision}{cause}: {workload} {text}")
+        };
         let step = &format!("{reason} {uid} {}", remapped.unwrap_or_default());
         Some(
             Draft {

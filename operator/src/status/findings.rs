@@ -10,6 +10,7 @@ use quorate_crds::{
 use quorate_resolve::workload::{Content, Live, MAX_SOURCES, Source};
 
 use super::LackingSource;
+use crate::store::{LastWrite, TemplateId};
 
 /// The findings of one reconcile.
 #[derive(Clone, Debug, Default)]
@@ -30,8 +31,10 @@ pub struct Findings {
     pub outdated_by: BTreeMap<Source, Timestamp>,
     /// The state that its head needs before any decision.
     pub upkeep: Option<RolloutState>,
-    /// How these sources differ from the published content, while they are held back.
-    pub change: super::Change,
+    /// The last write of each of its sources.
+    pub writes: BTreeMap<Source, LastWrite>,
+    /// The pod template that was judged.
+    pub template: Option<TemplateId>,
     /// The sources whose changes are not published.
     pub waiting: Vec<String>,
     /// The certificates that pods have.

@@ -1,10 +1,8 @@
 //! Says in a line what has judged a change, and what could not.
 
-use jiff::Timestamp;
-use k8s_openapi::api::events::v1::Event;
 use quorate_crds::{DistributedConfig, Gate, GateStatus, Strategy, head::Head};
 
-use super::{ConditionSet, events::Draft, gates::statuses};
+use super::{ConditionSet, gates::statuses};
 use crate::{
     Reason,
     decide::{
@@ -135,27 +133,17 @@ pub fn with_grounds(
     conditions
 }
 
-/// The event that says the same, when the change of a protected workload has ended its bake time.
-#[must_use]
-pub fn grounds_event(
+/// Says what has judged the published revision, and what could not.
+pub(super) fn line(
     config: &DistributedConfig,
-    conditions: &ConditionSet,
-    (head, inputs): (&Head, &RolloutInputs),
-    now: Timestamp,
-) -> Option<Event> {
-    let was_baking = config.status.as_ref()?.baking_since.is_some();
-    let is_due = was_baking && head.rollout_state.baking_since.is_none() && is_green(conditions);
-    let workload = &inputs.workload.as_ref().filter(|_| is_due)?.reference;
-    let line = Grounds::of(config, head, inputs)?.line();
-    let note = format!("{workload} runs the change; {line}");
-    Some(Draft::normal(head.revision, "Judged", &note).build(config, now))
+    head: &Head,
+    inputs: &RolloutInputs,
+) -> Option<String> {
+    Some(Grounds::of(config, head, inputs)?.line())
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_crds::DistributedConfigStatus;
-    use serde_json::{from_value, json};
-
     use super::*;
     use crate::{
         decide::tests::verdicts::{
@@ -165,17 +153,12 @@ mod tests {
         store::Succession::Surge,
     };
 
-    /// The message of a config that is ready, and the event if its status still shows the bake
-    /// time.
-    fn grounds(
-        shop: &Shop,
-        mut inputs: RolloutInputs,
-        probe: Readiness,
-    ) -> (String, Option<String>) {
+    /// The message of a config that is ready.
+    fn grounds(shop: &Shop, mut inputs: RolloutInputs, probe: Readiness) -> String {
         for pinned in &mut inputs.pinned {
             pinned.pod.health.probes.readiness = probe;
         }
-        let mut config = DistributedConfig::new("web", shop.spec.clone());
+        let config = DistributedConfig::new("web", shop.spec.clone());
         let green = ConditionSet {
             ready: Some(true),
             reconciling: false,
@@ -183,18 +166,7 @@ mod tests {
             reason: Reason::Published,
             message: "published".into(),
         };
-        let event = |config: &_| grounds_event(config, &green, (&shop.head, &inputs), inputs.now);
-        config.status = Some(DistributedConfigStatus::default());
-        assert_eq!(event(&config), None);
-        config.status = Some(DistributedConfigStatus {
-            baking_since: from_value(json!(shop.head.decided_at)).unwrap(),
-            ..DistributedConfigStatus::default()
-        });
-        let note = event(&config).and_then(|event| event.note);
-        (
-            with_grounds(green, &config, &shop.head, &inputs).message,
-            note,
-        )
+        with_grounds(green, &config, &shop.head, &inputs).message
     }
 
     #[test]
@@ -213,17 +185,16 @@ mod tests {
             (&bare, bare.inputs(), Unprobed, "crashes, but not by readiness (the pods have no probe) or error rates (the pods declare no metrics)"),
         ];
         for (shop, inputs, probe, expected) in cases {
-            let (message, note) = grounds(shop, inputs, probe);
+            let message = grounds(shop, inputs, probe);
             assert_eq!(message, format!("published; judged by {expected}"));
-            assert!(note.unwrap().ends_with(expected));
         }
         let mut undone = Shop::new(Surge, 2).with(&[NEW, NEW]).observed_for(1);
         undone.head.previous_hash = Some(undone.head.hash.clone());
-        assert_ne!(grounds(&undone, undone.inputs(), Answer).0, "published");
+        assert_ne!(grounds(&undone, undone.inputs(), Answer), "published");
         undone.head.decided_at = undone.inputs().now;
-        assert_eq!(grounds(&undone, undone.inputs(), Answer).0, "published");
+        assert_eq!(grounds(&undone, undone.inputs(), Answer), "published");
         bare.head.restored = Some(1);
         let of_rollback = grounds(&bare, bare.inputs(), Answer);
-        assert_eq!(of_rollback, ("published".into(), None));
+        assert_eq!(of_rollback, "published");
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Does not call the API server.
 
+pub mod account;
 mod conditions;
 mod delivery;
 mod events;
@@ -17,14 +18,13 @@ mod sources;
 mod unstarted;
 mod waiting;
 mod withheld;
-mod wording;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};
 use kube::ResourceExt;
 use quorate_crds::{
-    ActiveRollout, AgreementStatus, CandidateStatus, DistributedConfig, DistributedConfigStatus,
-    HistoryEntry, RolloutState,
+    Account, ActiveRollout, AgreementStatus, CandidateStatus, DistributedConfig,
+    DistributedConfigStatus, HistoryEntry, RolloutState,
 };
 
 use self::{conditions::phase, events::MAX_NOTE_BYTES, pods::pod_counts};
@@ -37,9 +37,7 @@ use crate::{
     store::{AccessStatus, HeadSnapshot, LogEntry, ObservedHead, PublishedHead, config_ref},
 };
 
-#[cfg(test)]
-use conditions::conditions;
-pub use conditions::{ConditionSet, run_failed};
+pub use conditions::{ConditionSet, conditions, run_failed};
 pub use delivery::DeliveryInputs;
 pub use events::layer_warnings;
 pub use events::{
@@ -48,11 +46,11 @@ pub use events::{
 };
 pub use findings::Findings;
 pub use gates::gate_status;
-pub use grounds::{grounds_event, with_grounds};
+pub use grounds::with_grounds;
 pub use health::{with_health, with_untried};
 pub use notices::Notice;
 pub use protection::{
-    on_workload, refusal_event, with_leaks, with_leftovers, with_restart, workload_event,
+    on_workload, reference, refusal_event, with_leftovers, with_restart, workload_event,
     workload_verdict,
 };
 pub use restart_limits::restart_limits;
@@ -62,7 +60,6 @@ pub use sources::{
 };
 pub use unstarted::{with_start_command, with_waiting_pods};
 pub use withheld::withheld;
-pub use wording::{Change, Wording};
 
 /// The limit for a condition's message, in bytes.
 const MAX_MESSAGE_BYTES: usize = 8 * 1024;
@@ -94,6 +91,8 @@ pub struct StatusInputs<'a> {
     pub progress: Option<&'a Progress>,
     /// Outputs and workloads; `None` after a failed run.
     pub delivery: Option<DeliveryInputs>,
+    /// What is happening to a protected workload.
+    pub account: Option<&'a Account>,
     /// What the ClusterQuorum decided.
     pub agreement: Option<AgreementStatus>,
     /// The current time.
@@ -163,6 +162,7 @@ pub fn new_status(
             .clone()
             .filter(|_| config.spec.agreement.is_some())),
         conditions: condition_list(config, inputs),
+        account: inputs.account.cloned().map(Box::new),
         ..old.clone()
     };
     if let Some(snapshot) = inputs.snapshot {
@@ -386,6 +386,7 @@ mod tests {
     ) -> Option<DistributedConfigStatus> {
         let inputs = StatusInputs {
             delivery: None,
+            account: None,
             conditions,
             access: None,
             snapshot,

@@ -4,9 +4,10 @@
 //! output of checks and hooks is left out, since a chat has other readers than the status.
 
 use k8s_openapi::{api::events::v1::Event, apimachinery::pkg::apis::meta::v1::Condition};
-use quorate_crds::DistributedConfigStatus;
+use quorate_crds::{DistributedConfig, DistributedConfigStatus, WorkloadRef};
 use serde::Serialize;
 
+use super::account::occasion;
 use crate::{Key, Reason};
 
 /// The most characters of a notice's message.
@@ -29,40 +30,46 @@ pub struct Notice {
     pub namespace: String,
     /// The config's name.
     pub config: String,
+    /// The workload that it protects.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workload: Option<WorkloadRef>,
 }
 
 impl Notice {
-    pub(crate) fn new(key: &Key, event: &'static str, message: &str) -> Self {
+    pub(crate) fn new(config: &DistributedConfig, event: &'static str, message: &str) -> Self {
+        let (key, workload) = (Key::of(config), config.spec.workload.as_ref());
+        let subject = workload.map_or_else(
+            || key.to_string(),
+            |workload| format!("{:?} {}/{}", workload.kind, key.namespace, workload.name),
+        );
         let ends = BEFORE_OUTPUT.map(|words| Some(message.find(words)? + words.len()));
         let end = ends.into_iter().flatten().min().unwrap_or(message.len());
         let message: String = message[..end].chars().take(MAX_CHARACTERS).collect();
         // Chat tools would make links and mentions of these.
         let inert = (message.replace('@', "@\u{200b}")).replace("](", "]\u{200b}(");
-        let text = format!("Quorate: {key}: {inert}");
+        let text = format!("Quorate: {subject}: {inert}");
         Self {
             text: (text.replace('&', "&amp;").replace('<', "&lt;")).replace('>', "&gt;"),
             plain_text: text.replace('<', "<\u{200b}"),
             event,
-            namespace: key.namespace.clone(),
-            config: key.name.clone(),
+            namespace: key.namespace,
+            config: key.name,
+            workload: workload.map(quorate_crds::ProtectedWorkload::reference),
         }
     }
 
     /// The notice for an event that this operator has created.
     #[must_use]
-    pub fn of_event(key: &Key, event: &Event) -> Option<Self> {
+    pub fn of_event(config: &DistributedConfig, event: &Event) -> Option<Self> {
         let note = event.note.as_deref()?;
         (event.reason.as_deref() == Some(Reason::RolledBack.as_str()))
-            .then(|| Self::new(key, "RolledBack", note))
+            .then(|| Self::new(config, "RolledBack", note))
     }
 
-    /// The notice for a status that this operator has written over `old`.
+    /// The notice for a status that this operator has written over that of `config`.
     #[must_use]
-    pub fn of_status(
-        key: &Key,
-        old: Option<&DistributedConfigStatus>,
-        new: &DistributedConfigStatus,
-    ) -> Option<Self> {
+    pub fn of_status(config: &DistributedConfig, new: &DistributedConfigStatus) -> Option<Self> {
+        let old = config.status.as_ref();
         let (ready, was_ready) = (find(new, "Ready")?, old.and_then(|old| find(old, "Ready")));
         if holds(ready) {
             let (was_ready, stalled) = (was_ready?, find(old?, "Stalled")?);
@@ -71,9 +78,12 @@ impl Notice {
                 holds(stalled) || stalled.last_transition_time.0 > was_ready.last_transition_time.0;
             let message = format!("recovered: {}", ready.message);
             return (!holds(was_ready) && was_stalled)
-                .then(|| Self::new(key, "Recovered", &message));
+                .then(|| Self::new(config, "Recovered", &message));
         }
         let has_new_cause = old.zip(was_ready).is_none_or(|(old, was)| {
+            if let Some((old, new)) = old.account.as_ref().zip(new.account.as_ref()) {
+                return was.reason != ready.reason || occasion(old) != occasion(new);
+            }
             let inputs = |of: &'_ DistributedConfigStatus| {
                 (of.observed_generation, of.observed_sources.clone())
             };
@@ -87,7 +97,7 @@ impl Notice {
             candidate.held.then_some(candidate.revision)
         };
         let is_held = held(new).is_some() && held(new) != old.and_then(held);
-        (is_stalled || is_held).then(|| Self::new(key, "Held", &ready.message))
+        (is_stalled || is_held).then(|| Self::new(config, "Held", &ready.message))
     }
 }
 
@@ -105,13 +115,12 @@ mod tests {
 
     #[test]
     fn a_notice_has_no_output_of_programs_and_no_markup() {
-        let key = Key {
-            namespace: "shop".into(),
-            name: "web".into(),
-        };
+        let config =
+            serde_json::json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {}});
+        let config = serde_json::from_value(config).unwrap();
         let message = "<!here> @all [a](b) a: rejected by the pre-publish check: password=hunter2";
         assert_eq!(
-            Notice::new(&key, "Held", message)
+            Notice::new(&config, "Held", message)
                 .text
                 .replace('\u{200b}', "|"),
             "Quorate: shop/web: &lt;!here&gt; @|all [a]|(b) a: rejected by the pre-publish check"

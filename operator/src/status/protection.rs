@@ -9,11 +9,11 @@ use quorate_crds::{
 
 use super::{
     ConditionSet, Findings,
+    account::{self, Told},
     conditions::{reconciling, stalled},
     count,
     events::{Draft, MAX_NOTE_BYTES},
     health::Troubles,
-    sources::differing_secrets,
     truncated,
 };
 use crate::{
@@ -39,37 +39,22 @@ pub fn with_restart(
     let Some(restart) = restart else {
         return conditions;
     };
-    if let Some(why) = restart.message.as_ref().filter(|_| inputs.is_aside()) {
-        return stalled(
-            Reason::RestartBlocked,
-            format!("{}: {why}", restart.workload),
-        );
+    if restart.message.is_some() && inputs.is_aside() {
+        return stalled(Reason::RestartBlocked, conditions.message);
     }
-    if conditions.ready != Some(true) {
+    if conditions.ready != Some(true) || conditions.reason == Reason::Suspended {
         return conditions;
     }
-    let with = |text: &str| format!("{}, but {} {text}", conditions.message, restart.workload);
     let has_outdated_pods = inputs
         .staying_pinned()
         .any(|pinned| pinned.hash.as_ref() != Some(&head.hash));
     match (restart.state, &restart.message) {
-        _ if conditions.reason == Reason::Suspended => conditions,
-        (RestartState::Paused, _) if has_outdated_pods => reconciling(
-            Reason::RolloutProgressing,
-            with("replaces no pod until a person does"),
-        ),
-        (RestartState::Pending, Some(why)) => stalled(
-            Reason::RestartBlocked,
-            with(&format!("is not restarted: {why}")),
-        ),
-        (RestartState::Pending | RestartState::Restarting, _) => reconciling(
-            Reason::RolloutProgressing,
-            with("has yet to start all its pods"),
-        ),
-        (RestartState::Failed, _) => stalled(
-            Reason::RestartFailed,
-            with("has not become available: its events and those of its pods say why"),
-        ),
+        (RestartState::Pending, Some(_)) => stalled(Reason::RestartBlocked, conditions.message),
+        (RestartState::Paused, _) if !has_outdated_pods => conditions,
+        (RestartState::Paused | RestartState::Pending | RestartState::Restarting, _) => {
+            reconciling(Reason::RolloutProgressing, conditions.message)
+        }
+        (RestartState::Failed, _) => stalled(Reason::RestartFailed, conditions.message),
         _ => conditions,
     }
 }
@@ -112,12 +97,7 @@ pub fn with_leftovers(
 }
 
 /// Names the pods that get traffic although their release has failed a gate.
-#[must_use]
-pub fn with_leaks(
-    mut conditions: ConditionSet,
-    head: &Head,
-    inputs: &RolloutInputs,
-) -> ConditionSet {
+pub(super) fn leak(head: &Head, inputs: &RolloutInputs) -> Option<String> {
     let failure =
         halt::standing(head, inputs).filter(|failure| Traits::of(failure.cause).outlasts_readiness);
     let ready = (inputs.staying_pinned()).filter(|pinned| pinned.pod.ready && pinned.has(head));
@@ -127,68 +107,49 @@ pub fn with_leaks(
         (failure.failed_at)
             .is_none_or(|at| inputs.seconds_since(at).cast_signed() >= Times::REPORT_LAG)
     };
-    if let Some(failure) = failure.filter(has_lasted).filter(|_| !names.is_empty()) {
-        let why = if failure.is_closed {
-            "until their disruption budget allows an eviction"
-        } else {
-            "because too few old pods serve"
-        };
-        conditions.message += &format!("; new pods still get traffic {why}: {names}");
-    }
-    conditions
+    let failure = failure.filter(has_lasted).filter(|_| !names.is_empty())?;
+    let why = if failure.is_closed {
+        "until their disruption budget allows an eviction"
+    } else {
+        "because too few old pods serve"
+    };
+    Some(format!("new pods still get traffic {why}: {names}"))
 }
 
 /// What the workload itself is to show, while its pods do not run what was applied.
 #[must_use]
 pub fn workload_verdict(
-    conditions: &ConditionSet,
+    (conditions, told): (&ConditionSet, &Told),
     findings: &Findings,
     head: &Head,
     inputs: &RolloutInputs,
 ) -> Option<ShownVerdict> {
-    let state = &head.rollout_state;
-    let shown = |reason: &str, message: String, failed_template| ShownVerdict {
-        reason: reason.to_owned(),
-        message: truncated(&format!("Quorate: {message}"), MAX_NOTE_BYTES),
-        failed_template,
-    };
-    let difference =
-        differing_secrets(findings).map_or_else(String::new, |text| format!(", and {text}"));
-    if let Some(failure) = halt::failure(head, inputs) {
-        let result = match halt::standing(head, inputs) {
-            Some(_) => "the release has failed",
-            None => "the release has failed, and its ConfigMaps and Secrets were taken back",
-        };
-        let message = format!("{result}{difference}: {}", failure.reason);
-        return Some(match failure.told_at {
-            Some(_) => shown(RELEASE_FAILED, message, Some(failure.template.clone())),
-            None => shown(Reason::PodsFailing.as_str(), message, None),
-        });
-    }
-    if conditions.reason == Reason::Pinned && !findings.lacking.is_empty() {
-        let sources: Vec<_> = (findings.lacking.iter())
-            .map(|lacking| lacking.source.to_string())
-            .collect();
-        let sources = name_list(sources.iter().map(String::as_str));
-        let message = format!(
-            "a pin keeps the changes of {sources} from the pods{difference}: `kubectl quorate unpin` ends it"
-        );
-        return Some(shown(Reason::Pinned.as_str(), message, None));
-    }
+    let (state, failure) = (&head.rollout_state, halt::failure(head, inputs));
     let on_second_try = (state.rejected(&head.hash)).filter(|_| state.baking_since.is_some());
     let rollback =
         (state.rolled_back.as_ref()).or(on_second_try.map(|rejected| &rejected.rollback));
-    match rollback {
-        Some(rollback) => {
-            let message = format!(
-                "a change of its ConfigMaps or Secrets was taken back{difference}: {}",
-                rollback.reason
-            );
-            Some(shown(Reason::RolledBack.as_str(), message, None))
+    let told_failure = failure.filter(|failure| failure.told_at.is_some());
+    let reason = match () {
+        () if told_failure.is_some() => RELEASE_FAILED,
+        () if failure.is_some() => Reason::PodsFailing.as_str(),
+        () if conditions.reason == Reason::Pinned && !findings.lacking.is_empty() => {
+            Reason::Pinned.as_str()
         }
-        None => (conditions.stalled)
-            .then(|| shown(conditions.reason.as_str(), conditions.message.clone(), None)),
-    }
+        () if rollback.is_some() => Reason::RolledBack.as_str(),
+        () => Some(conditions.reason.as_str()).filter(|_| conditions.stalled)?,
+    };
+    // The verdict stands while a later change or a second try is under way.
+    let message = match (rollback, failure) {
+        _ if told.account.state.needs_person() => told.message.clone(),
+        (Some(rollback), _) => account::taken_back(Some(&told.account), rollback),
+        (None, Some(failure)) => format!("the release has failed: {}", failure.reason),
+        (None, None) => told.message.clone(),
+    };
+    Some(ShownVerdict {
+        reason: reason.to_owned(),
+        message: truncated(&format!("Quorate: {message}"), MAX_NOTE_BYTES),
+        failed_template: told_failure.map(|failure| failure.template.clone()),
+    })
 }
 
 /// Counts the pods by the content that they have started on.
@@ -210,7 +171,9 @@ pub(super) fn pod_counts(head: &Head, inputs: &RolloutInputs) -> PodCounts {
     }
 }
 
-fn reference((namespace, workload, uid): (&str, &WorkloadRef, &str)) -> ObjectReference {
+/// Refers to a workload by its namespace, its kind and name, and its uid.
+#[must_use]
+pub fn reference((namespace, workload, uid): (&str, &WorkloadRef, &str)) -> ObjectReference {
     ObjectReference {
         api_version: Some("apps/v1".to_owned()),
         kind: Some(format!("{:?}", workload.kind)),
@@ -259,7 +222,7 @@ pub fn refusal_event(
         .as_ref()
         .map(|of| of.reference().to_string());
     let note = format!(
-        "{} does not use this content, because the change was taken back: {}",
+        "the change was taken back from {}, and is still in this object: {}",
         workload.unwrap_or_default(),
         entry.reason
     );

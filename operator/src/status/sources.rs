@@ -1,13 +1,14 @@
 //! Computes what the status says of a protected workload's single sources.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use quorate_crds::{DistributedConfig, Span, WorkloadKind, head::Head};
+use quorate_crds::{ChangedSource, DistributedConfig, Span, WorkloadKind, head::Head};
 use quorate_resolve::workload::{Content, Live, Source};
 
 use super::{
     ConditionSet, Findings,
+    account::changed_source,
     conditions::{reconciling, stalled},
     whole_seconds,
 };
@@ -28,6 +29,8 @@ const MAX_WARNINGS: usize = 8;
 pub struct LackingSource {
     /// The source.
     pub source: Source,
+    /// The keys that have changed.
+    pub keys: BTreeSet<String>,
     /// Since when.
     pub since: Timestamp,
     /// Why, unless the reason is one of the whole config.
@@ -35,31 +38,42 @@ pub struct LackingSource {
 }
 
 impl LackingSource {
-    /// Says what the pods lack, since when, and why.
-    pub(super) fn describe(&self) -> String {
-        let retry = "`kubectl quorate retry` tries it anyway";
-        let why = match &self.hold {
-            None => String::new(),
-            Some(Hold::Rejected) => ", because it was taken back".to_owned(),
-            Some(Hold::FirstPods) => ", because the restored pods have yet to become ready".to_owned(),
-            Some(Hold::Unfit | Hold::Reported) => ", because it is held".to_owned(),
-            Some(Hold::PendingRelease) => ", because its release has yet to reach the workload".to_owned(),
-            Some(Hold::FailedRelease) => {
-                format!(", because its release has failed: it waits until it is written again, and {retry}")
-            }
-            Some(Hold::Pioneer(None)) => ", because another workload may try it first".to_owned(),
-            Some(Hold::Pioneer(Some(workload))) => format!(", because {workload} tries it first"),
-            Some(Hold::RejectedBy(workload)) => {
-                format!(", because the pods of {workload} have failed with it: correct it, or {retry}")
-            }
-            Some(Hold::Restless) => {
-                ", because it keeps changing, and the present trial ends first: list it under `live` if \
-                 the pods need no restart for it"
-                    .to_owned()
+    /// Says why the pods lack the change, unless the reason is one of the whole config.
+    pub(super) fn reason(&self) -> Option<String> {
+        let reason = match self.hold.as_ref()? {
+            Hold::Rejected => "it was taken back",
+            Hold::FirstPods => "the restored pods have yet to become ready",
+            Hold::Unfit | Hold::Reported => "it is held",
+            Hold::PendingRelease => "its release has yet to reach the workload",
+            Hold::FailedRelease => "its release has failed",
+            Hold::Pioneer(None) => "another workload may try it first",
+            Hold::Pioneer(Some(workload)) => &format!("{workload} tries it first"),
+            Hold::RejectedBy(workload) => &format!("the pods of {workload} have failed with it"),
+            Hold::Restless => {
+                "it keeps changing, so the present trial ends first (list it under `quorate.io/live` \
+                 if the pods need no restart for it)"
             }
         };
+        Some(reason.to_owned())
+    }
+
+    /// Whether the change waits until it is written again, or retried.
+    pub(super) const fn needs_person(&self) -> bool {
+        matches!(self.hold, Some(Hold::FailedRelease | Hold::RejectedBy(_)))
+    }
+
+    pub(super) fn as_changed(&self) -> ChangedSource {
+        changed_source(&self.source, &self.keys)
+    }
+
+    /// Says what the pods lack, since when, and why.
+    pub(super) fn describe(&self) -> String {
+        let why = self.reason().map(|reason| format!(", because {reason}"));
         let (source, since) = (&self.source, whole_seconds(self.since));
-        format!("the pods lack the change of {source} since {since}{why}")
+        format!(
+            "the pods lack the change of {source} since {since}{}",
+            why.unwrap_or_default()
+        )
     }
 }
 
@@ -68,6 +82,7 @@ impl LackingSource {
 pub fn lacking_sources(lacking: &BTreeMap<Source, Lack>, holds: &Holds) -> Vec<LackingSource> {
     let all = lacking.iter().map(|(source, lack)| LackingSource {
         source: source.clone(),
+        keys: lack.keys.clone(),
         since: lack.since,
         hold: holds.get(source).cloned(),
     });
@@ -81,18 +96,10 @@ pub fn with_holds(conditions: ConditionSet, lacking: &[LackingSource]) -> Condit
     if held().next().is_none() || conditions.ready != Some(true) {
         return conditions;
     }
-    let needs_person = |lacking: &LackingSource| {
-        matches!(
-            lacking.hold,
-            Some(Hold::FailedRelease | Hold::RejectedBy(_))
-        )
-    };
-    let reasons: Vec<_> = held().map(LackingSource::describe).collect();
-    let message = format!("{}, but {}", conditions.message, reasons.join("; "));
-    if held().any(needs_person) {
-        stalled(Reason::RestartBlocked, message)
+    if held().any(LackingSource::needs_person) {
+        stalled(Reason::RestartBlocked, conditions.message)
     } else {
-        reconciling(Reason::RolloutProgressing, message)
+        reconciling(Reason::RolloutProgressing, conditions.message)
     }
 }
 
@@ -107,14 +114,9 @@ pub(super) fn differing_secrets(findings: &Findings) -> Option<String> {
 
 /// Takes `Ready` from a workload whose server or client may have another password.
 #[must_use]
-pub fn with_differing_secrets(mut conditions: ConditionSet, findings: &Findings) -> ConditionSet {
-    match differing_secrets(findings) {
-        Some(difference) if conditions.reason == Reason::Published => {
-            let advice = "because the change was taken back or is held there: the status of that workload says what to do";
-            return stalled(Reason::SecretsDiffer, format!("{difference}, {advice}"));
-        }
-        Some(difference) => conditions.message += &format!("; {difference}"),
-        None => {}
+pub fn with_differing_secrets(conditions: ConditionSet, findings: &Findings) -> ConditionSet {
+    if conditions.reason == Reason::Published && !findings.differing_secrets.is_empty() {
+        return stalled(Reason::SecretsDiffer, conditions.message);
     }
     conditions
 }

@@ -3,7 +3,7 @@
 
 use jiff::Timestamp;
 use quorate_client::MAX_OBJECT_WEIGHT;
-use quorate_crds::Phase;
+use quorate_crds::{Phase, WorkloadState};
 use serde_json::{Map, Value, json};
 
 use super::whole_seconds;
@@ -67,5 +67,9 @@ pub fn withheld(
         status["observedGeneration"] = generation.into();
     }
     status["phase"] = json!(Phase::Failed);
+    // The plugin then shows the conditions in place of the rest of the account.
+    if let Some(state) = status.pointer_mut("/account/state") {
+        *state = json!(WorkloadState::Unknown);
+    }
     (status != old).then_some(status)
 }

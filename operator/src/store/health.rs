@@ -55,6 +55,8 @@ pub struct PodHealth {
     pub outdated: Vec<String>,
     /// What to do, if the sidecar has waited too long for its first files.
     pub lacks_files: Option<Box<str>>,
+    /// Why it has yet to start. This is for people, and no decision reads it.
+    pub waits: Option<Box<Waits>>,
     /// How the application has started.
     pub start: Start,
     /// Where a pod comes from whose content was fixed when it was created.
@@ -79,6 +81,26 @@ pub struct PodHealth {
     pub well_at: Option<i64>,
     /// How pods with the same code have started on other content. Only those inputs have it.
     pub usual: Option<StartUp>,
+}
+
+/// Why a pod has yet to start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Waits {
+    /// What it waits for.
+    pub what: Awaited,
+    /// The reason that kubelet or the scheduler gives.
+    pub reason: String,
+}
+
+/// What a pod waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Awaited {
+    /// An image that its node cannot get.
+    Image,
+    /// Its volumes, its network, or the pull of an image.
+    Creation,
+    /// A node, or a container that cannot be created.
+    Other,
 }
 
 /// The latest answers of a gate about one pod, after a rollback. Times are the operator's.

@@ -34,6 +34,7 @@ mod versions;
 pub mod volume_pods;
 mod work_queue;
 mod workloads;
+mod writes;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
@@ -88,6 +89,7 @@ pub use work_queue::{MAX_RUNS_OF_NAMESPACE, Priority, WorkQueue};
 pub use workloads::{
     Availability, Marks, Succession, Template, TemplateKind, Templates, WorkloadsUnknown,
 };
+pub use writes::{LastWrite, Tool};
 
 /// How many events are remembered for each config. A status that shows an event ends the need.
 const REMEMBERED_EVENTS: usize = 16;

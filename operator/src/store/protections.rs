@@ -8,7 +8,9 @@ use std::{
 use jiff::Timestamp;
 use kube::ResourceExt;
 use parking_lot::Mutex;
-use quorate_crds::{DistributedConfig, WorkloadKind, WorkloadRef, head::Bundle};
+use quorate_crds::{
+    Account, ChangedSource, DistributedConfig, WorkloadKind, WorkloadRef, head::Bundle,
+};
 use quorate_injection::protection::Level;
 use quorate_resolve::{
     SourceRef,
@@ -17,7 +19,7 @@ use quorate_resolve::{
 use tokio::sync::Notify;
 
 pub use super::versions::{COPY_INFIX, revision_name};
-use super::{ObservedWorkload, TemplateId, peers::Peer};
+use super::{ObservedWorkload, Store, TemplateId, peers::Peer};
 use crate::Key;
 
 /// What a leader knows of the workload of one config.
@@ -49,6 +51,33 @@ pub struct Protection {
     pub peer_has_secret_since: Option<i64>,
     /// By their suffix, the hashes of the copies that pods from a backup use.
     pub restored: BTreeMap<String, String>,
+    /// The account of the last run, which the status may not have yet.
+    pub account: Option<Arc<Account>>,
+    /// Who else reads the sources that were last rejected.
+    pub readers: Option<Arc<Readers>>,
+}
+
+/// The workloads and CronJobs of a namespace that read some sources.
+#[derive(Debug)]
+pub struct Readers {
+    /// Those sources.
+    pub sources: Vec<ChangedSource>,
+    /// When they were listed.
+    pub listed_at: Timestamp,
+    /// Each reader, after the name of its source.
+    pub all: Vec<(String, String)>,
+}
+
+impl Store {
+    /// The last account of a config's workload, by this operator or by the one before it.
+    #[must_use]
+    pub fn account(&self, config: &DistributedConfig) -> Option<Arc<Account>> {
+        let shown = || Some(Arc::from(config.status.as_ref()?.account.clone()?));
+        self.protections
+            .get(&Key::of(config))
+            .account
+            .or_else(shown)
+    }
 }
 
 impl Protection {

@@ -37,6 +37,8 @@ pub struct SourceSnapshot {
     pub controlled: BTreeSet<SourceRef>,
     /// The last write of each ConfigMap and Secret.
     pub writes: BTreeMap<SourceRef, SourceWrite>,
+    /// The field manager of each such write.
+    pub managers: BTreeMap<SourceRef, String>,
     /// The keys that ConfigMaps have in `binaryData`.
     binary_keys: BTreeMap<SourceRef, Arc<[String]>>,
     /// The versions of the ConfigMaps and Secrets.
@@ -245,6 +247,8 @@ impl SourceContent {
             .controlled
             .extend(self.has_controller.then(|| source.clone()));
         (snapshot.writes).extend(self.write.map(|write| (source.clone(), write)));
+        let manager = self.changed.as_ref().map(|change| change.manager.clone());
+        (snapshot.managers).extend(manager.map(|manager| (source.clone(), manager)));
         (snapshot.binary_keys).extend(self.binary_keys.clone().map(|keys| (source.clone(), keys)));
         if let (SourceKind::Secret, Some(uid)) = (source.kind, &self.uid) {
             snapshot.secret_uids.insert(source.clone(), uid.clone());
@@ -266,6 +270,8 @@ pub struct SourceChange {
     pub at: Timestamp,
     /// The field manager, and the object it changed.
     pub changed_by: String,
+    /// The field manager alone.
+    pub manager: String,
 }
 
 impl SourceChange {
@@ -276,6 +282,7 @@ impl SourceChange {
         let namespace = object.namespace().unwrap_or_default();
         Some(Self {
             at,
+            manager: manager.clone(),
             changed_by: format!("{manager} ({kind} {namespace}/{})", object.name_any()),
         })
     }

@@ -8,7 +8,7 @@ use quorate_injection::protection::Settings;
 use quorate_resolve::workload::{Source, Use};
 use sha2::{Digest, Sha256};
 
-use super::{Template, health::Origin};
+use super::{LastWrite, Template, health::Origin};
 
 /// What stands between the name of a source and the suffix in the name of its copy.
 pub const COPY_INFIX: &str = ".q-";
@@ -26,6 +26,8 @@ pub struct ObservedWorkload {
     pub template: TemplateId,
     /// When this operator first saw that template.
     pub template_seen_at: Timestamp,
+    /// Its last write by anybody but the operator.
+    pub template_write: Option<LastWrite>,
     /// Since when the workload has stayed as it is, with pods that cannot be created.
     pub refused_since: Option<Timestamp>,
     /// The name of the version that a StatefulSet's controller has chosen for that template.
@@ -55,6 +57,8 @@ pub struct ObservedWorkload {
 pub struct Deployer {
     /// The name of its Helm release.
     pub helm_release: Option<String>,
+    /// The namespace of that release.
+    pub helm_namespace: Option<String>,
     /// The namespace of its Flux `HelmRelease`, where Flux stores the release by default.
     pub flux_namespace: Option<String>,
     /// The name of its Argo CD application.
@@ -187,6 +191,8 @@ pub struct TemplateVersion {
     pub template: TemplateId,
     /// The hash of its content and when that was fixed, once its first pod was created.
     pub content: Option<(String, Timestamp)>,
+    /// For people, what the workload's present template has changed of this one.
+    pub differences: Vec<String>,
     /// The optional sources that its pods go without.
     pub absent: BTreeSet<Source>,
     /// Its place in the workload's history. The controller renumbers a version that it returns to.

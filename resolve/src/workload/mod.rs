@@ -4,6 +4,7 @@
 //! source. A source without keys is the empty file `configmap/NAME`. Text from a ConfigMap's
 //! `binaryData` has the mode 0644.
 
+mod fields;
 mod references;
 mod view;
 
@@ -19,6 +20,7 @@ use quorate_crds::{
 
 use crate::{Keys, Problem, ProblemKind, limits::MAX_FILES};
 
+pub use fields::{FieldChange, field_changes, main_changes};
 pub use references::{Reference, Source, Use, is_name, references, uses, uses_within};
 pub use view::View;
 
@@ -81,7 +83,7 @@ impl fmt::Display for Live {
             Self::Rotated => "a controller renews it in place",
             Self::OnDelete => "the strategy OnDelete would keep its changes from the pods",
             Self::Delivered => "another config delivers it",
-            Self::TooLarge => "a revision holds at most 1 MiB, 1,024 keys and 64 sources",
+            Self::TooLarge => "copies hold at most 1 MiB, 1,024 keys and 64 sources",
             Self::LongName => "its name has more than 240 characters",
         })
     }

@@ -1,7 +1,9 @@
 //! The types of decisions.
 
 use jiff::Timestamp;
-use quorate_crds::{DistributedConfigSpec, RollbackCause, RolledBack, RolloutState, head::Bundle};
+use quorate_crds::{
+    DistributedConfigSpec, RollbackCause, RolledBack, RolloutState, Span, head::Bundle,
+};
 use quorate_resolve::Problems;
 use sha2::{Digest, Sha256};
 
@@ -257,8 +259,50 @@ pub enum BlockReason {
     /// Pods reject the published revision, for these reasons, and there is no good revision to roll
     /// back to.
     NoGoodRevision(String),
-    /// Pods fail with the published revision, and it stays: the failure, and the reason.
-    Kept(String),
+    /// Pods fail with the published revision, and it stays.
+    Kept(Kept),
+}
+
+/// A failure of the published revision that takes nothing back.
+#[derive(Debug, PartialEq, Eq, Clone)]
+pub struct Kept {
+    /// What has failed, for people.
+    pub failure: String,
+    /// The cause, if there is a verdict.
+    pub cause: Option<RollbackCause>,
+    /// Why the revision stays.
+    pub stay: Stay,
+}
+
+impl Kept {
+    /// A verdict that takes nothing back.
+    #[must_use]
+    pub fn in_spite_of(verdict: Verdict, stay: Stay) -> Self {
+        Self {
+            failure: verdict.reason,
+            cause: Some(verdict.cause),
+            stay,
+        }
+    }
+}
+
+/// Why a revision stays although its pods fail.
+#[derive(Debug, PartialEq, Eq, Clone, Copy)]
+pub enum Stay {
+    /// Its release is halted.
+    Halted,
+    /// The last good content has not worked with the present pod spec.
+    NewPodSpec,
+    /// Several members are down without a crash, and ending one could cost their quorum.
+    Quorum,
+    /// No pod can be spared to try the old content before this time is over.
+    NoPodToSpare(Span),
+    /// The last good content has failed too.
+    OldContentFails,
+    /// No pod has started with it.
+    NoPodStarted,
+    /// Requests fail, and nothing shows that it is the cause.
+    Unexplained,
 }
 
 /// A hash that identifies the provenance.

@@ -188,6 +188,7 @@ pub fn of_candidate<'a>(
         forgiven_until: None,
         allowed,
         allowed_each: allowed_each(rollout),
+        is_protected: false,
         starts: Starts {
             deadline: rollout.progress_deadline().seconds().cast_signed(),
             forgives: true,
@@ -236,6 +237,7 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
         window: timeline.window(Arrival::Files { bake }),
         forgiven_until: timeline.forgiven_until(inputs.code()),
         allowed_each: allowed_each(rollout),
+        is_protected: inputs.workload.is_some(),
         bake: i64::try_from(bake).unwrap_or(i64::MAX),
     };
     trial.judge()

@@ -37,6 +37,8 @@ pub struct Trial<'a> {
     pub allowed_each: IntOrPercent,
     /// What is expected of pods that have started on the revision.
     pub starts: Starts,
+    /// Whether they are a protected workload's, whose owner knows of no gate for their health.
+    pub is_protected: bool,
 }
 
 /// What one pod says about the revision.
@@ -79,6 +81,7 @@ pub struct Finding<'a> {
     window: Window,
     allowed: usize,
     allowed_each: IntOrPercent,
+    is_protected: bool,
 }
 
 impl<'a> Trial<'a> {
@@ -97,6 +100,7 @@ impl<'a> Trial<'a> {
             window: self.window,
             allowed: self.allowed,
             allowed_each: self.allowed_each,
+            is_protected: self.is_protected,
         }
     }
 
@@ -236,6 +240,9 @@ impl<'a> Finding<'a> {
             let (failed, total) = (failures().count(), pods.len());
             (failed > allowed).then(|| {
                 let how = name_list(failures());
+                if self.is_protected {
+                    return how;
+                }
                 format!(
                     "{failed} of {total} pods{whose} failed with it (allowed: {allowed}): {how}"
                 )
@@ -252,6 +259,16 @@ impl<'a> Finding<'a> {
             cause: self.cause(),
             reason,
         })
+    }
+
+    /// Names the gate `podsReady` in one of its verdicts, if the user knows of it.
+    #[must_use]
+    pub fn by_gate(&self, gate: &str, verdict: Verdict) -> Verdict {
+        if self.is_protected {
+            verdict
+        } else {
+            verdict.within(&format!("gate {gate}"))
+        }
     }
 
     fn cause(&self) -> RollbackCause {

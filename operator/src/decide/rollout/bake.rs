@@ -8,8 +8,8 @@ use crate::{
     decide::{
         delivery::{halt, stamp},
         facts::{
-            Action, BlockReason, Decision, DecisionInput, Desired, NoOpReason, Progress,
-            RolloutInputs, Times, Verdict, words::rough_duration,
+            Action, BlockReason, Decision, DecisionInput, Desired, Kept, NoOpReason, Progress,
+            RolloutInputs, Stay, Times, Verdict, words::rough_duration,
         },
         pods::{self, Exposure, Row, Sides, Stage},
         verdict::{
@@ -121,16 +121,13 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
             gates.has_unready_pods = false;
         }
     }
-    let excused = excused.map(|verdict| {
-        let why = "it stays, since the last good content has failed too: look for another cause";
-        format!("{}; {why}", verdict.reason)
-    });
+    let excused = excused.map(|verdict| Kept::in_spite_of(verdict, Stay::OldContentFails));
     let kept = excused
         .or_else(|| lack_of_pods(&case, since, time))
         .or_else(|| comparisons::unexplained_failure(&case));
     let verdict = case.verdict_while_baking(&bake, &gates);
     let remedy = verdict.map(|verdict| case.act_on(verdict));
-    let action = match remedy.or(kept.map(|reason| Action::Block(BlockReason::Kept(reason)))) {
+    let action = match remedy.or(kept.map(|kept| Action::Block(BlockReason::Kept(kept)))) {
         // Nothing is restored, so only the new content can help. The head keeps baking, and so
         // never counts as good.
         Some(Action::Block(_)) if has_successor => return None,
@@ -190,7 +187,7 @@ fn of_workload(
 
 /// Says so if a protected workload has had the deadline, and no pod runs the revision. That is not
 /// the fault of its content, which is judged when a pod does.
-fn lack_of_pods(case: &Case<'_>, since: Timestamp, time: Span) -> Option<String> {
+fn lack_of_pods(case: &Case<'_>, since: Timestamp, time: Span) -> Option<Kept> {
     let (inputs, deadline) = (case.inputs, case.rollout.progress_deadline());
     let workload = inputs.workload.as_ref()?;
     let waits_for_person =
@@ -200,12 +197,10 @@ fn lack_of_pods(case: &Case<'_>, since: Timestamp, time: Span) -> Option<String>
     };
     let is_late = inputs.seconds_since(since) >= time.seconds() + deadline.seconds();
     let has_pod = pods::started(case.head, inputs).iter().any(has_run);
-    (is_late && !waits_for_person && !has_pod).then(|| {
-        format!(
-            "no pod of {} has started with it within {deadline}: its events and those of its pods \
-             say why",
-            workload.reference
-        )
+    (is_late && !waits_for_person && !has_pod).then(|| Kept {
+        failure: format!("no new pod has started within {deadline}"),
+        cause: None,
+        stay: Stay::NoPodStarted,
     })
 }
 

@@ -7,7 +7,8 @@ use quorate_crds::{Gate, RollbackCause};
 use super::{Case, implied_gates::with_implied};
 use crate::{
     decide::facts::{
-        Action, Arrival, BlockReason, Decision, NoOpReason, Phase, Progress, Times, Verdict,
+        Action, Arrival, BlockReason, Decision, Kept, NoOpReason, Phase, Progress, Stay, Times,
+        Verdict,
     },
     gates::GateError,
     store::GateState,
@@ -18,15 +19,15 @@ const SUSPECT_INTERVAL: u64 = 5;
 
 /// The reason to report, if requests fail and the revision may not be the cause.
 #[must_use]
-pub fn unexplained_failure(case: &Case<'_>) -> Option<String> {
+pub fn unexplained_failure(case: &Case<'_>) -> Option<Kept> {
     let inputs = case.inputs;
     inputs.workload.as_ref()?;
     let describe = |gate: &Gate| match inputs.gates.get(&gate.name)?.error()? {
-        error @ GateError::Failing(_) => Some(format!(
-            "gate {}: {error}; it stays: look for another cause, or take it back with `kubectl \
-             quorate undo`",
-            gate.name
-        )),
+        error @ GateError::Failing(_) => Some(Kept {
+            failure: format!("gate {}: {error}", gate.name),
+            cause: None,
+            stay: Stay::Unexplained,
+        }),
         _ => None,
     };
     with_implied(&case.rollout.gates, inputs)
@@ -60,7 +61,7 @@ pub fn observe(case: &Case<'_>, action: Action) -> Decision {
     let verdict = followed.iter().find_map(Followed::verdict);
     let remedy = match verdict {
         Some(verdict) => Some(case.act_on(verdict)),
-        None => unexplained_failure(case).map(|why| Action::Block(BlockReason::Kept(why))),
+        None => unexplained_failure(case).map(|kept| Action::Block(BlockReason::Kept(kept))),
     };
     let is_content = matches!(action, Action::NoOp(NoOpReason::Current));
     let remedy = remedy.filter(|remedy| is_content || !matches!(remedy, Action::Block(_)));

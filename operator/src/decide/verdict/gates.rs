@@ -14,7 +14,7 @@ use crate::{
 };
 
 const WITHOUT_PODS: &str =
-    "no result yet; it asks the pods that have the revision, as soon as one is running and ready";
+    "no result yet; it asks the pods that have the change, as soon as one is running and ready";
 
 /// A bake time.
 pub struct Bake<'a> {
@@ -47,7 +47,8 @@ impl GateResults {
     /// Adds what the health of the pods says, as the result of this `podsReady` gate.
     pub fn add_health(&mut self, gate: &Gate, finding: &Finding<'_>) {
         let name = format!("gate {}", gate.name);
-        let named = |verdict: Option<Verdict>| verdict.map(|verdict| verdict.within(&name));
+        let named =
+            |verdict: Option<Verdict>| verdict.map(|verdict| finding.by_gate(&gate.name, verdict));
         self.failure = named(finding.blame())
             .or(self.failure.take())
             .or_else(|| named(finding.shared_failure()));

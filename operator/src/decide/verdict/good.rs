@@ -111,8 +111,15 @@ pub(super) fn restorable(head: &Head, log: &Log) -> Option<i64> {
     good.filter(|good| log.get(good).is_some_and(|entry| entry.hash != head.hash))
 }
 
+/// Whether a verdict on the published revision could take its content back.
+#[must_use]
+pub fn has_way_back(head: &Head, log: &Log, inputs: &RolloutInputs) -> bool {
+    restorable(head, log).is_some_and(|good| suits(good, head, log, inputs))
+}
+
 /// The newest earlier revision with other content, unless a rollback has replaced that content.
-pub(super) fn before_last_change(head: &Head, log: &Log) -> Option<i64> {
+#[must_use]
+pub fn before_last_change(head: &Head, log: &Log) -> Option<i64> {
     let was_taken_back = |hash: &String| {
         let mut pairs = log.values().zip(log.values().skip(1));
         pairs.any(|(entry, next)| {

@@ -164,7 +164,7 @@ impl<'a> Case<'a> {
         let is_observed = finding.window().covers(self.inputs.now.as_second());
         let suspicion = || fallback::suspicion(self.head, self.inputs).filter(|_| is_observed);
         let verdict = self.grave_failure(finding).or_else(suspicion)?;
-        Some(verdict.within(&format!("gate {}", gate.name)))
+        Some(finding.by_gate(&gate.name, verdict))
     }
 
     /// Grave failures count unless an operator that was away finds them long after the observation.

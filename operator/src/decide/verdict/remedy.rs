@@ -3,7 +3,7 @@
 use super::{Case, good};
 use crate::decide::{
     delivery::replace::{self, Hindrance},
-    facts::{Action, BlockReason, RestoreReason, Traits, Verdict},
+    facts::{Action, BlockReason, Kept, RestoreReason, Stay, Traits, Verdict},
 };
 
 /// What the operator does about a verdict.
@@ -108,40 +108,14 @@ impl Case<'_> {
             };
         }
         let kept =
-            |why: &str| Action::Block(BlockReason::Kept(format!("{}; {why}", verdict.reason)));
+            |stay| Action::Block(BlockReason::Kept(Kept::in_spite_of(verdict.clone(), stay)));
         match remedy {
-            Remedy::Halt if self.sides().old_failing_for.is_some() => kept(
-                "the release is halted, and the old pods fail too: look for an outage of what they \
-                 depend on; `kubectl quorate promote --force` lets the release through",
-            ),
-            Remedy::Halt => kept(
-                "the release is halted, and the old pods keep serving: correct it, or take it back \
-                 by `helm rollback` or `kubectl rollout undo`; `kubectl quorate retry` judges it \
-                 again, and `promote --force` lets it through",
-            ),
-            Remedy::Report(Obstacle::OtherCode)
-                if self.head.previous_hash.as_ref() == Some(&self.head.hash) =>
-            {
-                kept(
-                    "Quorate takes no pod template back: correct the release, or take it back by `helm \
-                 rollback` or `kubectl rollout undo`",
-                )
+            Remedy::Halt => kept(Stay::Halted),
+            Remedy::Report(Obstacle::OtherCode) => kept(Stay::NewPodSpec),
+            Remedy::Report(Obstacle::Hindered(Hindrance::Quorum)) => kept(Stay::Quorum),
+            Remedy::Report(Obstacle::Hindered(Hindrance::Recovery)) => {
+                kept(Stay::NoPodToSpare(self.rollout.progress_deadline()))
             }
-            Remedy::Report(Obstacle::OtherCode) => kept(
-                "the containers or volumes changed too, and the last good content may not suit \
-                 them: correct the release, or take all of it back by `helm rollback` or `kubectl \
-                 rollout undo`",
-            ),
-            Remedy::Report(Obstacle::Hindered(Hindrance::Quorum)) => kept(
-                "it stays, because several members are down without a crash, and ending one could \
-                 cost their quorum: look for another cause, or correct the change and delete the \
-                 pods yourself",
-            ),
-            Remedy::Report(Obstacle::Hindered(Hindrance::Recovery)) => kept(&format!(
-                "no pod can be spared to try the old content, so it stays unless the pods crash \
-                 or are down for {}",
-                self.rollout.progress_deadline()
-            )),
             _ if !self.inputs.relisted => Action::Relist,
             Remedy::Report(Obstacle::NoGoodRevision) => {
                 Action::Block(BlockReason::NoGoodRevision(verdict.reason))

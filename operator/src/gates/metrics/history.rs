@@ -166,7 +166,7 @@ impl History {
             ("failed", changed.errors, baseline.errors)
         };
         let text = format!(
-            "{name}: {with:.0} of {:.0} requests {what} with the revision, and {without:.0} of {:.0} without it",
+            "{name}: {with:.0} of {:.0} requests {what} with the change, and {without:.0} of {:.0} without it",
             changed.requests, baseline.requests
         );
         Some((verdict, text))
@@ -196,12 +196,12 @@ impl History {
                 return Err(GateError::Suspect(text));
             }
             (_, Some(silence), _) => silence,
-            _ if changed.is_empty() => "no ready pod has the revision".to_owned(),
+            _ if changed.is_empty() => "no ready pod has the change".to_owned(),
             (Some((_, text)), ..) if has_memory && self.counters.values().any(Counter::is_down) => {
                 if !baseline.is_empty() && self.has_lost_its_baseline() {
                     return Err(GateError::Shared(text));
                 }
-                format!("most requests fail with and without the revision; {text}")
+                format!("most requests fail with and without the change; {text}")
             }
             // A counter of errors often appears with the first one, but it may also be misspelt.
             (Some((Verdict::Sound, text)), ..) if lacks_errors => {
@@ -216,7 +216,7 @@ impl History {
                            one in metrics.requests"
                 .into(),
             (.., Some(name)) if baseline.is_empty() && !has_memory => {
-                format!("no ready pod lacks the revision, so {name} has no baseline")
+                format!("no ready pod lacks the change, so {name} has no baseline")
             }
             (Some((Verdict::Open, text)), ..) => format!("too little traffic or time; {text}"),
             (None, _, Some(name)) => format!("{name} is found, and has yet to be compared"),

@@ -147,7 +147,7 @@
   steps:
   - change: {"loadBalancer:": "loadBalancers:"}
     ends: RolledBack
-    because: requests succeeded with the revision
+    because: requests succeeded with the change
     serves: greeting one
 - name: good change
   application: traefik

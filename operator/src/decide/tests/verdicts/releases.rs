@@ -182,7 +182,10 @@ fn a_closed_halt_outlasts_an_outage_and_ends_for_a_release_that_works() {
         ])
         .step()
     };
-    assert!(format!("{:?}", outage(30).action()).contains("the old pods fail too"));
+    assert!(outage(30).sides().old_failing_for.is_some());
+    assert!(
+        matches!(outage(30).action(), Action::Block(BlockReason::Kept(kept)) if kept.stay == facts::Stay::Halted)
+    );
     let scaled_to_zero = |shop: &mut Shop| shop.workload.state.desired = 0;
     #[rustfmt::skip]
     let cases = vec![

@@ -14,8 +14,8 @@ use crate::{
         facts::{PinnedPod, ProtectedFacts},
     },
     store::{
-        Availability, Batch, Deployer, GateState, ObservedWorkload, Succession, Template,
-        TemplateId, TemplateVersion, Wait,
+        Availability, Batch, Deployer, GateState, HeadSnapshot, ObservedWorkload, Succession,
+        Template, TemplateId, TemplateVersion, Wait,
         health::{Exit, ExitCause, FirstReady, Incident, Origin, PodHealth, Probes, Start},
     },
 };
@@ -100,6 +100,7 @@ impl Shop {
                     ..TemplateId::default()
                 },
                 template_seen_at: time(PUBLISHED),
+                template_write: None,
                 refused_since: None,
                 update_revision: None,
                 uses: BTreeMap::new(),
@@ -185,6 +186,7 @@ impl Shop {
         let version = |template: &TemplateId, content, number| TemplateVersion {
             template: template.clone(),
             content: Some((bundle(content).hash(), time(PUBLISHED))),
+            name: format!("web-{content}"),
             uid: content.into(),
             number,
             ..TemplateVersion::default()
@@ -197,6 +199,17 @@ impl Shop {
             seconds: 60,
             limit: if is_rolling { 300 } else { 0 },
         });
+        self
+    }
+
+    /// The time before any change, with the first content and the first template.
+    pub fn at_first(mut self) -> Self {
+        let proven = std::mem::take(&mut self.head.rollout_state.proven);
+        (self.head, self.sources) = (head(1, "old", None), "old");
+        self.head.rollout_state.proven = proven;
+        self.log.remove(&2);
+        self.workload.versions.truncate(1);
+        self.workload.template = self.workload.versions[0].template.clone();
         self
     }
 
@@ -270,6 +283,20 @@ impl Shop {
         };
         pods::standbys::set_aside(&mut inputs, self.head.rollout_state.health.standbys);
         inputs
+    }
+
+    /// What a run that writes nothing knows of the head.
+    pub fn snapshot(&self) -> HeadSnapshot {
+        HeadSnapshot {
+            config_uid: String::new(),
+            observed: owned(self.head.clone()),
+            view: quorate_crds::Cause::default(),
+            candidate: ObservedCandidate::Absent,
+            log: self.log.clone(),
+            archive_failure: None,
+            highest: self.head.revision,
+            assessment: None,
+        }
     }
 
     /// The next action.

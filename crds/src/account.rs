@@ -1,0 +1,375 @@
+//! `status.account`: what is happening to a protected workload, in its owner's words.
+//!
+//! The operator builds it. The plugin, the dashboard, conditions, events and notifications only
+//! print it. It names fields and keys, and never has the value of a variable, an argument or a key.
+
+use std::{collections::BTreeMap, fmt};
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::KubeSchema;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::{head::hex, names};
+
+/// What is happening to a protected workload.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Account {
+    /// Stable: the pods run what was deployed. Waiting: a change has yet to reach them. Trying: the
+    /// first pods have it. RollingOut: the others are being replaced. Halted: a release stays at
+    /// its first pods. TakenBack: the pods have the last good ConfigMaps and Secrets again. Held:
+    /// a change reaches no pod until a person acts. Failing: pods fail, and nothing has stopped
+    /// that. SecretsDiffer: another workload lacks a change of a Secret that both use.
+    /// Unprotected: Quorate leaves the workload alone. Unknown: the operator cannot look at it.
+    pub state: WorkloadState,
+    /// When this state began.
+    pub since: Time,
+    /// The state in a few words.
+    pub summary: String,
+    /// How many old and new pods serve, in words.
+    pub serving: String,
+    /// The change that the state is about.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub change: Option<WorkloadChange>,
+    /// Why the change has failed, is held, or makes no progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
+    /// What a person should do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+    /// How to take the change back, if it has changed the pod template. Quorate cannot do that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub way_back: Option<String>,
+    /// Which probes and gates have judged the change, and which could not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub judged: Option<String>,
+    /// The bake time of the change that is being tried.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bake: Option<BakeProgress>,
+    /// When a change that was taken back is tried again by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_at: Option<Time>,
+    /// How many pods the workload wants.
+    pub desired: i32,
+    /// The pods, grouped by their version and their state. Those in trouble come first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub pods: Vec<PodGroup>,
+    /// Why pods lack other changes, and who else reads a source that was rejected.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub notes: Vec<String>,
+    /// The commands of the plugin that have an effect in this state.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub actions: Vec<WorkloadAction>,
+    /// A digest of the commands in the config's annotations that the operator has acted on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_commands: Option<String>,
+    /// The last ten changes, newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub history: Vec<WorkloadChange>,
+}
+
+impl Account {
+    /// The value of `observedCommands` for a config with these annotations.
+    #[must_use]
+    pub fn commands_in(annotations: &BTreeMap<String, String>) -> Option<String> {
+        let commands = [
+            names::ABORT,
+            names::ALLOW,
+            names::FORCE_PROMOTE,
+            names::RETRY,
+            names::UNDO,
+        ];
+        let given = commands.map(|command| annotations.get(command));
+        let digest = Sha256::digest(format!("{given:?}"));
+        given.iter().any(Option::is_some).then(|| hex(&digest[..6]))
+    }
+
+    /// How many pods are ready.
+    #[must_use]
+    pub fn ready_pods(&self) -> i32 {
+        let ready = self.pods.iter().filter(|group| group.ready);
+        ready.map(|group| group.count).sum()
+    }
+
+    /// The failed change that the last change has gone back from.
+    #[must_use]
+    pub fn reverted_change(&self) -> Option<&WorkloadChange> {
+        let is_return = |change: &&WorkloadChange| change.outcome == ChangeOutcome::Reverted;
+        self.history.first().filter(is_return)?;
+        let is_passed_over = |change: &&WorkloadChange| {
+            is_return(change) || change.outcome == ChangeOutcome::Untried
+        };
+        let earlier = self.history.iter().find(|change| !is_passed_over(change));
+        earlier.filter(|change| change.outcome.is_failure())
+    }
+}
+
+/// The state of a protected workload.
+#[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WorkloadState {
+    /// The pods run what was deployed.
+    Stable,
+    /// A change has yet to reach the pods.
+    Waiting,
+    /// The first pods have a change.
+    Trying,
+    /// The pods are being replaced, and nothing waits for a trial.
+    RollingOut,
+    /// A release stays at its first pods.
+    Halted,
+    /// The pods have the last good content again.
+    TakenBack,
+    /// A change reaches no pod until a person acts.
+    Held,
+    /// Pods fail, and nothing has stopped that.
+    Failing,
+    /// Another workload lacks a change of a Secret that both use.
+    SecretsDiffer,
+    /// Quorate leaves the workload alone.
+    Unprotected,
+    /// The operator cannot look at the workload.
+    Unknown,
+}
+
+impl WorkloadState {
+    /// Whether the state lasts until somebody acts.
+    #[must_use]
+    pub const fn needs_person(self) -> bool {
+        !matches!(
+            self,
+            Self::Stable | Self::Waiting | Self::Trying | Self::RollingOut
+        )
+    }
+}
+
+impl fmt::Display for WorkloadState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self, f)
+    }
+}
+
+/// A command of the plugin.
+#[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WorkloadAction {
+    /// `retry` tries the change again.
+    Retry,
+    /// `promote --force` lets it through.
+    Promote,
+    /// `undo` takes its ConfigMaps and Secrets back.
+    Undo,
+    /// `abort` halts a release whose pod spec cannot be taken back.
+    Halt,
+    /// `allow` lets a held change pass.
+    Allow,
+    /// `unpin` ends a pin.
+    Unpin,
+}
+
+/// The progress of a bake time.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BakeProgress {
+    /// How long a new pod must be well.
+    pub seconds: i64,
+    /// When that time is over. It is absent while no new pod is well.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ends_at: Option<Time>,
+}
+
+/// Pods with the same version and the same state.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PodGroup {
+    /// New if they have the change, and Old if they do not.
+    pub version: PodVersion,
+    /// What they are doing, with kubelet's reason if they wait.
+    pub state: String,
+    /// Whether they are ready.
+    pub ready: bool,
+    /// How many they are.
+    pub count: i32,
+    /// The names of the first three.
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub names: Vec<String>,
+}
+
+/// Whether a pod has a change.
+#[derive(
+    JsonSchema, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize,
+)]
+pub enum PodVersion {
+    /// It has.
+    New,
+    /// It has not.
+    Old,
+}
+
+/// One change of a workload's pod template, of its sources, or of both.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct WorkloadChange {
+    /// When it was made.
+    pub time: Time,
+    /// The tool that made it, by metadata.managedFields.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
+    /// What it changed in the pod template, such as image web:1.8 or variable MODE.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub fields: Vec<String>,
+    /// The ConfigMaps and Secrets that it changed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub sources: Vec<ChangedSource>,
+    /// How far it has come, or how it has ended. First: protection began with it. Untried: it was
+    /// rolled out without a trial. Promoted: a person let it through. Reverted: it went back from a
+    /// failed change. Replaced: another change came before its verdict.
+    pub outcome: ChangeOutcome,
+    /// The other outcomes that it has had, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub earlier_outcomes: Vec<ChangeOutcome>,
+    /// Why it last failed or was held.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
+    /// What the workload had before. It is absent if that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<WorkloadVersion>,
+    /// What the workload has with it. It is absent until the change is on its way to the pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<WorkloadVersion>,
+}
+
+impl WorkloadChange {
+    /// Names the fields and the sources: `image web:1.8, configmap/web (MODE)`.
+    #[must_use]
+    pub fn what(&self) -> String {
+        let sources = self.sources.iter().map(ToString::to_string);
+        let all: Vec<_> = self.fields.iter().cloned().chain(sources).collect();
+        first_three(&all)
+    }
+
+    /// Names it within a sentence: `the release of image web:1.8`.
+    #[must_use]
+    pub fn subject(&self) -> String {
+        match (self.fields.as_slice(), self.sources.is_empty()) {
+            ([], true) => "the change".to_owned(),
+            ([], false) => format!("the change of {}", self.what()),
+            ([only], true) if only == Self::RESTART => "the restart".to_owned(),
+            _ => format!("the release of {}", self.what()),
+        }
+    }
+
+    /// The field that stands for `kubectl rollout restart`.
+    pub const RESTART: &str = "restart";
+}
+
+/// A ConfigMap or Secret that has changed.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangedSource {
+    /// Its kind and name, such as configmap/web.
+    pub name: String,
+    /// The keys that were added, changed or removed, at most eight.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub keys: Vec<String>,
+}
+
+impl fmt::Display for ChangedSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.keys.as_slice() {
+            [] => f.write_str(&self.name),
+            keys => write!(f, "{} ({})", self.name, first_three(keys)),
+        }
+    }
+}
+
+/// A pod template together with the content of its sources.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WorkloadVersion {
+    /// A digest of the pod template.
+    pub template: String,
+    /// The name of a ReplicaSet or ControllerRevision with that template.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The hash of the content.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hash: Option<String>,
+    /// The revision with that content.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<i64>,
+}
+
+/// How far a change has come, or how it has ended.
+#[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ChangeOutcome {
+    /// Protection began with it.
+    First,
+    /// It has yet to reach a pod.
+    Waiting,
+    /// It is being tried.
+    Trying,
+    /// It has passed its trial.
+    Passed,
+    /// It was rolled out without a trial.
+    Untried,
+    /// A person has let it through.
+    Promoted,
+    /// It has gone back from a failed change to what had worked.
+    Reverted,
+    /// Another change came before its verdict.
+    Replaced,
+    /// It was halted at its first pods.
+    Halted,
+    /// Its content was taken back.
+    TakenBack,
+    /// It was kept from the pods.
+    Held,
+    /// Pods have failed with it, and nothing could stop that.
+    Failed,
+}
+
+impl ChangeOutcome {
+    /// Whether the change was stopped, or should have been.
+    #[must_use]
+    pub const fn is_failure(self) -> bool {
+        matches!(
+            self,
+            Self::Halted | Self::TakenBack | Self::Held | Self::Failed
+        )
+    }
+}
+
+impl fmt::Display for ChangeOutcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::First => "protection began",
+            Self::Waiting => "waiting",
+            Self::Trying => "being tried",
+            Self::Passed => "passed",
+            Self::Untried => "not tried",
+            Self::Promoted => "let through",
+            Self::Reverted => "reverted the failed change",
+            Self::Replaced => "replaced during its trial",
+            Self::Halted => "halted",
+            Self::TakenBack => "taken back",
+            Self::Held => "held",
+            Self::Failed => "failed",
+        })
+    }
+}
+
+/// Lists at most three names, and the number of others.
+fn first_three(names: &[String]) -> String {
+    match names.split_at_checked(3) {
+        Some((first, rest)) if !rest.is_empty() => {
+            format!("{} and {} more", first.join(", "), rest.len())
+        }
+        _ => names.join(", "),
+    }
+}

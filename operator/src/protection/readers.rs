@@ -1,0 +1,102 @@
+//! Finds the other workloads and CronJobs that read a source whose change was rejected. Nothing
+//! keeps that change from their next pods.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use kube::{
+    Api,
+    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
+};
+use quorate_crds::{ChangedSource, WorkloadRef};
+use quorate_resolve::workload::uses;
+use serde_json::Value;
+
+use crate::{
+    Key, Operator,
+    api::call,
+    store::{TemplateKind, peers::Outcome, protections::Readers},
+    workloads::resource,
+};
+
+/// How long a list of readers is used, in seconds.
+const LIST_AGE: i64 = 240;
+
+/// The most readers that are kept.
+const MAX_READERS: usize = 64;
+
+/// Returns each reader after its source. A protected workload that keeps the change away is none.
+pub async fn other_readers(
+    operator: &Operator,
+    (key, own): (&Key, &WorkloadRef),
+    sources: &[ChangedSource],
+) -> Vec<(String, String)> {
+    if sources.is_empty() {
+        return Vec::new();
+    }
+    let (protections, now) = (&operator.store.protections, operator.store.clock.now());
+    let is_current = |known: &Arc<Readers>| {
+        known.sources == sources && now.duration_since(known.listed_at).as_secs() < LIST_AGE
+    };
+    let readers = match protections.get(key).readers.filter(is_current) {
+        Some(known) => known,
+        None => Arc::new(Readers {
+            sources: sources.to_vec(),
+            listed_at: now,
+            all: list(operator, &key.namespace, sources).await,
+        }),
+    };
+    protections.amend(key, |known| known.readers = Some(Arc::clone(&readers)));
+    let peers = protections.peers_of(key);
+    let peers: BTreeMap<_, _> = (peers.iter().flatten())
+        .map(|peer| (peer.workload.to_string(), &peer.sources))
+        .collect();
+    let is_exposed = |(source, reader): &&(String, String)| {
+        let mut stances = peers.get(reader).into_iter().copied().flatten();
+        let keeps_it_away = stances.any(|(copied, stance)| {
+            copied.to_string() == *source
+                && matches!(stance.outcome, Outcome::Lacking | Outcome::Failed)
+        });
+        *reader != own.to_string() && !keeps_it_away
+    };
+    readers.all.iter().filter(is_exposed).cloned().collect()
+}
+
+/// A kind that cannot be listed has no readers.
+async fn list(
+    operator: &Operator,
+    namespace: &str,
+    sources: &[ChangedSource],
+) -> Vec<(String, String)> {
+    let kinds = operator.store.protections.kinds.iter();
+    let workloads = kinds.map(|kind| resource(TemplateKind::Workload(*kind)));
+    let cron_jobs = ApiResource::from_gvk(&GroupVersionKind::gvk("batch", "v1", "CronJob"));
+    let (params, mut readers) = (ListParams::default(), Vec::new());
+    for kind in workloads.chain([cron_jobs]) {
+        let api = Api::<DynamicObject>::namespaced_with(operator.client.clone(), namespace, &kind);
+        let listed = quorate_client::list(&api, &params, |raw| {
+            let object: Value = serde_json::from_str(raw.json()).unwrap_or_default();
+            let name = object["metadata"]["name"].as_str().unwrap_or_default();
+            let read = read_by(&object, sources).into_iter();
+            readers.extend(read.map(|source| (source, format!("{} {name}", kind.kind))));
+            readers.truncate(MAX_READERS);
+        });
+        if let Err(error) = call(|| format!("list {}", api.resource_url()), listed).await {
+            tracing::debug!(%error, "other readers of a rejected source are not known");
+        }
+    }
+    readers
+}
+
+/// The sources of which the pods of a workload or CronJob get a changed key.
+fn read_by(object: &Value, sources: &[ChangedSource]) -> Vec<String> {
+    let spec = (object.pointer("/spec/jobTemplate/spec")).unwrap_or(&object["spec"]);
+    let read = uses(&spec["template"])
+        .into_iter()
+        .filter(|(source, usage)| {
+            let mut changed = sources
+                .iter()
+                .filter(|changed| changed.name == source.to_string());
+            changed.any(|changed| changed.keys.iter().any(|key| usage.sees(key)))
+        });
+    read.map(|(source, _)| source.to_string()).collect()
+}

@@ -1,0 +1,163 @@
+//! Words the next step, and says which commands have an effect.
+
+use kube::ResourceExt;
+use quorate_crds::{WorkloadAction, WorkloadChange, WorkloadKind, WorkloadState, names};
+
+use super::{
+    Facts,
+    reading::{About, Advice, Reading},
+};
+use crate::{
+    decide::{delivery::halt, facts::words::name_list, verdict::good},
+    status::LackingSource,
+    store::Tool,
+};
+
+/// The next step as a clause that begins with a verb. Its commands can be pasted as they are.
+pub(super) fn next_step(
+    facts: &Facts<'_>,
+    advice: Option<Advice>,
+    change: Option<&WorkloadChange>,
+) -> Option<String> {
+    let (namespace, workload) = (facts.config.namespace()?, &facts.workload.reference);
+    let target = target(facts);
+    let plugin = |command: &str| format!("`kubectl quorate {command} {target}`");
+    let sources = change.iter().flat_map(|change| &change.sources);
+    let sources = match name_list(sources.map(|source| source.name.as_str())) {
+        none if none.is_empty() => "the change".to_owned(),
+        names => names,
+    };
+    let is_release = is_release(facts, change);
+    let way_back = || way_back(facts, change);
+    let describe = |object: &str| format!("`kubectl describe {object}`");
+    Some(match advice? {
+        Advice::Correct if is_release => format!("correct the release, or {}", way_back()),
+        Advice::Correct => format!("correct {sources}, and deploy again"),
+        Advice::SuspectRelease => format!("if the release is the cause, {}", way_back()),
+        Advice::FindOutage => {
+            "look for an outage of something that all pods need, since the change may not be the cause".to_owned()
+        }
+        Advice::Inspect(pod) => format!("find the cause with {}", describe(&format!("pod {pod} -n {namespace}"))),
+        Advice::CheckImage => format!("check the image's name and its pull secret, or {}", way_back()),
+        Advice::ReadEvents => format!("find the cause with `kubectl events -n {namespace}`"),
+        Advice::DecideOnUndo if is_release && !can_take_back(facts) => {
+            format!("look for another cause, and if there is none, {}", way_back())
+        }
+        Advice::DecideOnUndo => format!("look for another cause, and if there is none, run {}", plugin("undo")),
+        Advice::MindQuorum => {
+            "look for another cause, and if there is none, correct the change and delete the pods".to_owned()
+        }
+        Advice::FinishUndo if is_release => format!("to take the release back, {}", way_back()),
+        Advice::FinishUndo => format!("undo it in {sources} too, or bring it back with {}", plugin("retry")),
+        Advice::Allow => format!("correct {sources}, or run {} if the change is meant", plugin("allow")),
+        Advice::Create => match facts.lacking().find(|lacking| lacking.source.is_secret) {
+            Some(LackingSource { source, .. }) => format!(
+                "create what is missing; to revoke the old values, give it new ones and run `kubectl quorate erase {source} -n {namespace}`"
+            ),
+            None => "create what is missing".to_owned(),
+        },
+        Advice::RetryHeld => format!("deploy again, or try the change anyway with {}", plugin("retry")),
+        Advice::Resume if workload.kind == WorkloadKind::Deployment => {
+            format!("run `kubectl rollout resume {target}`")
+        }
+        Advice::Resume => "delete the old pods, one at a time".to_owned(),
+        Advice::LowerPartition => "lower the partition when the other pods are to follow".to_owned(),
+        Advice::DeleteLeftovers => {
+            "delete the pods on the new version, which their workload does not replace by itself".to_owned()
+        }
+        Advice::RevertSources => format!(
+            "revert the ConfigMaps and Secrets too, or get the present ones with `kubectl rollout restart {target}`"
+        ),
+        Advice::Unpin => format!("run {} when the pods are to get it", plugin("unpin")),
+        Advice::Unsuspend => format!("remove `spec.suspend` from dcfg/{}", facts.config.name_any()),
+        Advice::SeeOtherWorkload(other) => {
+let other = format!("{:?}/{}", other.kind, other.name).to_lowercase();
+format!("repair the change by the next step of `kubectl quorate status {other} -n {namespace}`")
+}
+        Advice::AllowCopies => format!(
+            "let your admission policies accept pods that name a ConfigMap or Secret NAME.q-SUFFIX, and then change the pod template's annotation {} from {:?} to any other value",
+            names::STAMP,
+            names::STAMP_ASIDE
+        ),
+    })
+}
+
+/// The workload as commands take it: `deployment/web -n shop`.
+fn target(facts: &Facts<'_>) -> String {
+    let (namespace, workload) = (facts.config.namespace(), &facts.workload.reference);
+    let namespace = namespace.unwrap_or_default();
+    format!("{:?}/{} -n {namespace}", workload.kind, workload.name).to_lowercase()
+}
+
+/// Whether a change has brought the present pod template, and still has its content.
+pub(super) fn is_release(facts: &Facts<'_>, change: Option<&WorkloadChange>) -> bool {
+    let versions = change.and_then(|change| change.from.as_ref().zip(change.to.as_ref()));
+    versions.is_some_and(|(from, to)| {
+        from.template != to.template && to.hash.as_ref() == Some(&facts.head.hash)
+    })
+}
+
+/// How the tool that has made a release takes it back. Another tool's rollback would go to another
+/// version, or be undone by self-healing.
+pub(super) fn way_back(facts: &Facts<'_>, change: Option<&WorkloadChange>) -> String {
+    let (workload, target) = (facts.workload, target(facts));
+    let tool = workload.template_write.as_ref().map(|write| &write.tool);
+    let good = change.and_then(|change| change.from.as_ref()?.name.as_ref());
+    let good = (workload.versions.iter()).find(|version| Some(&version.name) == good);
+    // A plain rollback goes back by one release, which may have failed too.
+    let is_further_back = good
+        .zip(workload.predecessor())
+        .filter(|(good, previous)| !good.template.is_like(&previous.template));
+    match (tool, &workload.deployer.helm_release, is_further_back) {
+        (Some(Tool::ArgoCd | Tool::Flux), ..) => "revert its commit".to_owned(),
+        (Some(Tool::Helm), Some(name), further) => {
+            let namespace = workload.deployer.helm_namespace.clone();
+            let namespace = namespace.or_else(|| facts.config.namespace());
+            let release = format!("{name} -n {}", namespace.unwrap_or_default());
+            match further {
+                None => format!("run `helm rollback {release}`"),
+                Some(_) => format!("roll back to the last good one of `helm history {release}`"),
+            }
+        }
+        (.., Some((good, _))) => {
+            format!(
+                "run `kubectl rollout undo {target} --to-revision={}`",
+                good.number
+            )
+        }
+        (.., None) => format!("run `kubectl rollout undo {target}`"),
+    }
+}
+
+fn can_take_back(facts: &Facts<'_>) -> bool {
+    good::has_way_back(facts.head, facts.log, facts.inputs)
+}
+
+/// The commands that have an effect on what the state is about.
+pub(super) fn actions(facts: &Facts<'_>, reading: &Reading) -> Vec<WorkloadAction> {
+    let (head, inputs, is_baking) = (facts.head, facts.inputs, facts.is_baking());
+    if facts.config.spec.pin.is_some() {
+        return vec![WorkloadAction::Unpin];
+    }
+    let has_failed = halt::standing(head, inputs).is_some();
+    let can_retry = has_failed
+        || head.rollout_state.rolled_back.is_some()
+        || facts.lacking().any(LackingSource::needs_person);
+    let can_undo = match (reading.about, reading.state) {
+        _ if is_baking => can_take_back(facts),
+        (About::Rejected | About::Lacking, _) => false,
+        // Older content is no cure for a pod spec.
+        (About::Current, WorkloadState::Failing) if !can_take_back(facts) => false,
+        _ => good::before_last_change(head, facts.log).is_some(),
+    };
+    let can_halt = is_baking && !can_undo && !has_failed && halt::is_possible(head, inputs);
+    let all = [
+        (WorkloadAction::Allow, facts.findings.denied.is_some()),
+        (WorkloadAction::Retry, can_retry),
+        (WorkloadAction::Promote, is_baking),
+        (WorkloadAction::Undo, can_undo),
+        (WorkloadAction::Halt, can_halt),
+    ];
+    let fitting = all.into_iter().filter(|(_, fits)| *fits);
+    fitting.map(|(action, _)| action).collect()
+}

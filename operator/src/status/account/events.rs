@@ -1,0 +1,98 @@
+//! Builds the events of a protected workload: one for each state that its owner cares about.
+
+use jiff::Timestamp;
+use k8s_openapi::api::{core::v1::ObjectReference, events::v1::Event};
+use quorate_crds::{
+    Account, ChangeOutcome, DistributedConfig, RolledBack, WorkloadChange, WorkloadState,
+};
+
+use super::Told;
+use crate::status::{ConditionSet, events::Draft};
+
+/// The event for a state that the status does not show yet. A warning is about the config, and is
+/// copied to the workload. A take-back has its event from the rollback itself.
+#[must_use]
+pub fn state_event(
+    (config, workload): (&DistributedConfig, Option<ObjectReference>),
+    Told { account, message }: &Told,
+    conditions: &ConditionSet,
+    now: Timestamp,
+) -> Option<Event> {
+    let shown = config
+        .status
+        .as_ref()
+        .and_then(|status| status.account.as_deref());
+    if shown.is_some_and(|shown| occasion(shown) == occasion(account)) {
+        return None;
+    }
+    let step = format!("{} {}", occasion(account), conditions.reason);
+    let outcome = account.change.as_ref().map(|change| change.outcome);
+    let normal = |reason, note: &str| {
+        Some(
+            Draft::normal(0, reason, note)
+                .of_step(&step)
+                .about(workload?, now),
+        )
+    };
+    let reason = match account.state {
+        WorkloadState::Trying => return normal("Restarting", message),
+        WorkloadState::RollingOut if outcome != Some(ChangeOutcome::Trying) => {
+            return normal("Restarting", message);
+        }
+        WorkloadState::Stable => {
+            let was_tried = shown?.change.as_ref()?.outcome == ChangeOutcome::Trying;
+            let (subject, judged) = (account.change.as_ref()?.subject(), account.judged.as_ref()?);
+            let note = format!("{subject} has reached all pods; {judged}");
+            return normal("Judged", &note).filter(|_| was_tried);
+        }
+        WorkloadState::Waiting | WorkloadState::RollingOut | WorkloadState::TakenBack => {
+            return None;
+        }
+        _ if conditions.ready != Some(true) => conditions.reason,
+        // The config is ready, so `PodsHealthy` has the event, or a person has asked for this.
+        _ => return None,
+    };
+    Some(
+        Draft::warning(0, reason.as_str(), message)
+            .of_step(&step)
+            .build(config, now),
+    )
+}
+
+/// Identifies a state of one try of one change.
+#[must_use]
+pub fn occasion(account: &Account) -> String {
+    let change = account.change.as_ref();
+    let made_at = change.map(|change| change.time.0);
+    let to = change.and_then(|change| change.to.as_ref());
+    let version = to.map(|to| (&to.template, to.revision));
+    format!("{} {made_at:?} {version:?}", account.state)
+}
+
+/// Says that a change was taken back, also when the account is about a later one.
+#[must_use]
+pub fn taken_back(account: Option<&Account>, rollback: &RolledBack) -> String {
+    let mut changes = account.into_iter().flat_map(|account| &account.history);
+    let change = changes.find(|change| {
+        let revision = change.to.as_ref().and_then(|to| to.revision);
+        revision == Some(rollback.revision) && !change.sources.is_empty()
+    });
+    let subject = change.map_or_else(
+        || "a change of the ConfigMaps or Secrets".to_owned(),
+        WorkloadChange::subject,
+    );
+    format!("{subject} was taken back: {}", rollback.reason)
+}
+
+/// The note of the event that a protected workload's config has for each revision.
+#[must_use]
+pub fn routine_note(revision: i64, restored: Option<i64>) -> String {
+    match restored {
+        Some(restored) => format!(
+            "the ConfigMaps and Secrets of entry {restored} in the history are back, as entry {revision}"
+        ),
+        None => format!(
+            "the present ConfigMaps and Secrets are kept as entry {revision} of the history"
+        ),
+    }
+}

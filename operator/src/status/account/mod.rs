@@ -1,0 +1,334 @@
+//! Tells the owner of a protected workload what is happening to it. Pure.
+//!
+//! 1. [`reading`] turns the decision of a run into a state, a cause and a kind of advice.
+//! 2. [`history`] continues the list of changes, and finds the one that the state is about.
+//! 3. [`pods`], [`advice`] and [`notes`] put the rest into words.
+//!
+//! Guarantees that no text has the value of a variable, an argument or a key, or any output of a
+//! container. No decision reads an account.
+
+mod advice;
+mod events;
+mod history;
+mod notes;
+mod pods;
+mod reading;
+#[cfg(test)]
+mod tests;
+
+use jiff::Timestamp;
+use k8s_openapi::{api::events::v1::Event, apimachinery::pkg::apis::meta::v1::Time};
+use kube::ResourceExt;
+use quorate_crds::{
+    Account, BakeProgress, ChangeOutcome, ChangedSource, DistributedConfig, PodVersion,
+    RestartStatus, WorkloadChange, WorkloadState, head::Head,
+};
+use quorate_resolve::Problems;
+
+use self::{
+    history::History,
+    reading::{About, Reading},
+};
+use super::{
+    ConditionSet, Findings, LackingSource, MAX_NOTE_BYTES, count, grounds, truncated, whole_seconds,
+};
+use crate::{
+    Reason,
+    decide::{
+        ApplyOutcome,
+        facts::{PinnedPod, RolloutInputs, rollout_of},
+        pods::{Row, Sides, working_times},
+    },
+    store::{Log, ObservedWorkload},
+};
+
+pub use self::{
+    events::{occasion, routine_note, state_event, taken_back},
+    history::changed_source,
+    notes::{add_readers, rejected_sources},
+};
+
+/// The limit for a cause or a note, in bytes.
+const MAX_TEXT_BYTES: usize = 600;
+
+/// What a run knows of a protected workload.
+pub struct Facts<'a> {
+    /// Its config, as the run has read it.
+    pub config: &'a DistributedConfig,
+    /// The conditions that follow from the decision.
+    pub conditions: &'a ConditionSet,
+    /// The result of the decision.
+    pub outcome: &'a ApplyOutcome,
+    /// The problems of the sources, while an earlier change is tried.
+    pub problems: Option<&'a Problems>,
+    /// What was found of the sources.
+    pub findings: &'a Findings,
+    /// The published revision.
+    pub head: &'a Head,
+    /// The earlier ones.
+    pub log: &'a Log,
+    /// The pods, the gates and the time.
+    pub inputs: &'a RolloutInputs,
+    /// The workload.
+    pub workload: &'a ObservedWorkload,
+    /// How far it has come with the published revision.
+    pub restart: Option<&'a RestartStatus>,
+    /// The account of the run before.
+    pub previous: Option<&'a Account>,
+}
+
+/// An account, and the same in two sentences for conditions, events and notifications.
+#[derive(Clone, Debug)]
+pub struct Told {
+    /// The account.
+    pub account: Account,
+    /// The outcome with its cause, and then the next step.
+    pub message: String,
+}
+
+impl Told {
+    /// Gives an event these words.
+    pub fn word(&self, event: &mut Event) {
+        event.note = Some(truncated(&self.message, MAX_NOTE_BYTES));
+    }
+}
+
+impl Facts<'_> {
+    /// The two revisions whose difference [`Self::tell`] needs, if there is a new change.
+    #[must_use]
+    pub fn revisions_to_compare(&self) -> Option<[i64; 2]> {
+        History::continued(self).revisions_to_compare()
+    }
+
+    /// Builds the account. `changed` is the difference between those revisions.
+    #[must_use]
+    pub fn tell(&self, changed: Option<Vec<ChangedSource>>) -> Told {
+        let mut history = History::continued(self);
+        history.record(changed);
+        let reading = Reading::of(self, history.current());
+        let change = history.settle(&reading);
+        let (state, now) = (reading.state, self.inputs.now);
+        let is_return =
+            (change.as_ref()).is_some_and(|change| change.outcome == ChangeOutcome::Reverted);
+        // A return brings the old version.
+        let version =
+            |pinned: &PinnedPod| match (pods::has_change(self, &reading, pinned), is_return) {
+                (true, false) | (false, true) => PodVersion::New,
+                _ => PodVersion::Old,
+            };
+        let pods = pods::groups(self.inputs, version);
+        let mut account = Account {
+            state,
+            since: since(self.previous, (state, change.as_ref()), now),
+            summary: String::new(),
+            serving: pods::serving(&pods, self.workload.state.desired, &reading),
+            cause: (reading.cause.as_deref()).map(|cause| truncated(cause, MAX_TEXT_BYTES)),
+            next: advice::next_step(self, reading.advice.clone(), change.as_ref()),
+            way_back: (advice::is_release(self, change.as_ref()) && !is_return)
+                .then(|| advice::way_back(self, change.as_ref())),
+            judged: self.judged(state, change.as_ref()),
+            bake: (state == WorkloadState::Trying).then(|| self.bake()),
+            retry_at: self.retry_at().filter(|_| reading.about == About::Rejected),
+            desired: count(self.workload.state.desired),
+            pods,
+            notes: notes::of(self, &reading, change.as_ref()),
+            actions: advice::actions(self, &reading),
+            observed_commands: Account::commands_in(self.config.annotations()),
+            history: history.into_changes(),
+            change,
+        };
+        let subject = account.change.as_ref().filter(|change| {
+            reading.about != About::Pods && change.outcome != ChangeOutcome::First
+        });
+        let (summary, outcome) = words(&account, subject, &reading);
+        account.summary = summary.to_owned();
+        Told {
+            message: message(&account, outcome),
+            account,
+        }
+    }
+
+    fn is_baking(&self) -> bool {
+        self.head.rollout_state.baking_since.is_some() && self.config.spec.pin.is_none()
+    }
+
+    fn sides(&self) -> Sides {
+        Sides::of(&rollout_of(&self.config.spec), self.head, self.inputs)
+    }
+
+    /// The sources whose changes the published content lacks. They were found before this run's
+    /// decision, which may have published those that nothing held.
+    fn lacking(&self) -> impl Iterator<Item = &LackingSource> {
+        let has_published = matches!(self.outcome, ApplyOutcome::Published { .. });
+        let all = self.findings.lacking.iter();
+        all.filter(move |lacking| lacking.hold.is_some() || !has_published)
+    }
+
+    fn bake(&self) -> BakeProgress {
+        let sides = self.sides();
+        let tried = working_times(self.head, self.inputs).max();
+        let end = |tried: u64| self.inputs.now.as_second() + sides.needed - tried.cast_signed();
+        let end = tried.filter(|_| sides.row == Row::Open).map(end);
+        BakeProgress {
+            seconds: sides.needed,
+            ends_at: end.and_then(|end| Timestamp::from_second(end).ok().map(Time)),
+        }
+    }
+
+    fn retry_at(&self) -> Option<Time> {
+        let state = &self.head.rollout_state;
+        let due = state.rejected(&state.rolled_back.as_ref()?.hash)?.retry_at;
+        let due = due.filter(|due| *due > self.inputs.now && self.config.spec.pin.is_none());
+        due.map(|due| Time(whole_seconds(due)))
+    }
+
+    fn judged(&self, state: WorkloadState, change: Option<&WorkloadChange>) -> Option<String> {
+        let change = change.filter(|_| !state.needs_person())?;
+        let tries_releases = self.config.spec.workload.as_ref()?.releases;
+        let is_restart = change.fields == [WorkloadChange::RESTART];
+        match change.outcome {
+            ChangeOutcome::Trying | ChangeOutcome::Passed | ChangeOutcome::Promoted => {
+                grounds::line(self.config, self.head, self.inputs)
+            }
+            ChangeOutcome::Untried
+                if change.sources.is_empty() && !tries_releases && !is_restart =>
+            {
+                Some(
+                    "not judged, because only `quorate.io/protect: releases` tries a pod spec"
+                        .into(),
+                )
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The account of a workload that the operator does not judge now. It keeps the history.
+#[must_use]
+pub fn without_verdict(
+    (config, previous): (&DistributedConfig, Option<&Account>),
+    conditions: &ConditionSet,
+    inputs: Option<&RolloutInputs>,
+    now: Timestamp,
+) -> Told {
+    let desired = inputs.and_then(|inputs| Some(inputs.workload.as_ref()?.state.desired));
+    let (state, next) = match (conditions.ready, conditions.reason) {
+        (None, _) | (_, Reason::OverBudget) => (
+            WorkloadState::Unknown,
+            Some("run `kubectl quorate check`, and read the operator's log".to_owned()),
+        ),
+        _ => (WorkloadState::Unprotected, None),
+    };
+    let reading = Reading::new(state, About::Pods);
+    let pods = inputs.map(|inputs| pods::groups(inputs, |_| PodVersion::New));
+    let pods = pods.unwrap_or_default();
+    let mut account = Account {
+        state,
+        since: since(previous, (state, None), now),
+        summary: String::new(),
+        serving: desired.map_or_else(
+            || "nothing is known of its pods".to_owned(),
+            |desired| pods::serving(&pods, desired, &reading),
+        ),
+        change: None,
+        cause: Some(truncated(&conditions.message, MAX_TEXT_BYTES)),
+        next,
+        way_back: None,
+        judged: None,
+        bake: None,
+        retry_at: None,
+        desired: count(desired.unwrap_or_default()),
+        pods,
+        notes: Vec::new(),
+        actions: Vec::new(),
+        observed_commands: Account::commands_in(config.annotations()),
+        history: previous
+            .map(|known| known.history.clone())
+            .unwrap_or_default(),
+    };
+    let (summary, outcome) = words(&account, None, &reading);
+    account.summary = summary.to_owned();
+    Told {
+        message: message(&account, outcome),
+        account,
+    }
+}
+
+/// A state begins anew with each change.
+fn since(
+    previous: Option<&Account>,
+    (state, change): (WorkloadState, Option<&WorkloadChange>),
+    now: Timestamp,
+) -> Time {
+    let same = previous.filter(|known| {
+        let made_at = |change: &WorkloadChange| change.time.clone();
+        known.state == state && known.change.as_ref().map(made_at) == change.map(made_at)
+    });
+    same.map_or_else(|| Time(whole_seconds(now)), |known| known.since.clone())
+}
+
+/// The state in a few words, and as a clause.
+fn words(
+    account: &Account,
+    change: Option<&WorkloadChange>,
+    reading: &Reading,
+) -> (&'static str, String) {
+    use WorkloadState as State;
+    let alone = |summary, clause: &str| (summary, clause.to_owned());
+    let subject = change.map_or_else(|| "a change".to_owned(), WorkloadChange::subject);
+    let about = |summary, predicate: &str| (summary, format!("{subject} {predicate}"));
+    let is_return = change.is_some_and(|change| change.outcome == ChangeOutcome::Reverted);
+    match account.state {
+        State::Stable if is_return => alone(
+            "back on the earlier version",
+            "the pods run the earlier version again",
+        ),
+        State::Stable => alone("up to date", "the pods run what was deployed"),
+        State::Waiting | State::Trying | State::RollingOut if is_return => alone(
+            "going back to the earlier version",
+            "the pods are going back to the earlier version",
+        ),
+        State::Waiting | State::RollingOut if change.is_none() => {
+            alone("starting pods", "the workload is starting pods")
+        }
+        State::Waiting => about("change waiting", "is waiting"),
+        State::Trying => about("trying a change", "is being tried on the first pods"),
+        State::RollingOut => about("rolling out", "is being rolled out"),
+        State::Halted if reading.old_pods_fail => about(
+            "failing, with a release halted",
+            "is halted, and the old pods fail too",
+        ),
+        State::Halted => about("release halted", "is halted, and the old pods keep serving"),
+        State::TakenBack => about("change taken back", "was taken back"),
+        State::Held => about("change held", "is held back from the pods"),
+        State::Failing if reading.about == About::Rejected => {
+            about("failing", "was taken back, but pods still have it")
+        }
+        State::Failing if change.is_some() => about("failing", "is failing, and was not stopped"),
+        State::Failing => alone("failing", "pods are failing"),
+        State::SecretsDiffer => alone(
+            "out of step with another workload",
+            "a Secret differs between two workloads",
+        ),
+        State::Unprotected => alone("not protected", "the workload is not protected"),
+        State::Unknown => alone("state unknown", "Quorate cannot check the workload"),
+    }
+}
+
+fn message(account: &Account, mut outcome: String) -> String {
+    match (&account.cause, &account.judged) {
+        (Some(cause), _) => outcome += &format!(": {cause}"),
+        (None, Some(judged)) if account.state == WorkloadState::Stable => {
+            outcome += &format!("; {judged}");
+        }
+        (None, _) => {}
+    }
+    match account
+        .next
+        .as_deref()
+        .and_then(|next| next.split_at_checked(1))
+    {
+        Some((first, rest)) => format!("{outcome}. {}{rest}.", first.to_uppercase()),
+        None => outcome,
+    }
+}

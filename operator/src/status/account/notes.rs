@@ -1,0 +1,96 @@
+//! Says what else the owner must know: why pods lack other changes, and who still reads a source
+//! that was rejected.
+
+use std::collections::BTreeSet;
+
+use quorate_crds::{Account, ChangeOutcome, ChangedSource, WorkloadChange, WorkloadState};
+
+use super::{
+    Facts, MAX_TEXT_BYTES, pods,
+    reading::{self, About, Reading},
+};
+use crate::{
+    decide::facts::words::name_list,
+    status::{LackingSource, sources::differing_secrets, truncated},
+};
+
+/// The most notes of an account, besides those on other readers.
+const MAX_NOTES: usize = 8;
+
+pub(super) fn of(
+    facts: &Facts<'_>,
+    reading: &Reading,
+    change: Option<&WorkloadChange>,
+) -> Vec<String> {
+    let is_subject = |lacking: &&LackingSource| {
+        let mut sources = change.iter().flat_map(|change| &change.sources);
+        matches!(reading.about, About::Rejected | About::Lacking)
+            && sources.any(|source| source.name == lacking.source.to_string())
+    };
+    let lacking = facts.lacking().filter(|lacking| !is_subject(lacking));
+    let lacking = lacking.map(|lacking| {
+        let reason = lacking.reason().map(|reason| format!(", because {reason}"));
+        let (source, reason) = (lacking.as_changed(), reason.unwrap_or_default());
+        format!("the pods lack the change of {source}{reason}")
+    });
+    let problems = reading::problems(facts).filter(|_| reading.about != About::Lacking);
+    let outdated = facts.findings.outdated_by.keys().map(|source| {
+        format!(
+            "pods are older than the last change of {source}, which is live and restarts nothing"
+        )
+    });
+    let is_stable = reading.state == WorkloadState::Stable;
+    let waiting = pods::waiting(facts.inputs).filter(|_| is_stable);
+    let is_pinned = facts.config.spec.pin.is_some() && reading.about != About::Lacking;
+    let single = [
+        problems.map(|problems| reading::describe(facts, problems)),
+        waiting.map(|(pod, waits)| format!("{} cannot start: {}", pod.name, waits.reason)),
+        without_copies(facts),
+        differing_secrets(facts.findings).filter(|_| !reading.state.needs_person()),
+        is_pinned
+            .then(|| "a pin keeps later changes of ConfigMaps and Secrets from the pods".into()),
+    ];
+    let all = lacking.chain(single.into_iter().flatten()).chain(outdated);
+    (all.take(MAX_NOTES)
+        .map(|note| truncated(&note, MAX_TEXT_BYTES)))
+    .collect()
+}
+
+fn without_copies(facts: &Facts<'_>) -> Option<String> {
+    let is_protected = facts.workload.template.stamp.is_some() && !facts.inputs.is_aside();
+    let plain = (facts.inputs.staying_pinned())
+        .filter(|pinned| is_protected && pinned.is_current && !pinned.has_copies());
+    let names = name_list(plain.map(|pinned| pinned.pod.name.as_str()));
+    (!names.is_empty()).then(|| {
+        format!(
+            "these pods got no copies, so they are not protected until they are replaced: {names}"
+        )
+    })
+}
+
+/// The sources that still have a change with which this workload's pods have failed.
+#[must_use]
+pub fn rejected_sources(account: &Account) -> &[ChangedSource] {
+    match &account.change {
+        Some(change)
+            if matches!(
+                change.outcome,
+                ChangeOutcome::Halted | ChangeOutcome::TakenBack
+            ) =>
+        {
+            &change.sources
+        }
+        _ => &[],
+    }
+}
+
+/// Adds the other workloads that read those sources, each with the source.
+pub fn add_readers(account: &mut Account, readers: &[(String, String)]) {
+    let sources: BTreeSet<_> = readers.iter().map(|(source, _)| source).collect();
+    let notes = sources.into_iter().map(|source| {
+        let own = readers.iter().filter(|(of, _)| of == source);
+        let names = name_list(own.map(|(_, reader)| reader.as_str()));
+        format!("{source} still has the change, and is also read by {names}")
+    });
+    account.notes.splice(..0, notes.take(MAX_NOTES));
+}

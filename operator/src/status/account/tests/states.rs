@@ -1,0 +1,214 @@
+//! The account of each state.
+
+use std::{env, fs, path::Path};
+
+use quorate_crds::{
+    RestartState, WorkloadAction as Action, WorkloadState as State, names::STAMP_ASIDE,
+};
+use quorate_resolve::{Problem, ProblemKind, Problems, change::way_past_denial};
+
+use super::{
+    super::{Told, add_readers, without_verdict},
+    story::{CRASHING, OLD, Story, source, time, worker},
+};
+use crate::{
+    Reason,
+    decide::{
+        sources::Hold,
+        tests::verdicts::shop::Doing::{Crashed, Down, Pending, Serving},
+    },
+    status::run_failed,
+    store::health::{Awaited, PodHealth, Waits},
+};
+
+fn lacks_its_image(health: &mut PodHealth) {
+    let waits = Waits {
+        what: Awaited::Image,
+        reason: "ImagePullBackOff (image web:1.8)".into(),
+    };
+    if std::mem::take(&mut health.start.is_unplaced) {
+        health.waits = Some(waits.into());
+    }
+}
+
+fn image() -> Story {
+    Story::release("image web:1.8", "helm")
+}
+
+fn emptied() -> Story {
+    let mut story = Story::at_rest().holding("configmap/web", Some(Hold::Unfit));
+    let way_past = way_past_denial(&story.config());
+    let reason = format!("configmap/web has become empty, which looks like an accident{way_past}");
+    story.problems = Some(Problems(vec![Problem::new(
+        ProblemKind::TransitionDenied,
+        reason,
+    )]));
+    story.findings.denied = Some("a..b".into());
+    story.run()
+}
+
+fn unreachable() -> Told {
+    let story = Story::at_rest();
+    let (config, error) = (story.config(), "the API server does not answer");
+    let conditions = run_failed(&config, Reason::RequestFailed, None, &error);
+    without_verdict(
+        (&config, Some(story.account())),
+        &conditions,
+        None,
+        time(1000),
+    )
+}
+
+/// The name of each file, with the state and the commands that it must have.
+fn states() -> Vec<(&'static str, Told, State, &'static [Action])> {
+    let told = |story: Story| story.told.unwrap();
+    let mut taken_back = told(Story::taken_back());
+    let readers = ["CronJob report", "Deployment worker"];
+    let readers = readers.map(|reader| ("configmap/web".to_owned(), reader.to_owned()));
+    add_readers(&mut taken_back.account, &readers);
+    let pioneer = Story::at_rest().holding("configmap/web", Some(Hold::Pioneer(Some(worker()))));
+    let rejected = Story::at_rest().holding("secret/db", Some(Hold::RejectedBy(worker())));
+    let imageless = image().with(|story| story.shop.amend = lacks_its_image);
+    let after_the_canary = [OLD, OLD, ("new", Serving(95)), ("new", Serving(3))];
+    let differing = |story: &mut Story| {
+        story.findings.differing_secrets = vec![(source("secret/db"), worker())]
+    };
+    let aside = |story: &mut Story| story.shop.workload.template.stamp = Some(STAMP_ASIDE.into());
+    let in_an_outage = [
+        ("old", Down(40)),
+        ("old", Down(40)),
+        ("old", Down(40)),
+        CRASHING,
+    ];
+    let (trial, of_release) = (
+        &[Action::Promote, Action::Undo],
+        &[Action::Promote, Action::Halt],
+    );
+    let halt = &[Action::Retry, Action::Promote];
+    #[rustfmt::skip]
+    let all: Vec<(_, _, _, &[_])> = vec![
+        ("stable", told(image().passed()), State::Stable, &[Action::Undo]),
+        ("waiting", told(pioneer.run()), State::Waiting, &[]),
+        ("trying", told(image().canary(20, ("new", Serving(19)))), State::Trying, of_release),
+        ("trying-an-edit", told(Story::edit()), State::Trying, trial),
+        ("trying-without-its-image", told(imageless.canary(30, ("new", Pending))), State::Trying, of_release),
+        ("rolling-out", told(image().then(100, &after_the_canary)), State::RollingOut, of_release),
+        ("halted", told(Story::halted()), State::Halted, halt),
+        ("halted-in-an-outage", told(Story::halted().then(60, &in_an_outage)), State::Halted, halt),
+        ("rolled-back-by-helm", told(Story::halted().rolled_back_by_its_tool(&[OLD; 3])), State::Stable, &[]),
+        ("taken-back", taken_back, State::TakenBack, &[Action::Retry]),
+        ("held", told(emptied()), State::Held, &[Action::Allow]),
+        ("held-for-another-workload", told(rejected.run()), State::Held, &[Action::Retry]),
+        ("failing", told(Story::at_rest().then(900, &[OLD, ("old", Crashed(3)), ("old", Crashed(3))])), State::Failing, &[]),
+        ("secrets-differ", told(Story::at_rest().with(differing).run()), State::SecretsDiffer, &[]),
+        ("unprotected", told(Story::at_rest().with(aside).run()), State::Unprotected, &[]),
+        ("unknown", unreachable(), State::Unknown, &[]),
+    ];
+    all
+}
+
+#[test]
+fn each_state_has_the_account_in_its_file() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../cli/tests/states");
+    for (name, Told { account, .. }, ..) in states() {
+        let path = folder.join(format!("{name}.json"));
+        let text = serde_json::to_string_pretty(&account).unwrap() + "\n";
+        if env::var_os("QUORATE_UPDATE").is_some() {
+            fs::write(&path, &text).unwrap();
+        }
+        assert_eq!(fs::read_to_string(path).unwrap(), text, "{name}");
+    }
+}
+
+#[test]
+fn each_state_offers_the_commands_that_have_an_effect() {
+    for (name, Told { account, .. }, state, actions) in states() {
+        assert_eq!(
+            (account.state, &*account.actions),
+            (state, actions),
+            "{name}"
+        );
+        assert!(account.next.is_some() || !state.needs_person(), "{name}");
+    }
+}
+
+#[test]
+fn a_message_has_at_most_two_sentences_in_the_owners_words() {
+    for (name, Told { message, .. }, ..) in states() {
+        assert!(message.matches(". ").count() < 2, "{name}: {message}");
+        for word in ["published", "candidate", "applied", "revision", "sha256"] {
+            assert!(!message.contains(word), "{name}: {message}");
+        }
+    }
+    assert_eq!(
+        Story::halted().told.unwrap().message,
+        "the release of variable MODE is halted, and the old pods keep serving: web-3 crashed \
+         (container app, exit code 1). Correct the release, or run `helm rollback web -n shop`."
+    );
+}
+
+#[test]
+fn a_correction_is_advised_only_if_the_change_is_to_blame() {
+    let blamed = states().into_iter().filter(|(_, told, ..)| {
+        (told.account.next.as_ref()).is_some_and(|next| next.starts_with("correct"))
+    });
+    let blamed: Vec<_> = blamed.map(|(name, ..)| name).collect();
+    assert_eq!(blamed, ["halted", "taken-back", "held"]);
+    let mut undone = Story::edit();
+    undone.shop = undone.shop.aborted();
+    let undone = undone.run();
+    assert_eq!(undone.account().state, State::TakenBack);
+    assert!(
+        undone
+            .account()
+            .next
+            .as_ref()
+            .unwrap()
+            .starts_with("undo it in configmap/web")
+    );
+}
+
+#[test]
+fn the_way_back_is_that_of_the_tool_which_has_deployed() {
+    for (manager, way_back) in [
+        ("helm", "run `helm rollback web -n shop`"),
+        ("argocd-controller", "revert its commit"),
+        ("helm-controller", "revert its commit"),
+        (
+            "kubectl-set",
+            "run `kubectl rollout undo deployment/web -n shop`",
+        ),
+    ] {
+        let story = Story::release("image web:1.8", manager).canary(25, CRASHING);
+        assert_eq!(story.account().way_back.as_deref(), Some(way_back));
+        assert!(story.account().next.as_ref().unwrap().ends_with(way_back));
+    }
+    assert_eq!(Story::edit().account().way_back, None);
+}
+
+#[test]
+fn a_command_leaves_the_cause_of_a_halt() {
+    let mut story = Story::halted();
+    let before = story.account().clone();
+    story.shop = story.shop.aborted();
+    let story = story.canary(10, CRASHING);
+    let after = story.account();
+    assert_eq!(
+        (after.state, &after.cause, &after.since),
+        (State::Halted, &before.cause, &before.since)
+    );
+}
+
+#[test]
+fn a_change_that_joins_a_trial_is_named_beside_it() {
+    let story = image().holding("secret/db", Some(Hold::Restless)).run();
+    assert_eq!(story.account().state, State::Trying);
+    let note = "the pods lack the change of secret/db (password), because it keeps changing";
+    assert!(
+        story.account().notes[0].starts_with(note),
+        "{:?}",
+        story.account().notes
+    );
+    let waiting = Story::edit().with(|story| story.restart = RestartState::Pending);
+    assert_eq!(waiting.run().account().state, State::Waiting);
+}
