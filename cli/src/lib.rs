@@ -6,6 +6,7 @@
 //! [`printer`] the output formats, [`exit`] the exit codes. Only [`cluster`] and functions that
 //! take a [`Cluster`] call the API server.
 
+mod account;
 pub mod cluster;
 pub mod commands;
 pub mod compat;

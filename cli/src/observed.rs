@@ -22,9 +22,20 @@ const UNREAD: [&str; 2] = ["OverBudget", "Unreadable"];
 
 /// The version of each source when it was first read; `None` if the user may not read it.
 #[derive(Default)]
-pub struct Awaited(BTreeMap<String, Option<String>>);
+pub struct Awaited {
+    versions: BTreeMap<String, Option<String>>,
+    is_quiet: bool,
+}
 
 impl Awaited {
+    /// Says nothing about sources that the user may not read.
+    pub fn quiet() -> Self {
+        Self {
+            is_quiet: true,
+            ..Self::default()
+        }
+    }
+
     /// Returns a source whose version the status does not describe yet. Reads only metadata.
     ///
     /// # Errors
@@ -47,16 +58,16 @@ impl Awaited {
                     .as_ref()
                     .is_none_or(|wanted| is_at_least(observed, wanted))
             };
-            if self.0.get(source).is_some_and(covers) {
+            if self.versions.get(source).is_some_and(covers) {
                 continue;
             }
             // The version that was read first may have been deleted since.
-            let current = version(cluster, source).await?;
+            let current = version(cluster, source, self.is_quiet).await?;
             if current.as_ref().is_some_and(|current| current != observed) {
-                self.0.entry(source.clone()).or_insert(current);
+                self.versions.entry(source.clone()).or_insert(current);
                 return Ok(Some(source.clone()));
             }
-            self.0.insert(source.clone(), current);
+            self.versions.insert(source.clone(), current);
         }
         Ok(None)
     }
@@ -86,7 +97,7 @@ pub async fn gives(cluster: &Cluster, config: &DistributedConfig, head: &Head) -
         return Ok(false);
     }
     for (source, observed) in &status.observed_sources {
-        if version(cluster, source).await?.as_ref() != Some(observed) {
+        if version(cluster, source, false).await?.as_ref() != Some(observed) {
             return Ok(false);
         }
     }
@@ -102,7 +113,7 @@ fn is_at_least(observed: &str, wanted: &str) -> bool {
 }
 
 /// Reads the version of `KIND NAMESPACE/NAME`, in the form of `status.observedSources`.
-async fn version(cluster: &Cluster, source: &str) -> Result<Option<String>> {
+async fn version(cluster: &Cluster, source: &str, is_quiet: bool) -> Result<Option<String>> {
     let [kind, namespace, name] = source.split([' ', '/']).collect::<Vec<_>>()[..] else {
         return Ok(None);
     };
@@ -118,7 +129,9 @@ async fn version(cluster: &Cluster, source: &str) -> Result<Option<String>> {
     let metadata = match call(&format!("get {source}"), api.get_metadata_opt(name)).await {
         Ok(object) => object.map(|object| object.metadata).unwrap_or_default(),
         Err(error) if error.code() == Some(403) => {
-            note(&format!("the status may be older than a source: {error}"));
+            if !is_quiet {
+                note(&format!("the status may be older than a source: {error}"));
+            }
             return Ok(None);
         }
         Err(error) => return Err(error.into()),

@@ -1,7 +1,9 @@
 //! The overall state of a config, which an exit code can express.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use quorate_crds::{DistributedConfig, DistributedConfigStatus, Phase, RestartState};
+use quorate_crds::{
+    DistributedConfig, DistributedConfigStatus, Phase, RestartState, WorkloadState,
+};
 use serde::Serialize;
 
 use crate::exit::Exit;
@@ -55,6 +57,7 @@ impl ConfigOutcome {
         let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
         match Self::of(config) {
             Self::Ready if conditions.any(fails_applications) => Self::Failed,
+            Self::Ready if has_no_ready_pod(config) => Self::InProgress,
             outcome => outcome,
         }
     }
@@ -67,7 +70,10 @@ impl ConfigOutcome {
         let has = |reason: &str| status.conditions.iter().any(|one| one.reason == reason);
         let mut states = status.restarts.iter().map(|restart| restart.state);
         let is_stuck = has("OutputFailed") || states.any(|state| state == RestartState::Paused);
-        (is_stuck || !has("Restarting")).then(|| Self::with_applications(config))
+        let outcome = Self::with_applications(config);
+        (is_stuck || !has("Restarting"))
+            .then_some(outcome)
+            .filter(|outcome| *outcome != Self::InProgress)
     }
 
     /// The exit code for one config.
@@ -93,6 +99,17 @@ impl ConfigOutcome {
         }
         exit
     }
+}
+
+/// Whether a protected workload has yet to get its first ready pod.
+fn has_no_ready_pod(config: &DistributedConfig) -> bool {
+    let account = config
+        .status
+        .as_ref()
+        .and_then(|status| status.account.as_ref());
+    account.is_some_and(|account| {
+        account.state == WorkloadState::Waiting && account.ready_pods() == 0 && account.desired > 0
+    })
 }
 
 /// Whether a condition says that applications do not work with the published content, or lack it.

@@ -2,7 +2,7 @@
 //! generation as it is, so a status from before them looks current.
 
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, Phase, names};
+use quorate_crds::{Account, DistributedConfig, Phase, WorkloadState, names};
 
 /// The revision that the last `undo` of a protected workload has named.
 #[must_use]
@@ -16,9 +16,22 @@ pub fn undone_revision(config: &DistributedConfig) -> Option<i64> {
         .ok()
 }
 
-/// Whether the status of a protected workload is older than its last `retry` or `undo`.
+/// Whether the status of a protected workload is older than its last command.
 #[must_use]
 pub fn has_command(config: &DistributedConfig) -> bool {
+    match config
+        .status
+        .as_ref()
+        .and_then(|status| status.account.as_ref())
+    {
+        Some(account) if account.state == WorkloadState::Unknown => false,
+        Some(account) => account.observed_commands != Account::commands_in(config.annotations()),
+        None => has_retry_or_undo(config),
+    }
+}
+
+/// An older operator writes no account, and so does not say which commands it has seen.
+fn has_retry_or_undo(config: &DistributedConfig) -> bool {
     let spec = &config.spec;
     let is_followed = spec.workload.is_some() && spec.pin.is_none() && !spec.suspend;
     let Some(status) = config.status.as_ref().filter(|_| is_followed) else {

@@ -21,7 +21,8 @@ def of_help(subject: str, help_of: Callable[[list[str]], str], words: list[str])
     facts = {subject: own}
     for entry in re.split(r"(?m)^(?=  -\w|      --\w)", text)[1:]:
         facts |= of_option(subject, entry)
-    for line in text.partition("Commands:\n")[2].partition("\n\n")[0].splitlines():
+    groups = re.findall(r"(?m)^(?:Commands.*|Other commands):\n((?:.+\n)+)", text)
+    for line in "".join(groups).splitlines():
         for name in re.findall(r"^  (?!help\b)(\S+)", line) + noted("alias(?:es)?", line):
             facts |= of_help(f"{subject} {name}", help_of, [*words, name])
     return facts

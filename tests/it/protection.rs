@@ -1,6 +1,7 @@
 //! Protected workloads on a real API server with its controllers, the chart and the operator's own
 //! rights. No node runs the pods, so tests report them ready. tests/pods/drills has real ones.
 
+mod account;
 mod aftermath;
 mod autoscaler;
 mod canary;

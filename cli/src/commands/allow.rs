@@ -1,12 +1,13 @@
 //! `allow`: lets the one change pass that the operator holds back.
 
-use quorate_crds::names;
+use quorate_crds::{DistributedConfig, WorkloadAction, names};
 
 use super::{
-    rollout_control::report,
+    rollout_control::{describe_config, report},
     watch::{ConfigTarget, Goal},
 };
 use crate::{
+    account::commands,
     exit::{CliError, Result},
     format::short_hash,
     intent::Intent,
@@ -20,16 +21,20 @@ use crate::{
 /// Fails when no change is denied.
 pub async fn run(target: ConfigTarget<'_>) -> Result {
     let ConfigTarget { cluster, name, .. } = target;
-    let denied = cluster
-        .config(name)
-        .await?
+    let intent = allow_intent(&cluster.config(name).await?)?;
+    let (_, change) = intent.apply(cluster, name).await?;
+    report(target, change, Goal::Finished, FollowArgs::default()).await
+}
+
+pub(super) fn allow_intent(seen: &DistributedConfig) -> Result<Intent> {
+    let denied = seen
         .status
-        .and_then(|status| status.denied);
+        .as_ref()
+        .and_then(|status| status.denied.clone());
     let denied = denied.ok_or_else(|| {
-        CliError::not_found(format!(
-            "DistributedConfig {}/{name} has no denied change; see its status",
-            cluster.namespace
-        ))
+        let config = describe_config(seen);
+        let error = CliError::not_found(format!("{config} has no denied change; see its status"));
+        commands::refusal(seen, "no change waits to be allowed", error)
     })?;
     let (old, new) = denied.split_once("..").unwrap_or_default();
     let effect = format!(
@@ -37,11 +42,10 @@ pub async fn run(target: ConfigTarget<'_>) -> Result {
         short_hash(old),
         short_hash(new)
     );
-    let intent = Intent {
+    let effect = commands::effect(seen, WorkloadAction::Allow, effect);
+    Ok(Intent {
         revision: None,
         plan: Box::new(move |config| Ok(set_annotation(config, names::ALLOW, Some(&denied)))),
         effect: Box::new(move |_| effect.clone()),
-    };
-    let (_, change) = intent.apply(cluster, name).await?;
-    report(target, change, Goal::Finished, FollowArgs::default()).await
+    })
 }

@@ -302,7 +302,7 @@ pub(super) fn unified(
     text
 }
 
-pub(super) fn files_text(style: Style, files: &[FileDiff]) -> String {
+pub(crate) fn files_text(style: Style, files: &[FileDiff]) -> String {
     let mut text = String::new();
     for file in files {
         let path = printable(&file.path);

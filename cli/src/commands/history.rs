@@ -1,11 +1,12 @@
-//! `history`: the revisions of a config that are kept, newest first.
+//! `history`: the changes of a protected workload, or the kept revisions of a config, newest first.
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, RolledBack};
+use quorate_crds::{DistributedConfig, RolledBack, WorkloadChange};
 use serde::Serialize;
 
 use crate::{
+    account::tables,
     cluster::Cluster,
     commands::status::{describe_rollback, describe_rollout, head_annotations},
     exit::{Exit, Result},
@@ -30,6 +31,9 @@ pub struct History {
     /// A description of the rollout in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub candidate: Option<String>,
+    /// The changes of a protected workload, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<WorkloadChange>,
 }
 
 /// One revision.
@@ -107,10 +111,26 @@ pub(super) fn summarize(config: &DistributedConfig, head: &HeadAnnotations) -> H
         revisions,
         rolled_back,
         candidate: status.candidate.as_ref().map(describe_rollout),
+        changes: status
+            .account
+            .map(|account| account.history)
+            .unwrap_or_default(),
     }
 }
 
 fn text(style: Style, history: &History, now: Timestamp) -> String {
+    if history.changes.is_empty() {
+        return revisions_text(style, history, now);
+    }
+    let changes = tables::changes(style, &history.changes, now);
+    if style.wide {
+        format!("{changes}\n{}", revisions_text(style, history, now))
+    } else {
+        changes
+    }
+}
+
+fn revisions_text(style: Style, history: &History, now: Timestamp) -> String {
     let rows: Vec<Vec<Cell>> = history
         .revisions
         .iter()

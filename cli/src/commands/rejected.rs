@@ -1,9 +1,6 @@
 //! What `status` and the dashboard show of a change that was rolled back: its difference from the
 //! published content, and the log that the operator has kept of a failed pod.
 
-use std::fmt::Display;
-
-use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, RolledBack, names};
 use quorate_resolve::failure::{self, FailedContainer, FailedPod};
@@ -42,46 +39,63 @@ impl RejectedChange {
         config: &DistributedConfig,
         rollback: &RolledBack,
     ) -> Self {
-        let name = config.name_any();
-        let (head, entry, log) = (
-            names::head_name(&name),
-            names::revision_name(&name, rollback.revision),
-            failure::secret_name(&name),
-        );
-        let (published, rejected, log) = tokio::join!(
-            revision_store::read(cluster, config, &head, names::HEAD_TYPE),
-            revision_store::read(cluster, config, &entry, names::REVISION_TYPE),
-            revision_store::get(cluster, &log),
-        );
         let mut change = Self::default();
-        match (published, rejected) {
-            (Ok(Some(published)), Ok(Some(rejected))) => {
-                change.files = compare_files(&published.bundle, &rejected.bundle);
-                (change.files).retain(|file| file.change != FileChange::Unchanged);
-            }
-            (Err(error), _) | (_, Err(error)) => {
-                (change.notes).push(format!("the rejected difference is not shown: {error}"));
-            }
-            _ => {}
-        }
+        let published = config.status.as_ref().and_then(|status| status.revision);
+        let revisions = [published.unwrap_or_default(), rollback.revision];
+        change.add_difference(cluster, config, revisions).await;
         // The Secret may be that of an earlier rollback.
-        change.add_log(log, |failed| failed.hash == rollback.hash);
+        let is_meant = |failed: &FailedPod| failed.hash == rollback.hash;
+        change.add_log(cluster, config, is_meant).await;
         change
     }
 
     /// Only the log of the last pod that has failed, whatever has become of its change.
     pub async fn last_log(cluster: &Cluster, config: &DistributedConfig) -> Self {
-        let log = revision_store::get(cluster, &failure::secret_name(&config.name_any())).await;
         let mut change = Self::default();
-        change.add_log(log, |_| true);
+        change.add_log(cluster, config, |_| true).await;
         change
     }
 
-    fn add_log(
+    /// Adds the difference between two revisions, if both are kept.
+    pub(crate) async fn add_difference(
         &mut self,
-        read: Result<Option<Secret>, impl Display>,
+        cluster: &Cluster,
+        config: &DistributedConfig,
+        [old, new]: [i64; 2],
+    ) {
+        let published = config.status.as_ref().and_then(|status| status.revision);
+        let read = |revision: i64| async move {
+            // The published revision may have yet to reach the log.
+            let (name, type_) = if Some(revision) == published {
+                (names::head_name(&config.name_any()), names::HEAD_TYPE)
+            } else {
+                (
+                    names::revision_name(&config.name_any(), revision),
+                    names::REVISION_TYPE,
+                )
+            };
+            revision_store::read(cluster, config, &name, type_).await
+        };
+        match tokio::join!(read(old), read(new)) {
+            (Ok(Some(old)), Ok(Some(new))) => {
+                self.files = compare_files(&old.bundle, &new.bundle);
+                (self.files).retain(|file| file.change != FileChange::Unchanged);
+            }
+            (Err(error), _) | (_, Err(error)) => {
+                (self.notes).push(format!("the difference is not shown: {error}"));
+            }
+            _ => {}
+        }
+    }
+
+    /// Adds the log that the operator has kept, if it is of the right pod.
+    pub(crate) async fn add_log(
+        &mut self,
+        cluster: &Cluster,
+        config: &DistributedConfig,
         is_meant: impl Fn(&FailedPod) -> bool,
     ) {
+        let read = revision_store::get(cluster, &failure::secret_name(&config.name_any())).await;
         let log = read.unwrap_or_else(|error| {
             (self.notes).push(format!("the log of a failed pod is not shown: {error}"));
             None

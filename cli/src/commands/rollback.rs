@@ -2,10 +2,11 @@
 //! `undo` rejects one change instead, so that later changes still arrive.
 
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, HistoryEntry, Phase, names};
+use quorate_crds::{DistributedConfig, HistoryEntry, Phase, WorkloadAction, names};
 use serde_json::json;
 
 use crate::{
+    account::{self, Protected},
     commands::{
         rollout_control::{abort, report},
         watch::{ConfigTarget, Goal},
@@ -58,6 +59,9 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
     );
     let config = target.cluster.config(target.name).await?;
     let status = config.status.clone().unwrap_or_default();
+    if to.is_none() {
+        account::commands::check_undo(&config)?;
+    }
     if to.is_none() && (status.candidate.is_some() || status.baking_since.is_some()) {
         return abort(target, follow).await;
     }
@@ -82,19 +86,10 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
         return Ok(Exit::Ok);
     }
     let can_reject = config.spec.workload.is_some() && config.spec.pin.is_none() && to.is_none();
-    if let Some((revision, hash)) = status.revision.zip(status.hash).filter(|_| can_reject) {
-        let value = format!("{revision}/{hash}");
-        let intent = Intent {
-            revision: Some(target_revision(&config, None)?),
-            plan: Box::new(move |config| Ok(set_annotation(config, names::UNDO, Some(&value)))),
-            effect: Box::new(|config| {
-                format!(
-                    "the last change is taken back, and the next one is tried as usual; `kubectl quorate retry {}` brings it back",
-                    config.name_any()
-                )
-            }),
-        };
-        let (_, change) = intent.apply(target.cluster, target.name).await?;
+    if let Some(revision) = status.revision.filter(|_| can_reject) {
+        let (_, change) = undo_intent(&config)?
+            .apply(target.cluster, target.name)
+            .await?;
         return report(target, change, Goal::Undone { revision }, follow).await;
     }
     rollback(
@@ -106,6 +101,34 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
         },
     )
     .await
+}
+
+/// Rejects the content that a protected workload has, after its trial.
+pub(super) fn undo_intent(seen: &DistributedConfig) -> Result<Intent> {
+    let refusal = |error| {
+        account::commands::refusal(
+            seen,
+            "its ConfigMaps and Secrets have no earlier version",
+            error,
+        )
+    };
+    let earlier = target_revision(seen, None).map_err(refusal)?;
+    let status = seen.status.clone().unwrap_or_default();
+    let value = format!(
+        "{}/{}",
+        status.revision.unwrap_or_default(),
+        status.hash.unwrap_or_default()
+    );
+    let effect = format!(
+        "the last change is taken back, and the next one is tried as usual; `kubectl quorate retry {}` brings it back",
+        seen.name_any()
+    );
+    let effect = account::commands::effect(seen, WorkloadAction::Undo, effect);
+    Ok(Intent {
+        revision: Some(earlier),
+        plan: Box::new(move |config| Ok(set_annotation(config, names::UNDO, Some(&value)))),
+        effect: Box::new(move |_| effect.clone()),
+    })
 }
 
 /// Runs `unpin`.
@@ -129,7 +152,10 @@ pub async fn unpin(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
         (_, change) = intent.apply(target.cluster, target.name).await?;
     } else if !change.changed {
         let inputs = inputs(config.spec.workload.is_some());
-        change.effect = format!("not pinned: the content of the {inputs} is published");
+        change.effect = match Protected::of(&config).and_then(|protected| protected.account.next) {
+            Some(next) => format!("not pinned; {next}"),
+            None => format!("not pinned: the content of the {inputs} is published"),
+        };
     }
     report(target, change, Goal::Finished, follow).await
 }
@@ -153,7 +179,9 @@ pub(super) fn unpin_intent() -> Intent {
         }),
         effect: Box::new(|config| {
             let inputs = inputs(config.spec.workload.is_some());
-            format!("no longer pinned: the content of the {inputs} is published again")
+            let effect =
+                format!("no longer pinned: the content of the {inputs} is published again");
+            account::commands::effect(config, WorkloadAction::Unpin, effect)
         }),
     }
 }

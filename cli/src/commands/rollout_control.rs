@@ -4,9 +4,10 @@
 //! rollout.
 
 use kube::ResourceExt;
-use quorate_crds::{CandidateStatus, DistributedConfig, Phase, Strategy, names};
+use quorate_crds::{CandidateStatus, DistributedConfig, Phase, Strategy, WorkloadAction, names};
 
 use crate::{
+    account::{self, Protected},
     commands::{
         status::describe_rollout,
         watch::{self, ConfigTarget},
@@ -95,9 +96,10 @@ async fn control_candidate(
 /// Acts on the rollout that the user has seen.
 pub(super) fn control_intent(seen: &DistributedConfig, action: ControlAction) -> Result<Intent> {
     if let Some(revision) = seen.status.as_ref().and_then(watch::baking_revision) {
-        return bake_intent(action, revision);
+        return bake_intent(seen, action, revision);
     }
-    let seen = candidate(seen)?;
+    let refusal = |error| account::commands::refusal(seen, "no change is being tried", error);
+    let seen = candidate(seen).map_err(refusal)?;
     let described = seen.clone();
     Ok(Intent {
         revision: Some(seen.revision),
@@ -107,21 +109,45 @@ pub(super) fn control_intent(seen: &DistributedConfig, action: ControlAction) ->
 }
 
 /// Ends the bake time of the published revision.
-fn bake_intent(action: ControlAction, revision: i64) -> Result<Intent> {
-    let effect = match action {
-        ControlAction::Abort => "the last good content, if there is any, is restored",
-        ControlAction::ForcePromote => "the rest of its bake time is skipped",
+fn bake_intent(seen: &DistributedConfig, action: ControlAction, revision: i64) -> Result<Intent> {
+    let protected = Protected::of(seen);
+    let (of_workload, effect) = match action {
+        ControlAction::Abort => {
+            account::commands::check_undo(seen)?;
+            let halts = protected.is_some_and(|protected| protected.offers(WorkloadAction::Halt));
+            (
+                if halts {
+                    WorkloadAction::Halt
+                } else {
+                    WorkloadAction::Undo
+                },
+                "the last good content, if there is any, is restored",
+            )
+        }
+        ControlAction::ForcePromote => (
+            WorkloadAction::Promote,
+            "the rest of its bake time is skipped",
+        ),
         ControlAction::Promote => {
-            return Err(CliError::new(format!(
-                "revision {revision} is published and has no steps to skip: --force ends its bake time"
-            )));
+            return Err(CliError::new(match protected {
+                Some(protected) => format!(
+                    "{}: nothing was changed, because a trial has no steps to skip. {} gives all pods the change without it.",
+                    protected.title(),
+                    protected.command("promote --force")
+                ),
+                None => format!(
+                    "revision {revision} is published and has no steps to skip: --force ends its bake time"
+                ),
+            }));
         }
     };
+    let effect =
+        account::commands::effect(seen, of_workload, format!("revision {revision}: {effect}"));
     let value = revision.to_string();
     Ok(Intent {
         revision: Some(revision),
         plan: Box::new(move |config| Ok(set_annotation(config, action.annotation(), Some(&value)))),
-        effect: Box::new(move |_| format!("revision {revision}: {effect}")),
+        effect: Box::new(move |_| effect.clone()),
     })
 }
 
@@ -191,26 +217,40 @@ pub async fn retry(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
     let ConfigTarget { cluster, name, .. } = target;
     let config = cluster.config(name).await?;
     let head = revision_store::head_annotations(cluster, name).await?;
-    let revision = match (
-        rolled_back(&config, &head.unwrap_or_default()),
-        stopped(&config),
-    ) {
-        (Err(_), Some((published, effect))) => {
-            let intent = Intent {
-                effect: Box::new(move |_| effect.clone()),
-                ..retry_intent(published)
-            };
-            let (_, change) = intent.apply(cluster, name).await?;
-            return report(target, change, watch::Goal::Finished, follow).await;
-        }
-        (rolled_back, _) => rolled_back?,
-    };
-    let (config, change) = retry_intent(revision).apply(cluster, name).await?;
-    let goal = watch::Goal::Retried {
-        rolled_back: revision,
-        published: config.status.and_then(|status| status.revision),
+    let head = head.unwrap_or_default();
+    let (patched, change) = second_try_intent(&config, &head)?
+        .apply(cluster, name)
+        .await?;
+    let goal = match rolled_back(&config, &head) {
+        Ok(rolled_back) => watch::Goal::Retried {
+            rolled_back,
+            published: patched.status.and_then(|status| status.revision),
+        },
+        Err(_) => watch::Goal::Finished,
     };
     report(target, change, goal, follow).await
+}
+
+/// Tries again what was rolled back, or else what has stopped.
+pub(super) fn second_try_intent(
+    seen: &DistributedConfig,
+    head: &HeadAnnotations,
+) -> Result<Intent> {
+    let (revision, effect) = match (rolled_back(seen, head), stopped(seen)) {
+        (Ok(revision), _) => (revision, None),
+        (Err(_), Some((published, effect))) => (published, Some(effect)),
+        (Err(error), None) => {
+            let reason = "no change was halted, held or taken back";
+            return Err(account::commands::refusal(seen, reason, error));
+        }
+    };
+    let protected = Protected::of(seen).filter(|_| !seen.spec.suspend);
+    let of_workload = protected.map(|protected| protected.effect(WorkloadAction::Retry));
+    let mut intent = retry_intent(revision);
+    if let Some(effect) = of_workload.or(effect) {
+        intent.effect = Box::new(move |_| effect.clone());
+    }
+    Ok(intent)
 }
 
 /// The published revision and what a retry does, if something has stopped without a rollback.
@@ -336,6 +376,10 @@ pub async fn resume(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
 
 pub(super) fn resume_intent(seen: &DistributedConfig) -> Intent {
     let step = pause::pause_step(seen);
+    let at_no_step = match Protected::of(seen).and_then(|protected| protected.account.next) {
+        Some(next) => format!("`resume` only continues a sidecar's rollout; {next}"),
+        None => "rollouts continue".to_owned(),
+    };
     // Whoever ends their own `pause` has not approved a step by that.
     let (annotation, value, effect) = match step {
         Some((revision, number)) if PauseState::of(seen) == PauseState::NotPaused => (
@@ -348,7 +392,7 @@ pub(super) fn resume_intent(seen: &DistributedConfig) -> Intent {
             None,
             format!("the pause is over, but step {number} needs another `resume`"),
         ),
-        None => (names::PAUSED, None, "rollouts continue".to_owned()),
+        None => (names::PAUSED, None, at_no_step),
     };
     Intent {
         revision: step.map(|(revision, _)| revision),
@@ -404,7 +448,7 @@ fn print_change(target: ConfigTarget<'_>, change: AppliedChange) -> Result<()> {
     })
 }
 
-fn describe_config(config: &DistributedConfig) -> String {
+pub(super) fn describe_config(config: &DistributedConfig) -> String {
     format!(
         "DistributedConfig {}/{}",
         config.namespace().unwrap_or_default(),

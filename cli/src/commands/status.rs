@@ -3,12 +3,13 @@
 use jiff::Timestamp;
 use kube::{ResourceExt, api::ListParams};
 use quorate_crds::{
-    CandidateStatus, ConfigReplica, DistributedConfig, GateStatus, Phase, PodCounts, ReplicaState,
-    RolledBack, WorkloadRef, names,
+    Account, CandidateStatus, ConfigReplica, DistributedConfig, GateStatus, Phase, PodCounts,
+    ReplicaState, RolledBack, WorkloadRef, names,
 };
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use crate::{
+    account::{Protected, evidence::Evidence, freshness, screen::Screen, tables},
     cluster::{Cluster, list_readable},
     commands::{rejected::RejectedChange, rollback::inputs},
     delivery::DeliveryView,
@@ -18,7 +19,8 @@ use crate::{
     options,
     outcome::ConfigOutcome,
     pause::PauseState,
-    printer::{Printer, note},
+    pending,
+    printer::{Printer, note, write_stdout},
     revision_store::{self, HeadAnnotations},
 };
 
@@ -80,6 +82,26 @@ pub struct StatusView {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(serialize_with = "crate::compat::keys::candidate")]
     pub candidate: Option<CandidateStatus>,
+    /// What is happening to the protected workload.
+    #[serde(rename = "account", skip_serializing_if = "Option::is_none")]
+    #[serde(serialize_with = "without_history")]
+    pub(crate) protected: Option<Protected>,
+    /// Whether the operator has yet to answer the last command.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_command: bool,
+}
+
+/// `history` has the changes.
+#[allow(clippy::ref_option, reason = "the signature is serde's")]
+fn without_history<S: Serializer>(
+    protected: &Option<Protected>,
+    serializer: S,
+) -> std::result::Result<S::Ok, S::Error> {
+    let account = protected.as_ref().map(|protected| Account {
+        history: Vec::new(),
+        ..protected.account.clone()
+    });
+    account.serialize(serializer)
 }
 
 impl StatusView {
@@ -124,7 +146,15 @@ impl StatusView {
             paused: PauseState::of(config),
             pods: status.pods,
             candidate: status.candidate,
+            protected: Protected::of(config),
+            awaits_command: pending::has_command(config),
         }
+    }
+
+    /// Whether the status is older than the spec or a command.
+    #[must_use]
+    pub const fn is_outdated(&self) -> bool {
+        !self.observed || self.awaits_command
     }
 
     /// The colour of the state.
@@ -267,24 +297,74 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &options::StatusA
 
 async fn show(cluster: &Cluster, printer: Printer, name: &str) -> Result {
     let config = cluster.config(name).await?;
-    let mut detail = StatusDetail::of(
-        &config,
-        &head_annotations(cluster, name).await,
-        &replicas(cluster, name).await,
-    );
-    if let Some(rollback) = &detail.rolled_back {
-        let change = Box::pin(RejectedChange::read(cluster, &config, rollback)).await;
-        for text in &change.notes {
-            note(text);
-        }
-        detail.rejected_change = Some(change);
-    } else if printer.style.wide && config.spec.workload.is_some() {
-        detail.rejected_change = Some(Box::pin(RejectedChange::last_log(cluster, &config)).await);
+    if Protected::of(&config).is_some() {
+        return Box::pin(show_workload(cluster, printer, config)).await;
     }
+    let detail = read_detail(cluster, &config, printer.style.wide).await;
     printer.print(&detail, |style| {
         detail_text(style, &detail, Timestamp::now())
     })?;
     Ok(detail.status.outcome.exit())
+}
+
+/// `wants_last_log` adds the log of a protected workload's last failed pod, however old.
+async fn read_detail(
+    cluster: &Cluster,
+    config: &DistributedConfig,
+    wants_last_log: bool,
+) -> StatusDetail {
+    let name = &config.name_any();
+    let mut detail = StatusDetail::of(
+        config,
+        &head_annotations(cluster, name).await,
+        &replicas(cluster, name).await,
+    );
+    if let Some(rollback) = &detail.rolled_back {
+        let change = Box::pin(RejectedChange::read(cluster, config, rollback)).await;
+        for text in &change.notes {
+            note(text);
+        }
+        detail.rejected_change = Some(change);
+    } else if wants_last_log && config.spec.workload.is_some() {
+        detail.rejected_change = Some(Box::pin(RejectedChange::last_log(cluster, config)).await);
+    }
+    detail
+}
+
+/// Prints the account of a protected workload. Scripts get the state of its config too.
+async fn show_workload(cluster: &Cluster, printer: Printer, config: DistributedConfig) -> Result {
+    let (config, awaited) = freshness::settled(cluster, config).await?;
+    let outcome = match awaited {
+        Some(_) => ConfigOutcome::InProgress,
+        None => ConfigOutcome::with_applications(&config),
+    };
+    let Some(mut screen) = Screen::of(&config).filter(|_| printer.output.is_text()) else {
+        let mut detail = read_detail(cluster, &config, false).await;
+        detail.status.outcome = outcome;
+        printer.print(&detail, |style| {
+            detail_text(style, &detail, Timestamp::now())
+        })?;
+        return Ok(outcome.exit());
+    };
+    (screen.evidence, screen.awaited) = (Evidence::read(cluster, &config).await, awaited);
+    for text in &screen.evidence.content.notes {
+        note(text);
+    }
+    let (style, now) = (printer.style, Timestamp::now());
+    let mut text = screen.text(style, now);
+    if style.wide {
+        let mut detail = StatusDetail::of(&config, &HeadAnnotations::default(), &[]);
+        if screen.evidence.content.containers.is_empty() {
+            detail.rejected_change = Some(RejectedChange::last_log(cluster, &config).await);
+        }
+        detail.status.message.clear();
+        detail
+            .conditions
+            .retain(|condition| !KSTATUS[1..].contains(&condition.type_.as_str()));
+        text += &format!("\n{}", detail_text(style, &detail, now));
+    }
+    write_stdout(&text)?;
+    Ok(outcome.exit())
 }
 
 async fn watch(cluster: &Cluster, printer: Printer, options: &options::StatusArgs) -> Result {
@@ -314,7 +394,16 @@ async fn list(cluster: &Cluster, printer: Printer, options: &options::ListArgs) 
         note(&format!("there is no {such}DistributedConfig in {scope}"));
     }
     printer.print(&List { configs: &statuses }, |style| {
-        list_text(style, &statuses, namespaces)
+        let configs = statuses.iter().filter(|status| status.protected.is_none());
+        let both = [
+            tables::workloads(style, &statuses, namespaces, Timestamp::now()),
+            list_text(style, &Vec::from_iter(configs.cloned()), namespaces),
+        ];
+        both.join(if both.iter().any(String::is_empty) {
+            ""
+        } else {
+            "\n"
+        })
     })?;
     // The operator cannot read such a config either.
     let unreadable = listed.has_unreadable.then_some(ConfigOutcome::Failed);
@@ -374,7 +463,12 @@ fn list_text(style: Style, statuses: &[StatusView], namespaces: bool) -> String 
                     .map(|pods| pods.summary.clone())
                     .unwrap_or_default()
                     .into(),
-                Cell::toned(status.phase(), status.tone()),
+                match &status.protected {
+                    Some(protected) => {
+                        Cell::toned(protected.account.state.to_string(), protected.tone())
+                    }
+                    None => Cell::toned(status.phase(), status.tone()),
+                },
                 message.unwrap_or_else(|| status.unmet.join("; ")).into(),
                 (&status.reason).into(),
                 status.hash.as_deref().unwrap_or_default().into(),

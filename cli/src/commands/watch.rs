@@ -12,6 +12,7 @@ use quorate_client::{Raw, error_chain};
 use quorate_crds::{CandidateStatus, DistributedConfig, Phase, RestartState, RestartStatus};
 
 use crate::{
+    account::{display::AccountDisplay, screen::Screen},
     cluster::Cluster,
     commands::status::{StatusView, describe_rollout, describe_votes, summary},
     exit::{CliError, Exit, Result},
@@ -183,6 +184,7 @@ async fn until_reached(
         name,
     } = target;
     let mut display = ProgressDisplay::new(printer);
+    let mut account = AccountDisplay::new(cluster, printer);
     let gone = || {
         CliError::not_found(format!(
             "DistributedConfig {}/{name} does not exist any more",
@@ -197,6 +199,7 @@ async fn until_reached(
             event = events.next() => event,
             () = tokio::time::sleep(TICK) => {
                 display.refresh()?;
+                account.refresh()?;
                 continue;
             }
         };
@@ -233,8 +236,15 @@ async fn until_reached(
         let config = config
             .parse()
             .map_err(|error| CliError::new(format!("DistributedConfig {error}")))?;
+        let exit = goal.reached(&config);
+        if let Some(screen) = Screen::of(&config) {
+            match Box::pin(account.show(&config, screen, exit)).await? {
+                Some(exit) => return Ok(exit),
+                None => continue,
+            }
+        }
         display.update(&config)?;
-        if let Some(exit) = goal.reached(&config) {
+        if let Some(exit) = exit {
             if matches!(goal, Goal::Finished | Goal::Delivered)
                 && let Some(source) = awaited.unobserved(cluster, &config).await?
             {

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::{CommandFactory, FromArgMatches, Subcommand};
 
 use crate::{
-    options::{ClusterQuorumCommand, Command, Members, Options, Target},
+    options::{ClusterQuorumCommand, Command, Members, Options, Target, groups},
     printer::note,
 };
 
@@ -61,10 +61,11 @@ fn command() -> clap::Command {
             _ => option,
         })
     };
-    Options::command()
+    let program = Options::command()
         .mut_subcommand("completion", |command| command.visible_alias("completions"))
         .mut_subcommand("lock", |lock| lock.mut_subcommand("run", run))
-        .subcommand(members)
+        .subcommand(members);
+    groups::grouped(program)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ mod cluster_quorum;
 mod coordination;
 mod dev;
 mod global;
+pub(crate) mod groups;
 mod migration;
 mod queue;
 mod recovery;
@@ -33,7 +34,7 @@ pub use queue::{
 };
 pub use recovery::{RecoveryCommand, RecoveryGroup, RestoreArgs};
 
-/// Inspect Quorate configs and control their rollouts. Use locks, counters and queues from scripts.
+/// Protect workloads from bad changes, deliver configs, and use locks, counters and queues.
 ///
 /// Exit codes: 0 success, 1 wrong usage or another error, 2 not found, 3 not ready, rolled back or
 /// problems found, 4 timed out or in progress, 5 differences (diff --exit-code). "lock run" has
@@ -79,47 +80,47 @@ pub enum Color {
 /// The commands.
 #[derive(Subcommand, Clone, Debug)]
 pub enum Command {
-    /// Show the state of configs and their rollouts.
+    /// Show whether workloads and configs are well, what has changed, and what to do.
     Status(StatusArgs),
-    /// Follow a rollout to its end: exit code 0 when the config is ready, 3 when it is rolled back.
+    /// Follow a change to its end: exit code 0 if it runs, and 3 if it was stopped.
     Watch(WatchArgs),
     /// Show which layer sets each value, and which layers it overrides.
     Explain(ExplainArgs),
-    /// List the revisions that are kept, newest first, and who changed them.
+    /// List the last changes: when, by whom, what, and how each has ended.
     History(ConfigArgs),
-    /// Compare two revisions, or preview manifests. Files with values from Secrets are never shown.
+    /// Compare two revisions, or preview manifests. Values of Secrets are never shown.
     Diff(DiffArgs),
-    /// Serve a live view of configs, rollouts, locks, counters and queues to your browser.
+    /// Show workloads, configs, locks, counters and queues live in your browser.
     Dashboard(DashboardArgs),
-    /// Publish the content of an earlier revision again, and pin the config to it (spec.pin).
+    /// Go back to the content of an earlier revision, and stay there until unpin.
     Rollback(RollbackArgs),
-    /// Undo the last change. A protected workload still gets later ones, and a config is pinned.
+    /// Take back the last change of content, but no pod spec. A config is then pinned.
     Undo(UndoArgs),
     /// Return to the current content after a rollback or an undo.
     Unpin(ConfigFollowArgs),
-    /// Skip the remaining steps of a Canary rollout.
+    /// Skip the remaining steps of a Canary rollout, or with --force a whole trial.
     Promote(PromoteArgs),
-    /// Abort a rollout. The published revision stays, unless it is still baking.
+    /// Stop the change that is being tried: take its content back, or halt its release.
     Abort(ConfigFollowArgs),
-    /// Retry the rollout that was last rolled back or aborted, or content that pods fell back from.
+    /// Try a change again that was halted or taken back, or that pods fell back from.
     Retry(ConfigFollowArgs),
-    /// Let the change pass that a transition rule holds back, or that looks like an accident.
+    /// Let a held change pass, which breaks a transition rule or looks like an accident.
     Allow(ConfigArgs),
-    /// Try the gates against the running pods: exit code 3 if one fails, 4 if one is inconclusive.
+    /// Try the gates on the running pods: exit code 3 if one fails, 4 if inconclusive.
     Gates(ConfigArgs),
     /// Pause the rollouts of a config with strategy Quorum or Canary.
     Pause(ConfigArgs),
     /// Resume the rollouts of a config, or continue a Canary after its pause step.
     Resume(ConfigFollowArgs),
-    /// Show what quorate.io/protect would cover in a workload; --apply sets that annotation.
+    /// Show what quorate.io/protect would cover in a workload; --apply turns it on.
     Protect(ProtectArgs),
-    /// Delete earlier values of a Secret from copies and history: exit code 3 if some are in use.
+    /// Delete earlier values of a Secret: exit code 3 if some are still in use.
     Erase(EraseArgs),
     /// Print a config that publishes the keys of a ConfigMap or Secret, or create it.
     Import(ImportArgs),
-    /// Switch a workload from a mounted ConfigMap or Secret to a config; a preview without --apply.
+    /// Switch a workload from a ConfigMap or Secret to a config; --apply does it.
     Adopt(AdoptArgs),
-    /// Check CRDs, operator, rights, policies, injection and clocks: exit code 3 if one fails.
+    /// Check CRDs, operator, rights, policies and clocks: exit code 3 if one fails.
     Check,
     /// The commands for a cluster that was restored or rebuilt.
     #[command(flatten)]
@@ -130,13 +131,13 @@ pub enum Command {
         #[arg(long)]
         client: bool,
     },
-    /// Offline: render the files that pods would read from the configs in manifests.
+    /// Render the files that pods would read from the configs in manifests.
     Render(RenderArgs),
-    /// Offline: report mistakes in manifests, with file and line.
+    /// Report mistakes in manifests, with file and line.
     Lint(LintArgs),
-    /// Offline: stand in for the sidecar, with the configs, counters and queues in manifests.
+    /// Stand in for the sidecar, with the configs, counters and queues in manifests.
     Dev(DevArgs),
-    /// Offline: add the sidecar to labelled pods in manifests, like the chart's admission policy.
+    /// Add the sidecar to labelled pods in manifests, like the chart's admission policy.
     Inject(InjectArgs),
     /// Run a command under a lock, and inspect locks.
     #[command(subcommand)]

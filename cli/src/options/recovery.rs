@@ -9,11 +9,11 @@ use super::{ConfigFollowArgs, global::config_name};
 /// The commands for a cluster that was restored or rebuilt.
 #[derive(Subcommand, Clone, Debug)]
 pub enum RecoveryCommand {
-    /// Restore the history of configs from a backup of their Secrets, before or after the configs.
+    /// Restore the history of configs from a backup, before or after the configs.
     Restore(RestoreArgs),
-    /// Let pods start without a history: remove the pins and the suspension that keep files away.
+    /// Let pods start without a history, by removing the pins and the suspension.
     Start(ConfigFollowArgs),
-    /// Repair the whole cluster after its resourceVersions went back, as in a migration of etcd.
+    /// Repair a cluster whose resourceVersions went back, as in a migration of etcd.
     Repair(RecoveryGroup),
 }
 

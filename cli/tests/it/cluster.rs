@@ -1,5 +1,6 @@
 //! Runs the plugin on a real API server, with objects as the operator would store them.
 
+mod account;
 mod protect;
 mod renderer;
 

@@ -11,13 +11,13 @@ use super::{
     until_verdict, with_sources,
 };
 
-fn kubectl(env: &TestEnv<'_>, line: &str) -> anyhow::Result<String> {
+pub(super) fn kubectl(env: &TestEnv<'_>, line: &str) -> anyhow::Result<String> {
     env.kubectl(&line.split(' ').collect::<Vec<_>>())
 }
 
 /// Runs the plugin, and asserts its exit code and a part of its output, which it returns.
 #[track_caller]
-fn plugin(env: &TestEnv<'_>, line: &str, code: i32, part: &str) -> String {
+pub(super) fn plugin(env: &TestEnv<'_>, line: &str, code: i32, part: &str) -> String {
     let output = Command::new(path_of("kubectl-quorate").unwrap())
         .args(["-n", &env.namespace])
         .args(line.split(' '))
@@ -68,7 +68,7 @@ fn password_of(env: &TestEnv<'_>, pod: &Value) -> Vec<u8> {
 }
 
 /// Without kubelet there is no log, but a termination message takes the same way.
-fn crash_with_message(env: &TestEnv<'_>, pod: &Value) {
+pub(super) fn crash_with_message(env: &TestEnv<'_>, pod: &Value) {
     let now = format!("{:.0}", jiff::Timestamp::now());
     let end = json!({"exitCode": 3, "startedAt": now, "finishedAt": now, "message": "unknown option for made-up"});
     let container = json!({"name": "app", "image": "none", "imageID": "", "ready": false, "restartCount": 1,
@@ -96,7 +96,7 @@ async fn the_error_of_a_release_outlasts_the_rollback_by_its_tool() {
     let kept = ("secret", &*env.namespace, "deployment-web.quorate-failure");
     let kept = env.cluster.until(kept, "the log", Value::is_object);
     kept.await.unwrap();
-    plugin(&env, "status deployment/web -o wide", 0, "unknown option");
+    plugin(&env, "status deployment/web", 0, "unknown option");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -128,13 +128,13 @@ async fn the_error_outlasts_its_pod_in_a_secret_alone() {
         .until(kept, "the log", Value::is_object)
         .await
         .unwrap();
-    let shown = plugin(&env, "status deployment/web", 0, summary);
+    let shown = plugin(&env, "status deployment/web", 0, "change taken back");
     for part in [
         &format!("{pod} crashed (container app, exit code 3)"),
         "-good",
         "+bad",
         "unknown option for «redacted»",
-        "correct the change",
+        "correct configmap/web",
     ] {
         assert!(shown.contains(part), "{part}: {shown}");
     }
@@ -158,12 +158,22 @@ async fn the_error_outlasts_its_pod_in_a_secret_alone() {
     )
     .unwrap();
     until_allowed(&env, "viewer", "list distributedconfigs").await;
-    let shown = plugin(&env, "status deployment/web --as=viewer", 0, summary);
+    let shown = plugin(
+        &env,
+        "status deployment/web --as=viewer",
+        0,
+        "change taken back",
+    );
     assert!(!shown.contains("unknown option"), "{shown}");
     // The control: the log does not stand beside a corrected source.
     set_mode(&env, "good");
     env.reason("deployment-web", "Published").await;
-    let shown = plugin(&env, "status deployment/web", 0, "Published");
+    let shown = plugin(
+        &env,
+        "status deployment/web",
+        0,
+        "back on the earlier version",
+    );
     assert!(!shown.contains("unknown option"), "{shown}");
 }
 

@@ -2,19 +2,23 @@
 
 use k8s_openapi::api::authorization::v1::ResourceAttributes;
 use quorate_client::ApiError;
-use quorate_crds::{DistributedConfig, head::hex, names};
+use quorate_crds::{DistributedConfig, WorkloadAction, head::hex, names};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::{
+    account::Protected,
     cluster::{Cluster, call},
     commands::{
+        allow::allow_intent,
         check::rights::is_allowed,
-        rollback::{pin_intent, unpin_intent},
+        rollback::{pin_intent, undo_intent, unpin_intent},
         rollout_control::{
             ControlAction, control_intent, pause_intent, resume_intent, retry_intent, rolled_back,
+            second_try_intent,
         },
+        watch::baking_revision,
     },
     exit::{CliError, Result},
     intent::Intent,
@@ -32,11 +36,13 @@ enum Action {
     Unpin,
     Pause,
     Abort,
+    Undo,
+    Allow,
     Rollback,
 }
 
 impl Action {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 10] = [
         Self::Resume,
         Self::Promote,
         Self::ForcePromote,
@@ -44,6 +50,8 @@ impl Action {
         Self::Unpin,
         Self::Pause,
         Self::Abort,
+        Self::Undo,
+        Self::Allow,
         Self::Rollback,
     ];
 
@@ -57,12 +65,35 @@ impl Action {
             Self::Resume => Ok(resume_intent(config)),
             Self::Promote => control_intent(config, ControlAction::Promote),
             Self::ForcePromote => control_intent(config, ControlAction::ForcePromote),
+            Self::Retry if config.spec.workload.is_some() => second_try_intent(config, head),
             Self::Retry => rolled_back(config, head).map(retry_intent),
             Self::Unpin => Ok(unpin_intent()),
             Self::Pause => Ok(pause_intent()),
             Self::Abort => control_intent(config, ControlAction::Abort),
+            Self::Undo if config.status.as_ref().and_then(baking_revision).is_some() => {
+                control_intent(config, ControlAction::Abort)
+            }
+            Self::Undo => undo_intent(config),
+            Self::Allow => allow_intent(config),
             Self::Rollback => pin_intent(config, to),
         }
+    }
+
+    /// A protected workload gets the buttons that its account lists.
+    fn fits(self, protected: Option<&Protected>) -> bool {
+        let Some(protected) = protected else {
+            return !matches!(self, Self::Undo | Self::Allow);
+        };
+        protected.offers(match self {
+            Self::Retry => WorkloadAction::Retry,
+            Self::ForcePromote => WorkloadAction::Promote,
+            Self::Undo => WorkloadAction::Undo,
+            Self::Abort => WorkloadAction::Halt,
+            Self::Allow => WorkloadAction::Allow,
+            Self::Unpin => WorkloadAction::Unpin,
+            Self::Rollback => return true,
+            Self::Resume | Self::Promote | Self::Pause => return false,
+        })
     }
 }
 
@@ -181,7 +212,11 @@ pub fn offers(config: &DistributedConfig, head: &HeadAnnotations, rights: Rights
             effect: (intent.effect)(config),
         })
     };
-    let all = Action::ALL.into_iter().map(|action| (action, None));
+    let protected = Protected::of(config);
+    let fitting = Action::ALL
+        .into_iter()
+        .filter(|action| action.fits(protected.as_ref()));
+    let all = fitting.map(|action| (action, None));
     all.chain(rollbacks).filter_map(offer).collect()
 }
 

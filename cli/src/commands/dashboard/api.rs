@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 
 use super::{actions, config::ConfigPage, lists, live};
 use crate::{
+    account::evidence::Evidence,
     cluster::{Cluster, call},
     commands::{diff, explain, rejected::RejectedChange},
     exit::{CliError, Exit, Result},
@@ -62,6 +63,7 @@ pub fn routes(scope: Arc<Scope>) -> Router {
         .route("/api/configs/{namespace}/{name}/values", get(values))
         .route("/api/configs/{namespace}/{name}/diff", get(compare))
         .route("/api/configs/{namespace}/{name}/rejected", get(rejected))
+        .route("/api/configs/{namespace}/{name}/evidence", get(evidence))
         .route("/api/configs/{namespace}/{name}/actions", post(act))
         .with_state(scope)
 }
@@ -162,6 +164,13 @@ async fn rejected(Named(cluster, name): Named) -> Result<Response> {
         None => RejectedChange::default(),
     };
     Ok(respond(&json!(change)))
+}
+
+async fn evidence(Named(cluster, name): Named) -> Result<Response> {
+    let config = cluster.config(&name).await?;
+    Ok(respond(&json!(
+        Box::pin(Evidence::read(&cluster, &config)).await
+    )))
 }
 
 async fn act(

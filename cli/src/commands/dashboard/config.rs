@@ -171,13 +171,18 @@ impl Page for ConfigPage {
         let detail = StatusDetail::of(&config, &self.head, &[]);
         let mut status = json!(detail);
         status["phase"] = detail.status.phase().into();
+        if let Some(protected) = &detail.status.protected {
+            status["revertedChange"] = json!(protected.reverted_change());
+        }
+        let history = history::summarize(&config, &self.head);
         let zones = self.zones.views().cloned().collect();
         Some(json!({
             "status": status,
             "generation": config.metadata.generation,
             "rollout": rollout(&config),
             "pods": pods::rows(&config, self.pods.views(), self.reports.views(), &zones),
-            "history": history::summarize(&config, &self.head).revisions,
+            "history": history.revisions,
+            "changes": history.changes,
             "rights": self.rights,
             "offers": offers(&config, &self.head, self.rights),
             "problems": problems,

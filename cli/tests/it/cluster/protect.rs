@@ -28,7 +28,7 @@ spec:
 
 impl TestEnv {
     /// Starts with the Deployment `front`, which uses the sources of `web` and a certificate.
-    async fn with_workload(namespace: &'static str) -> Self {
+    pub(super) async fn with_workload(namespace: &'static str) -> Self {
         let env = Self::start(namespace).await;
         env.kubectl("create secret generic tls --from-literal=tls.crt=pem");
         env.apply(DEPLOYMENT);
@@ -69,7 +69,7 @@ impl TestEnv {
     }
 
     /// Makes `web` the config of `front`.
-    async fn protect(&self) {
+    pub(super) async fn protect(&self) {
         let workload = json!({"kind": "Deployment", "name": "front"});
         self.patch_spec(json!({"workload": workload, "layers": null, "files": null, "selector": null, "rollout": null}))
             .await;
@@ -77,7 +77,7 @@ impl TestEnv {
     }
 
     /// Runs a command, and asserts its exit code and parts of its output.
-    async fn says(&self, arguments: &str, code: i32, parts: &[&str]) -> CommandOutput {
+    pub(super) async fn says(&self, arguments: &str, code: i32, parts: &[&str]) -> CommandOutput {
         let output = self.run(arguments).await;
         assert_eq!(output.code, code, "{arguments}: {output:?}");
         assert_contains(&format!("{}{}", output.out, output.err), parts);

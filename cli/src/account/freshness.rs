@@ -1,0 +1,65 @@
+//! Finds out whether an account is older than a command, a source or the pods. An operator that has
+//! stopped leaves its last account behind, which must not pass for the present.
+
+use std::time::Duration;
+
+use kube::ResourceExt;
+use quorate_crds::{DistributedConfig, WorkloadState};
+use tokio::time::{Instant, sleep};
+
+use super::Protected;
+use crate::{cluster::Cluster, exit::Result, observed::Awaited, pending, protection};
+
+/// How long `status` waits for the operator.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// The time between two looks.
+const INTERVAL: Duration = Duration::from_millis(200);
+
+/// Gives the operator a moment, and returns the config with what it has yet to see.
+pub async fn settled(
+    cluster: &Cluster,
+    mut config: DistributedConfig,
+) -> Result<(DistributedConfig, Option<String>)> {
+    let (mut sources, end) = (Awaited::quiet(), Instant::now() + PATIENCE);
+    loop {
+        let awaited = match awaited(cluster, &config, &mut sources).await? {
+            None => lost_pods(cluster, &config).await,
+            awaited => awaited,
+        };
+        if awaited.is_none() || Instant::now() >= end {
+            return Ok((config, awaited));
+        }
+        sleep(INTERVAL).await;
+        config = cluster.config(&config.name_any()).await?;
+    }
+}
+
+/// The command or the change that the status does not answer yet.
+pub async fn awaited(
+    cluster: &Cluster,
+    config: &DistributedConfig,
+    sources: &mut Awaited,
+) -> Result<Option<String>> {
+    let reported = config
+        .status
+        .as_ref()
+        .and_then(quorate_crds::DistributedConfigStatus::reported_generation);
+    if pending::has_command(config) || reported < config.metadata.generation {
+        return Ok(Some("the last command".into()));
+    }
+    let source = sources.unobserved(cluster, config).await?;
+    Ok(source.map(|source| format!("the last change of {source}")))
+}
+
+/// Says so if the workload itself counts fewer ready pods than a green account does.
+async fn lost_pods(cluster: &Cluster, config: &DistributedConfig) -> Option<String> {
+    let protected = Protected::of(config)?;
+    let account =
+        Some(&protected.account).filter(|account| account.state == WorkloadState::Stable)?;
+    let workload = protection::read(cluster, &protected.workload).await.ok()?;
+    let counts = ["readyReplicas", "numberReady"].map(|field| workload["status"][field].as_i64());
+    let ready = counts.into_iter().flatten().next().unwrap_or_default();
+    let has_lost = ready < account.ready_pods().min(account.desired).into();
+    has_lost.then(|| format!("that {ready} of {} pods are ready", account.desired))
+}

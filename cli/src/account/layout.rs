@@ -1,0 +1,152 @@
+//! Fits labelled parts of a text to one screen. Pure.
+
+use crate::format::{Style, Tone, printable};
+
+/// The columns of a screen.
+pub const COLUMNS: usize = 100;
+
+/// The lines of a screen, without the one for the prompt.
+const LINES: usize = 23;
+
+/// The columns of a label.
+const INDENT: usize = 9;
+
+/// A line without a label.
+pub type Line = (String, Option<Tone>);
+
+/// Which lines of a part stay if the screen is too small.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Keep {
+    All,
+    Start,
+    End,
+}
+
+/// Lines that belong together.
+pub struct Part {
+    /// An empty label continues the part above, and no label begins at the margin.
+    label: Option<&'static str>,
+    lines: Vec<Line>,
+    keep: Keep,
+}
+
+impl Part {
+    /// Wraps paragraphs beside a label.
+    pub fn prose(label: &'static str, paragraphs: impl IntoIterator<Item = String>) -> Self {
+        let lines = (paragraphs.into_iter()).flat_map(|text| wrap(&text, COLUMNS - INDENT));
+        Self {
+            label: Some(label),
+            lines: lines.map(|line| (line, None)).collect(),
+            keep: Keep::Start,
+        }
+    }
+
+    /// Lines of a file or a log, below the part before.
+    pub fn quoted(lines: impl IntoIterator<Item = Line>) -> Self {
+        let quote = |(line, tone): Line| {
+            (
+                format!("  {}", printable(&line.replace('\t', "    "))),
+                tone,
+            )
+        };
+        Self {
+            label: Some(""),
+            lines: lines.into_iter().map(quote).collect(),
+            keep: Keep::Start,
+        }
+    }
+
+    /// Lines at the margin, which are [`printable`] already.
+    pub fn plain(lines: impl IntoIterator<Item = Line>) -> Self {
+        Self {
+            label: None,
+            lines: lines.into_iter().collect(),
+            keep: Keep::Start,
+        }
+    }
+
+    pub fn keeping(self, keep: Keep) -> Self {
+        Self { keep, ..self }
+    }
+
+    fn text(&self, style: Style) -> String {
+        let mut text = String::new();
+        for (index, (line, tone)) in self.lines.iter().enumerate() {
+            let label = match self.label {
+                Some(label) if index == 0 && !label.is_empty() => {
+                    let padding = " ".repeat(INDENT.saturating_sub(label.len() + 1));
+                    style.paint(Tone::Strong, &format!("{label}:")) + &padding
+                }
+                Some(_) => " ".repeat(INDENT),
+                None => String::new(),
+            };
+            let room = COLUMNS - self.label.map_or(0, |_| INDENT);
+            // A command stays whole, so that it can be pasted.
+            let is_whole = style.wide || self.keep == Keep::All;
+            let line = if is_whole {
+                line.clone()
+            } else {
+                cut(line, room)
+            };
+            let line = tone.map_or_else(|| line.clone(), |tone| style.paint(tone, &line));
+            text += (label + &line).trim_end();
+            text.push('\n');
+        }
+        text
+    }
+}
+
+/// Joins the parts. If they need more than a screen, the longest ones give way.
+pub fn fit(style: Style, mut parts: Vec<Part>) -> String {
+    let height = |parts: &[Part]| parts.iter().map(|part| part.lines.len()).sum::<usize>();
+    if !style.wide && height(&parts) > LINES {
+        let hint = (
+            "Some lines are left out; -o wide shows them.".to_owned(),
+            Some(Tone::Faint),
+        );
+        parts.push(Part::plain([hint]).keeping(Keep::All));
+        for _ in LINES..height(&parts) {
+            let flexible = parts.iter_mut().filter(|part| part.keep != Keep::All);
+            match flexible.max_by_key(|part| part.lines.len()) {
+                Some(longest) if longest.keep == Keep::End && !longest.lines.is_empty() => {
+                    longest.lines.remove(0);
+                }
+                Some(longest) => drop(longest.lines.pop()),
+                None => break,
+            }
+        }
+    }
+    parts.iter().map(|part| part.text(style)).collect()
+}
+
+/// Ends a line that is too long with an ellipsis.
+pub fn cut(line: &str, columns: usize) -> String {
+    if line.chars().count() <= columns {
+        return line.to_owned();
+    }
+    line.chars()
+        .take(columns.saturating_sub(1))
+        .chain(['…'])
+        .collect()
+}
+
+/// Breaks a text at spaces, but not within the backticks of a command.
+pub fn wrap(text: &str, columns: usize) -> Vec<String> {
+    let mut is_in_command = false;
+    let text = printable(&text.replace('\n', " "));
+    let words = text.split(|character| {
+        is_in_command ^= character == '`';
+        character == ' ' && !is_in_command
+    });
+    let mut lines: Vec<String> = Vec::new();
+    for word in words {
+        match lines.last_mut() {
+            Some(line) if line.chars().count() + word.chars().count() < columns => {
+                line.push(' ');
+                line.push_str(word);
+            }
+            _ => lines.push(word.to_owned()),
+        }
+    }
+    lines
+}
