@@ -47,6 +47,8 @@ export const useClock = (read) => useListened("tick", read);
 
 export const secondsSince = (time) => Math.max(0, Date.now() - Date.parse(time)) / 1000;
 
+export const secondsUntil = (time) => Math.ceil(Math.max(0, Date.parse(time) - Date.now()) / 1000);
+
 export function Ago({ time }) {
   const text = useClock(() => {
     const seconds = secondsSince(time);
@@ -156,16 +158,16 @@ export function Table({ label, columns, rows, id, size = 50 }) {
   `;
 }
 
-/** The page of one kind: a live table with a filter. */
-export function ListPage({ kind, lead, columns, summary, order }) {
+/** The page of one kind: a live table with a filter. `columnsFor` chooses columns by the items. */
+export function ListPage({ kind, lead, columns, columnsFor, summary, order, keywords }) {
   const { data, problems } = useLive(kind);
   const [filter, setFilter] = useState("");
   const id = (item) => `${item.namespace}/${item.name}`;
-  const rows = (data?.items ?? []).filter((item) => matches(filter, id(item), item.phase));
+  const rows = (data?.items ?? []).filter((item) => matches(filter, id(item), keywords?.(item)));
   if (order) rows.sort((a, b) => order(a) - order(b));
   const none = data ? `There are no ${filter && "such "}${kind}.` : "Loading…";
   const body = rows.length
-    ? html`<${Table} label=${kind} columns=${columns} rows=${rows} id=${id} />`
+    ? html`<${Table} label=${kind} columns=${columns ?? columnsFor(data.items)} rows=${rows} id=${id} />`
     : !problems.length && html`<${Empty}>${none}<//>`;
   return html`
     <header class="title">

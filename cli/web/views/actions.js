@@ -14,15 +14,26 @@ const ACTIONS = {
   abort: { label: "Abort", look: "danger" },
   rollback: { label: "Roll back", look: "danger" },
 };
+/** None is primary, since the account's next step is seldom a command of the plugin. */
+export const WORKLOAD_ACTIONS = {
+  retry: { label: "Retry", question: "Retry the change of" },
+  allow: { label: "Allow", question: "Allow the change of" },
+  unpin: { label: "Unpin" },
+  forcePromote: { label: "Let through", question: "Let through the change of", look: "danger" },
+  undo: { label: "Undo", question: "Undo the change of", look: "danger" },
+  abort: { label: "Halt", question: "Halt the release of", look: "danger" },
+};
 /** Actions that give way to a milder one. */
 const MILDER = { forcePromote: "promote", rollback: "abort" };
 
-export function Buttons({ offers, rights, confirm }) {
+export function Buttons({ offers, rights, confirm, actions = ACTIONS }) {
   if (!rights.patch) return html`<${Badge}>Read-only<//>`;
   const has = (action) => offers.some(({ request }) => request.action === action);
-  const shown = offers.filter(({ request }) => !request.to && !has(MILDER[request.action]));
+  const isShown = ({ request: { action, to } }) => action in actions && !to && !has(MILDER[action]);
+  const place = ({ request }) => Object.keys(actions).indexOf(request.action);
+  const shown = offers.filter(isShown).sort((one, other) => place(one) - place(other));
   const button = (offer) => {
-    const { label, look } = ACTIONS[offer.request.action];
+    const { label, look } = actions[offer.request.action];
     return html`
       <button key=${label} class=${look} onClick=${() => confirm(offer)}>${label}</button>
     `;
@@ -31,7 +42,7 @@ export function Buttons({ offers, rights, confirm }) {
 }
 
 /** `confirm(offer)` opens the dialog. It keeps that offer, whatever happens to the config. */
-export function useConfirmation(path, title) {
+export function useConfirmation(path, title, actions = ACTIONS) {
   const [{ offer, effect }, setState] = useState({});
   const toast =
     effect &&
@@ -46,17 +57,17 @@ export function useConfirmation(path, title) {
   return {
     confirm: (offer) => setState({ offer }),
     dialog: html`
-      ${offer && html`<${Dialog} ...${{ path, title, offer, onEnd }} />`}
+      ${offer && html`<${Dialog} ...${{ path, title, actions, offer, onEnd }} />`}
       <div role="status" class="toasts">${toast}</div>
     `,
   };
 }
 
-function Dialog({ path, title, offer: { request, effect }, onEnd }) {
+function Dialog({ path, title, actions, offer: { request, effect }, onEnd }) {
   const dialog = useRef();
   const [{ isSent, error }, setState] = useState({});
   useLayoutEffect(() => dialog.current.showModal(), []);
-  const { label, look = "" } = ACTIONS[request.action];
+  const { label, question = label, look = "" } = actions[request.action];
   async function send() {
     if (isSent) return;
     setState({ isSent: true });
@@ -77,7 +88,7 @@ function Dialog({ path, title, offer: { request, effect }, onEnd }) {
       onClose=${(event) => onEnd(event.target.returnValue)}
     >
       <div class="stack">
-        <h2 id="question">${label} ${title}?</h2>
+        <h2 id="question">${question} ${title}?</h2>
         <p id="effect">${sentence(effect)}.</p>
         <${Problems} problems=${[error]} />
         <div class="row">

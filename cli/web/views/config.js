@@ -1,4 +1,4 @@
-// The page of one config, with its tabs.
+// The page of one config: the account of its workload, or else its tabs.
 
 import { useLive } from "../api.js";
 import { Empty, Phase, Problems, html } from "../ui.js";
@@ -7,11 +7,16 @@ import { History } from "./history.js";
 import { Pods } from "./pods.js";
 import { Rollout } from "./rollout.js";
 import { Values } from "./values.js";
+import { Workload } from "./workload.js";
 
 const TABS = { rollout: Rollout, pods: Pods, values: Values, history: History };
 
-export function Config({ path, namespace, name, tab }) {
-  const { data, problems } = useLive(path);
+export function Config(route) {
+  const live = useLive(route.path);
+  return html`<${live.data?.status?.account ? Workload : Tabs} ...${route} ...${live} />`;
+}
+
+function Tabs({ path, namespace, name, tab, data, problems }) {
   const { confirm, dialog } = useConfirmation(path, `${namespace}/${name}`);
   const current = Object.hasOwn(TABS, tab) ? tab : "rollout";
   const status = data?.status;
@@ -34,7 +39,7 @@ export function Config({ path, namespace, name, tab }) {
       </div>
       ${status && html`<${Buttons} ...${data} confirm=${confirm} />`}
     </header>
-    <nav class="tabs" aria-label="Views">${Object.keys(TABS).map(link)}</nav>
+    ${status && html`<nav class="tabs" aria-label="Views">${Object.keys(TABS).map(link)}</nav>`}
     <${Problems} problems=${problems} />
     ${body}${dialog}
   `;

@@ -17,8 +17,8 @@ import {
   shortHash,
   useClock,
 } from "../ui.js";
+import { Evidence } from "./evidence.js";
 import { PodMap } from "./pods.js";
-import { Rejected } from "./rejected.js";
 
 export function Rollout({ path, status, rollout, pods, history }) {
   const isTakenBack = status.workload && status.phase === "RolledBack";
@@ -34,9 +34,17 @@ export function Rollout({ path, status, rollout, pods, history }) {
     html`
       <${Card} title=${title}><${Table} label=${title} columns=${columns} rows=${rows} /><//>
     `;
+  const rejected = html`
+    <${Evidence}
+      path="${path}/rejected"
+      version=${status.rolledBack?.revision}
+      hasFailed
+      title="The rejected change"
+    />
+  `;
   return html`
     <${Attention} ...${status} />
-    ${isTakenBack && status.rolledBack && html`<${Rejected} path=${path} status=${status} />`}
+    ${isTakenBack && status.rolledBack && rejected}
     <dl class="stats">
       <${Stat}
         label="Published revision"

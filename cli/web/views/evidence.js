@@ -1,0 +1,56 @@
+// What a change of a protected workload has changed, and the log of a pod that failed with it.
+
+import { useFetched } from "../api.js";
+import { Card, Problems, html } from "../ui.js";
+import { useEffect, useState } from "../vendor/hooks.js";
+import { File } from "./history.js";
+
+/** The operator stores a log a moment after its verdict. */
+const LOG_DELAY_MILLIS = 3000;
+
+/** Fetches the evidence for each `version`, and once more if a failure has no log yet. */
+function useEvidence(path, version, hasFailed) {
+  const [repeated, setRepeated] = useState();
+  const result = useFetched(path, `${version} ${repeated}`);
+  const lacksLog = hasFailed && result.data?.containers.length === 0;
+  useEffect(() => {
+    if (!lacksLog) return;
+    const timer = setTimeout(setRepeated, LOG_DELAY_MILLIS, version);
+    return () => clearTimeout(timer);
+  }, [version, lacksLog]);
+  return result;
+}
+
+export function Evidence({ path, version, hasFailed, title }) {
+  const { data, error } = useEvidence(path, version, hasFailed);
+  const { fields = [], files = [], pod, containers = [], notes = [] } = data ?? {};
+  const compared = fields.filter((field) => field.values);
+  const difference = [
+    ...compared.map((field) => html`<${Field} ...${field} />`),
+    ...files.map((file) => html`<${File} ...${file} />`),
+  ];
+  const logs = containers.map((container) => html`<${Log} pod=${pod} ...${container} />`);
+  const card = (title, parts) =>
+    parts.length > 0 && html`<${Card} title=${title}><div class="body stack">${parts}</div><//>`;
+  return html`
+    <${Problems} problems=${[error, ...notes]} />
+    ${card("The end of the log", logs)}
+    ${card(title, difference)}
+  `;
+}
+
+const Field = ({ field, values: [before, after] }) => html`
+  <div class="file">
+    <div class="row"><h3><code>${field}</code></h3></div>
+    <pre><del>-${before}</del><ins>+${after}</ins></pre>
+  </div>
+`;
+
+const Log = ({ pod, name, log, message }) => html`
+  <div class="file">
+    <div class="row"><h3>${`Container ${name} in pod ${pod}`}</h3></div>
+    <pre class="log" role="group" aria-label="Log of ${name}" tabindex="0">
+      <span>${[log?.trimEnd(), message].filter(Boolean).join("\n")}</span>
+    </pre>
+  </div>
+`;
