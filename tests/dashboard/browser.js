@@ -70,3 +70,9 @@ export async function audit(page) {
   await page.setViewportSize(WIDE);
   assert.deepEqual(page.errors, []);
 }
+
+/** The words of a sidecar's rollout, and hashes. kubectl's own `--to-revision` is none of them. */
+export const SIDECAR_WORDS = /published|candidate|applied|(?<!--to-)revision|sha256|[\da-f]{12}/i;
+
+/** Selects what a workload's account says under this label. */
+export const fact = (label) => `.facts dt:text-is("${label}") + dd`;

@@ -17,6 +17,7 @@ const { KUBECTL, PLUGIN } = process.env;
 export const DEADLINE = 60_000;
 const GROUPS = [
   [/^(Distributed|ConfigReplica)/, "quorate.io/v1alpha1"],
+  [/^(Deployment|ReplicaSet)$/, "apps/v1"],
   [/Role/, "rbac.authorization.k8s.io/v1"],
 ];
 
@@ -74,6 +75,13 @@ export async function serve(handler) {
   const server = http.createServer(handler).on("connection", (socket) => socket.unref());
   await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
   return `http://127.0.0.1:${server.unref().address().port}`;
+}
+
+/** Writes a kubeconfig whose cluster `link` is this server, and returns its path. */
+function kubeconfigFor(server) {
+  const path = `${folder}/link-${new URL(server).port}`;
+  writeFileSync(path, JSON.stringify({ clusters: [{ name: "link", cluster: { server } }] }));
+  return path;
 }
 
 const socketPath = `${folder}/api`;
@@ -204,7 +212,7 @@ export class Namespace {
 
   /** Returns a kubeconfig whose way to the API server can be cut, and silenced. */
   async breakableLink() {
-    const link = { kubeconfig: `${folder}/breakable`, isUp: true, watches: [] };
+    const link = { isUp: true, watches: [] };
     const server = await serve(async (request, response) => {
       if (!link.isUp) return response.destroy();
       const upstream = await send({ socketPath, path: request.url, signal: undefined });
@@ -214,11 +222,30 @@ export class Namespace {
       if (request.url.includes("watch=true"))
         link.watches.push({ cut: () => response.destroy(), silence: () => upstream.unpipe() });
     });
-    writeFileSync(
-      link.kubeconfig,
-      JSON.stringify({ clusters: [{ name: "link", cluster: { server } }] }),
-    );
-    return link;
+    return Object.assign(link, { kubeconfig: kubeconfigFor(server) });
+  }
+
+  /** Returns a kubeconfig whose user sees each config as `edit` leaves it. */
+  async editingLink(edit) {
+    const editAll = (key, value) => {
+      if (value?.kind === "DistributedConfig" && value.spec) edit(value);
+      return value;
+    };
+    const server = await serve(async (request, response) => {
+      const { method, url: path, headers } = request;
+      const options = { socketPath, method, path, headers, signal: undefined };
+      const upstream = await send(options, await text(request));
+      upstream.socket?.unref();
+      response.on("close", () => upstream.destroy());
+      response.writeHead(upstream.statusCode, { "content-type": "application/json" });
+      response.flushHeaders();
+      if (!path.includes("/distributedconfigs")) return upstream.pipe(response);
+      createInterface(upstream)
+        .on("line", (line) => response.write(`${JSON.stringify(JSON.parse(line, editAll))}\n`))
+        .on("error", () => response.destroy())
+        .on("close", () => response.end());
+    });
+    return kubeconfigFor(server);
   }
 
   async dashboard(...options) {

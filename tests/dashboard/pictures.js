@@ -1,12 +1,15 @@
 // `make dashboard-pictures`: takes the pictures of docs/reference/dashboard.md.
 
+import { recent, stage, stageHalt, stagedDashboard } from "./accounts.js";
 import { WIDE, browser, go, open, shows } from "./browser.js";
 import { Namespace } from "./cluster.js";
 import { showcase } from "./shop.js";
 
 const shop = await Namespace.create("shop");
 await showcase(shop);
-const page = await open((await shop.dashboard()).url, { deviceScaleFactor: 1.5 });
+await stageHalt(shop, "web");
+await stage(shop, "api", { ...recent("trying", "api", 15), notes: [] });
+const page = await open((await stagedDashboard(shop)).url, { deviceScaleFactor: 1.5 });
 
 async function take(name, route, text, { colorScheme = "light", click, ...size }) {
   await page.emulateMedia({ colorScheme });
@@ -18,7 +21,9 @@ async function take(name, route, text, { colorScheme = "light", click, ...size }
 }
 
 const checkout = "configs/shop/checkout";
-await take("configs", "configs", /Rolled back.*baking/, { height: 540 });
+await take("configs", "configs", /Rolled back.*baking/, { height: 660 });
+await take("trying", "configs/shop/api", /left.*History/, { height: 400 });
+await take("halted", "configs/shop/web", /exhausted.*leak/, { height: 746 });
 await take("rolled-back", "configs/shop/search", /eu-west-1c.*rejected/, { colorScheme: "dark" });
 await take("values", "configs/shop/payments/values", /redacted/, { height: 720 });
 await take("history", `${checkout}/history`, /oneClick/, { height: 670 });

@@ -1,0 +1,116 @@
+// A protected Deployment, from the operator's verdict to the page and back. It needs a cluster with
+// controllers and protection. No node runs the pods, so the test reports their state.
+
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { SIDECAR_WORDS, audit, browser, fact, go, open, shows } from "./browser.js";
+import { Namespace, eventually } from "./cluster.js";
+
+const LAST_WORDS = "panic: connection pool exhausted";
+const shop = await Namespace.create();
+const page = await open((await shop.dashboard()).url);
+after(() => browser.close());
+
+const state = (pattern) => shows(page, pattern, ".title .phase");
+const configure = (name, size) => shop.apply("ConfigMap", name, { data: { POOL_SIZE: size } });
+
+function deploy(name, mode) {
+  const annotations = {
+    "quorate.io/protect": "releases",
+    "quorate.io/settle-time": "1s",
+    "quorate.io/bake-time": "5m",
+  };
+  const container = {
+    name: "app",
+    image: "none",
+    env: [{ name: "MODE", value: mode }],
+    envFrom: [{ configMapRef: { name } }],
+  };
+  const labels = { app: name };
+  const template = { metadata: { labels }, spec: { containers: [container] } };
+  const spec = { selector: { matchLabels: labels }, template };
+  return shop.apply("Deployment", name, { metadata: { annotations }, spec });
+}
+
+/** Reports a pod as kubelet would: ready, or after its second crash. */
+function report(pod, ready) {
+  const now = new Date().toISOString().replace(/\.\d+/, "");
+  const running = { restartCount: 0, state: { running: { startedAt: now } } };
+  const crashed = {
+    restartCount: 2,
+    state: { waiting: { reason: "CrashLoopBackOff" } },
+    lastState: {
+      terminated: { exitCode: 2, startedAt: now, finishedAt: now, message: LAST_WORDS },
+    },
+  };
+  const container = { name: "app", image: "none", imageID: "", ready };
+  const status = {
+    phase: "Running",
+    conditions: [{ type: "Ready", status: ready ? "True" : "False", lastTransitionTime: now }],
+    containerStatuses: [{ ...container, ...(ready ? running : crashed) }],
+  };
+  const path = `${pod}/status?force=true&fieldManager=kubelet`;
+  return shop.call("PATCH", "Pod", path, { metadata: { name: pod }, status });
+}
+
+/** Waits for a pod of which nothing was reported yet, and returns its name. */
+const newPod = (app) =>
+  eventually(async () => {
+    const { items } = await shop.call("GET", "Pod", `?labelSelector=app=${app}`);
+    return items.find((pod) => pod.status.phase === "Pending").metadata.name;
+  });
+
+/** Opens the page of a new Deployment, and returns its pod when that is known to work. */
+async function running(name) {
+  await configure(name, "16");
+  await deploy(name, "ok");
+  const pod = await newPod(name);
+  await report(pod, true);
+  await go(page, `configs/${shop.name}/deployment-${name}`);
+  await shows(page, new RegExp(`${name}$`), "h1");
+  await shows(page, /./, ".title .phase.good");
+  return pod;
+}
+
+async function act(button) {
+  await page.getByRole("button", { name: button, exact: true }).click();
+  await shows(page, new RegExp(`^${button} `), "dialog");
+  assert.doesNotMatch(await page.locator("dialog").innerText(), SIDECAR_WORDS);
+  await page.locator("dialog .primary").click();
+  await page.getByRole("button", { name: "Dismiss" }).click();
+}
+
+test("a halted release shows its difference and its log, also after the rollback", async () => {
+  const old = await running("web");
+  await deploy("web", "leak");
+  const canary = await newPod("web");
+  await report(canary, false);
+  await state(/halted/);
+  await shows(page, /^variable MODE .* by Helm$/, fact("Change"));
+  await shows(page, new RegExp(`${canary} crashed`), fact("Cause"));
+  await shows(page, new RegExp(`^Old pods 1 pod: Ready ${old} New pods 1 pod: `), ".sides");
+  const evidence = new RegExp(`in pod ${canary} ${LAST_WORDS} variable MODE -ok \\+leak$`);
+  await shows(page, evidence, ".file");
+  assert.doesNotMatch(await page.locator("main").innerText(), SIDECAR_WORDS);
+  await audit(page);
+
+  await deploy("web", "ok");
+  await shows(page, new RegExp(`${canary} crashed`), fact("Why it failed"));
+  await page.reload();
+  await shows(page, evidence, ".file");
+  await shows(page, /Reverted the failed change .* Halted/, "[aria-label=History]");
+});
+
+test("a change of a ConfigMap bakes, and buttons take it back and try it again", async () => {
+  await running("api");
+  await configure("api", "0");
+  await report(await newPod("api"), true);
+  await shows(page, /^\d+m.* of 5m left$/, fact("Bake time"));
+  await shows(page, /POOL_SIZE changed .*-16 .*\+0/, ".file");
+  await act("Undo");
+  await state(/taken back/);
+  await shows(page, /POOL_SIZE changed .*-16 .*\+0/, ".file");
+  await act("Retry");
+  await state(/Trying/);
+  assert.deepEqual(page.errors, []);
+});
