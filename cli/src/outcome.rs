@@ -57,7 +57,7 @@ impl ConfigOutcome {
         let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
         match Self::of(config) {
             Self::Ready if conditions.any(fails_applications) => Self::Failed,
-            Self::Ready if has_no_ready_pod(config) => Self::InProgress,
+            Self::Ready if is_starting_pods(config) => Self::InProgress,
             outcome => outcome,
         }
     }
@@ -101,14 +101,16 @@ impl ConfigOutcome {
     }
 }
 
-/// Whether a protected workload has yet to get its first ready pod.
-fn has_no_ready_pod(config: &DistributedConfig) -> bool {
+/// Whether a protected workload has yet to get its first ready pod, or to replace its old ones.
+fn is_starting_pods(config: &DistributedConfig) -> bool {
     let account = config
         .status
         .as_ref()
         .and_then(|status| status.account.as_ref());
     account.is_some_and(|account| {
-        account.state == WorkloadState::Waiting && account.ready_pods() == 0 && account.desired > 0
+        let has_no_ready_pod = account.ready_pods() == 0 && account.desired > 0;
+        account.state == WorkloadState::RollingOut
+            || (account.state == WorkloadState::Waiting && has_no_ready_pod)
     })
 }
 

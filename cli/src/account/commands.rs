@@ -20,6 +20,12 @@ impl Protected {
         let subject = self.subject();
         match (action, &self.account.way_back) {
             (Action::Retry, _) => format!("{subject} is tried again"),
+            (Action::Promote, _)
+                if let (WorkloadState::Waiting, Some(next)) =
+                    (self.account.state, &self.account.next) =>
+            {
+                format!("{subject} skips its trial, but reaches the pods only when you {next}")
+            }
             (Action::Promote, _) => {
                 format!("{subject} goes to all pods without the rest of its trial")
             }

@@ -111,7 +111,7 @@ pub(super) fn is_other_state(before: &Account, now: &Account) -> bool {
 /// A state as a line of a log.
 pub(super) fn line(screen: &Screen, status: &StatusView) -> String {
     if let Some(awaited) = &screen.awaited {
-        return format!("Progressing: the operator has yet to see {awaited}.");
+        return format!("Progressing: {awaited}.");
     }
     let account = &screen.protected.account;
     let word = match (account.state, status.outcome) {

@@ -1,9 +1,12 @@
 //! Reads, with the user's own rights, what an account must not store because it may have passwords:
 //! the values of changed fields, the difference of the sources, and the log of a failed pod.
 
-use kube::api::{Api, DynamicObject};
+use kube::{
+    ResourceExt,
+    api::{Api, DynamicObject},
+};
 use quorate_crds::{
-    ChangeOutcome, DistributedConfig, WorkloadChange, WorkloadKind, WorkloadVersion,
+    ChangeOutcome, DistributedConfig, WorkloadChange, WorkloadKind, WorkloadVersion, names,
 };
 use quorate_resolve::{
     failure::FailedPod,
@@ -15,8 +18,12 @@ use serde_json::Value;
 use super::Protected;
 use crate::{
     cluster::{Cluster, call},
-    commands::rejected::RejectedChange,
-    protection,
+    commands::{
+        diff::{FileChange, FileDiff, compare_files},
+        rejected::RejectedChange,
+    },
+    protection::{self, Inventory},
+    revision_store,
 };
 
 /// The details of the change that is shown.
@@ -55,6 +62,10 @@ impl Evidence {
                 .add_difference(cluster, config, revisions)
                 .await;
         }
+        if change.to.is_none() && change.outcome != ChangeOutcome::TakenBack {
+            let files = Box::pin(undelivered(cluster, config, change)).await;
+            evidence.content.files = files.unwrap_or_default();
+        }
         if change.outcome.is_failure() && change.outcome != ChangeOutcome::Held {
             let is_meant = |failed: &FailedPod| change.to.as_ref().is_none_or(|to| had(failed, to));
             evidence.content.add_log(cluster, config, is_meant).await;
@@ -86,6 +97,31 @@ fn revisions(config: &DistributedConfig, change: &WorkloadChange) -> Option<[i64
         }
         _ => None,
     }
+}
+
+/// Compares what the pods have with the present sources of a change that has reached none of them.
+async fn undelivered(
+    cluster: &Cluster,
+    config: &DistributedConfig,
+    change: &WorkloadChange,
+) -> Option<Vec<FileDiff>> {
+    let (spec, name) = (
+        config.spec.workload.as_ref()?,
+        names::head_name(&config.name_any()),
+    );
+    let head = revision_store::read(cluster, config, &name, names::HEAD_TYPE)
+        .await
+        .ok()??;
+    let workload = protection::read(cluster, &spec.reference()).await.ok()?;
+    let sources = Inventory::read(cluster, &workload).await.ok()?;
+    let is_part = |file: &FileDiff| {
+        let source = file.path.rsplit_once('/').map(|(source, _)| source);
+        (change.sources.iter()).any(|changed| Some(changed.name.as_str()) == source)
+    };
+    let mut files = compare_files(&head.bundle, &sources.content(spec).bundle);
+    files.retain(|file| file.change != FileChange::Unchanged && is_part(file));
+    // A source that the user may not read would look deleted.
+    sources.forbidden.is_empty().then_some(files)
 }
 
 /// Compares the ReplicaSets or ControllerRevisions of a change, while both exist.

@@ -16,7 +16,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// The time between two looks.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// Gives the operator a moment, and returns the config with what it has yet to see.
+/// Gives the operator a moment, and returns the config with the reason why its account is outdated.
 pub async fn settled(
     cluster: &Cluster,
     mut config: DistributedConfig,
@@ -35,7 +35,7 @@ pub async fn settled(
     }
 }
 
-/// The command or the change that the status does not answer yet.
+/// Says which command or change the status does not answer yet.
 pub async fn awaited(
     cluster: &Cluster,
     config: &DistributedConfig,
@@ -46,10 +46,10 @@ pub async fn awaited(
         .as_ref()
         .and_then(quorate_crds::DistributedConfigStatus::reported_generation);
     if pending::has_command(config) || reported < config.metadata.generation {
-        return Ok(Some("the last command".into()));
+        return Ok(Some("Quorate has yet to answer the last command".into()));
     }
     let source = sources.unobserved(cluster, config).await?;
-    Ok(source.map(|source| format!("the last change of {source}")))
+    Ok(source.map(|source| format!("Quorate has yet to see the last change of {source}")))
 }
 
 /// Says so if the workload itself counts fewer ready pods than a green account does.
@@ -61,5 +61,10 @@ async fn lost_pods(cluster: &Cluster, config: &DistributedConfig) -> Option<Stri
     let counts = ["readyReplicas", "numberReady"].map(|field| workload["status"][field].as_i64());
     let ready = counts.into_iter().flatten().next().unwrap_or_default();
     let has_lost = ready < account.ready_pods().min(account.desired).into();
-    has_lost.then(|| format!("that {ready} of {} pods are ready", account.desired))
+    has_lost.then(|| {
+        format!(
+            "only {ready} of {} pods are ready, and Quorate has not said why",
+            account.desired
+        )
+    })
 }

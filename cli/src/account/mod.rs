@@ -15,7 +15,9 @@ pub mod tables;
 mod tests;
 
 use kube::ResourceExt;
-use quorate_crds::{Account, DistributedConfig, WorkloadChange, WorkloadRef, WorkloadState};
+use quorate_crds::{
+    Account, ChangeOutcome, DistributedConfig, WorkloadChange, WorkloadRef, WorkloadState,
+};
 
 use crate::{format::Tone, protection::argument};
 
@@ -62,7 +64,12 @@ impl Protected {
         let account = &self.account;
         let is_about_the_return =
             account.change.as_ref() == account.history.first() && !account.state.needs_person();
-        account.reverted_change().filter(|_| is_about_the_return)
+        // A change that was only held has reached no pod.
+        let has_reached_pods = |change: &&WorkloadChange| change.outcome != ChangeOutcome::Held;
+        account
+            .reverted_change()
+            .filter(has_reached_pods)
+            .filter(|_| is_about_the_return)
     }
 
     /// The change to show. After a return, that is the one which has failed.

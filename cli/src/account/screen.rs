@@ -26,7 +26,7 @@ pub struct Screen {
     pub protected: Protected,
     /// The values, the difference and the log of the change.
     pub evidence: Evidence,
-    /// What the operator has yet to see, if the account is outdated.
+    /// Why the account is outdated, if it is.
     pub awaited: Option<String>,
     /// What is valid, but probably not meant.
     pub warnings: Vec<String>,
@@ -50,20 +50,28 @@ impl Screen {
 
     pub fn text(&self, style: Style, now: Timestamp) -> String {
         let (protected, account) = (&self.protected, &self.protected.account);
-        let state = format!("{}. {}", state(account, now), sentence(&account.serving));
         let (headline, tone, parts) = match &self.awaited {
-            Some(awaited) => (
-                format!("state unknown, because the operator has yet to see {awaited}."),
-                Tone::Busy,
-                vec![
-                    Part::prose("Before", [state]),
-                    Part::prose(
-                        "Next",
-                        ["if this lasts, run `kubectl quorate check`".into()],
-                    ),
-                ],
+            Some(awaited) => {
+                let earlier = format!(
+                    "the last state that Quorate has reported was: {}",
+                    account.summary
+                );
+                let next = format!(
+                    "look at the pods with `kubectl get pods -n {}`, and at Quorate's installation with `kubectl quorate check`",
+                    protected.namespace
+                );
+                let parts = vec![Part::prose("Next", [next]), Part::prose("Note", [earlier])];
+                (
+                    format!("state unknown. {}", sentence(awaited)),
+                    Tone::Busy,
+                    parts,
+                )
+            }
+            None => (
+                format!("{}. {}", state(account, now), sentence(&account.serving)),
+                protected.tone(),
+                self.details(style, now),
             ),
-            None => (state, protected.tone(), self.details(style, now)),
         };
         let headline = wrap(&format!("{}: {headline}", protected.title()), COLUMNS);
         let headline = headline.into_iter().map(|line| (line, Some(tone)));
@@ -75,23 +83,25 @@ impl Screen {
     fn details(&self, style: Style, now: Timestamp) -> Vec<Part> {
         let account = &self.protected.account;
         let change = self.protected.shown_change();
-        let change = change.filter(|change| change.outcome != ChangeOutcome::First);
         let reverted = self.protected.reverted_change();
         let cause = match reverted {
             Some(failed) => failed.cause.clone(),
             None => account.cause.clone(),
         };
         let label = if reverted.is_some() {
-            "Undone"
+            "Failed"
         } else {
             "Change"
         };
+        let rollback = (reverted.and(account.change.as_ref()))
+            .map(|rollback| format!("rolled back{}", made(rollback, now)));
         let retry = (account.retry_at.as_ref())
             .map(|at| format!("the next try begins by itself in {}", age(now, at.0)));
         let of_return = (reverted.and(account.cause.clone())).into_iter();
         let notes = of_return.chain(retry).chain(account.notes.iter().cloned());
         let changes = change.map(|change| self.changes(style, change, now));
         vec![
+            Part::prose("Change", rollback),
             Part::prose(label, changes.into_iter().flatten()),
             Part::quoted(difference(style, &self.evidence.content.files)),
             Part::prose("Cause", cause),
@@ -105,8 +115,14 @@ impl Screen {
         ]
     }
 
-    /// One line for each field and each source. The first one says who has made the change.
+    /// One line for each field and each source, and who has made the change.
     fn changes(&self, style: Style, change: &WorkloadChange, now: Timestamp) -> Vec<String> {
+        if change.outcome == ChangeOutcome::First {
+            return vec![format!(
+                "none since protection began {} ago",
+                age(change.time.0, now)
+            )];
+        }
         let limit = if style.wide { usize::MAX } else { MAX_VALUE };
         let with_values = |field: &FieldChange| match &field.values {
             Some([old, new]) => format!(
@@ -122,13 +138,10 @@ impl Screen {
             lines.clone_from(&change.fields);
         }
         lines.extend(change.sources.iter().map(ToString::to_string));
-        if let Some(first) = lines.first_mut() {
-            let by = change.by.as_ref().map(|tool| format!(" by {tool}"));
-            *first += &format!(
-                ", changed{} {} ago",
-                by.unwrap_or_default(),
-                age(change.time.0, now)
-            );
+        match lines.as_mut_slice() {
+            [] => {}
+            [only] => *only += &format!(", changed{}", made(change, now)),
+            _ => lines.push(format!("last changed{}", made(change, now))),
         }
         lines
     }
@@ -146,6 +159,12 @@ impl Screen {
     }
 }
 
+/// Who has made a change, and when: ` by Helm 2m ago`.
+fn made(change: &WorkloadChange, now: Timestamp) -> String {
+    let by = change.by.as_ref().map(|tool| format!(" by {tool}"));
+    format!("{} {} ago", by.unwrap_or_default(), age(change.time.0, now))
+}
+
 const fn blank() -> Line {
     (String::new(), None)
 }
@@ -156,7 +175,7 @@ fn state(account: &Account, now: Timestamp) -> String {
     let end = account.bake.as_ref().and_then(|bake| bake.ends_at.as_ref());
     match (account.state, end.filter(|end| end.0 > now)) {
         (_, Some(end)) => format!("{summary}, {} to go", age(now, end.0)),
-        (WorkloadState::Stable, _) => summary.clone(),
+        (state, _) if !state.needs_person() => summary.clone(),
         (WorkloadState::Halted | WorkloadState::TakenBack, _) => format!("{summary} {lasted} ago"),
         _ => format!("{summary} for {lasted}"),
     }
@@ -179,7 +198,19 @@ fn trial(style: Style, account: &Account, now: Timestamp) -> Vec<String> {
             bake.seconds
         )
     });
-    bake.into_iter().chain(account.judged.clone()).collect()
+    let verdict = match (
+        account.state,
+        account.change.as_ref().map(|change| change.outcome),
+    ) {
+        (WorkloadState::RollingOut, Some(ChangeOutcome::Trying))
+        | (_, Some(ChangeOutcome::Passed)) => "passed; ",
+        _ => "",
+    };
+    let judged = account
+        .judged
+        .iter()
+        .map(|judged| format!("{verdict}{judged}"));
+    bake.into_iter().chain(judged).collect()
 }
 
 fn next_step(account: &Account, reverted: Option<&WorkloadChange>) -> Option<String> {
@@ -188,6 +219,9 @@ fn next_step(account: &Account, reverted: Option<&WorkloadChange>) -> Option<Str
             reverted.map(|_| "look into the cause before that change is deployed again")
         }
         state if state.needs_person() => None,
+        _ if account.ready_pods() * 2 < account.desired => {
+            Some("few pods are ready, so look at their events and logs unless that ends soon")
+        }
         _ => Some("nothing; this goes on by itself"),
     };
     account.next.clone().or(of_state.map(Into::into))
@@ -203,22 +237,22 @@ fn difference(style: Style, files: &[FileDiff]) -> Vec<Line> {
         };
         (line.to_owned(), tone)
     };
-    let of_file = |file: &FileDiff| match file.diff.as_ref().filter(|_| !style.wide) {
-        Some(diff) => {
-            let changed = diff
-                .lines()
-                .skip(2)
-                .filter(|line| line.starts_with(['+', '-']));
-            let path = (files.len() > 1).then(|| (format!("{}:", file.path), Some(Tone::Faint)));
-            path.into_iter().chain(changed.map(toned)).collect()
-        }
-        None => Vec::from_iter(
-            files_text(Style::default(), std::slice::from_ref(file))
-                .lines()
-                .map(toned),
-        ),
+    let of_file = |file: &FileDiff| -> Vec<Line> {
+        let Some(diff) = file.diff.as_ref().filter(|_| !style.wide) else {
+            let text = files_text(Style::default(), std::slice::from_ref(file));
+            return text.lines().map(toned).collect();
+        };
+        let changed = diff
+            .lines()
+            .skip(2)
+            .filter(|line| line.starts_with(['+', '-']));
+        let path = (files.len() > 1).then(|| (format!("{}:", file.path), Some(Tone::Faint)));
+        path.into_iter().chain(changed.map(toned)).collect()
     };
-    files.iter().flat_map(of_file).collect()
+    // A source without keys is a file without content.
+    let has_lines =
+        |file: &&FileDiff| (file.diff.as_ref()).is_none_or(|diff| diff.lines().nth(2).is_some());
+    files.iter().filter(has_lines).flat_map(of_file).collect()
 }
 
 /// The table of the pods, unless the first line has said it all.
@@ -253,7 +287,7 @@ fn pods(account: &Account) -> Vec<Line> {
     let text = table(
         Style::default(),
         head,
-        &Vec::from_iter(account.pods.iter().map(row)),
+        &account.pods.iter().map(row).collect::<Vec<_>>(),
     );
     let tones = account
         .pods

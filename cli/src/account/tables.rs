@@ -62,7 +62,7 @@ pub fn workloads(
             (&status.name).into(),
             (&status.message).into(),
         ];
-        Vec::from_iter(cells.into_iter().skip(usize::from(!has_namespaces)))
+        cells[usize::from(!has_namespaces)..].to_vec()
     };
     let head = [
         "NAMESPACE",
@@ -75,7 +75,7 @@ pub fn workloads(
         "MESSAGE",
     ];
     let head = style.columns(&head[usize::from(!has_namespaces)..], 2);
-    table(style, head, &Vec::from_iter(all.into_iter().map(row)))
+    table(style, head, &all.into_iter().map(row).collect::<Vec<_>>())
 }
 
 /// The changes, newest first. A failure has its cause below it.

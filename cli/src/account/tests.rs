@@ -130,7 +130,7 @@ fn each_state_has_the_text_in_its_file() {
         assert_is_in_file(&state, &text(&screen(&state)));
     }
     let mut outdated = screen("stable");
-    outdated.awaited = Some("that 1 of 3 pods are ready".into());
+    outdated.awaited = Some("only 1 of 3 pods are ready, and Quorate has not said why".into());
     assert_is_in_file("outdated", &text(&outdated));
 }
 

@@ -187,7 +187,7 @@ pub(super) async fn read_revision(
     })
 }
 
-pub(super) fn compare_files(older: &Bundle, newer: &Bundle) -> Vec<FileDiff> {
+pub(crate) fn compare_files(older: &Bundle, newer: &Bundle) -> Vec<FileDiff> {
     let paths: BTreeSet<&String> = older.files.keys().chain(newer.files.keys()).collect();
     let compare = |path: &String| compare_file(path, older.files.get(path), newer.files.get(path));
     paths.into_iter().filter_map(compare).collect()

@@ -39,6 +39,12 @@ pub(super) fn pin_intent(seen: &DistributedConfig, to: Option<i64>) -> Result<In
         revision: Some(revision),
         plan: Box::new(move |config| plan(config, revision)),
         effect: Box::new(move |config| {
+            if let Some(protected) = Protected::of(config) {
+                return format!(
+                    "pinned to revision {revision} of the ConfigMaps and Secrets, while the pod spec stays; no later change reaches the pods until {}",
+                    protected.command("unpin")
+                );
+            }
             format!(
                 "pinned to revision {revision}; `kubectl quorate unpin {}` publishes the content of the {} again",
                 config.name_any(),
@@ -72,6 +78,14 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
             names => names,
         };
         let (namespace, name) = (&target.cluster.namespace, target.name);
+        let further = match Protected::of(&config) {
+            Some(protected) => format!(
+                "{} for a number that {} lists",
+                protected.command("rollback --to NUMBER"),
+                protected.command("history -o wide")
+            ),
+            None => format!("`kubectl quorate rollback {name} --to REVISION`"),
+        };
         target.printer.print_action(&ActionResult {
             namespace,
             name,
@@ -79,8 +93,7 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
             revision: Some(revision),
             message: format!(
                 "{namespace}/{name}: the last change is rolled back already, so nothing was \
-                 changed: correct {sources}, or go further back with `kubectl quorate rollback \
-                 {name} --to REVISION`"
+                 changed: correct {sources}, or go further back with {further}"
             ),
         })?;
         return Ok(Exit::Ok);

@@ -240,7 +240,10 @@ pub(super) fn second_try_intent(
         (Ok(revision), _) => (revision, None),
         (Err(_), Some((published, effect))) => (published, Some(effect)),
         (Err(error), None) => {
-            let reason = "no change was halted, held or taken back";
+            let reason = match seen.spec.pin {
+                Some(_) => "a pin keeps all changes from the pods",
+                None => "no change waits for a second try",
+            };
             return Err(account::commands::refusal(seen, reason, error));
         }
     };
@@ -348,6 +351,13 @@ pub(super) fn pause_intent() -> Intent {
 
 /// Plans the annotation for a pause.
 fn plan_pause(config: &DistributedConfig) -> Result<PatchPlan> {
+    if let Some(protected) = Protected::of(config) {
+        return Err(CliError::new(format!(
+            "{}: nothing was changed, because its workload's own strategy replaces the pods. `kubectl rollout pause` stops a Deployment, and `spec.suspend: true` in dcfg/{} keeps changes of its ConfigMaps and Secrets away.",
+            protected.title(),
+            config.name_any()
+        )));
+    }
     if !pause::can_pause(config) {
         let reason = match config.spec.workload {
             Some(_) => "its workload's own strategy replaces the pods",

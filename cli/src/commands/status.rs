@@ -397,7 +397,7 @@ async fn list(cluster: &Cluster, printer: Printer, options: &options::ListArgs) 
         let configs = statuses.iter().filter(|status| status.protected.is_none());
         let both = [
             tables::workloads(style, &statuses, namespaces, Timestamp::now()),
-            list_text(style, &Vec::from_iter(configs.cloned()), namespaces),
+            list_text(style, &configs.cloned().collect::<Vec<_>>(), namespaces),
         ];
         both.join(if both.iter().any(String::is_empty) {
             ""

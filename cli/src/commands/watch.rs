@@ -243,7 +243,10 @@ async fn until_reached(
                 None => continue,
             }
         }
-        display.update(&config)?;
+        let awaits_first_account = config.spec.workload.is_some() && config.status.is_none();
+        if !(awaits_first_account && printer.output.is_text()) {
+            display.update(&config)?;
+        }
         if let Some(exit) = exit {
             if matches!(goal, Goal::Finished | Goal::Delivered)
                 && let Some(source) = awaited.unobserved(cluster, &config).await?

@@ -97,7 +97,8 @@ impl Report<'_> {
         account::state_event((config, workload), told, self.conditions, now)
     }
 
-    /// The warning about unhealthy pods. A protected workload needs it only if nothing else says so.
+    /// The warning about unhealthy pods. A protected workload needs it only if nothing else says
+    /// so.
     fn health_warning(
         &self,
         config: &DistributedConfig,

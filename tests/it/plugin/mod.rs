@@ -1,7 +1,7 @@
 //! The plugin beside the real kubectl, on a control plane with the whole chart and an operator.
 
 mod check;
-mod dashboard;
+pub mod dashboard;
 mod dry_run;
 mod files_from;
 mod flags;

@@ -157,8 +157,9 @@ async fn a_rejected_source_names_its_other_readers_and_a_retry_is_no_new_change(
     set_mode(&env, "bad");
     report(&env, &new_pod(&env, "web", &[&first]).await, false);
     let account = until_state(&env, "TakenBack").await;
-    let readers = "configmap/web still has the change, and is also read by CronJob report";
-    assert_eq!(account["notes"], json!([readers]));
+    let readers =
+        "configmap/web is also read by CronJob report, whose next pods get the failed change";
+    assert_eq!(account["notes"][0], readers);
 
     plugin(
         &env,
@@ -169,4 +170,39 @@ async fn a_rejected_source_names_its_other_readers_and_a_retry_is_no_new_change(
     until_state(&env, "Trying").await;
     let history = plugin(&env, "history deployment/web", 0, "taken back, then");
     assert_eq!(history.matches("configmap/web").count(), 1, "{history}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_held_change_shows_its_difference_and_cannot_be_undone() {
+    let fixture = fixture().await;
+    let env = with_sources(&fixture.cluster);
+    let set_file = |text: &str| {
+        let path = format!("/api/v1/namespaces/{}/configmaps/web", env.namespace);
+        let patch = json!({"data": {"app.json": text}});
+        env.cluster.merge(&path, &patch).unwrap();
+    };
+    set_file("[1]");
+    running(&env).await;
+    set_file("[1,");
+    until_state(&env, "Held").await;
+    let shown = plugin(&env, "status deployment/web", 0, "change held");
+    assert!(
+        shown.contains("+[1,") && shown.contains("quorate allow"),
+        "{shown}"
+    );
+    plugin(&env, "undo deployment/web", 3, "has reached no pod");
+    plugin(
+        &env,
+        "allow deployment/web",
+        0,
+        "configmap/web (app.json) is allowed",
+    );
+    until_state(&env, "Trying").await;
+    plugin(&env, "history deployment/web", 0, "held, then being tried");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_dashboard_shows_a_release_and_controls_a_change() {
+    let fixture = fixture().await;
+    crate::plugin::dashboard::run_on(&fixture.cluster, "release.test.js").await;
 }

@@ -173,6 +173,7 @@ impl Page for ConfigPage {
         status["phase"] = detail.status.phase().into();
         if let Some(protected) = &detail.status.protected {
             status["revertedChange"] = json!(protected.reverted_change());
+            status["warnings"] = json!(config.status.as_ref().map(|status| &status.warnings));
         }
         let history = history::summarize(&config, &self.head);
         let zones = self.zones.views().cloned().collect();

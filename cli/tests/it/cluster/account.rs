@@ -27,7 +27,7 @@ async fn watch_does_not_judge_by_the_verdict_from_before_a_retry() {
     let first = lines.next_line().await.unwrap().unwrap();
     assert_contains(
         &first,
-        &["Progressing: the operator has yet to see the last command"],
+        &["Progressing: Quorate has yet to answer the last command"],
     );
     env.set_phase("Published", true).await;
     env.set_account("stable").await;

@@ -23,6 +23,9 @@ use crate::{
     store::Pod,
 };
 
+/// What the reason of a rollback says before the time until its next try.
+pub const NEXT_TRY: &str = "; since a start can fail by chance, the change is tried again after";
+
 /// The most contents that a head remembers.
 const MAX_CONTENTS: usize = 8;
 
@@ -64,9 +67,7 @@ impl Rollback<'_> {
             rollback.reason += "; it is tried once more when they are well";
         } else if let Some(pause) = pause {
             let pause = rough_duration(pause.cast_unsigned());
-            rollback.reason += &format!(
-                "; the pods have failed only to start, so it is tried again after {pause}"
-            );
+            rollback.reason += &format!("{NEXT_TRY} {pause}");
         }
         let new = RejectedContent {
             rollback: RolledBack {

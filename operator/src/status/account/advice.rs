@@ -32,10 +32,10 @@ pub(super) fn next_step(
     let describe = |object: &str| format!("`kubectl describe {object}`");
     Some(match advice? {
         Advice::Correct if is_release => format!("correct the release, or {}", way_back()),
-        Advice::Correct => format!("correct {sources}, and deploy again"),
+        Advice::Correct => format!("correct {sources}, and the pods follow by themselves"),
         Advice::SuspectRelease => format!("if the release is the cause, {}", way_back()),
         Advice::FindOutage => {
-            "look for an outage of something that all pods need, since the change may not be the cause".to_owned()
+            "look for an outage of a database or another dependency, since the change may not be the cause".to_owned()
         }
         Advice::Inspect(pod) => format!("find the cause with {}", describe(&format!("pod {pod} -n {namespace}"))),
         Advice::CheckImage => format!("check the image's name and its pull secret, or {}", way_back()),
@@ -72,10 +72,10 @@ pub(super) fn next_step(
         Advice::Unsuspend => format!("remove `spec.suspend` from dcfg/{}", facts.config.name_any()),
         Advice::SeeOtherWorkload(other) => {
 let other = format!("{:?}/{}", other.kind, other.name).to_lowercase();
-format!("repair the change by the next step of `kubectl quorate status {other} -n {namespace}`")
+format!("run `kubectl quorate status {other} -n {namespace}`, and follow its next step")
 }
         Advice::AllowCopies => format!(
-            "let your admission policies accept pods that name a ConfigMap or Secret NAME.q-SUFFIX, and then change the pod template's annotation {} from {:?} to any other value",
+            "let your admission policies accept pods that name a ConfigMap or Secret NAME.q-SUFFIX, and then change the pod template's annotation {} from {:?} to any other value, which turns protection on again",
             names::STAMP,
             names::STAMP_ASIDE
         ),
@@ -134,7 +134,11 @@ fn can_take_back(facts: &Facts<'_>) -> bool {
 }
 
 /// The commands that have an effect on what the state is about.
-pub(super) fn actions(facts: &Facts<'_>, reading: &Reading) -> Vec<WorkloadAction> {
+pub(super) fn actions(
+    facts: &Facts<'_>,
+    reading: &Reading,
+    change: Option<&WorkloadChange>,
+) -> Vec<WorkloadAction> {
     let (head, inputs, is_baking) = (facts.head, facts.inputs, facts.is_baking());
     if facts.config.spec.pin.is_some() {
         return vec![WorkloadAction::Unpin];
@@ -143,10 +147,15 @@ pub(super) fn actions(facts: &Facts<'_>, reading: &Reading) -> Vec<WorkloadActio
     let can_retry = has_failed
         || head.rollout_state.rolled_back.is_some()
         || facts.lacking().any(LackingSource::needs_person);
+    let is_pod_spec_alone = is_release(facts, change)
+        && change.is_some_and(|change| {
+            change.sources.is_empty() && change.fields != [WorkloadChange::RESTART]
+        });
     let can_undo = match (reading.about, reading.state) {
+        // Older content is no cure for a pod spec.
+        _ if is_pod_spec_alone => false,
         _ if is_baking => can_take_back(facts),
         (About::Rejected | About::Lacking, _) => false,
-        // Older content is no cure for a pod spec.
         (About::Current, WorkloadState::Failing) if !can_take_back(facts) => false,
         _ => good::before_last_change(head, facts.log).is_some(),
     };

@@ -24,6 +24,7 @@ use crate::{
         delivery::{halt, settle_time},
         facts::proofs,
         sources::Hold,
+        verdict::rejected::NEXT_TRY,
     },
     status::{LackingSource, truncated, whole_seconds},
     store::{LastWrite, TemplateVersion},
@@ -144,7 +145,7 @@ impl<'a> History<'a> {
             .map(|(index, _)| index)
     }
 
-    /// The position of a change of these sources, unless they were written since.
+    /// The position of a stopped change of these sources, unless they were written since.
     fn of_sources(&self, sources: &[ChangedSource]) -> Option<usize> {
         let written_at = self.last_write(sources).map(|write| write.at);
         let index = self
@@ -152,17 +153,13 @@ impl<'a> History<'a> {
             .iter()
             .position(|change| change.sources == sources)?;
         let change = &self.changes[index];
-        let is_same = Some(change.time.0) >= written_at && change.outcome != Outcome::Reverted;
+        let is_same = Some(change.time.0) >= written_at && change.outcome.is_failure();
         (is_same && !sources.is_empty()).then_some(index)
     }
 
     fn last_write(&self, sources: &[ChangedSource]) -> Option<&'a LastWrite> {
         let writes = self.facts.findings.writes.iter();
-        let own = writes.filter(|(source, _)| {
-            sources
-                .iter()
-                .any(|changed| changed.name == source.to_string())
-        });
+        let own = writes.filter(|(source, _)| is_among(sources, &source.to_string()));
         own.map(|(_, write)| write).max_by_key(|write| write.at)
     }
 
@@ -234,11 +231,30 @@ impl<'a> History<'a> {
     }
 
     fn new_change(&self, sources: Vec<ChangedSource>, outcome: Outcome) -> WorkloadChange {
-        let write = self.last_write(&sources);
+        // A write that only removes keys leaves no entry in managedFields, so the last entry may be
+        // that of a change which is listed already.
+        let is_new = |write: &&LastWrite| {
+            let mut listed = self.changes.iter().filter(|change| {
+                change.outcome == Outcome::First
+                    || change
+                        .sources
+                        .iter()
+                        .any(|source| is_among(&sources, &source.name))
+            });
+            listed.all(|change| {
+                change.time.0 < write.at
+                    || (change.outcome == Outcome::First && change.time.0 == write.at)
+            })
+        };
+        let write = self.last_write(&sources).filter(is_new);
+        let lacking = self.facts.findings.lacking.iter();
+        let own = lacking.filter(|lacking| is_among(&sources, &lacking.source.to_string()));
+        let seen_at = own
+            .map(|lacking| lacking.since)
+            .max()
+            .unwrap_or(self.facts.inputs.now);
         WorkloadChange {
-            time: Time(whole_seconds(
-                write.map_or(self.facts.inputs.now, |write| write.at),
-            )),
+            time: Time(whole_seconds(write.map_or(seen_at, |write| write.at))),
             by: write.map(|write| write.tool.to_string()),
             fields: Vec::new(),
             sources,
@@ -262,15 +278,21 @@ impl<'a> History<'a> {
             first.to = Some(self.present_version());
             return self.changes.insert(0, first);
         };
+        let is_same_template = (self.latest_version())
+            .is_some_and(|last| last.template == self.facts.workload.template.digest());
         let new = self.describe(from, changed);
+        if is_same_template && new.sources.is_empty() && self.rejected_sources().next().is_some() {
+            return;
+        }
         let is_open =
             |change: &WorkloadChange| matches!(change.outcome, Outcome::Waiting | Outcome::Trying);
         if let Some(last) = self.latest().filter(|last| is_open(&self.changes[*last])) {
             conclude(&mut self.changes[last], Outcome::Replaced, None);
         }
-        let was_stopped =
-            |index: &usize| self.changes[*index].outcome.is_failure() && new.fields.is_empty();
-        match self.of_sources(&new.sources).filter(was_stopped) {
+        match self
+            .of_sources(&new.sources)
+            .filter(|_| new.fields.is_empty())
+        {
             Some(index) => (self.changes[index].from, self.changes[index].to) = (new.from, new.to),
             None => self.changes.insert(0, new),
         }
@@ -296,6 +318,11 @@ impl<'a> History<'a> {
         // Content that Quorate has restored differs from what was taken back, and nobody wrote it.
         let is_restored_only = head.restored.is_some()
             && (head.rollout_state.rolled_back.is_some() || self.facts.config.spec.pin.is_some());
+        sources.retain(|source| {
+            !self
+                .rejected_sources()
+                .any(|rejected| rejected.name == source.name)
+        });
         sources.truncate(if is_restored_only { 0 } else { MAX_NAMES });
         let last = self.latest().map(|last| &self.changes[last]);
         let is_return = self.has_worked()
@@ -337,7 +364,11 @@ impl<'a> History<'a> {
             new.time = Time(whole_seconds(
                 write.map_or(self.facts.inputs.now, |write| write.at),
             ));
-            new.by = write.map(|write| write.tool.to_string());
+            // The tool that has written the template need not own the sources.
+            let of_sources = self
+                .last_write(&new.sources)
+                .filter(|_| new.fields.is_empty());
+            new.by = of_sources.or(write).map(|write| write.tool.to_string());
         }
         (new.from, new.to) = (Some(from), Some(to));
         new
@@ -382,6 +413,7 @@ impl<'a> History<'a> {
             (Some(WorkloadState::Failing), _) => Outcome::Failed,
             (_, Outcome::Reverted) | (Some(WorkloadState::Waiting), Outcome::Waiting) => before,
             _ if halt::standing(head, inputs).is_some() => before,
+            _ if before.is_failure() && inputs.is_held => before,
             _ if self.facts.is_baking() => Outcome::Trying,
             (_, Outcome::First | Outcome::Passed | Outcome::Untried | Outcome::Promoted) => before,
             _ if inputs.control.force_promote == Some(head.revision) && was_tried => {
@@ -408,17 +440,17 @@ impl<'a> History<'a> {
         }
     }
 
+    /// The sources whose present content was taken back.
+    fn rejected_sources(&self) -> impl Iterator<Item = ChangedSource> {
+        let lacking = self.facts.lacking();
+        let rejected = lacking.filter(|lacking| lacking.hold == Some(Hold::Rejected));
+        rejected.map(LackingSource::as_changed)
+    }
+
     /// The list lacks a change that was taken back before there was an account.
     fn rejected(&mut self) -> Option<WorkloadChange> {
         let rollback = self.facts.head.rollout_state.rolled_back.as_ref()?;
-        let rejected = self
-            .facts
-            .lacking()
-            .filter(|lacking| lacking.hold == Some(Hold::Rejected));
-        let sources: Vec<_> = rejected
-            .take(MAX_NAMES)
-            .map(LackingSource::as_changed)
-            .collect();
+        let sources: Vec<_> = self.rejected_sources().take(MAX_NAMES).collect();
         let known = self
             .of_rollback(rollback)
             .or_else(|| self.of_sources(&sources));
@@ -461,6 +493,10 @@ impl<'a> History<'a> {
     }
 }
 
+fn is_among(sources: &[ChangedSource], name: &str) -> bool {
+    sources.iter().any(|source| source.name == name)
+}
+
 /// Gives a change another outcome, and keeps the one before unless that was only a step.
 fn conclude(change: &mut WorkloadChange, outcome: Outcome, cause: Option<&String>) {
     let before = std::mem::replace(&mut change.outcome, outcome);
@@ -471,6 +507,8 @@ fn conclude(change: &mut WorkloadChange, outcome: Outcome, cause: Option<&String
         .earlier_outcomes
         .retain(|earlier| *earlier != outcome);
     if let Some(cause) = cause {
-        change.cause = Some(truncated(cause, MAX_CAUSE_BYTES));
+        // The history outlasts the next try.
+        let lasting = cause.split(NEXT_TRY).next().unwrap_or_default();
+        change.cause = Some(truncated(lasting, MAX_CAUSE_BYTES));
     }
 }

@@ -108,8 +108,10 @@ impl Facts<'_> {
         let reading = Reading::of(self, history.current());
         let change = history.settle(&reading);
         let (state, now) = (reading.state, self.inputs.now);
-        let is_return =
-            (change.as_ref()).is_some_and(|change| change.outcome == ChangeOutcome::Reverted);
+        let history = history.into_changes();
+        let is_return = change
+            .as_ref()
+            .is_some_and(|change| is_return(change, &history));
         // A return brings the old version.
         let version =
             |pinned: &PinnedPod| match (pods::has_change(self, &reading, pinned), is_return) {
@@ -132,9 +134,9 @@ impl Facts<'_> {
             desired: count(self.workload.state.desired),
             pods,
             notes: notes::of(self, &reading, change.as_ref()),
-            actions: advice::actions(self, &reading),
+            actions: advice::actions(self, &reading, change.as_ref()),
             observed_commands: Account::commands_in(self.config.annotations()),
-            history: history.into_changes(),
+            history,
             change,
         };
         let subject = account.change.as_ref().filter(|change| {
@@ -215,7 +217,7 @@ pub fn without_verdict(
     let (state, next) = match (conditions.ready, conditions.reason) {
         (None, _) | (_, Reason::OverBudget) => (
             WorkloadState::Unknown,
-            Some("run `kubectl quorate check`, and read the operator's log".to_owned()),
+            Some("look at the pods yourself, and at Quorate's installation with `kubectl quorate check`".to_owned()),
         ),
         _ => (WorkloadState::Unprotected, None),
     };
@@ -254,6 +256,12 @@ pub fn without_verdict(
     }
 }
 
+/// Whether a change takes the pods back from a failed one. A held change has reached none of them.
+fn is_return(change: &WorkloadChange, history: &[WorkloadChange]) -> bool {
+    let before = history.get(1).map(|before| before.outcome);
+    change.outcome == ChangeOutcome::Reverted && before != Some(ChangeOutcome::Held)
+}
+
 /// A state begins anew with each change.
 fn since(
     previous: Option<&Account>,
@@ -277,7 +285,7 @@ fn words(
     let alone = |summary, clause: &str| (summary, clause.to_owned());
     let subject = change.map_or_else(|| "a change".to_owned(), WorkloadChange::subject);
     let about = |summary, predicate: &str| (summary, format!("{subject} {predicate}"));
-    let is_return = change.is_some_and(|change| change.outcome == ChangeOutcome::Reverted);
+    let is_return = change.is_some_and(|change| is_return(change, &account.history));
     match account.state {
         State::Stable if is_return => alone(
             "back on the earlier version",
@@ -291,12 +299,15 @@ fn words(
         State::Waiting | State::RollingOut if change.is_none() => {
             alone("starting pods", "the workload is starting pods")
         }
+        State::Trying | State::RollingOut if reading.is_stuck => {
+            about("a new pod cannot start", "is stuck")
+        }
         State::Waiting => about("change waiting", "is waiting"),
         State::Trying => about("trying a change", "is being tried on the first pods"),
         State::RollingOut => about("rolling out", "is being rolled out"),
         State::Halted if reading.old_pods_fail => about(
             "failing, with a release halted",
-            "is halted, and the old pods fail too",
+            "is halted, and the workload is failing",
         ),
         State::Halted => about("release halted", "is halted, and the old pods keep serving"),
         State::TakenBack => about("change taken back", "was taken back"),

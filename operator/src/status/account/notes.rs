@@ -42,7 +42,10 @@ pub(super) fn of(
     let is_stable = reading.state == WorkloadState::Stable;
     let waiting = pods::waiting(facts.inputs).filter(|_| is_stable);
     let is_pinned = facts.config.spec.pin.is_some() && reading.about != About::Lacking;
+    let is_unattended_safe = reading.state == WorkloadState::Halted && !reading.old_pods_fail;
     let single = [
+        is_unattended_safe.then(|| "the halt holds by itself, and an old pod that ends is replaced by an old one".into()),
+        (reading.state == WorkloadState::TakenBack).then(|| "the pods have the earlier values again, but the change is still in its ConfigMap or Secret".into()),
         problems.map(|problems| reading::describe(facts, problems)),
         waiting.map(|(pod, waits)| format!("{} cannot start: {}", pod.name, waits.reason)),
         without_copies(facts),
@@ -90,7 +93,7 @@ pub fn add_readers(account: &mut Account, readers: &[(String, String)]) {
     let notes = sources.into_iter().map(|source| {
         let own = readers.iter().filter(|(of, _)| of == source);
         let names = name_list(own.map(|(_, reader)| reader.as_str()));
-        format!("{source} still has the change, and is also read by {names}")
+        format!("{source} is also read by {names}, whose next pods get the failed change")
     });
     account.notes.splice(..0, notes.take(MAX_NOTES));
 }

@@ -164,10 +164,23 @@ pub(super) fn waiting(inputs: &RolloutInputs) -> Option<(&Pod, &Waits)> {
 
 /// The pod to look at first.
 pub(super) fn most_troubled(inputs: &RolloutInputs) -> Option<&Pod> {
-    let pods = inputs.staying_pinned().map(|pinned| &pinned.pod);
-    let troubled = pods.filter(|pod| !pod.ready || pod.health.crashes() > 0);
+    let all = inputs.staying_pinned();
+    let troubled = all.filter(|PinnedPod { pod, .. }| !pod.ready || pod.health.crashes() > 0);
     // The same pod is named while others crash in turn.
-    troubled.min_by_key(|pod| (pod.health.crashes() == 0, &pod.name))
+    let first = troubled.min_by_key(
+        |PinnedPod {
+             pod, is_current, ..
+         }| (!is_current, pod.health.crashes() == 0, &pod.name),
+    );
+    first.map(|pinned| &pinned.pod)
+}
+
+/// Whether a pod fails that is like those which the workload would create.
+pub(super) fn has_unready_successor(facts: &Facts<'_>) -> bool {
+    let mut unready = (facts.inputs.staying_pinned()).filter(|pinned| !pinned.pod.ready);
+    unready.any(|pinned| {
+        pinned.has_current_code && (pinned.has(facts.head) || pinned.pod.health.waits.is_some())
+    })
 }
 
 /// Whether most pods with the published content have started, and are down.

@@ -12,7 +12,7 @@ use crate::{
     decide::{
         ApplyOutcome, BlockReason, RestoreReason,
         delivery::{halt, settle_time},
-        facts::{Kept, Stay, proofs, words::name_list},
+        facts::{Kept, Stay, Times, proofs, words::name_list},
         pods::Row,
         sources::Hold,
     },
@@ -87,6 +87,8 @@ pub(super) struct Reading {
     pub advice: Option<Advice>,
     /// Whether the pods without the change fail too.
     pub old_pods_fail: bool,
+    /// Whether a new pod cannot start.
+    pub is_stuck: bool,
 }
 
 impl Reading {
@@ -97,6 +99,7 @@ impl Reading {
             cause: None,
             advice: None,
             old_pods_fail: false,
+            is_stuck: false,
         }
     }
 
@@ -135,7 +138,12 @@ impl Reading {
                     .advising(Advice::Correct)
             }
             (Reason::RolledBack, _) if let Some(rollback) = rollback => taken_back(facts, rollback),
-            (Reason::RestartFailed, _) if let Some(rollback) = rollback => {
+            // The restored content may get a trial of its own, which is nobody's change.
+(Reason::RolloutProgressing, _) if let Some(rollback) = rollback && current.is_none() && facts.is_baking() => {
+taken_back(facts, rollback)
+}
+// Nobody should delete a pod whose successor would fail.
+(Reason::RestartFailed, _) if let Some(rollback) = rollback && !pods::has_unready_successor(facts) => {
                 Self::new(State::Failing, About::Rejected)
                     .because(&rollback.reason)
                     .advising(Advice::DeleteLeftovers)
@@ -146,7 +154,7 @@ impl Reading {
             }
             (Reason::RestartBlocked, _) => blocked(facts),
             (Reason::SecretsDiffer, _) if let Some((_, other)) = facts.findings.differing_secrets.first() => {
-Self::new(State::SecretsDiffer, About::Pods).advising(Advice::SeeOtherWorkload(other.clone()))
+Self::new(State::SecretsDiffer, About::Pods).because("this workload has the newest values").advising(Advice::SeeOtherWorkload(other.clone()))
 }
             (Reason::RolloutProgressing, _) => in_progress(facts),
             (Reason::Published | Reason::Pinned | Reason::Suspended, _) => at_rest(facts, current),
@@ -213,6 +221,7 @@ fn of_kept(facts: &Facts<'_>, kept: &Kept) -> Reading {
     };
     let reading = (reading.because(failure).advising(advice))
         .and(obstacle)
+        .and((old_pods_fail && state == State::Halted).then(|| "the old pods fail too".to_owned()))
         .and(leak(facts.head, facts.inputs));
     with_waiting_pod(facts, reading)
 }
@@ -246,8 +255,9 @@ fn taken_back(facts: &Facts<'_>, rollback: &RolledBack) -> Reading {
         old_pods_fail,
         ..Reading::new(State::TakenBack, About::Rejected)
     };
-    (reading.because(&rollback.reason).advising(advice))
-        .and(old_pods_fail.then(|| "the pods now fail without the change too".to_owned()))
+    let reading = (reading.because(&rollback.reason).advising(advice))
+        .and(old_pods_fail.then(|| "the pods now fail without the change too".to_owned()));
+    with_waiting_pod(facts, reading)
 }
 
 /// Pods fail, and no trial blames a change for it.
@@ -402,6 +412,9 @@ fn at_rest(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Reading {
         _ if has_no_ready_pod && !inputs.wants_no_pods() => {
             with_waiting_pod(facts, Reading::new(State::Waiting, About::Pods))
         }
+        _ if inputs.staying_pinned().any(|pinned| !pinned.is_current) => {
+            with_waiting_pod(facts, Reading::new(State::RollingOut, About::Current))
+        }
         _ => Reading::new(State::Stable, About::Current),
     }
 }
@@ -409,7 +422,10 @@ fn at_rest(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Reading {
 /// Adds why a new pod does not start, which then decides on the next step too.
 fn with_waiting_pod(facts: &Facts<'_>, reading: Reading) -> Reading {
     let Some((pod, waits)) = pods::waiting(facts.inputs) else {
-        let is_refused = facts.workload.state.lacks_pods;
+        // A StatefulSet lacks a pod for a moment whenever it replaces one.
+        let has_lasted =
+            |since| facts.inputs.seconds_since(since).cast_signed() >= Times::SHORTEST_START;
+        let is_refused = facts.workload.refused_since.is_some_and(has_lasted);
         let refusal = is_refused.then(|| "the API server refuses new pods".to_owned());
         let advice = is_refused.then_some(Advice::ReadEvents);
         return Reading {
@@ -420,9 +436,13 @@ fn with_waiting_pod(facts: &Facts<'_>, reading: Reading) -> Reading {
     let is_release = reading.about == About::Current;
     let advice = match (waits.what, &reading.advice) {
         (_, Some(advice @ (Advice::Correct | Advice::FindOutage))) => advice.clone(),
+        (_, Some(Advice::FinishUndo)) if is_release => Advice::FinishUndo,
         (Awaited::Image, _) if is_release => Advice::CheckImage,
         _ => Advice::Inspect(pod.name.clone()),
     };
     let cause = format!("{} cannot start: {}", pod.name, waits.reason);
-    reading.and(Some(cause)).advising(advice)
+    Reading {
+        is_stuck: true,
+        ..reading.and(Some(cause)).advising(advice)
+    }
 }

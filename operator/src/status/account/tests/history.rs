@@ -71,6 +71,48 @@ fn a_held_change_stays_in_the_list_after_its_source_is_reverted() {
     let story = story.run().then(60, &[OLD; 3]);
     assert_eq!(changes(&story), [held]);
     let story = story.with(|story| (story.problems, story.findings.lacking) = (None, Vec::new()));
+    let story = story
+        .holding("secret/db", None)
+        .with(|story| story.findings.lacking.clear());
+    let story = story.run().run();
     let reverted = "kubectl edit: secret/db (password): reverted the failed change";
-    assert_eq!(changes(&story.run().run()), [reverted, held]);
+    assert_eq!(changes(&story), [reverted, held]);
+    assert_eq!(story.account().summary, "up to date");
+}
+
+#[test]
+fn a_deletion_is_not_blamed_on_the_change_before_it() {
+    let problem = Problem::new(ProblemKind::SourceMissing, "configmap/web does not exist");
+    let story = Story::edit()
+        .passed()
+        .lacking("configmap/web", Some(Hold::Unfit));
+    let story = story.with(|story| story.problems = Some(Problems(vec![problem])));
+    assert_eq!(
+        changes(&story.run().run()),
+        [
+            "nobody: configmap/web (MODE): held",
+            "kubectl edit: configmap/web (MODE): passed"
+        ]
+    );
+}
+
+#[test]
+fn a_trial_of_the_restored_content_is_no_second_try_of_the_change() {
+    let mut story = Story::taken_back();
+    let head = &mut story.shop.head;
+    (head.revision, head.restored) = (head.revision + 1, None);
+    head.rollout_state.baking_since = Some(head.decided_at);
+    let story = story.run();
+    assert_eq!(
+        changes(&story),
+        ["kubectl edit: configmap/web (MODE): taken back"]
+    );
+    assert_eq!(story.account().summary, "change taken back");
+    assert!(
+        !story.account().history[0]
+            .cause
+            .as_ref()
+            .unwrap()
+            .contains("tried again")
+    );
 }

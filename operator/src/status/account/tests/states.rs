@@ -71,7 +71,7 @@ fn states() -> Vec<(&'static str, Told, State, &'static [Action])> {
     let imageless = image().with(|story| story.shop.amend = lacks_its_image);
     let after_the_canary = [OLD, OLD, ("new", Serving(95)), ("new", Serving(3))];
     let differing = |story: &mut Story| {
-        story.findings.differing_secrets = vec![(source("secret/db"), worker())]
+        story.findings.differing_secrets = vec![(source("secret/db"), worker())];
     };
     let aside = |story: &mut Story| story.shop.workload.template.stamp = Some(STAMP_ASIDE.into());
     let in_an_outage = [
@@ -87,7 +87,7 @@ fn states() -> Vec<(&'static str, Told, State, &'static [Action])> {
     let halt = &[Action::Retry, Action::Promote];
     #[rustfmt::skip]
     let all: Vec<(_, _, _, &[_])> = vec![
-        ("stable", told(image().passed()), State::Stable, &[Action::Undo]),
+        ("stable", told(image().passed()), State::Stable, &[]),
         ("waiting", told(pioneer.run()), State::Waiting, &[]),
         ("trying", told(image().canary(20, ("new", Serving(19)))), State::Trying, of_release),
         ("trying-an-edit", told(Story::edit()), State::Trying, trial),
@@ -211,4 +211,46 @@ fn a_change_that_joins_a_trial_is_named_beside_it() {
     );
     let waiting = Story::edit().with(|story| story.restart = RestartState::Pending);
     assert_eq!(waiting.run().account().state, State::Waiting);
+}
+
+#[test]
+fn nobody_is_told_to_delete_a_pod_whose_successor_cannot_start() {
+    let leftover = ("new", Serving(100));
+    for (successor, is_advised) in [(("old", Serving(5)), true), (("old", Pending), false)] {
+        let mut story = Story::edit();
+        story.shop = story.shop.aborted();
+        (story.shop.amend, story.restart) = (lacks_its_image, RestartState::Failed);
+        let story = story.then(30, &[leftover, successor]);
+        let next = story.account().next.clone().unwrap();
+        assert_eq!(next.starts_with("delete the pods"), is_advised, "{next}");
+    }
+}
+
+#[test]
+fn undo_is_offered_for_content_and_never_for_a_pod_spec_alone() {
+    let offers_undo = |story: Story| story.account().actions.contains(&Action::Undo);
+    let is_stuck = |story: Story| {
+        let story = story
+            .passed()
+            .with(|story| story.restart = RestartState::Restarting);
+        story.then(10, &[OLD, OLD, ("new", Pending)])
+    };
+    assert!(offers_undo(is_stuck(Story::edit())));
+    assert!(!offers_undo(is_stuck(image())));
+}
+
+#[test]
+fn a_workload_with_pods_of_another_version_is_not_stable() {
+    let story = image().passed().then(10, &[OLD, ("new", Serving(100))]);
+    assert_eq!(story.account().state, State::RollingOut);
+}
+
+#[test]
+fn pods_count_as_refused_only_when_that_lasts() {
+    for (seconds, is_told) in [(1, false), (60, true)] {
+        let refused =
+            |story: &mut Story| story.shop.workload.refused_since = Some(time(story.shop.now));
+        let story = image().with(refused).then(seconds, &[OLD; 3]);
+        assert_eq!(story.account().cause.is_some(), is_told, "{seconds}");
+    }
 }

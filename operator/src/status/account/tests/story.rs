@@ -110,10 +110,19 @@ impl Story {
     }
 
     /// A source is written, and its change is kept from the pods.
-    pub fn holding(mut self, name: &str, hold: Option<Hold>) -> Self {
-        self.findings.lacking.push(lacking(name, hold));
+    pub fn holding(self, name: &str, hold: Option<Hold>) -> Self {
         let now = self.shop.now;
-        self.written(name, now)
+        self.lacking(name, hold).written(name, now)
+    }
+
+    /// The same for a deletion, which leaves no trace of its time or its tool.
+    pub fn lacking(mut self, name: &str, hold: Option<Hold>) -> Self {
+        let since = time(self.shop.now);
+        self.findings.lacking.push(LackingSource {
+            since,
+            ..lacking(name, hold)
+        });
+        self
     }
 
     pub fn with(mut self, change: impl FnOnce(&mut Self)) -> Self {
@@ -155,6 +164,8 @@ impl Story {
         let conditions = status::conditions(&outcome, &self.shop.snapshot(), None, None);
         let conditions = status::with_holds(conditions, &self.findings.lacking);
         let conditions = status::with_restart(conditions, Some(&restart), head, &inputs);
+        let conditions =
+            status::with_leftovers(conditions, std::slice::from_ref(&restart), head, &inputs);
         let facts = Facts {
             config: &self.config(),
             conditions: &status::with_differing_secrets(conditions, &self.findings),
@@ -175,7 +186,7 @@ impl Story {
     fn restart(&self) -> RestartStatus {
         let restart = json!({
             "workload": self.shop.workload.reference, "uid": "", "state": self.restart,
-            "since": "1970-01-01T00:00:00.000000Z", "revision": 2, "hash": "",
+            "since": "1970-01-01T00:00:00.000000Z", "revision": 2, "hash": self.shop.head.hash,
         });
         from_value(restart).unwrap()
     }
