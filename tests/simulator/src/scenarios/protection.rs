@@ -111,6 +111,22 @@ fn container(image: &str) -> Value {
            "envFrom": [{"configMapRef": {"name": "web"}}, {"secretRef": {"name": "web"}}]})
 }
 
+/// The settings that a pod runs with. One without copies has read the ConfigMap when it started,
+/// and nothing replaces it for a change that was taken back before it got there.
+fn settings_of(world: &World, pod: &Value) -> Value {
+    let has_restarted = pod["status"]["containerStatuses"][0]["restartCount"].as_i64() > Some(0);
+    if annotation(pod, names::COPIES).is_some() || has_restarted {
+        return sources(world, pod)[0].clone();
+    }
+    let writes = world.trace.writes.iter();
+    let earlier =
+        writes.take_while(|write| write.after["metadata"]["uid"] != pod["metadata"]["uid"]);
+    let edits = earlier.filter(|write| write.kind == "ConfigMap" && write.name() == "web");
+    edits
+        .last()
+        .map_or(Value::Null, |write| write.after["data"].clone())
+}
+
 fn created_pods(world: &World) -> impl Iterator<Item = &Value> {
     let creations = world.trace.of("Pod").filter(|write| write.before.is_null());
     creations.map(|write| &*write.after)
@@ -203,7 +219,7 @@ impl Team {
     fn expect(&self, world: &mut World, check: &str, state: &str) {
         world.settle(check, QUIET, |world| {
             let (status, pods) = (&self.config(world)["status"], world.list("Pod"));
-            let runs = |pod: &Value| is_ready(pod) && sources(world, pod)[0] == self.good;
+            let runs = |pod: &Value| is_ready(pod) && settings_of(world, pod) == self.good;
             let shown: BTreeMap<_, _> = pods
                 .iter()
                 .map(|pod| (meta(pod, "name"), runs(pod)))
