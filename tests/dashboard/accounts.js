@@ -73,10 +73,23 @@ export async function stage(shop, name, account, moreStatus) {
 /** Stores the log of a pod that has failed with this version, as the operator does. */
 export function keepLog(shop, name, { hash, template }, log, pod = `${name}-1`) {
   const failed = { hash, template, name: pod, containers: [{ name: "app", log }] };
-  return shop.apply("Secret", `${name}.quorate-failure`, {
+  const secret = {
+    metadata: { name: `${name}.quorate-failure` },
     type: "quorate.io/failure",
     stringData: { "failure.json": JSON.stringify(failed) },
-  });
+  };
+  // The chart's policies let only the operator and this group write such a Secret.
+  const recovery = {
+    "impersonate-user": "repairer",
+    "impersonate-group": ["quorate:recovery", "system:masters"],
+  };
+  return shop.call(
+    "PATCH",
+    "Secret",
+    `${secret.metadata.name}?fieldManager=test`,
+    secret,
+    recovery,
+  );
 }
 
 /** A sample for a workload of this name, whose state began some seconds ago. */

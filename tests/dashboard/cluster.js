@@ -99,7 +99,7 @@ export class Namespace {
     return namespace;
   }
 
-  async call(method, kind, path, object) {
+  async call(method, kind, path, object, headers) {
     const group = GROUPS.find(([kinds]) => kinds.test(kind))?.[1];
     const scope = /^(Namespace|Node)$/.test(kind) ? "" : `namespaces/${this.name}/`;
     const response = await send(
@@ -107,7 +107,7 @@ export class Namespace {
         socketPath,
         method,
         path: `/${group ? `apis/${group}` : "api/v1"}/${scope}${kind.toLowerCase()}s/${path}`,
-        headers: { "content-type": "application/apply-patch+yaml" },
+        headers: { "content-type": "application/apply-patch+yaml", ...headers },
       },
       object && JSON.stringify({ apiVersion: group ?? "v1", kind, ...object }),
     );

@@ -10,6 +10,7 @@ pub mod evidence;
 pub mod freshness;
 mod layout;
 pub mod screen;
+pub mod status;
 pub mod tables;
 #[cfg(test)]
 mod tests;

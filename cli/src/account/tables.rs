@@ -57,7 +57,8 @@ pub fn workloads(
                 .change
                 .as_ref()
                 .map(WorkloadChange::what)
-                .unwrap_or_default()
+                .filter(|what| !what.is_empty())
+                .unwrap_or_else(|| "-".to_owned())
                 .into(),
             (&status.name).into(),
             (&status.message).into(),

@@ -9,7 +9,7 @@ use quorate_crds::{
 use serde::{Serialize, Serializer};
 
 use crate::{
-    account::{Protected, evidence::Evidence, freshness, screen::Screen, tables},
+    account::{self, Protected, tables},
     cluster::{Cluster, list_readable},
     commands::{rejected::RejectedChange, rollback::inputs},
     delivery::DeliveryView,
@@ -20,7 +20,7 @@ use crate::{
     outcome::ConfigOutcome,
     pause::PauseState,
     pending,
-    printer::{Printer, note, write_stdout},
+    printer::{Printer, note},
     revision_store::{self, HeadAnnotations},
 };
 
@@ -28,7 +28,7 @@ use crate::{
 const MAX_LISTED_PODS: usize = 50;
 
 /// The conditions that share one reason and one message.
-const KSTATUS: [&str; 3] = ["Ready", "Reconciling", "Stalled"];
+pub(crate) const KSTATUS: [&str; 3] = ["Ready", "Reconciling", "Stalled"];
 
 /// The state of one config, as listed.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -298,7 +298,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &options::StatusA
 async fn show(cluster: &Cluster, printer: Printer, name: &str) -> Result {
     let config = cluster.config(name).await?;
     if Protected::of(&config).is_some() {
-        return Box::pin(show_workload(cluster, printer, config)).await;
+        return Box::pin(account::status::show(cluster, printer, config)).await;
     }
     let detail = read_detail(cluster, &config, printer.style.wide).await;
     printer.print(&detail, |style| {
@@ -308,7 +308,7 @@ async fn show(cluster: &Cluster, printer: Printer, name: &str) -> Result {
 }
 
 /// `wants_last_log` adds the log of a protected workload's last failed pod, however old.
-async fn read_detail(
+pub(crate) async fn read_detail(
     cluster: &Cluster,
     config: &DistributedConfig,
     wants_last_log: bool,
@@ -329,42 +329,6 @@ async fn read_detail(
         detail.rejected_change = Some(Box::pin(RejectedChange::last_log(cluster, config)).await);
     }
     detail
-}
-
-/// Prints the account of a protected workload. Scripts get the state of its config too.
-async fn show_workload(cluster: &Cluster, printer: Printer, config: DistributedConfig) -> Result {
-    let (config, awaited) = freshness::settled(cluster, config).await?;
-    let outcome = match awaited {
-        Some(_) => ConfigOutcome::InProgress,
-        None => ConfigOutcome::with_applications(&config),
-    };
-    let Some(mut screen) = Screen::of(&config).filter(|_| printer.output.is_text()) else {
-        let mut detail = read_detail(cluster, &config, false).await;
-        detail.status.outcome = outcome;
-        printer.print(&detail, |style| {
-            detail_text(style, &detail, Timestamp::now())
-        })?;
-        return Ok(outcome.exit());
-    };
-    (screen.evidence, screen.awaited) = (Evidence::read(cluster, &config).await, awaited);
-    for text in &screen.evidence.content.notes {
-        note(text);
-    }
-    let (style, now) = (printer.style, Timestamp::now());
-    let mut text = screen.text(style, now);
-    if style.wide {
-        let mut detail = StatusDetail::of(&config, &HeadAnnotations::default(), &[]);
-        if screen.evidence.content.containers.is_empty() {
-            detail.rejected_change = Some(RejectedChange::last_log(cluster, &config).await);
-        }
-        detail.status.message.clear();
-        detail
-            .conditions
-            .retain(|condition| !KSTATUS[1..].contains(&condition.type_.as_str()));
-        text += &format!("\n{}", detail_text(style, &detail, now));
-    }
-    write_stdout(&text)?;
-    Ok(outcome.exit())
 }
 
 async fn watch(cluster: &Cluster, printer: Printer, options: &options::StatusArgs) -> Result {

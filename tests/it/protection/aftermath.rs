@@ -134,7 +134,7 @@ async fn the_error_outlasts_its_pod_in_a_secret_alone() {
         "-good",
         "+bad",
         "unknown option for «redacted»",
-        "correct configmap/web",
+        "correct the change",
     ] {
         assert!(shown.contains(part), "{part}: {shown}");
     }

@@ -24,7 +24,7 @@ pub(super) fn next_step(
     let plugin = |command: &str| format!("`kubectl quorate {command} {target}`");
     let sources = change.iter().flat_map(|change| &change.sources);
     let sources = match name_list(sources.map(|source| source.name.as_str())) {
-        none if none.is_empty() => "the change".to_owned(),
+        none if none.is_empty() => "the ConfigMaps and Secrets".to_owned(),
         names => names,
     };
     let is_release = is_release(facts, change);
@@ -32,7 +32,7 @@ pub(super) fn next_step(
     let describe = |object: &str| format!("`kubectl describe {object}`");
     Some(match advice? {
         Advice::Correct if is_release => format!("correct the release, or {}", way_back()),
-        Advice::Correct => format!("correct {sources}, and the pods follow by themselves"),
+        Advice::Correct => format!("correct the change, which is still in {sources}"),
         Advice::SuspectRelease => format!("if the release is the cause, {}", way_back()),
         Advice::FindOutage => {
             "look for an outage of a database or another dependency, since the change may not be the cause".to_owned()

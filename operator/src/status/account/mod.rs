@@ -1,8 +1,8 @@
 //! Tells the owner of a protected workload what is happening to it. Pure.
 //!
-//! 1. [`reading`] turns the decision of a run into a state, a cause and a kind of advice.
-//! 2. [`history`] continues the list of changes, and finds the one that the state is about.
-//! 3. [`pods`], [`advice`] and [`notes`] put the rest into words.
+//! 1. `reading` turns the decision of a run into a state, a cause and a kind of advice.
+//! 2. `history` continues the list of changes, and finds the one that the state is about.
+//! 3. `pods`, `advice` and `notes` put the rest into words.
 //!
 //! Guarantees that no text has the value of a variable, an argument or a key, or any output of a
 //! container. No decision reads an account.

@@ -44,8 +44,9 @@ pub(super) fn of(
     let is_pinned = facts.config.spec.pin.is_some() && reading.about != About::Lacking;
     let is_unattended_safe = reading.state == WorkloadState::Halted && !reading.old_pods_fail;
     let single = [
-        is_unattended_safe.then(|| "the halt holds by itself, and an old pod that ends is replaced by an old one".into()),
-        (reading.state == WorkloadState::TakenBack).then(|| "the pods have the earlier values again, but the change is still in its ConfigMap or Secret".into()),
+        is_unattended_safe.then(|| {
+            "the halt holds by itself, and an old pod that ends is replaced by an old one".into()
+        }),
         problems.map(|problems| reading::describe(facts, problems)),
         waiting.map(|(pod, waits)| format!("{} cannot start: {}", pod.name, waits.reason)),
         without_copies(facts),
