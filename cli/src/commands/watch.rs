@@ -243,7 +243,8 @@ async fn until_reached(
                 None => continue,
             }
         }
-        let awaits_first_account = config.spec.workload.is_some() && config.status.is_none();
+        let is_unread = (config.status.as_ref()).is_none_or(|status| status.conditions.is_empty());
+        let awaits_first_account = config.spec.workload.is_some() && is_unread;
         if !(awaits_first_account && printer.output.is_text()) {
             display.update(&config)?;
         }
