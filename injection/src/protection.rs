@@ -1,4 +1,10 @@
-//! Reads the annotations of a protected workload that fill its generated config.
+//! Reads the annotations of a protected workload that fill its generated config. The modules have
+//! the rules that the operator applies, and that the plugin predicts with.
+
+pub mod bake;
+pub mod batch;
+pub mod metrics;
+pub mod pacing;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,6 +15,9 @@ use quorate_crds::{
 use serde_json::{Value, json};
 
 use super::{annotations, problems::matches};
+
+/// The annotation in which the webhook answers a dry run with the operator's version.
+pub const OPERATOR_VERSION: &str = "quorate.io/operator-version";
 
 const GATE_METRICS: &str = "quorate.io/gate-metrics";
 

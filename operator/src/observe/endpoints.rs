@@ -1,18 +1,14 @@
 //! Reads what a pod offers to gates: its metrics, and a command. Pure.
 
 use kube::api::ObjectMeta;
-use quorate_crds::Scheme;
+use quorate_injection::protection::metrics::{self, SIDECAR_PORT};
 use serde::Deserialize;
 
 use super::volumes::PodSpec;
 use crate::gates::Endpoints;
 
-/// The annotation with the command, and the name that injection gives to the sidecar's port.
+/// The annotation with the command.
 const COMMAND: &str = "quorate.io/gate-command";
-const SIDECAR_PORT: &str = "quorate";
-
-/// The longest path of metrics, in bytes.
-const MAX_PATH: usize = 256;
 
 /// The part of a container's port that is read.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -22,53 +18,17 @@ pub(super) struct Port {
     container_port: u16,
 }
 
-impl Port {
-    /// Whether it has a name such as `metrics`, `http-metrics`, `prometheus` or `http-prom`.
-    fn is_for_metrics(&self) -> bool {
-        let is_prometheus = |word: &str| ["prom", "prometheus"].contains(&word);
-        self.name.contains("metric") || self.name.split('-').any(is_prometheus)
-    }
-}
-
 /// Returns `None` for a pod that offers nothing.
 pub(super) fn read(metadata: &ObjectMeta, spec: &PodSpec) -> Option<Box<Endpoints>> {
     let text = |name: &str| Some(metadata.annotations.as_ref()?.get(name)?.trim());
     let containers = || spec.containers.iter().chain(&spec.init_containers);
     let ports = || containers().flat_map(|container| &container.ports);
     let named = |name: &str| Some(ports().find(|port| port.name == name)?.container_port);
-    let metrics = || {
-        let port = match (text("prometheus.io/scrape"), text("prometheus.io/port")) {
-            (Some(scrape), _) if !scrape.eq_ignore_ascii_case("true") => None,
-            (_, Some(port)) => port.parse().ok().or_else(|| named(port)),
-            (Some(_), None) => {
-                let own = ports().filter(|port| port.name != SIDECAR_PORT);
-                let likely = own.min_by_key(|port| !port.name.contains("metrics"));
-                likely.map(|port| port.container_port)
-            }
-            (None, None) => {
-                let declared = ports().filter(|port| port.is_for_metrics());
-                let likely = declared.min_by_key(|port| !port.name.contains("metrics"));
-                likely.map(|port| port.container_port)
-            }
-        };
-        let scheme = match text("prometheus.io/scheme") {
-            Some(scheme) if scheme.eq_ignore_ascii_case("https") => Scheme::Https,
-            None if ports().any(|named| {
-                Some(named.container_port) == port
-                    && named.is_for_metrics()
-                    && named.name.contains("https")
-            }) =>
-            {
-                Scheme::Https
-            }
-            _ => Scheme::Http,
-        };
-        let path = text("prometheus.io/path").filter(|path| !path.is_empty());
-        let path = path.unwrap_or("metrics").trim_start_matches('/');
-        Some((scheme, port?, format!("/{path:.MAX_PATH$}")))
-    };
+    let declared: Vec<_> = ports()
+        .map(|port| (port.name.as_str(), port.container_port))
+        .collect();
     let endpoints = Endpoints {
-        metrics: metrics(),
+        metrics: metrics::address(text, &declared),
         command: text(COMMAND).and_then(|_| named(SIDECAR_PORT)),
     };
     (endpoints != Endpoints::default()).then(|| Box::new(endpoints))
@@ -76,6 +36,7 @@ pub(super) fn read(metadata: &ObjectMeta, spec: &PodSpec) -> Option<Box<Endpoint
 
 #[cfg(test)]
 mod tests {
+    use quorate_crds::Scheme;
     use serde_json::{Value, from_value, json};
 
     use super::*;

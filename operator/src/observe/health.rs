@@ -12,6 +12,7 @@ use k8s_openapi::{
 };
 use kube::api::ObjectMeta;
 use quorate_crds::head::hex;
+use quorate_injection::protection::bake::{STATUS_DELAY, seconds_to_fail};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 
@@ -20,9 +21,6 @@ use crate::store::health::{Exit, ExitCause, Incident, Lifetime, PodHealth, Probe
 
 /// How the names of injected containers begin. They are not the application.
 const INJECTED: &str = "quorate-";
-
-/// The seconds that kubelet may take to report what it has seen.
-const STATUS_DELAY: i64 = 2;
 
 /// The shortest run of a container that counts as work, in seconds.
 const SHORTEST_WORK: i64 = 10;
@@ -81,11 +79,11 @@ impl Default for Probe {
 impl Probe {
     /// The longest time until it fails: each attempt may run into its time-out.
     fn notice(self) -> i64 {
-        let (period, timeout) = (
-            i64::from(self.period_seconds),
-            i64::from(self.timeout_seconds),
-        );
-        period + (i64::from(self.failure_threshold) - 1) * period.max(timeout) + timeout
+        seconds_to_fail(
+            self.period_seconds.into(),
+            self.timeout_seconds.into(),
+            self.failure_threshold.into(),
+        )
     }
 }
 

@@ -9,7 +9,6 @@ mod copies;
 mod events;
 mod holds;
 mod namespaces;
-pub(crate) mod pacing;
 mod parse;
 mod readers;
 pub(crate) mod record;
@@ -23,6 +22,7 @@ mod workload;
 use std::{sync::Arc, time::Duration};
 
 use quorate_crds::{DistributedConfig, ProtectedWorkload, RestartState, head::Head};
+pub(crate) use quorate_injection::protection::pacing;
 
 pub use self::{
     holds::Holder, namespaces::watch_namespaces, readers::other_readers, restart::Restarter,

@@ -10,15 +10,15 @@ use quorate_resolve::workload::{field_changes, main_changes, references, uses_wi
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{pacing, verdict};
+use super::{
+    pacing::{self, MANAGER},
+    verdict,
+};
 use crate::{
     observe::releases,
     store::{LastWrite, ObservedWorkload, TemplateId, TemplateKind, TemplateVersion, Tool},
     workloads::template,
 };
-
-/// The field manager of the operator's changes to protected workloads.
-pub const MANAGER: &str = "quorate-protection";
 
 /// The most differences that are named of a version.
 const MAX_DIFFERENCES: usize = 8;

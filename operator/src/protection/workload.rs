@@ -10,7 +10,7 @@ use kube::{
 use quorate_crds::WorkloadRef;
 use serde_json::{Value, json};
 
-use super::{parse, record};
+use super::{pacing, parse, record};
 use crate::{
     api::{ApiError, call, found},
     store::{ObservedWorkload, TemplateKind, TemplateVersion},
@@ -162,7 +162,7 @@ impl Workload<'_> {
     pub async fn disown(&self, entry: usize) -> Result<(), ApiError> {
         let path = format!("/metadata/managedFields/{entry}");
         let operations = json!([
-            {"op": "test", "path": format!("{path}/manager"), "value": parse::MANAGER},
+            {"op": "test", "path": format!("{path}/manager"), "value": pacing::MANAGER},
             {"op": "remove", "path": path},
         ]);
         let patch = Patch::Json(serde_json::from_value(operations).unwrap_or_default());
@@ -219,7 +219,7 @@ pub fn if_unchanged(read: &ObservedWorkload, mut patch: Value) -> Value {
 
 fn params() -> PatchParams {
     PatchParams {
-        field_manager: Some(parse::MANAGER.to_owned()),
+        field_manager: Some(pacing::MANAGER.to_owned()),
         ..PatchParams::default()
     }
 }

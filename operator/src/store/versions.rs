@@ -5,6 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use quorate_crds::{WorkloadKind, WorkloadRef, head::hex, names};
 use quorate_injection::protection::Settings;
+pub use quorate_injection::protection::{
+    batch::{Batch, Limit},
+    pacing::Wait,
+};
 use quorate_resolve::workload::{Source, Use};
 use sha2::{Digest, Sha256};
 
@@ -125,59 +129,6 @@ impl TemplateId {
     pub fn is_aside(&self) -> bool {
         self.stamp.as_deref() == Some(names::STAMP_ASIDE)
     }
-}
-
-/// How long a Deployment waits for each new pod.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wait {
-    /// The present time, in seconds.
-    pub seconds: i64,
-    /// The longest time that its strategy and its deadline allow, in seconds.
-    pub limit: i64,
-}
-
-impl Wait {
-    /// The time that the operator needs to act before the limit is reached.
-    fn margin(self) -> i64 {
-        (self.limit / 20).max(3)
-    }
-
-    /// How long a pod may be ready before the operator must end it to keep a halt.
-    #[must_use]
-    pub fn last_moment(self) -> i64 {
-        self.limit - self.margin()
-    }
-
-    /// The longest bake time for which the Deployment can wait.
-    #[must_use]
-    pub fn longest_trial(self) -> i64 {
-        (self.last_moment() - self.margin()).max(1)
-    }
-}
-
-/// The fields of a Deployment's rolling update.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Batch {
-    /// `maxSurge`.
-    pub surge: Limit,
-    /// `maxUnavailable`.
-    pub unavailable: Limit,
-    /// How many pods the manifest demands to stay available.
-    pub min_available: usize,
-    /// Whether the annotation names a field as lowered that is not.
-    pub has_stale_mark: bool,
-}
-
-/// One of those fields.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Limit {
-    /// The manifest sets it, or the workload has no such field.
-    #[default]
-    Own,
-    /// It has the default of Kubernetes.
-    Default,
-    /// Quorate has lowered that default to this value.
-    Lowered(String),
 }
 
 /// A ReplicaSet or ControllerRevision.

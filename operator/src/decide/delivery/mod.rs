@@ -2,7 +2,6 @@
 //! workload's template, or by the [`stamp`] of a protected workload. [`halt`] says how long a
 //! Deployment waits with its first new pods, and [`replace`] which pods the operator may end.
 
-pub mod batch;
 pub mod checks;
 pub mod halt;
 pub mod pin;
@@ -14,6 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use quorate_crds::{
     DistributedConfigSpec, RestartState, RestartStatus, Span, WorkloadRef, head::Head,
 };
+pub use quorate_injection::protection::batch;
 
 use super::facts::Times;
 use crate::store::Template;

@@ -5,6 +5,7 @@
 
 use jiff::Timestamp;
 use quorate_crds::{Rollout, Span, head::Head};
+use quorate_injection::protection::bake;
 
 use super::proofs;
 
@@ -55,7 +56,7 @@ impl Times {
     pub const WAIT_RENEWAL: i64 = 20;
     /// How far a slow readiness probe may extend the default bake time of a protected workload. It
     /// leaves three of Helm's five minutes for the rollout.
-    pub const LONGEST_DEFAULT_BAKE: i64 = 120;
+    pub const LONGEST_DEFAULT_BAKE: i64 = bake::LONGEST_DEFAULT;
     /// How long the errors of a pod that has just started do not count.
     pub const WARM_UP: u64 = 20;
     /// How long a step waits for a canary pod that does not report.
@@ -63,7 +64,7 @@ impl Times {
     /// How long before its end the confirmation of a step is renewed. It covers a fail-over.
     pub const RENEWAL_MARGIN: i64 = 50;
     /// How long further changes may join a restart, unless the config says so.
-    pub const DEFAULT_SETTLE_TIME: Span = Span::of_seconds(5);
+    pub const DEFAULT_SETTLE_TIME: Span = bake::DEFAULT_SETTLE_TIME;
     /// How long a restart waits for checks. It covers three attempts of a check that hangs, with
     /// the default time limit.
     pub const CHECKS: u64 = 45;

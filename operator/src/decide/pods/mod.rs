@@ -15,6 +15,7 @@ mod trial;
 mod victims;
 
 use quorate_crds::{ActiveRollout, IntOrPercent, Rollout, Span, Strategy, head::Head};
+use quorate_injection::protection::bake;
 
 use super::facts::{Arrival, RolloutInputs, Times, Window, proofs};
 use crate::store::Pod;
@@ -150,10 +151,8 @@ pub fn bake_time_of_head(
     if inputs.workload.is_none() {
         return bake_time(rollout, asked, pods);
     }
-    let probed = pods.iter().filter(|_| !inputs.protected.has_own_bake_time);
-    let notices = probed.map(|exposure| exposure.pod.health.probes.readiness_notice);
-    let needed = notices.fold(0, i64::max).min(Times::LONGEST_DEFAULT_BAKE);
-    asked.map_or(0, Span::seconds).max(needed.cast_unsigned())
+    let notices = (pods.iter()).map(|exposure| exposure.pod.health.probes.readiness_notice);
+    bake::seconds(asked, inputs.protected.has_own_bake_time, notices)
 }
 
 /// Judges a candidate in a step with this bake time, in which `allowed` pods may still fail.

@@ -1,5 +1,5 @@
 use super::*;
-use crate::decide::delivery::batch::wanted;
+use crate::protection::batch::wanted;
 
 #[test]
 fn only_a_field_that_nobody_manages_may_wait() {

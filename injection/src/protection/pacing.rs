@@ -6,13 +6,43 @@ use quorate_crds::{
 };
 use serde_json::{Value, json};
 
-use super::parse::MANAGER;
-use crate::store::{Batch, Limit, Wait};
+use super::batch::{Batch, Limit};
+
+/// The field manager of the operator's changes to protected workloads.
+pub const MANAGER: &str = "quorate-protection";
 
 const FIELDS: [&str; 2] = ["maxSurge", "maxUnavailable"];
 
 /// The default of both.
 const DEFAULT: &str = "25%";
+
+/// How long a Deployment waits for each new pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Wait {
+    /// The present time, in seconds.
+    pub seconds: i64,
+    /// The longest time that its strategy and its deadline allow, in seconds.
+    pub limit: i64,
+}
+
+impl Wait {
+    /// The time that the operator needs to act before the limit is reached.
+    fn margin(self) -> i64 {
+        (self.limit / 20).max(3)
+    }
+
+    /// How long a pod may be ready before the operator must end it to keep a halt.
+    #[must_use]
+    pub fn last_moment(self) -> i64 {
+        self.limit - self.margin()
+    }
+
+    /// The longest bake time for which the Deployment can wait.
+    #[must_use]
+    pub fn longest_trial(self) -> i64 {
+        (self.last_moment() - self.margin()).max(1)
+    }
+}
 
 fn entries(workload: &Value) -> impl Iterator<Item = &Value> {
     workload["metadata"]["managedFields"]
@@ -36,6 +66,7 @@ fn was_applied(workload: &Value, field: &str) -> bool {
 }
 
 /// The operator's entry in `managedFields`, if it owns a field that a manifest may set.
+#[must_use]
 pub fn managed_entry(workload: &Value) -> Option<usize> {
     entries(workload).position(|entry| {
         entry["manager"] == MANAGER
@@ -45,6 +76,7 @@ pub fn managed_entry(workload: &Value) -> Option<usize> {
 
 /// Returns `None` if somebody else manages `minReadySeconds`. A literal 0 in a chart is missing
 /// from the object, so only the records of its appliers show it.
+#[must_use]
 pub fn wait(deployment: &Value) -> Option<Wait> {
     let spec = &deployment["spec"];
     let is_taken = entries(deployment)
@@ -64,6 +96,7 @@ pub fn wait(deployment: &Value) -> Option<Wait> {
 
 /// Reads the strategy of a write. The annotation of `stored` counts too, because `kubectl replace`
 /// drops it, and `kubectl rollout undo` brings an old one back.
+#[must_use]
 pub fn batch([deployment, stored]: [&Value; 2]) -> Batch {
     let marked = |workload: &Value| {
         workload["metadata"]["annotations"][LOWERED]
@@ -129,6 +162,7 @@ fn mark(batch: &Batch) -> Option<String> {
 }
 
 /// The merge patch that writes a stamp, a wait and a batch; null without any.
+#[must_use]
 pub fn patch(stamp: Option<&str>, wait: Option<i64>, batch: Option<&Batch>) -> Value {
     let mut patch = Value::Null;
     if let Some(stamp) = stamp {

@@ -4,7 +4,30 @@
 //! The values are percentages that no manifest is likely to have. Helm 3 writes no field that
 //! already has the value of its manifest, and we would later restore the default over it.
 
-use crate::store::{Batch, Limit};
+/// The fields of a Deployment's rolling update.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Batch {
+    /// `maxSurge`.
+    pub surge: Limit,
+    /// `maxUnavailable`.
+    pub unavailable: Limit,
+    /// How many pods the manifest demands to stay available.
+    pub min_available: usize,
+    /// Whether the annotation names a field as lowered that is not.
+    pub has_stale_mark: bool,
+}
+
+/// One of those fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Limit {
+    /// The manifest sets it, or the workload has no such field.
+    #[default]
+    Own,
+    /// It has the default of Kubernetes.
+    Default,
+    /// Quorate has lowered that default to this value.
+    Lowered(String),
+}
 
 /// The batch that a Deployment with so many replicas is to have. `earlier` is that before a write
 /// which may have dropped the lowered fields.
