@@ -45,6 +45,9 @@ pub struct Operator {
     /// Whether an object that no tenant can write names its namespace.
     #[serde(skip)]
     pub is_verified: bool,
+    /// The features that the chart's values leave out.
+    #[serde(skip)]
+    pub left_out: Vec<String>,
 }
 
 impl Operator {
@@ -70,7 +73,26 @@ impl Operator {
                 .and_then(|status| status.available_replicas)
                 .unwrap_or(0),
             is_verified: false,
+            left_out: (deployment
+                .annotations()
+                .get("chart.quorate.io/without")
+                .iter())
+            .flat_map(|names| names.split(',').map(str::to_owned))
+            .collect(),
         })
+    }
+
+    /// The values that the command line gives an option such as `--namespace`.
+    pub(crate) fn values<'a>(&'a self, option: &'a str) -> impl Iterator<Item = &'a str> {
+        let given = self.arguments.iter();
+        let lists =
+            given.filter_map(move |argument| argument.strip_prefix(option)?.strip_prefix('='));
+        lists.flat_map(|list| list.split(','))
+    }
+
+    pub(crate) fn serves(&self, namespace: &str) -> bool {
+        let served: Vec<_> = self.values("--namespace").collect();
+        served.is_empty() || served.contains(&namespace)
     }
 
     /// Returns a warning if operator and plugin are more than one minor version apart.

@@ -8,7 +8,7 @@ pub mod commands;
 pub mod display;
 pub mod evidence;
 pub mod freshness;
-mod layout;
+pub mod layout;
 pub mod screen;
 pub mod status;
 pub mod tables;

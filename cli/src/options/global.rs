@@ -199,7 +199,10 @@ impl Command {
             Self::Lock(_) => Some("lease.coordination.k8s.io"),
             Self::Counter(_) => Some("distributedcounter.quorate.io"),
             Self::Adopt(options) => Some(options.workload.kind.resource),
-            Self::Protect(options) => Some(match options.workload.kind {
+            Self::Protect(super::ProtectArgs {
+                workload: Some(workload),
+                ..
+            }) => Some(match workload.kind {
                 WorkloadKind::StatefulSet => "statefulset.apps",
                 WorkloadKind::DaemonSet => "daemonset.apps",
                 _ => "deployment.apps",

@@ -10,12 +10,17 @@ use quorate_resolve::{SourceKind, SourceRef};
 /// Arguments of protect.
 #[derive(Args, Clone, Debug)]
 pub struct ProtectArgs {
-    /// deployment/NAME, statefulset/NAME or daemonset/NAME.
+    /// deployment/NAME, statefulset/NAME or daemonset/NAME. Without one, all workloads of the
+    /// namespace are surveyed, which only reads and needs no installation.
     #[arg(value_parser = workload_ref)]
-    pub workload: WorkloadRef,
+    pub workload: Option<WorkloadRef>,
+
+    /// Survey the workloads of all namespaces.
+    #[arg(short = 'A', long, conflicts_with_all = ["workload", "apply"])]
+    pub all_namespaces: bool,
 
     /// Set the annotation, which replaces the pods once.
-    #[arg(long)]
+    #[arg(long, requires = "workload")]
     pub apply: bool,
 }
 

@@ -112,7 +112,7 @@ pub enum Command {
     Pause(ConfigArgs),
     /// Resume the rollouts of a config, or continue a Canary after its pause step.
     Resume(ConfigFollowArgs),
-    /// Show what quorate.io/protect would cover in a workload; --apply turns it on.
+    /// Show what protection would do for all workloads or for one; --apply turns it on.
     Protect(ProtectArgs),
     /// Delete earlier values of a Secret: exit code 3 if some are still in use.
     Erase(EraseArgs),
@@ -120,7 +120,7 @@ pub enum Command {
     Import(ImportArgs),
     /// Switch a workload from a ConfigMap or Secret to a config; --apply does it.
     Adopt(AdoptArgs),
-    /// Check CRDs, operator, rights, policies and clocks: exit code 3 if one fails.
+    /// Check operator, protection, CRDs, rights and clocks: exit code 3 if one fails.
     Check,
     /// The commands for a cluster that was restored or rebuilt.
     #[command(flatten)]

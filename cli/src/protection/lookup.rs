@@ -43,6 +43,15 @@ pub async fn find(cluster: &Cluster, workload: &WorkloadRef) -> Result<Option<Di
     Ok(choose(listed.readable, workload))
 }
 
+/// The same among the configs of its namespace.
+pub fn find_among(
+    configs: &[DistributedConfig],
+    workload: &WorkloadRef,
+) -> Option<DistributedConfig> {
+    let own = configs.iter().filter(|config| protects(config, workload));
+    choose(own.cloned().collect(), workload)
+}
+
 fn protects(config: &DistributedConfig, workload: &WorkloadRef) -> bool {
     let named = config.spec.workload.as_ref();
     config.metadata.deletion_timestamp.is_none()

@@ -12,7 +12,7 @@ use kube::{
 };
 use quorate_client::ApiError;
 use quorate_crds::{
-    ProtectedWorkload, WorkloadRef,
+    ProtectedWorkload, WorkloadKind, WorkloadRef,
     names::{PROTECT, STAMP},
 };
 use quorate_injection::protection::{Level, Settings};
@@ -28,6 +28,13 @@ use crate::{
     exit::{CliError, Result},
     installation::{Operator, operators},
 };
+
+/// The kinds that can be protected.
+pub const KINDS: [WorkloadKind; 3] = [
+    WorkloadKind::Deployment,
+    WorkloadKind::StatefulSet,
+    WorkloadKind::DaemonSet,
+];
 
 /// Returns a workload as commands take it: `deployment/web`.
 pub fn argument(workload: &WorkloadRef) -> String {
@@ -98,7 +105,8 @@ pub async fn requested_level(cluster: &Cluster, workload: &Value) -> Result<Leve
     }
 }
 
-fn follows_its_namespace(workload: &Value) -> bool {
+/// Whether the label of its namespace applies to a workload.
+pub fn follows_its_namespace(workload: &Value) -> bool {
     controller(workload).is_none() && (has_stamp(workload) || !keeps_its_pods(workload))
 }
 
@@ -126,14 +134,9 @@ impl Support {
         }
     }
 
-    fn of(operators: &[Operator], namespace: &str) -> Self {
-        let serves = |operator: &&Operator| {
-            let arguments = operator.arguments.iter();
-            let served = arguments.filter_map(|it| it.strip_prefix("--namespace="));
-            let served: Vec<&str> = served.collect();
-            served.is_empty() || served.contains(&namespace)
-        };
-        let Some(operator) = operators.iter().find(serves) else {
+    /// The same for operators that are known.
+    pub fn of(operators: &[Operator], namespace: &str) -> Self {
+        let Some(operator) = operators.iter().find(|operator| operator.serves(namespace)) else {
             return Self::Missing;
         };
         let mut arguments = operator.arguments.iter();
@@ -175,6 +178,31 @@ pub struct Stored {
     pub is_matched_by_reloader: bool,
     /// Whether it has `reloader.stakater.com/ignore: "true"`.
     pub is_ignored_by_reloader: bool,
+}
+
+impl Stored {
+    pub fn of_secret(secret: &Secret) -> Self {
+        Self::of(secret, Keys::from(secret))
+    }
+
+    pub fn of_config_map(map: &ConfigMap) -> Self {
+        Self {
+            binary_keys: (map.binary_data.iter().flat_map(BTreeMap::keys).cloned()).collect(),
+            ..Self::of(map, Keys::from(map))
+        }
+    }
+
+    fn of(object: &impl ResourceExt, keys: Keys) -> Self {
+        let mut owners = object.owner_references().iter();
+        let is_marked = |key| (object.annotations().get(key)).is_some_and(|value| value == "true");
+        Self {
+            keys: Arc::new(keys),
+            binary_keys: Vec::new(),
+            is_matched_by_reloader: is_marked("reloader.stakater.com/match"),
+            is_ignored_by_reloader: is_marked("reloader.stakater.com/ignore"),
+            has_controller: owners.any(|owner| owner.controller == Some(true)),
+        }
+    }
 }
 
 /// The sources of a pod template, read with the user's permissions.
@@ -229,31 +257,14 @@ async fn read_source(
     cluster: &Cluster,
     source: &Source,
 ) -> std::result::Result<Option<Stored>, ApiError> {
-    fn stored<K: ResourceExt>(object: &K) -> Stored
-    where
-        Keys: for<'a> From<&'a K>,
-    {
-        let mut owners = object.owner_references().iter();
-        let is_marked = |key| (object.annotations().get(key)).is_some_and(|value| value == "true");
-        Stored {
-            keys: Arc::new(Keys::from(object)),
-            binary_keys: Vec::new(),
-            is_matched_by_reloader: is_marked("reloader.stakater.com/match"),
-            is_ignored_by_reloader: is_marked("reloader.stakater.com/ignore"),
-            has_controller: owners.any(|owner| owner.controller == Some(true)),
-        }
-    }
     let what = format!("get {}", source.within(&cluster.namespace));
     Ok(if source.is_secret {
         let secret = call(&what, cluster.secrets().get_opt(&source.name)).await?;
-        secret.as_ref().map(stored::<Secret>)
+        secret.as_ref().map(Stored::of_secret)
     } else {
         let maps = Api::namespaced(cluster.client.clone(), &cluster.namespace);
         let map = call(&what, maps.get_opt(&source.name)).await?;
-        map.as_ref().map(|map: &ConfigMap| Stored {
-            binary_keys: (map.binary_data.iter().flat_map(BTreeMap::keys).cloned()).collect(),
-            ..stored(map)
-        })
+        map.as_ref().map(Stored::of_config_map)
     })
 }
 
@@ -284,6 +295,7 @@ mod tests {
                 available,
                 arguments: arguments.split(' ').map(Into::into).collect(),
                 is_verified: true,
+                left_out: Vec::new(),
             };
             Support::of(&[operator], "shop")
         };

@@ -3,6 +3,7 @@
 mod account;
 mod protect;
 mod renderer;
+mod survey;
 
 use std::{
     fs,

@@ -7,6 +7,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use http::StatusCode;
 use jiff::Timestamp;
 use kube::Client;
+use quorate_injection::protection::OPERATOR_VERSION;
 use quorate_resolve::workload::is_name;
 use quorate_telemetry::Category;
 use serde_json::{Value, json};
@@ -81,7 +82,8 @@ async fn answer(
     let reviewed = timeout(TIME_LIMIT, async {
         let _turn = reviewer.turns.acquire().await;
         let (request, uid) = review::parse(&body)?;
-        let operations = Box::pin(reviewer.operations(subject, &request)).await;
+        let mut operations = Box::pin(reviewer.operations(subject, &request)).await;
+        operations.extend(tell_version(&request));
         let mut response = json!({"allowed": true});
         if !operations.is_empty() {
             response["patchType"] = "JSONPatch".into();
@@ -93,6 +95,19 @@ async fn answer(
         reviewer.operator.metrics.error(Category::Internal);
         tracing::warn!("a review took too long, so its pod uses the sources directly");
         Err(StatusCode::SERVICE_UNAVAILABLE)
+    })
+}
+
+/// The answer to `kubectl quorate check`, to which the digest of an image says nothing.
+fn tell_version(request: &Value) -> Option<Value> {
+    let is_asked = request["dryRun"] == true
+        && request["object"]["metadata"]["annotations"][OPERATOR_VERSION].is_string();
+    is_asked.then(|| {
+        let path = format!(
+            "/metadata/annotations/{}",
+            OPERATOR_VERSION.replace('/', "~1")
+        );
+        json!({"op": "add", "path": path, "value": env!("CARGO_PKG_VERSION")})
     })
 }
 

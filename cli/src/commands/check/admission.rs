@@ -20,22 +20,38 @@ use crate::{
 
 /// The ends of the names of the policies that docs/reference/security.md relies on.
 const POLICIES: &[&str] = &[
-    "acceptors",
-    "clusterquorums",
     "delegation",
     "fencing",
     "heads",
-    "kubeconfigs",
-    "locks",
-    "member-tokens",
     "operator",
     "pauses",
     "pins",
     "references",
-    "replica-identity",
     "transitions",
-    "writers",
 ];
+
+/// The features that a chart can leave out, and the policies that guard only these.
+const OF_FEATURES: [(&str, &[&str]); 3] = [
+    (
+        "clusterQuorums",
+        &[
+            "acceptors",
+            "clusterquorums",
+            "kubeconfigs",
+            "member-tokens",
+        ],
+    ),
+    ("coordination", &["locks", "writers"]),
+    (SIDECARS, &["replica-identity"]),
+];
+
+pub(super) const SIDECARS: &str = "sidecars";
+
+/// Whether all installations are known to leave a feature out.
+pub(super) fn is_left_out(operators: &[Operator], feature: &str) -> bool {
+    let lacks_it = |operator: &Operator| operator.left_out.iter().any(|name| name == feature);
+    !operators.is_empty() && operators.iter().all(lacks_it)
+}
 
 /// What an API server says if the chart's webhook does not respond.
 const UNREACHABLE: &str = r#"failed calling webhook "sidecar-injection.quorate.io""#;
@@ -55,7 +71,10 @@ fn expected(operators: &[Operator]) -> impl Iterator<Item = &'static str> {
             .any(|given| given.starts_with(option))
             .then_some(policy)
     });
-    POLICIES.iter().copied().chain(needed)
+    let installed =
+        (OF_FEATURES.into_iter()).filter(|(feature, _)| !is_left_out(operators, feature));
+    let of_features = installed.flat_map(|(_, policies)| policies);
+    POLICIES.iter().chain(of_features).copied().chain(needed)
 }
 
 pub(super) async fn policies(cluster: &Cluster, operators: &[Operator]) -> Checked {
@@ -129,15 +148,19 @@ pub(super) async fn heads(cluster: &Cluster) -> Checked {
     }
 }
 
+/// The spec of a pod for dry runs, which Pod Security's level `restricted` admits.
+pub(super) fn pod_spec() -> Value {
+    serde_json::json!({"containers": [{"name": "app", "image": "none", "securityContext": {
+        "runAsNonRoot": true, "allowPrivilegeEscalation": false,
+        "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},
+    }}]})
+}
+
 /// Returns the sidecar that a labelled pod gets.
 pub(super) async fn sidecar(cluster: &Cluster) -> Result<Option<Value>, ApiError> {
-    // Pod Security's level `restricted` admits this pod.
     let pod = serde_json::json!({
         "metadata": {"labels": {quorate_injection::LABEL: "true"}, "annotations": {"quorate.io/config": "check"}},
-        "spec": {"containers": [{"name": "app", "image": "none", "securityContext": {
-            "runAsNonRoot": true, "allowPrivilegeEscalation": false,
-            "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},
-        }}]},
+        "spec": pod_spec(),
     });
     injected_sidecar(cluster, &pod).await
 }

@@ -3,8 +3,10 @@
 mod admission;
 mod clocks;
 mod crds;
+mod protection;
 pub(super) mod rights;
 mod startup;
+mod version;
 
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -81,6 +83,11 @@ pub async fn run(cluster: &Cluster, printer: Printer) -> Result {
     let clock = clocks::read(cluster).await?;
     let operators = installation::operators(cluster).await;
     let policies = admission::policies(cluster, operators.as_deref().unwrap_or_default()).await;
+    let protection = protection::check(cluster, operators.as_deref().ok()).await;
+    let has_sidecars = !admission::is_left_out(
+        operators.as_deref().unwrap_or_default(),
+        admission::SIDECARS,
+    );
     match operators {
         Err(error) => report.add("operator", Err(error)),
         Ok(operators) if operators.is_empty() => {
@@ -90,6 +97,12 @@ pub async fn run(cluster: &Cluster, printer: Printer) -> Result {
         Ok(operators) => {
             for operator in &operators {
                 report.add("operator", leads(cluster, operator, clock.now()).await);
+                let answer =
+                    (protection.version.as_deref()).filter(|_| operator.serves(&cluster.namespace));
+                report.add(
+                    "operator-version",
+                    version::check(cluster, operator, answer).await,
+                );
             }
             report.add(
                 "operator-rights",
@@ -97,14 +110,16 @@ pub async fn run(cluster: &Cluster, printer: Printer) -> Result {
             );
         }
     }
+    report.add("protection", protection.checked);
     report.add("your-rights", rights::of_user(cluster).await);
     report.add("policies", policies);
     report.add("heads", admission::heads(cluster).await);
     let sidecar = admission::sidecar(cluster).await;
-    report.add(
-        "injection",
-        Ok(admission::injection(&cluster.namespace, &sidecar)),
-    );
+    let injection = match sidecar {
+        Ok(None) if !has_sidecars => Finding::Ok("this installation has no sidecars".into()),
+        _ => admission::injection(&cluster.namespace, &sidecar),
+    };
+    report.add("injection", Ok(injection));
     if let Ok(Some(sidecar)) = &sidecar {
         report.add("pod-start", startup::check(cluster, sidecar).await);
     }

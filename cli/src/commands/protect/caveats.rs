@@ -6,7 +6,7 @@ use quorate_resolve::workload::{Content, copies, references};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::dependencies;
+use super::{dependencies, forecast::FirstBatch};
 use crate::protection::{controller, has_stamp, keeps_its_pods};
 
 /// A warning, with a reason for scripts.
@@ -65,7 +65,7 @@ fn readiness(template: &Value) -> Option<Caveat> {
 }
 
 /// The update strategy, which only a Deployment calls `strategy`.
-fn strategy(workload: &Value) -> &Value {
+pub fn strategy(workload: &Value) -> &Value {
     let spec = &workload["spec"];
     spec.get("strategy").unwrap_or(&spec["updateStrategy"])
 }
@@ -96,11 +96,7 @@ fn waits_for_a_person(workload: &Value) -> Option<Caveat> {
 /// Says why the first new pods are no canary beside pods that go on serving.
 fn first_batch(kind: WorkloadKind, workload: &Value) -> Option<Caveat> {
     let strategy = strategy(workload);
-    let pods = match kind {
-        WorkloadKind::DaemonSet => &workload["status"]["desiredNumberScheduled"],
-        _ => &workload["spec"]["replicas"],
-    };
-    let pods = pods.as_u64().unwrap_or_default();
+    let FirstBatch { pods, ended, .. } = FirstBatch::of(kind, workload);
     let outage =
         "so each change costs an outage, which a bad change prolongs until it is taken back";
     Some(if pods == 0 {
@@ -110,7 +106,7 @@ fn first_batch(kind: WorkloadKind, workload: &Value) -> Option<Caveat> {
     } else if strategy["type"] == "Recreate" {
         let message = format!("the strategy Recreate ends all pods first, {outage}");
         caveat("Outage", message)
-    } else if ended_first(kind, &strategy["rollingUpdate"], pods) >= pods {
+    } else if ended >= pods {
         let all = if pods == 1 {
             "the only pod"
         } else {
@@ -131,25 +127,6 @@ fn first_batch(kind: WorkloadKind, workload: &Value) -> Option<Caveat> {
         );
         caveat("NoCanaryWait", message)
     })
-}
-
-/// How many pods a rolling update ends before a new one is ready. Each controller rounds
-/// percentages in its own way.
-fn ended_first(kind: WorkloadKind, update: &Value, pods: u64) -> u64 {
-    let number = |field: &str, rounds_up: bool| {
-        let percent = update[field].as_str().and_then(|it| it.strip_suffix('%'));
-        let scaled = percent.and_then(|it| it.parse::<u64>().ok()?.checked_mul(pods));
-        let share = scaled.map(|it| {
-            if rounds_up {
-                it.div_ceil(100)
-            } else {
-                it / 100
-            }
-        });
-        share.or(update[field].as_u64()).unwrap_or_default()
-    };
-    let unavailable = number("maxUnavailable", kind == WorkloadKind::DaemonSet);
-    unavailable.max((number("maxSurge", true) == 0).into())
 }
 
 /// Says who keeps the operator from setting `minReadySeconds`. Charts write a literal 0, which only

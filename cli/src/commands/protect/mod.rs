@@ -1,9 +1,13 @@
-//! `protect`: shows what `quorate.io/protect` covers in a workload, and sets it.
+//! `protect`: shows what `quorate.io/protect` covers in a workload, and sets it. Without a
+//! workload, it is the `survey` of all.
 
 mod caveats;
 mod dependencies;
+mod forecast;
+mod overlap;
 mod refusals;
 mod reloader;
+mod survey;
 mod time_limit;
 
 use kube::{ResourceExt, api::Patch};
@@ -78,7 +82,9 @@ enum SourceState {
 /// # Errors
 /// Fails when the workload does not exist, or the API server fails or rejects the annotation.
 pub async fn run(cluster: &Cluster, printer: Printer, options: &ProtectArgs) -> Result {
-    let workload = &options.workload;
+    let Some(workload) = &options.workload else {
+        return Box::pin(survey::run(cluster, printer, options.all_namespaces)).await;
+    };
     let object = protection::read(cluster, workload).await?;
     let config = lookup::find(cluster, workload).await?;
     let settings = Settings::of(&object);
@@ -99,6 +105,9 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &ProtectArgs) -> 
     warnings.extend(copies.refusals(cluster, config.is_none()).await);
     warnings.extend(added_time.and_then(AddedTime::caveat));
     warnings.extend(caveats::of(workload.kind, &object, &content));
+    warnings.extend(added_time.and_then(AddedTime::short_deadline));
+    let shared_claims = overlap::shared_claims(cluster, &object).await;
+    warnings.extend(overlap::of(workload.kind, &object, &shared_claims));
     let applies = options.apply || printer.dry_run;
     // The workload's annotation outweighs that of its pod template, and the namespace's label.
     let value = match level {

@@ -1,16 +1,18 @@
 //! How much longer a deploy tool waits for a protected Deployment. Pure.
 
-use quorate_crds::{Span, WorkloadKind};
-use quorate_injection::request::list;
+use quorate_crds::{Rollout, Span, WorkloadKind};
+use quorate_injection::protection::{
+    bake::{self, DEFAULT_SETTLE_TIME},
+    pacing,
+};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::caveats::{Caveat, caveat};
+use super::{
+    caveats::{Caveat, caveat},
+    forecast::readiness_probes,
+};
 
-const DEFAULT_SETTLE_TIME: Span = Span::of_seconds(5);
-const DEFAULT_BAKE_TIME: Span = Span::of_seconds(60);
-/// How far a slow readiness probe extends that default.
-const LONGEST_DEFAULT_BAKE_TIME: Span = Span::of_seconds(120);
 /// The default of Helm's `--timeout`, and of a `HelmRelease`'s `spec.timeout`.
 const DEFAULT_TIME_LIMIT: Span = Span::of_seconds(300);
 /// The least time that the limit should leave for the rollout itself.
@@ -21,23 +23,26 @@ const SHORT_ROLLOUT: Span = Span::of_seconds(60);
 #[serde(rename_all = "camelCase")]
 pub struct AddedTime {
     settle_time: Span,
-    bake_time: Span,
+    pub bake_time: Span,
+    /// The bake time that a short `progressDeadlineSeconds` does not allow.
+    #[serde(skip)]
+    cut_from: Option<Span>,
 }
 
 impl AddedTime {
     /// Returns `None` unless the rollout waits for its canary. `spec` is that of the config.
     pub fn of(kind: WorkloadKind, workload: &Value, spec: &Value) -> Option<Self> {
         let span = |value: &Value| value.as_str()?.parse::<Span>().ok();
-        let containers = list(&workload["spec"]["template"]["spec"]["containers"]).iter();
-        let notices = containers.map(|container| seconds_to_fail(&container["readinessProbe"]));
-        let default = notices
-            .fold(DEFAULT_BAKE_TIME.seconds(), u64::max)
-            .min(LONGEST_DEFAULT_BAKE_TIME.seconds());
-        let bake_seconds = span(&spec["rollout"]["bakeTime"]).map_or(default, Span::seconds);
+        let own = span(&spec["rollout"]["bakeTime"]);
+        let asked = own.or(Rollout::default().for_workload().bake_time);
+        let wanted = bake::seconds(asked, own.is_some(), readiness_probes(workload).map(notice));
+        let longest = pacing::wait(workload).map(|wait| wait.longest_trial().cast_unsigned());
+        let bake_seconds = wanted.min(longest.unwrap_or(wanted));
         let is_rolling = workload["spec"]["strategy"]["type"] != "Recreate";
         (kind == WorkloadKind::Deployment && is_rolling).then(|| Self {
             settle_time: span(&spec["restart"]["settleTime"]).unwrap_or(DEFAULT_SETTLE_TIME),
             bake_time: Span::of_seconds(bake_seconds),
+            cut_from: (bake_seconds < wanted).then(|| Span::of_seconds(wanted)),
         })
     }
 
@@ -54,6 +59,14 @@ impl AddedTime {
         )
     }
 
+    pub fn short_deadline(self) -> Option<Caveat> {
+        let message = format!(
+            "progressDeadlineSeconds cuts the bake time from {} to {}, so a later failure can reach all pods: raise it",
+            self.cut_from?, self.bake_time
+        );
+        Some(caveat("ShortDeadline", message))
+    }
+
     pub fn caveat(self) -> Option<Caveat> {
         let total = self.total();
         let message = format!(
@@ -64,11 +77,11 @@ impl AddedTime {
     }
 }
 
-/// How long a probe with the API server's defaults needs to notice a failure; 0 without a probe.
-fn seconds_to_fail(probe: &Value) -> u64 {
+/// The seconds until the failure of a probe shows, which has the API server's defaults.
+fn notice(probe: &Value) -> i64 {
     let [period, timeout, threshold] = ["periodSeconds", "timeoutSeconds", "failureThreshold"]
-        .map(|field| probe[field].as_u64().unwrap_or_default());
-    period + threshold.saturating_sub(1) * period.max(timeout) + timeout
+        .map(|field| probe[field].as_i64().unwrap_or(1));
+    bake::seconds_to_fail(period, timeout, threshold) + bake::STATUS_DELAY
 }
 
 #[cfg(test)]

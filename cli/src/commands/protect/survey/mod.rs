@@ -1,0 +1,234 @@
+//! `protect` without a workload: what protection would do for each workload, and what threatens it
+//! today. It only reads, and needs no installation.
+//!
+//! `read` lists the objects into a `snapshot`, this file makes a row of each workload, and `text`
+//! prints the rows.
+
+mod read;
+mod risks;
+mod snapshot;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use quorate_crds::WorkloadKind;
+use quorate_injection::protection::{Level, Settings};
+use quorate_resolve::workload::{Content, Found, Live};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use self::{
+    risks::Risk,
+    snapshot::{Namespace, Snapshot, Workload},
+};
+use super::{
+    caveats::{self, Caveat, caveat},
+    forecast::{Forecast, Outcome, Subject},
+    ignored_settings, overlap,
+    time_limit::AddedTime,
+};
+use crate::{
+    cluster::Cluster,
+    exit::{Exit, Result},
+    printer::Printer,
+    protection::{follows_its_namespace, lookup},
+};
+
+/// The warnings that hold for most workloads, or that another part of a row shows.
+const NO_OBSTACLES: [&str; 7] = [
+    "ReplacesPods",
+    "NoReloads",
+    overlap::SINGLE_POD,
+    "NoSources",
+    "NoReadinessProbe",
+    "PortProbe",
+    "SourceMissing",
+];
+
+#[derive(Serialize)]
+struct Survey {
+    workloads: Vec<Row>,
+    summary: Summary,
+}
+
+#[derive(Serialize)]
+struct Row {
+    namespace: String,
+    kind: WorkloadKind,
+    name: String,
+    /// Whether an annotation, a label or a config asks for protection. If none does, the forecast
+    /// is for the value `releases`.
+    requested: bool,
+    #[serde(flatten)]
+    forecast: Forecast,
+    obstacles: Vec<Caveat>,
+    risks: Vec<Risk>,
+    /// The sources that the user may not read.
+    unchecked: Vec<String>,
+}
+
+/// Counts of workloads.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Summary {
+    workloads: usize,
+    requested: usize,
+    taken_back: usize,
+    taken_back_after_outage: usize,
+    halted: usize,
+    with_obstacles: usize,
+    at_risk: usize,
+    not_covered: BTreeMap<String, usize>,
+    /// The kinds that the user may not list.
+    unread: BTreeSet<String>,
+}
+
+pub async fn run(cluster: &Cluster, printer: Printer, all_namespaces: bool) -> Result {
+    let namespace = (!all_namespaces).then_some(cluster.namespace.as_str());
+    let survey = Survey::of(&read::snapshot(cluster, namespace).await?, Timestamp::now());
+    printer.print(&survey, |style| text::of(&survey, style, namespace))?;
+    Ok(Exit::Ok)
+}
+
+impl Survey {
+    fn of(snapshot: &Snapshot, now: Timestamp) -> Self {
+        let mut workloads = Vec::new();
+        for (name, namespace) in &snapshot.namespaces {
+            let place = Place {
+                snapshot,
+                name,
+                namespace,
+                now,
+            };
+            workloads.extend(
+                namespace
+                    .workloads
+                    .values()
+                    .map(|workload| place.row(workload)),
+            );
+        }
+        let count = |is_so: fn(&Row) -> bool| workloads.iter().filter(|row| is_so(row)).count();
+        let summary = Summary {
+            workloads: workloads.len(),
+            requested: count(|row| row.requested),
+            taken_back: count(|row| row.forecast.bad_change == Outcome::TakenBack),
+            taken_back_after_outage: count(|row| {
+                row.forecast.bad_change == Outcome::TakenBackAfterOutage
+            }),
+            halted: count(|row| row.forecast.bad_release == Outcome::Halted),
+            with_obstacles: count(|row| !row.obstacles.is_empty()),
+            at_risk: count(|row| !row.risks.is_empty()),
+            not_covered: (snapshot.uncovered.iter())
+                .map(|(kind, names)| (kind.clone(), names.len()))
+                .collect(),
+            unread: snapshot.unread.clone(),
+        };
+        Self { workloads, summary }
+    }
+}
+
+/// The surroundings of a workload.
+struct Place<'a> {
+    snapshot: &'a Snapshot,
+    name: &'a str,
+    namespace: &'a Namespace,
+    now: Timestamp,
+}
+
+impl Place<'_> {
+    fn row(&self, workload: &Workload) -> Row {
+        let Workload {
+            reference,
+            object,
+            uses,
+            ..
+        } = workload;
+        let config = lookup::find_among(&self.namespace.configs, reference);
+        let mut settings = Settings::of(object);
+        let by_label = self
+            .namespace
+            .label
+            .filter(|_| follows_its_namespace(object));
+        settings.level = settings
+            .level
+            .or(by_label)
+            .filter(|level| *level != Level::Off);
+        let spec = match &config {
+            Some(config) => json!(config.spec),
+            None => settings.config_spec(reference, Level::Releases),
+        };
+        let chosen = (config.as_ref()).and_then(|config| config.spec.workload.clone());
+        let chosen = chosen.unwrap_or_else(|| settings.choices(reference, Level::Releases));
+        let content = Content::of(&chosen, uses, |source| {
+            let (stored, _) = self.namespace.sources.get(source)?.as_ref()?;
+            Some(Found {
+                keys: &stored.keys,
+                has_controller: stored.has_controller,
+            })
+        });
+        let mut obstacles = self.obstacles(workload, &spec, &content);
+        obstacles.extend(ignored_settings(&settings, config.as_ref(), reference));
+        let unchecked = uses.keys().filter(|source| !self.snapshot.has_read(source));
+        Row {
+            namespace: self.name.to_owned(),
+            kind: reference.kind,
+            name: reference.name.clone(),
+            requested: config.is_some() || settings.level.is_some(),
+            forecast: Forecast::of(Subject {
+                kind: reference.kind,
+                workload: object,
+                spec: &spec,
+                sources: uses.len(),
+                live: content.live.len(),
+            }),
+            obstacles,
+            risks: self.risks(workload, &content),
+            unchecked: unchecked.map(ToString::to_string).collect(),
+        }
+    }
+
+    fn obstacles(&self, workload: &Workload, spec: &Value, content: &Content) -> Vec<Caveat> {
+        let (kind, object) = (workload.reference.kind, &workload.object);
+        let added_time = AddedTime::of(kind, object, spec);
+        let mut all = caveats::of(kind, object, content);
+        all.extend(overlap::of(kind, object, &self.namespace.shared_claims));
+        all.extend(added_time.and_then(AddedTime::caveat));
+        all.extend(added_time.and_then(AddedTime::short_deadline));
+        let left_out = content.live.iter().find(|(_, live)| live.is_unwanted());
+        all.extend(left_out.map(|(source, live)| {
+            caveat(
+                "SourceLeftOut",
+                format!("{source} is not protected, because {live}"),
+            )
+        }));
+        all.retain(|caveat| {
+            let holds_for_its_kind =
+                caveat.reason == "NoCanaryWait" && kind != WorkloadKind::Deployment;
+            !holds_for_its_kind && !NO_OBSTACLES.contains(&caveat.reason)
+        });
+        all
+    }
+
+    fn risks(&self, workload: &Workload, content: &Content) -> Vec<Risk> {
+        let mut all = Vec::new();
+        for (source, usage) in
+            (workload.uses.iter()).filter(|(source, _)| self.snapshot.has_read(source))
+        {
+            let listed = self.namespace.sources.get(source).and_then(Option::as_ref);
+            let is_meant_to_be_reloaded = !usage.is_read_once
+                && matches!(
+                    content.live.get(source),
+                    Some(Live::Certificate | Live::Token | Live::Rotated | Live::Delivered)
+                );
+            let missing = risks::missing(workload, source, listed.map(|(stored, _)| stored));
+            all.extend(missing.or_else(|| {
+                let (_, writes) = listed.filter(|_| !is_meant_to_be_reloaded)?;
+                risks::untried(workload, source, writes, self.now)
+            }));
+        }
+        all
+    }
+}

@@ -1,0 +1,224 @@
+//! Finds what would break a workload at its next restart, today. Pure.
+//!
+//! Kubernetes keeps no history of a source. `managedFields` has the time of each manager's last
+//! write, but not which of that manager's fields the write has changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use quorate_injection::request::list;
+use quorate_resolve::workload::{Source, Use, references};
+use serde::Serialize;
+use serde_json::Value;
+
+use super::snapshot::Workload;
+use crate::{
+    format::{age, some_of},
+    protection::Stored,
+};
+
+#[derive(Debug, Serialize)]
+pub struct Risk {
+    reason: &'static str,
+    source: String,
+    /// Whether the content may be the same after all.
+    pub guess: bool,
+    pub message: String,
+}
+
+fn time(value: &Value) -> Option<Timestamp> {
+    value.as_str()?.parse().ok()
+}
+
+/// For each source of a pod, the earliest start among the present containers that use it. A
+/// container that restarts reads its sources anew, and one with copies does not use the sources.
+pub struct Starts(BTreeMap<Source, Timestamp>);
+
+impl Starts {
+    pub fn of(pod: &Value) -> Self {
+        let (mut starts, references) = (BTreeMap::new(), references(pod));
+        for (field, statuses) in [
+            ("initContainers", "initContainerStatuses"),
+            ("containers", "containerStatuses"),
+        ] {
+            for (index, container) in list(&pod["spec"][field]).iter().enumerate() {
+                let mut statuses = list(&pod["status"][statuses]).iter();
+                let status = statuses.find(|status| status["name"] == container["name"]);
+                let state = status.map_or(&Value::Null, |status| &status["state"]);
+                let Some(start) = time(&state["running"]["startedAt"])
+                    .or_else(|| time(&state["terminated"]["startedAt"]))
+                else {
+                    continue;
+                };
+                let mut places = mounted_volumes(pod, container);
+                places.push(format!("/spec/{field}/{index}/"));
+                for reference in &references {
+                    if places
+                        .iter()
+                        .any(|place| reference.pointer.starts_with(place))
+                    {
+                        let earliest = starts.entry(reference.source.clone()).or_insert(start);
+                        *earliest = start.min(*earliest);
+                    }
+                }
+            }
+        }
+        Self(starts)
+    }
+}
+
+/// The JSON pointers of the volumes that a container mounts.
+fn mounted_volumes(pod: &Value, container: &Value) -> Vec<String> {
+    let is_mounted = |volume: &Value| {
+        (list(&container["volumeMounts"]).iter()).any(|mount| mount["name"] == volume["name"])
+    };
+    let volumes = list(&pod["spec"]["volumes"]).iter().enumerate();
+    let mounted = volumes.filter(|(_, volume)| is_mounted(volume));
+    mounted
+        .map(|(index, _)| format!("/spec/volumes/{index}/"))
+        .collect()
+}
+
+/// The last write of one field manager.
+struct Write {
+    at: Timestamp,
+    /// The keys that the manager owns.
+    keys: BTreeSet<String>,
+    /// Whether it also owns labels, annotations or owners.
+    has_metadata: bool,
+}
+
+/// What is known of a source's changes.
+pub struct Writes {
+    created_at: Option<Timestamp>,
+    all: Vec<Write>,
+}
+
+impl Writes {
+    pub fn of(source: &Value) -> Self {
+        let write = |entry: &Value| {
+            let fields = &entry["fieldsV1"];
+            let maps =
+                ["f:data", "f:binaryData", "f:stringData"].map(|name| fields[name].as_object());
+            let keys = maps.into_iter().flatten().flat_map(|map| map.keys());
+            Some(Write {
+                at: time(&entry["time"])?,
+                keys: keys
+                    .filter_map(|key| Some(key.strip_prefix("f:")?.to_owned()))
+                    .collect(),
+                has_metadata: !fields["f:metadata"].is_null(),
+            })
+        };
+        let entries = list(&source["metadata"]["managedFields"]).iter();
+        Self {
+            created_at: time(&source["metadata"]["creationTimestamp"]),
+            all: entries
+                .filter(|_| source["immutable"] != true)
+                .filter_map(write)
+                .collect(),
+        }
+    }
+
+    /// The times at which pods may have got other content, each with the reason for doubt.
+    fn changes(&self, usage: &Use) -> Vec<(Timestamp, Option<&'static str>)> {
+        let later = self
+            .all
+            .iter()
+            .filter(|write| Some(write.at) > self.created_at);
+        let relevant = later.filter(|write| write.keys.iter().any(|key| usage.sees(key)));
+        let with_doubt = |write: &Write| {
+            let doubt = if write.has_metadata {
+                Some("only a label or an annotation may have changed")
+            } else {
+                (write.keys.iter().any(|key| !usage.sees(key)))
+                    .then_some("only an unused key may have changed")
+            };
+            (write.at, doubt)
+        };
+        let creation = (self.created_at).map(|at| {
+            (
+                at,
+                Some("it may have been created again with the same content"),
+            )
+        });
+        relevant.map(with_doubt).chain(creation).collect()
+    }
+}
+
+/// Names the pods that would restart on content which they have never started on. A change that is
+/// certain goes before a later one that is not.
+pub fn untried(
+    workload: &Workload,
+    source: &Source,
+    writes: &Writes,
+    now: Timestamp,
+) -> Option<Risk> {
+    let usage = workload.uses.get(source)?;
+    let starts = || workload.pods.iter().filter_map(|pod| pod.0.get(source));
+    let older_than = |at: Timestamp| starts().filter(|start| **start < at).count();
+    let missed = (writes.changes(usage).into_iter()).filter(|(at, _)| older_than(*at) > 0);
+    let (at, doubt) = missed.max_by_key(|(at, doubt)| (doubt.is_none(), *at))?;
+    let mut message = format!(
+        "{} of {} pods started before {source} was written {} ago",
+        older_than(at),
+        workload.pods.len(),
+        age(at, now)
+    );
+    if !usage.is_read_once {
+        message += ", and have it only if they reload their files";
+    }
+    if let Some(doubt) = doubt {
+        message += &format!(" (a guess: {doubt})");
+    }
+    Some(Risk {
+        reason: "ChangedSinceStart",
+        source: source.to_string(),
+        guess: doubt.is_some(),
+        message,
+    })
+}
+
+/// Names a source, or its keys, that the pod template requires and that are gone.
+pub fn missing(workload: &Workload, source: &Source, stored: Option<&Stored>) -> Option<Risk> {
+    workload
+        .uses
+        .get(source)
+        .filter(|usage| usage.is_required)?;
+    let risk = |reason, message| Risk {
+        reason,
+        source: source.to_string(),
+        guess: false,
+        message,
+    };
+    let Some(stored) = stored else {
+        return Some(risk(
+            "SourceMissing",
+            format!("{source} does not exist, and the pods require it"),
+        ));
+    };
+    let mut gone = BTreeSet::new();
+    let own = references(&workload.object["spec"]["template"]).into_iter();
+    for reference in
+        own.filter(|reference| reference.source == *source && reference.usage.is_required)
+    {
+        // The key of a `subPath` becomes an empty folder, unless another projected source has it.
+        let is_alone = !reference.pointer.contains("/projected/");
+        let is_variable = reference.pointer.contains("/env/");
+        let keys = reference
+            .usage
+            .only_keys
+            .filter(|_| is_alone)
+            .unwrap_or(reference.usage.required_keys);
+        let is_gone = |key: &String| {
+            !stored.keys.0.contains_key(key) || (is_variable && stored.binary_keys.contains(key))
+        };
+        gone.extend(keys.into_iter().filter(is_gone));
+    }
+    let keys = some_of(&Vec::from_iter(&gone));
+    (!gone.is_empty()).then(|| {
+        risk(
+            "KeyMissing",
+            format!("{source} has no key {keys}, which the pods require"),
+        )
+    })
+}
