@@ -10,13 +10,13 @@ use super::{
 use crate::{
     decide::{delivery::halt, facts::words::name_list, verdict::good},
     status::LackingSource,
-    store::Tool,
+    store::{Succession, Tool},
 };
 
 /// The next step as a clause that begins with a verb. Its commands can be pasted as they are.
 pub(super) fn next_step(
     facts: &Facts<'_>,
-    advice: Option<Advice>,
+    reading: &Reading,
     change: Option<&WorkloadChange>,
 ) -> Option<String> {
     let (namespace, workload) = (facts.config.namespace()?, &facts.workload.reference);
@@ -30,14 +30,22 @@ pub(super) fn next_step(
     let is_release = is_release(facts, change);
     let way_back = || way_back(facts, change);
     let describe = |object: &str| format!("`kubectl describe {object}`");
-    Some(match advice? {
-        Advice::Correct if is_release => format!("correct the release, or {}", way_back()),
-        Advice::Correct => format!("correct the change, which is still in {sources}"),
+    let or_recreate = if may_have_met_a_lock(facts, reading) {
+        format!(
+            "; if two pods cannot run at once, as on a locked volume, set the strategy Recreate and run {}",
+            plugin("retry")
+        )
+    } else {
+        String::new()
+    };
+    Some(match reading.advice.clone()? {
+        Advice::Correct if is_release => format!("correct the release, or {}{or_recreate}", way_back()),
+        Advice::Correct => format!("correct the change, which is still in {sources}{or_recreate}"),
         Advice::SuspectRelease => format!("if the release is the cause, {}", way_back()),
         Advice::FindOutage => {
             "look for an outage of a database or another dependency, since the change may not be the cause".to_owned()
         }
-        Advice::Inspect(pod) => format!("find the cause with {}", describe(&format!("pod {pod} -n {namespace}"))),
+        Advice::Inspect(pod) => format!("find the cause with {}{or_recreate}", describe(&format!("pod {pod} -n {namespace}"))),
         Advice::CheckImage => format!("check the image's name and its pull secret, or {}", way_back()),
         Advice::ReadEvents => format!("find the cause with `kubectl events -n {namespace}`"),
         Advice::DecideOnUndo if is_release && !can_take_back(facts) => {
@@ -80,6 +88,17 @@ format!("run `kubectl quorate status {other} -n {namespace}`, and follow its nex
             names::STAMP_ASIDE
         ),
     })
+}
+
+/// Whether the new pod has failed beside a Deployment's only pod. Nothing shows that two of its
+/// pods can run at once, and if they cannot, every change fails.
+fn may_have_met_a_lock(facts: &Facts<'_>, reading: &Reading) -> bool {
+    let workload = facts.workload;
+    matches!(
+        reading.state,
+        WorkloadState::Halted | WorkloadState::TakenBack
+    ) && workload.reference.kind == WorkloadKind::Deployment
+        && (workload.state.succession, workload.state.desired) == (Succession::Surge, 1)
 }
 
 /// The workload as commands take it: `deployment/web -n shop`.

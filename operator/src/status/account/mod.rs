@@ -125,7 +125,7 @@ impl Facts<'_> {
             summary: String::new(),
             serving: pods::serving(&pods, self.workload.state.desired, &reading),
             cause: (reading.cause.as_deref()).map(|cause| truncated(cause, MAX_TEXT_BYTES)),
-            next: advice::next_step(self, reading.advice.clone(), change.as_ref()),
+            next: advice::next_step(self, &reading, change.as_ref()),
             way_back: (advice::is_release(self, change.as_ref()) && !is_return)
                 .then(|| advice::way_back(self, change.as_ref())),
             judged: self.judged(state, change.as_ref()),

@@ -254,3 +254,21 @@ fn pods_count_as_refused_only_when_that_lasts() {
         assert_eq!(story.account().cause.is_some(), is_told, "{seconds}");
     }
 }
+
+#[test]
+fn a_failure_beside_the_only_pod_names_recreate() {
+    use crate::store::Succession::{Recreate, Surge};
+    for (succession, pods, is_named) in [(Surge, 1, true), (Surge, 3, false), (Recreate, 1, false)]
+    {
+        let story = Story::taken_back().with(|story| {
+            let state = &mut story.shop.workload.state;
+            (state.succession, state.desired) = (succession, pods);
+        });
+        let message = story.run().told.unwrap().message;
+        assert_eq!(
+            message.contains("set the strategy Recreate"),
+            is_named,
+            "{message}"
+        );
+    }
+}
