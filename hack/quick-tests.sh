@@ -8,7 +8,7 @@ build=$1
 shift
 left_out=(
   # The guides take long, and the health checks need Lua.
-  readme:: health_checks::
+  readme:: first_hour:: health_checks::
   # Random searches.
   _histories:: rollout_simulation:: replay::noise:: counters_stay_exact_while_members_change
   redlock_never_has_two_holders beyond_the_drift_limit

@@ -68,6 +68,12 @@ flowSchema:
   enabled: false
   priorityLevel: workload-high
 
+# Runs the operator in the network of its nodes, for API servers that cannot reach the addresses of
+# pods, as on EKS with an overlay network. Each replica needs its own node, Pod Security must allow
+# it, and networkPolicy has no effect. Nodes already use the default ports, so
+# injection.webhook.port 10250 becomes 10271, and metrics.port 8080 becomes 10272.
+hostNetwork: false
+
 podAnnotations: {}
 podLabels: {}
 priorityClassName: ""
@@ -163,6 +169,11 @@ coordination:
   # Adds their rights to the roles edit and admin.
   aggregateToEdit: false
 
+clusterQuorums:
+  # Creates the rights, roles and policies for what spans several clusters:
+  # docs/coordination/multi-cluster.md.
+  enabled: true
+
 networkPolicy:
   # Restricts incoming traffic to metrics, probes and the webhook.
   enabled: true
@@ -185,6 +196,8 @@ networkPolicy:
     extra: []
 
 metrics:
+  # Port of the operator's metrics and probes.
+  port: 8080
   # ServiceMonitor, PodMonitor and PrometheusRule need the Prometheus operator.
   serviceMonitor:
     # Scrapes the operator. Name Prometheus in networkPolicy.metricsFrom.
@@ -329,11 +342,15 @@ policies:
 notifications:
   # Its address, which operator.allowedDestinations must allow.
   url: ""
+  # An HTTP proxy for notifications alone, such as http://proxy.example.com:3128.
+  proxy: ""
   # A Secret in the release's namespace with the address, in place of url. The operator reads it when
   # it starts.
   secretRef:
     name: ""
     key: url
+    # The key with the address of a proxy that needs a password, in place of proxy.
+    proxyKey: ""
 
 volumeRefresh:
   # Annotates selected pods without a sidecar after each publication, so that kubelet updates their
@@ -354,7 +371,10 @@ protection:
   # Protects the workloads that have the annotation quorate.io/protect: docs/config/protect.md. Gives
   # the operator the rights of workloads.enabled, and those to copy their ConfigMaps and Secrets and to
   # create their configs. Adds webhooks that fail open.
-  enabled: false
+  #
+  # It is off unless it is true. To turn it off later, set it to false, which also ends all halts:
+  # docs/start/leave.md. Only that value tells Argo CD that there is something to end.
+  enabled: null
 
 workloads:
   # Restarts workloads, and keeps the revisions that they pin: docs/config/workloads.md. Gives the operator

@@ -48,7 +48,7 @@ pub struct Options {
     pub protect_workloads: bool,
 
     /// Remove the waits and verdicts of protection from all workloads of --workload-kinds, and
-    /// exit. The chart runs this after an uninstallation.
+    /// exit. The chart runs this when protection is turned off, and after an uninstallation.
     #[arg(long, requires = "workload_kinds")]
     pub withdraw: bool,
 

@@ -1,7 +1,7 @@
 # Turns on everything that is off by default, and fills every list.
 commonAnnotations: {example.com/owner: platform}
 injection: {mode: webhook, minNodeVersion: "1.35"}
-notifications: {secretRef: {name: chat, key: url}}
+notifications: {secretRef: {name: chat, key: url, proxyKey: proxy}}
 volumeRefresh: {enabled: true}
 outputs: {enabled: true}
 protection: {enabled: true}

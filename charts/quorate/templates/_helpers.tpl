@@ -77,3 +77,30 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ include "quorate.serviceAccoun
 Images are never pulled from Docker Hub's account quorate, because it is not the project's.
 If pods show ErrImageNeverPull, push the images to your registry and set global.imageRegistry.
 {{- end }}
+
+{{/* Completes the values that follow from others, or that `helm upgrade --reuse-values` lacks. */}}
+{{- define "quorate.derivedValues" -}}
+{{- $_ := set .Values "clusterQuorums" (.Values.clusterQuorums | default (dict "enabled" true)) }}
+{{- $protection := .Values.protection | default dict }}
+{{- $_ = set .Values "protection" (dict "enabled" (not (not $protection.enabled)) "isSetToFalse" (eq (toString $protection.enabled) "false")) }}
+{{- $_ = set .Values.protection "withdrawalJob" (include "quorate.withdrawal.dueJob" .) }}
+{{- $_ = set .Values.metrics "port" (.Values.metrics.port | default 8080) }}
+{{- if .Values.hostNetwork }}
+  {{- if eq (int .Values.injection.webhook.port) 10250 }}{{ $_ = set .Values.injection.webhook "port" 10271 }}{{ end }}
+  {{- if eq (int .Values.metrics.port) 8080 }}{{ $_ = set .Values.metrics "port" 10272 }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* "true" unless the release neither injects sidecars nor grants their rights. */}}
+{{- define "quorate.servesSidecars" -}}
+{{- if or (ne .Values.injection.mode "none") .Values.rbac.podAccess }}true{{ end }}
+{{- end }}
+
+{{/* The features that the release leaves out, so that `kubectl quorate check` does not miss them. */}}
+{{- define "quorate.leftOut" -}}
+{{- $names := list }}
+{{- range $name, $isOn := dict "sidecars" (include "quorate.servesSidecars" .) "coordination" .Values.coordination.enabled "clusterQuorums" .Values.clusterQuorums.enabled }}
+{{- if not $isOn }}{{ $names = append $names $name }}{{ end }}
+{{- end }}
+{{- join "," $names }}
+{{- end }}

@@ -55,6 +55,7 @@
   resources: [distributedqueues/status, queueitems/status]
   verbs: [update]
 {{- end }}
+{{- if .Values.clusterQuorums.enabled }}
 # (spec.agreement) This cluster's part in decisions of several clusters, which is never deleted. The
 # verb `decide` is Quorate's own. The policies require it for writing the acceptor of a config.
 - apiGroups: [quorate.io]
@@ -75,6 +76,7 @@
   resources: [namespaces]
   resourceNames: [kube-system]
   verbs: [get]
+{{- end }}
 {{- end }}
 {{- if .Values.volumeRefresh.enabled }}
 # (volumeRefresh.enabled) kubelet updates a pod's volumes at once when an annotation of the pod

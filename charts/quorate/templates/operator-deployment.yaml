@@ -4,14 +4,20 @@ kind: Deployment
 metadata:
   name: {{ include "quorate.operator" . }}
   namespace: {{ .Release.Namespace }}
-  {{- include "quorate.annotations" (list .) }}
+  {{- $leftOut := include "quorate.leftOut" . }}
+  {{- include "quorate.annotations" (list . (ternary (dict) (dict "chart.quorate.io/without" $leftOut) (empty $leftOut))) }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
     app.kubernetes.io/component: operator
 spec:
   replicas: {{ .Values.replicaCount }}
+  {{- if .Values.hostNetwork }}
+  # A new operator may need the ports of an old one.
+  strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 1, maxUnavailable: 1}}
+  {{- else }}
   # A new operator is ready before an old one stops and hands over.
   strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
+  {{- end }}
   revisionHistoryLimit: 3
   selector:
     matchLabels:
@@ -37,6 +43,10 @@ spec:
     spec:
       serviceAccountName: {{ include "quorate.serviceAccount" . }}
       automountServiceAccountToken: true
+      {{- if .Values.hostNetwork }}
+      hostNetwork: true
+      dnsPolicy: ClusterFirstWithHostNet
+      {{- end }}
       # Environment variables for other Services are not needed.
       enableServiceLinks: false
       # The operator hands over and exits. The next leader completes interrupted work.
@@ -55,7 +65,7 @@ spec:
         image: {{ include "quorate.image" (list . .Values.image) }}
         imagePullPolicy: {{ include "quorate.pullPolicy" (list . .Values.image) }}
         args:
-        - --listen={{ .Values.injection.listen }}:8080
+        - --listen={{ .Values.injection.listen }}:{{ .Values.metrics.port }}
         - --log-format={{ .Values.operator.log.format }}
         - --leader-elect
         - --leader-elect-lease={{ include "quorate.operator" . }}
@@ -107,6 +117,11 @@ spec:
         {{- else if .url }}
         - {name: QUORATE_NOTIFY_URL, value: {{ .url | replace "$" "$$" | quote }}}
         {{- end }}
+        {{- if and .secretRef.name .secretRef.proxyKey }}
+        - {name: QUORATE_NOTIFY_PROXY, valueFrom: {secretKeyRef: {name: {{ quote .secretRef.name }}, key: {{ quote .secretRef.proxyKey }}, optional: true}}}
+        {{- else if .proxy }}
+        - {name: QUORATE_NOTIFY_PROXY, value: {{ .proxy | replace "$" "$$" | quote }}}
+        {{- end }}
         {{- end }}
         - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         - {name: POD_UID, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
@@ -116,7 +131,7 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
         ports:
-        - {name: metrics, containerPort: 8080}
+        - {name: metrics, containerPort: {{ .Values.metrics.port }}}
         {{- if $webhook }}
         - {name: webhook, containerPort: {{ .Values.injection.webhook.port }}}
         # API servers call a replica until they learn that it ends.

@@ -4,7 +4,9 @@ kind: Service
 metadata:
   name: {{ include "quorate.operator" . }}
   namespace: {{ .Release.Namespace }}
-  {{- include "quorate.annotations" (list .) }}
+  {{- /* The next upgrade reads this: _withdrawal.tpl. */}}
+  {{- $state := ternary "enabled" .Values.protection.withdrawalJob .Values.protection.enabled }}
+  {{- include "quorate.annotations" (list . (ternary (dict) (dict "chart.quorate.io/protection" $state) (empty $state))) }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
     app.kubernetes.io/component: operator

@@ -1,4 +1,4 @@
-{{- if .Values.policies.heads.enabled }}
+{{- if and .Values.clusterQuorums.enabled .Values.policies.heads.enabled }}
 # The members of a ClusterQuorum receive the content of its configs, and decide what their pods
 # read. So choosing them requires the same right as being one.
 apiVersion: admissionregistration.k8s.io/v1

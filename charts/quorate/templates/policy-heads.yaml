@@ -64,6 +64,7 @@ spec:
     reason: Forbidden
 ---
 {{ include "quorate.policyBinding" (list . "heads") }}
+{{- if .Values.clusterQuorums.enabled }}
 ---
 # The acceptor of a config decides what its pods read, so only the operators of the members may
 # write it. Acceptors of locks and counters belong to their users.
@@ -99,4 +100,5 @@ spec:
     reason: Forbidden
 ---
 {{ include "quorate.policyBinding" (list . "acceptors") }}
+{{- end }}
 {{- end }}

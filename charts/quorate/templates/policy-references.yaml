@@ -90,6 +90,7 @@ spec:
   {{- end }}
 ---
 {{ include "quorate.policyBinding" (list . "references") }}
+{{- if .Values.clusterQuorums.enabled }}
 ---
 # The same for kubeconfigs, which the operator uses for a ClusterQuorum.
 apiVersion: admissionregistration.k8s.io/v1
@@ -129,4 +130,5 @@ spec:
   {{- end }}
 ---
 {{ include "quorate.policyBinding" (list . "kubeconfigs") }}
+{{- end }}
 {{- end }}

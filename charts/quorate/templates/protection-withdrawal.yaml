@@ -1,30 +1,33 @@
 {{- /*
-After an uninstallation, removes what a canary or a halt has left on protected workloads. It runs once the operator is
-gone, which would put that back, and so it has rights of its own for that time.
+Removes what a canary or a halt has left on protected workloads. By then the operator has lost its rights over them, or is
+broken or gone, so a Job does this with rights of its own.
 
-Without a cluster it is left out, because `helm template | kubectl apply` would grant these rights for good.
+While protection is on, these objects are hooks of the uninstallation. In the upgrade that turns it off, they are ordinary
+objects, because a tool that waits for a broken operator never gets to its hooks.
+
+Without a cluster they are left out, because `helm template | kubectl apply` would grant these rights for good.
 */}}
-{{- $kinds := include "quorate.protection.kinds" . }}
-{{- if and $kinds .Values.rbac.create (.Capabilities.APIVersions.Has "v1/Pod") }}
+{{- $kinds := without .Values.workloads.kinds "Rollout" | join "," }}
+{{- $dueJob := .Values.protection.withdrawalJob }}
+{{- if and $kinds (or .Values.protection.enabled $dueJob) .Values.rbac.create (.Capabilities.APIVersions.Has "v1/Pod") }}
 {{- $name := printf "%s-withdrawal" (include "quorate.fullname" .) }}
-{{- $hook := dict "helm.sh/hook" "post-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  {{- include "quorate.annotations" (list . (merge (dict "helm.sh/hook-weight" "0") $hook)) }}
+  {{- include "quorate.withdrawal.annotations" (list . "0") }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
 automountServiceAccountToken: false
 {{- if .Values.policies.operator.enabled }}
 ---
-# An account that may patch Deployments could run any image. The operator's policies are gone by now.
+# An account that may patch Deployments could run any image.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
   name: {{ $name }}
-  {{- include "quorate.annotations" (list . (merge (dict "helm.sh/hook-weight" "-1") $hook)) }}
+  {{- include "quorate.withdrawal.annotations" (list . "-1") }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
 spec:
@@ -46,6 +49,7 @@ spec:
   - expression: >-
       object == null ? dyn(oldObject).metadata.?labels[?'quorate.io/halted'].hasValue() :
       dyn(oldObject).?spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue() ||
+      dyn(oldObject).metadata.?annotations[?'quorate.io/lowered'].hasValue() ||
       variables.isSmall && dyn(oldObject).?status.?conditions.orValue([]).exists(condition, condition.type == 'quorate.io/Accepted')
     message: Quorate's withdrawal may only change protected workloads, and delete the pods of a halt
     reason: Forbidden
@@ -74,7 +78,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: {{ $name }}
-  {{- include "quorate.annotations" (list . (merge (dict "helm.sh/hook-weight" "-1") $hook)) }}
+  {{- include "quorate.withdrawal.annotations" (list . "-1") }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
 spec: {policyName: {{ $name }}, validationActions: [Deny]}
@@ -90,7 +94,7 @@ metadata:
   {{- with $namespace }}
   namespace: {{ . }}
   {{- end }}
-  {{- include "quorate.annotations" (list . (merge (dict "helm.sh/hook-weight" "0") $hook)) }}
+  {{- include "quorate.withdrawal.annotations" (list . "0") }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
 rules:
@@ -99,6 +103,7 @@ rules:
 - {apiGroups: [apps], resources: [{{ lower . }}s/status], verbs: [patch]}
 {{- end }}
 - {apiGroups: [""], resources: [pods], verbs: [list, delete]}
+- {apiGroups: [events.k8s.io], resources: [events], verbs: [create]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $role }}Binding
@@ -107,7 +112,7 @@ metadata:
   {{- with $namespace }}
   namespace: {{ . }}
   {{- end }}
-  {{- include "quorate.annotations" (list . (merge (dict "helm.sh/hook-weight" "1") $hook)) }}
+  {{- include "quorate.withdrawal.annotations" (list . "1") }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ $role }}, name: {{ $name }}}
@@ -118,45 +123,24 @@ subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Name
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}
+  name: {{ $dueJob | default $name }}
   namespace: {{ .Release.Namespace }}
-  {{- include "quorate.annotations" (list . (merge (dict "helm.sh/hook-weight" "2") $hook)) }}
+  {{- include "quorate.withdrawal.annotations" (list . "2") }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
-spec:
-  backoffLimit: 2
-  activeDeadlineSeconds: 180
-  template:
-    metadata:
-      labels:
-        {{- include "quorate.labels" . | nindent 8 }}
-        app.kubernetes.io/component: withdrawal
-    spec:
-      restartPolicy: Never
-      serviceAccountName: {{ $name }}
-      automountServiceAccountToken: true
-      enableServiceLinks: false
-      securityContext:
-        {{- toYaml .Values.podSecurityContext | nindent 8 }}
-      {{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" }}
-      {{- with get $.Values $field }}
-      {{ $field }}:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- end }}
-      containers:
-      - name: withdrawal
-        image: {{ include "quorate.image" (list . .Values.image) }}
-        imagePullPolicy: {{ include "quorate.pullPolicy" (list . .Values.image) }}
-        args:
-        - --withdraw
-        - --workload-kinds={{ $kinds }}
-        {{- range .Values.operator.namespaces }}
-        - --namespace={{ . }}
-        {{- end }}
-        terminationMessagePolicy: FallbackToLogsOnError
-        securityContext:
-          {{- toYaml .Values.securityContext | nindent 10 }}
-        resources:
-          {{- toYaml .Values.resources | nindent 10 }}
+    app.kubernetes.io/component: withdrawal
+{{ include "quorate.withdrawal.jobSpec" . }}
+{{- if and $dueJob .Release.IsUpgrade }}
+---
+# Helm does not wait for an ordinary Job. This one makes the upgrade succeed only when nothing is left.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  {{- include "quorate.annotations" (list . (dict "helm.sh/hook" "post-upgrade,post-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed")) }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+{{ include "quorate.withdrawal.jobSpec" . }}
+{{- end }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- if .Values.rbac.applicationRoles }}
+{{- if and .Values.clusterQuorums.enabled .Values.rbac.applicationRoles }}
 # For the other members of a ClusterQuorum. Bind it to the user of their kubeconfig, in each
 # namespace with shared configs or registers. Everybody who has it in one member can determine
 # what all of them decide, so no other role includes it.

@@ -32,6 +32,7 @@ use quorate_crds::{
     ActiveRollout, ContentRef, ContentStanding, HeadMetadata, OnChange, RollbackCause, RolledBack,
     RolloutState, Strategy, head::Head,
 };
+use quorate_resolve::{ProblemKind, Problems};
 
 use self::{
     facts::Verdict,
@@ -79,6 +80,9 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
     let active = published.and_then(|head| Some((head, head.head.rollout_state.rollout.as_ref()?)));
     if spec.suspend {
         return decide_suspended(active).into();
+    }
+    if let Some(problems) = refusal_to_protect(context).filter(|_| published.is_some()) {
+        return Action::Block(BlockReason::Invalid(problems.clone())).into();
     }
     if let Some(published) = published.filter(|_| spec.workload.is_some() && spec.pin.is_none())
         && let case = Case::new(context, &published.head)
@@ -152,6 +156,15 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
         }
         _ => decision,
     }
+}
+
+/// Why the operator does not look at a config's workload, as while protection is off. It then sees
+/// no pod, so a bake time that ran out would pass or fail a change without any evidence.
+fn refusal_to_protect<'a>(context: &DecisionInput<'a>) -> Option<&'a Problems> {
+    let is_unseen = context.spec.workload.is_some() && context.inputs.workload.is_none();
+    let problems = context.desired.as_ref().err().filter(|_| is_unseen)?;
+    let is_refusal = (problems.0.iter()).any(|problem| problem.kind == ProblemKind::SourceInvalid);
+    is_refusal.then_some(problems)
 }
 
 /// Whether pods, ConfigReplicas and the log must be listed by quorum before this action.

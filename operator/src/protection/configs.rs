@@ -144,7 +144,7 @@ impl Subject<'_> {
             }
             None if configs.is_empty() && asks => self.create().await,
             None if configs.is_empty() && (marks.may_wait || marks.has_verdict) => {
-                withdraw(&self.workload()).await
+                withdraw(&self.workload()).await.map(drop)
             }
             _ => Ok(()),
         }

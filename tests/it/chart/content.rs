@@ -24,7 +24,7 @@ const EVERYTHING: &[&str] = &[
     ),
 ];
 
-fn rendered(arguments: &[&str]) -> Vec<Value> {
+pub fn rendered(arguments: &[&str]) -> Vec<Value> {
     documents(&Helm::new(None).unwrap().template(arguments).unwrap())
 }
 

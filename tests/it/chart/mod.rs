@@ -7,5 +7,6 @@ mod install;
 mod release;
 mod requirements;
 mod restore;
+mod small;
 mod toggles;
 mod values;

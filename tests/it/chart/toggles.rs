@@ -28,6 +28,10 @@ fn rows() -> Vec<Row> {
         rows.push((path.clone(), vec!["--values".into(), path]));
     }
     rows.push(("hardened".into(), vec![hardened()]));
+    for state in ["true", "false"] {
+        let switch = format!("--set=protection.enabled={state}");
+        rows.push((switch.clone(), vec![super::small::VALUES.into(), switch]));
+    }
     rows
 }
 
@@ -41,8 +45,8 @@ fn hardened() -> String {
 fn switches(values: &Value, prefix: &str, rows: &mut Vec<Row>) {
     for (name, value) in values.as_object().into_iter().flatten() {
         let path = format!("{prefix}{name}");
-        // A weaker security context violates the Pod Security of the test's namespace.
-        if name.to_lowercase().ends_with("securitycontext") {
+        // These violate the Pod Security of the test's namespace.
+        if name.to_lowercase().ends_with("securitycontext") || name == "hostNetwork" {
             continue;
         }
         if let Some(on) = value.as_bool() {

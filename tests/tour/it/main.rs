@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod coordination;
+mod first_hour;
 mod quick_start;
 mod readme;
 mod site;

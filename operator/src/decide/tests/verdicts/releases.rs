@@ -211,3 +211,30 @@ fn a_trial_that_lost_all_its_pods_begins_again_with_the_next() {
     assert!(!bakes(&idle));
     assert!(bakes(&with(idle, |shop| shop.workload.state.desired = 2)));
 }
+
+#[test]
+fn nothing_is_judged_while_protection_is_off() {
+    use quorate_resolve::{Problem, ProblemKind, Problems};
+    for shop in [
+        release("image-a", ("new", Serving(5))),
+        release("image-b", CRASHING),
+    ] {
+        let shop = shop.with(&[]).after(3600);
+        let inputs = RolloutInputs {
+            workload: None,
+            ..shop.inputs()
+        };
+        let refusal = Problems(vec![Problem::new(ProblemKind::SourceInvalid, "off")]);
+        let action = shop.action_for(&Err(refusal), &inputs);
+        assert!(
+            matches!(action, Action::Block(BlockReason::Invalid(_))),
+            "{action:?}"
+        );
+        // Negative control: without the refusal, the time alone decides.
+        let action = shop.action_for(&Err(Problems(Vec::new())), &inputs);
+        assert!(
+            !matches!(action, Action::Block(BlockReason::Invalid(_))),
+            "{action:?}"
+        );
+    }
+}

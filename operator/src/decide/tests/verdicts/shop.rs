@@ -301,14 +301,22 @@ impl Shop {
 
     /// The next action.
     pub fn action(&self) -> Action {
+        self.action_for(&Ok(desired(bundle(self.sources))), &self.inputs())
+    }
+
+    pub fn action_for(
+        &self,
+        desired: &Result<crate::decide::Desired, quorate_resolve::Problems>,
+        inputs: &RolloutInputs,
+    ) -> Action {
         let context = DecisionInput {
             spec: &self.spec,
             observed: &owned(self.head.clone()),
             candidate: &ObservedCandidate::Absent,
             log: &self.log,
             is_archiving: false,
-            desired: &Ok(desired(bundle(self.sources))),
-            inputs: &self.inputs(),
+            desired,
+            inputs,
         };
         decide(&context).action
     }
