@@ -10,7 +10,7 @@ use crate::{
     files::{self, Renderer},
     files_from, layers, paths,
     problem::{Location, Observer, Problem, ProblemKind, Problems},
-    provenance::Provenance,
+    provenance::{Merged, Provenance},
     sources::Sources,
     spellings,
     template::Templates,
@@ -82,6 +82,7 @@ pub fn resolve_observed(
             Err(problem) => problems.push(problem),
         }
     }
+    problems.extend(merged.as_ref().and_then(|merged| likely_cause(merged, &problems)));
     let mut notes = Notes::default();
     if !root.spec.files_from.is_empty() {
         observer(Location::Field("filesFrom"));
@@ -125,6 +126,14 @@ pub fn resolve_observed(
         }
     }
     Ok(Resolution { bundle, notes })
+}
+
+/// A failure has no warnings, but a file that became one string explains why values are missing.
+fn likely_cause(merged: &Merged, problems: &[Problem]) -> Option<Problem> {
+    let is_about_values = |problem: &&Problem| !matches!(problem.kind, ProblemKind::PathInvalid | ProblemKind::SourceMissing);
+    let mut cause = merged.notes.whole_file.clone()?;
+    cause.kind = problems.iter().find(is_about_values)?.kind;
+    Some(cause)
 }
 
 /// Whether two bundles of the same files have the same values, perhaps with other quotes or another

@@ -44,6 +44,7 @@ pub fn merge_observed(
         ]));
     }
     let mut merger = Merger {
+ root,
         sources,
         merged_configs: BTreeMap::new(),
         chain: Vec::new(),
@@ -92,6 +93,7 @@ pub fn validate_value(
 }
 
 struct Merger<'s> {
+    root: &'s DistributedConfig,
     sources: &'s Sources,
     /// Each config is merged once, however often it is referenced.
     merged_configs: BTreeMap<SourceRef, Result<Rc<Merged>, Vec<Problem>>>,
@@ -209,6 +211,7 @@ impl Merger<'_> {
         } else {
             let earlier = merged.tree.at(&tokens);
             let mut reader = document::Reader {
+root: self.root,
                 config,
                 layer,
                 earlier: earlier.as_deref(),

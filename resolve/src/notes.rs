@@ -9,6 +9,9 @@ use crate::{Problem, ProblemKind, SourceRef, limits::MAX_WARNINGS};
 pub struct Notes {
     /// What is valid, but probably not meant.
     pub warnings: Vec<Problem>,
+    /// The first of the warnings about a file that became one string, while layers are merged.
+    #[serde(skip)]
+    pub(crate) whole_file: Option<Problem>,
     /// The optional layers whose source is missing.
     pub absent: Vec<String>,
     /// The layers whose document has nothing but white space.
@@ -32,6 +35,9 @@ impl Notes {
         for warning in &inner.warnings {
             self.warn(warning.clone().layer(layer));
         }
+        if self.whole_file.is_none() {
+ self.whole_file = inner.whole_file.clone().map(|warning| warning.layer(layer));
+}
         let below = |name| format!("{layer}/{name}");
         self.absent.extend(inner.absent.iter().map(below));
         self.blank.extend(inner.blank.iter().map(below));

@@ -3,6 +3,7 @@
 mod profiles;
 mod text;
 mod variables;
+mod whole_files;
 
 use indexmap::IndexMap;
 use kube::ResourceExt;
@@ -27,6 +28,8 @@ use text::Text;
 
 /// A layer without a configRef, and all that its patches are made from.
 pub struct Reader<'r> {
+    /// The config whose files are made, which may reach the layer through configRefs.
+    pub root: &'r DistributedConfig,
     /// The layer's config.
     pub config: &'r DistributedConfig,
     /// The layer.
@@ -154,6 +157,10 @@ impl Reader<'_> {
                     .or(file.config_map_key_ref.as_ref())
             });
             if let Ok(text) = std::str::from_utf8(bytes) {
+                if let Some(warning) = self.whole_file(source, key, text) {
+ self.notes.whole_file.get_or_insert_with(|| warning.clone());
+ self.notes.warn(warning);
+}
                 members.insert(key.clone(), Value::String(text.to_owned()));
             } else if !copied.any(|copy| copy.name == source.name && copy.key == *key) {
                 self.warn(warning(format!(

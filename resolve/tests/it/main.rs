@@ -24,4 +24,5 @@ mod secret_leaks;
 mod support;
 mod templates;
 mod values;
+mod whole_files;
 mod yaml;
