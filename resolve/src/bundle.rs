@@ -8,7 +8,9 @@ use quorate_crds::{
 use crate::{
     Notes, change, conversions, file_rules,
     files::{self, Renderer},
-    files_from, layers, paths,
+    files_from, layers,
+    masked::MaskedFiles,
+    paths,
     problem::{Location, Observer, Problem, ProblemKind, Problems},
     provenance::{Merged, Provenance},
     sources::Sources,
@@ -82,7 +84,11 @@ pub fn resolve_observed(
             Err(problem) => problems.push(problem),
         }
     }
-    problems.extend(merged.as_ref().and_then(|merged| likely_cause(merged, &problems)));
+    problems.extend(
+        merged
+            .as_ref()
+            .and_then(|merged| likely_cause(merged, &problems)),
+    );
     let mut notes = Notes::default();
     if !root.spec.files_from.is_empty() {
         observer(Location::Field("filesFrom"));
@@ -98,13 +104,15 @@ pub fn resolve_observed(
         return Err(Problems::new(problems));
     }
     observer(Location::Field("layers"));
-    let provenance = merged
-        .as_ref()
-        .map(|merged| Provenance::of(merged).to_json())
-        .unwrap_or_default();
-    // Provenance only explains values, so a lack of space for it must not prevent publishing.
-    if stored + provenance.len() <= MAX_BYTES {
-        bundle.provenance = provenance;
+    if let Some(merged) = &merged {
+        let provenance = Provenance::of(merged);
+        let masked = MaskedFiles::render(root, &merged.tree, &bundle);
+        // Provenance only explains values, so a lack of space for it must not prevent publishing.
+        let fits = |json: &Vec<u8>| stored + json.len() <= MAX_BYTES;
+        bundle.provenance = Some(masked.to_json_with(&provenance))
+            .filter(fits)
+            .or_else(|| Some(provenance.to_json()).filter(fits))
+            .unwrap_or_default();
     }
     let doubts = |merged| {
         [
@@ -130,7 +138,12 @@ pub fn resolve_observed(
 
 /// A failure has no warnings, but a file that became one string explains why values are missing.
 fn likely_cause(merged: &Merged, problems: &[Problem]) -> Option<Problem> {
-    let is_about_values = |problem: &&Problem| !matches!(problem.kind, ProblemKind::PathInvalid | ProblemKind::SourceMissing);
+    let is_about_values = |problem: &&Problem| {
+        !matches!(
+            problem.kind,
+            ProblemKind::PathInvalid | ProblemKind::SourceMissing
+        )
+    };
     let mut cause = merged.notes.whole_file.clone()?;
     cause.kind = problems.iter().find(is_about_values)?.kind;
     Some(cause)

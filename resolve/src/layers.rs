@@ -44,7 +44,7 @@ pub fn merge_observed(
         ]));
     }
     let mut merger = Merger {
- root,
+        root,
         sources,
         merged_configs: BTreeMap::new(),
         chain: Vec::new(),
@@ -211,7 +211,7 @@ impl Merger<'_> {
         } else {
             let earlier = merged.tree.at(&tokens);
             let mut reader = document::Reader {
-root: self.root,
+                root: self.root,
                 config,
                 layer,
                 earlier: earlier.as_deref(),

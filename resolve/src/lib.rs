@@ -25,6 +25,7 @@ mod graph;
 pub mod keys;
 mod layers;
 pub mod limits;
+pub mod masked;
 mod notes;
 pub mod output;
 mod parse;

@@ -36,8 +36,8 @@ impl Notes {
             self.warn(warning.clone().layer(layer));
         }
         if self.whole_file.is_none() {
- self.whole_file = inner.whole_file.clone().map(|warning| warning.layer(layer));
-}
+            self.whole_file = inner.whole_file.clone().map(|warning| warning.layer(layer));
+        }
         let below = |name| format!("{layer}/{name}");
         self.absent.extend(inner.absent.iter().map(below));
         self.blank.extend(inner.blank.iter().map(below));

@@ -54,6 +54,7 @@ fn now(account: &Account) -> Timestamp {
 
 fn file(diff: &str) -> FileDiff {
     FileDiff {
+        hidden_change: false,
         path: "configmap/web/MODE".into(),
         change: FileChange::Changed,
         secret: false,

@@ -1,7 +1,9 @@
 //! `diff`: compares the files of two revisions.
 //!
-//! Of a file with values from Secrets, only the fact of a change is shown: even a size or a hash
-//! may be enough to guess a value.
+//! A file with values from Secrets is compared in its masked form. Without one, only the fact of a
+//! change is shown: even a size or a hash may be enough to guess a value.
+
+mod public_text;
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -11,10 +13,12 @@ use quorate_crds::{
     head::{Bundle, BundleFile, Head, hex},
     names,
 };
+use quorate_resolve::masked::MaskedFiles;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use similar::{ChangeTag, TextDiff};
 
+use self::public_text::PublicText;
 use crate::{
     cluster::Cluster,
     commands::watch::ConfigTarget,
@@ -55,6 +59,9 @@ pub struct FileDiff {
     pub change: FileChange,
     /// Whether either side has a value from a Secret.
     pub secret: bool,
+    /// Whether lines that `diff` shows in their masked form have changed too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub hidden_change: bool,
     /// The permission bits before and after, if they differ.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<[String; 2]>,
@@ -189,7 +196,9 @@ pub(super) async fn read_revision(
 
 pub(crate) fn compare_files(older: &Bundle, newer: &Bundle) -> Vec<FileDiff> {
     let paths: BTreeSet<&String> = older.files.keys().chain(newer.files.keys()).collect();
-    let compare = |path: &String| compare_file(path, older.files.get(path), newer.files.get(path));
+    let masked = [older, newer].map(MaskedFiles::of);
+    let compare =
+        |path: &String| compare_file(path, older.files.get(path), newer.files.get(path), &masked);
     paths.into_iter().filter_map(compare).collect()
 }
 
@@ -209,6 +218,7 @@ fn compare_file(
     path: &str,
     older: Option<&BundleFile>,
     newer: Option<&BundleFile>,
+    [older_masked, newer_masked]: &[MaskedFiles; 2],
 ) -> Option<FileDiff> {
     let change = match (older, newer) {
         (None, None) => return None,
@@ -229,11 +239,29 @@ fn compare_file(
         path: path.to_owned(),
         change,
         secret,
+        hidden_change: false,
         mode,
         diff: None,
         binary: None,
     };
-    if secret || same_bytes {
+    if same_bytes {
+        return Some(difference);
+    }
+    if secret {
+        if let Some(old) = PublicText::of(older, older_masked.get(path))
+            && let Some(new) = PublicText::of(newer, newer_masked.get(path))
+        {
+            let (before, after) = (old.beside(&new), new.beside(&old));
+            if before != after {
+                difference.diff = Some(unified(
+                    path,
+                    (older.is_some(), &before),
+                    (newer.is_some(), &after),
+                ));
+                difference.hidden_change =
+                    change == FileChange::Changed && !old.hides_the_same_as(&new);
+            }
+        }
         return Some(difference);
     }
     let side =
@@ -314,6 +342,9 @@ pub(crate) fn files_text(style: Style, files: &[FileDiff]) -> String {
         };
         if file.secret {
             text += &format!("{path}: {verb} (values from a Secret are not shown)\n");
+        }
+        if file.hidden_change {
+            text += &format!("{path}: lines with values from a Secret have changed too\n");
         }
         if let Some([before, after]) = &file.mode {
             text += &format!("{path}: mode {before} -> {after}\n");

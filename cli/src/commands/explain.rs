@@ -172,7 +172,7 @@ fn explain(
     let resolved = sources.and_then(|sources| resolve_layers(config, &sources));
     let (mut provenance, revision, mut merged, note) = match (head, resolved) {
         (Ok(Some(head)), resolved) => {
-            let stored: Option<Provenance> = serde_json::from_slice(&head.bundle.provenance).ok();
+            let stored = stored_provenance(&head.bundle);
             let stored = stored.or_else(|| config.spec.layers.is_empty().then(Provenance::default));
             let provenance = stored.ok_or_else(|| {
                 CliError::not_found(format!(
@@ -183,7 +183,7 @@ fn explain(
             let (merged, note) = match resolved {
                 Ok((bundle, merged))
                     if bundle.hash() == head.hash
-                        && bundle.provenance == head.bundle.provenance =>
+                        && stored_provenance(&bundle) == stored_provenance(&head.bundle) =>
                 {
                     (Some(merged), None)
                 }
@@ -434,6 +434,10 @@ fn truncate(value: &str) -> String {
         .take(MAX_VALUE_CHARS - 1)
         .chain(['…'])
         .collect()
+}
+
+fn stored_provenance(bundle: &Bundle) -> Option<Provenance> {
+    serde_json::from_slice(&bundle.provenance).ok()
 }
 
 #[cfg(test)]

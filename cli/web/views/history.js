@@ -81,11 +81,12 @@ function Diff({ path }) {
   `;
 }
 
-export function File({ path, change, secret, mode, binary, diff = "" }) {
+export function File({ path, change, secret, hiddenChange, mode, binary, diff = "" }) {
   // The first two lines name the file.
   const [lines, more] = useFirst(diff.split("\n").slice(2, -1), 400);
   const notes = [
     secret && "values from a Secret are not shown",
+    hiddenChange && "their lines have changed too",
     mode && `mode ${mode.join(" → ")}`,
     binary,
   ];

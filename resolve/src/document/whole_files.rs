@@ -15,28 +15,48 @@ impl Reader<'_> {
         if is_meant {
             return None;
         }
-        let field = if source.kind == SourceKind::Secret { "secretRef" } else { "configMapRef" };
+        let field = if source.kind == SourceKind::Secret {
+            "secretRef"
+        } else {
+            "configMapRef"
+        };
         let reason = format!(
             "the {} file {key} of {source} becomes one string. Set `key: {key}` in {field} to \
              merge its values, or `keys: Literal` in the layer if the string is meant",
             syntax.name()
         );
-        Some(warning(reason).within(Location::Field(field)).layer(&self.layer.name))
+        Some(
+            warning(reason)
+                .within(Location::Field(field))
+                .layer(&self.layer.name),
+        )
     }
 
     fn uses_as_text(&self, file: &File, source: &SourceRef, key: &str) -> bool {
-        if let Some(copy) = file.config_map_key_ref.as_ref().or(file.secret_key_ref.as_ref()) {
+        if let Some(copy) = file
+            .config_map_key_ref
+            .as_ref()
+            .or(file.secret_key_ref.as_ref())
+        {
             return copy.name == source.name && copy.key == key;
         }
         if let Some(template) = &file.template {
             let parent = self.tokens.last().map_or("self", String::as_str);
-            let loops_over_keys = [" ", "|"].iter().any(|end| template.contains(&format!(" in {parent}{end}")));
-            let names_key = ['"', '\''].iter().any(|quote| template.contains(&format!("{quote}{key}{quote}")));
+            let loops_over_keys = [" ", "|"]
+                .iter()
+                .any(|end| template.contains(&format!(" in {parent}{end}")));
+            let names_key = ['"', '\'']
+                .iter()
+                .any(|quote| template.contains(&format!("{quote}{key}{quote}")));
             return loops_over_keys || names_key;
         }
         // The other formats would put the text in quotes.
         let keeps_text = matches!(files::syntax_of(file), Syntax::Text | Syntax::Ini);
-        let from = file.from.as_deref().and_then(pointer::tokens).unwrap_or_default();
+        let from = file
+            .from
+            .as_deref()
+            .and_then(pointer::tokens)
+            .unwrap_or_default();
         keeps_text && from.last().is_some_and(|last| last == key)
     }
 }
