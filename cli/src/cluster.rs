@@ -140,8 +140,16 @@ impl From<ApiError> for CliError {
         };
         Self {
             exit,
-            message: error.to_string(),
+            message: with_role_advice(error.to_string(), error.cause.status()),
         }
+    }
+}
+
+/// Adds the role to bind to the message of a call that RBAC has refused.
+pub(crate) fn with_role_advice(message: String, status: Option<&kube::core::Status>) -> String {
+    match status.and_then(quorate_client::role_advice) {
+        Some(advice) => format!("{message}. {advice}"),
+        None => message,
     }
 }
 

@@ -33,6 +33,7 @@ mod raw;
 #[cfg(test)]
 mod reading_tests;
 mod retry_after;
+mod roles;
 mod scanner;
 mod splitter;
 mod watch;
@@ -52,6 +53,7 @@ pub use pool::Reconnecting;
 pub use proxy::InvalidProxy;
 pub use raw::{MAX_OBJECT_WEIGHT, Raw, Unreadable};
 pub use retry_after::requested_delay;
+pub use roles::role_advice;
 pub use scanner::Scanner;
 pub use watch::{is_watch, watch, watch_more};
 pub use wrap::wrap;

@@ -490,6 +490,8 @@ async fn missing_permissions_are_named() {
             "{}",
             rejected.detail()
         );
+        let role = format!("--clusterrole=quorate-{}", path.split('/').nth(2).unwrap());
+        assert!(rejected.detail().contains(&role), "{}", rejected.detail());
     }
 }
 
