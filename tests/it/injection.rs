@@ -356,6 +356,7 @@ async fn policy_and_plugin_inject_identically() {
 
     warnings::admission_and_plugin_warn_alike(&cluster, warnings::Source::Policy);
     warnings::risky_takeovers_get_warnings(&cluster, warnings::Source::Policy);
+    warnings::label_and_config_must_come_together(&cluster, warnings::Source::Policy);
     neighbours::no_order_of_injectors_blocks_a_pod(&cluster).await;
     limits::large_pods_meet_a_stated_limit(&cluster);
     limits::a_limit_range_has_an_answer(&cluster).await;

@@ -86,14 +86,7 @@ spec:
   - expression: >-
       !variables.getsFsGroup || variables.private.size() == 0 && !variables.pod.?volumes.orValue([]).exists(volume, has(volume.persistentVolumeClaim))
     message: "quorate.io/group-as is fsGroup, which changes group and modes of the pod's other volumes: set it to supplementalGroups"
-  # These need the namespace or the previous workload, so the plugin does not repeat them.
-  - expression: >-
-      object.spec.template.metadata.?labels[?'quorate.io/inject'].hasValue()
-      || namespaceObject.metadata.?labels[?'quorate.io/injection'].orValue('') == 'enabled'
-      || variables.excess != '' || variables.containers.exists(container, container.name == 'quorate-sidecar')
-    message: >-
-      quorate.io/config has no effect, because the pods lack the label quorate.io/inject: "true". Add it, or
-      give the namespace the label quorate.io/injection: enabled
+  # This needs the previous workload, so the plugin does not repeat it.
   - expression: >-
       request.kind.kind != 'Deployment' || oldObject == null || dyn(object.spec).?strategy.?type.orValue('') != 'Recreate'
       || !('quorate.io/check-command' in variables.annotations)
@@ -104,7 +97,7 @@ spec:
 ---
 {{ include "quorate.policyBinding" (list . "injection-warnings") | replace "[Deny]" "[Warn]" }}
 ---
-# Says when a Guaranteed pod becomes Burstable.
+# Says when label and config do not come together, and when a Guaranteed pod becomes Burstable.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -125,6 +118,7 @@ spec:
     expression: >-
       ['quorate.io/config', 'quorate.io/api'].exists(name, {{ $template }}.?metadata.?annotations[?name].hasValue())
       && {{ $template }}.?metadata.?labels[?'quorate.io/inject'].orValue('true') == 'true'
+      || {{ $template }}.?metadata.?labels[?'quorate.io/inject'].orValue('') == 'true'
   - name: is-not-by-a-controller
     expression: "!(request.kind.kind in ['Pod', 'Job']) || !has(object.metadata.ownerReferences)"
   variables:
@@ -138,7 +132,21 @@ spec:
       {{- end }}
       }
   {{- include "quorate.injection.class" . | nindent 2 }}
+  - name: isLabelled
+    expression: dyn(variables.template).?metadata.?labels[?'quorate.io/inject'].hasValue()
   validations:
+  - expression: >-
+      request.kind.kind == 'Pod' || !variables.isLabelled || variables.excess != '' || 'quorate.io/api' in variables.podAnnotations
+      || string(variables.podAnnotations[?'quorate.io/config'].orValue('')).trim() != ''
+    message: "its pods will be rejected: quorate.io/config is missing: it names the configs to mount, such as web,db"
+  # This needs the namespace, so the plugin does not repeat it.
+  - expression: >-
+      request.kind.kind == 'Pod' || variables.isLabelled || !('quorate.io/config' in variables.podAnnotations)
+      || namespaceObject.metadata.?labels[?'quorate.io/injection'].orValue('') == 'enabled'
+      || variables.excess != '' || variables.podContainers.exists(container, container.name == 'quorate-sidecar')
+    message: >-
+      quorate.io/config has no effect, because the pods lack the label quorate.io/inject: "true". Add it, or
+      give the namespace the label quorate.io/injection: enabled
   - expression: >-
       variables.excess != '' || 'quorate.io/cpu-request' in variables.podAnnotations || !variables.isGuaranteed
       || ['cpu', 'memory'].exists(name, variables.classLimits[name].exists(amount, !amount.matches('^[0-9.]{1,12}[A-Za-z]{0,2}$')))

@@ -26,6 +26,7 @@ webhooks:
     matchExpressions: [{key: quorate.io/injection, operator: NotIn, values: [enabled]}]
   rules:
   - {apiGroups: [apps], apiVersions: [v1], resources: [deployments, statefulsets, daemonsets], operations: [CREATE, UPDATE], scope: Namespaced}
+  - {apiGroups: [batch], apiVersions: [v1], resources: [jobs, cronjobs], operations: [CREATE, UPDATE], scope: Namespaced}
   {{- else }}
   rules:
   - {apiGroups: [apps], apiVersions: [v1], resources: [deployments, statefulsets, daemonsets, replicasets], operations: [CREATE, UPDATE], scope: Namespaced}
@@ -49,14 +50,15 @@ webhooks:
   {{- if $isOfLabel }}
   - name: gets-no-sidecar
     expression: >-
-      object.spec.template.?metadata.?annotations[?'quorate.io/config'].hasValue() &&
-      !object.spec.template.metadata.?labels[?'quorate.io/inject'].hasValue() &&
-      !{{ include "quorate.injection.hasSidecar" . | replace "object.spec" "object.spec.template.spec" }}
+      {{ $pod }}.?metadata.?annotations[?'quorate.io/config'].hasValue() &&
+      !{{ $pod }}.?metadata.?labels[?'quorate.io/inject'].hasValue() &&
+      !{{ include "quorate.injection.hasSidecar" . | replace "object.spec" (printf "%s.spec" $pod) }}
   {{- else }}
   - name: is-marked
     expression: >-
       {{- if $injects }}
       ['quorate.io/config', 'quorate.io/api'].exists(name, {{ $pod }}.?metadata.?annotations[?name].hasValue()) ||
+      {{ $pod }}.?metadata.?labels[?'quorate.io/inject'].orValue('') == 'true' ||
       {{- end }}
       [dyn(object), {{ $pod }}].exists(holder, holder.?metadata.?labels[?'quorate.io/protect'].hasValue() ||
       ['protect', 'protected', 'protection', 'live', 'copied', 'settle-time', 'bake-time', 'gate-http', 'gate-metrics', 'labels'].exists(name,

@@ -119,7 +119,8 @@ fn of_injection(pod: &Value, parameters: &Parameters) -> Vec<String> {
         .into_iter()
         .any(|name| annotation(pod, name).is_some());
     let label = pod["metadata"]["labels"][LABEL].as_str();
-    if !asks || label.is_some_and(|label| label != "true") || check_size(pod).is_err() {
+    let wants_sidecar = label.map_or(asks, |label| label == "true");
+    if !wants_sidecar || pod["kind"] == "Namespace" || check_size(pod).is_err() {
         return Vec::new();
     }
     // Otherwise only the events of a ReplicaSet would say so.
@@ -219,6 +220,19 @@ mod tests {
         assert!(warnings(&object, &[]).contains("will be rejected"));
         object["spec"]["template"]["spec"]["shareProcessNamespace"] = json!(true);
         assert_eq!(warnings(&object, &[]), "[]");
+    }
+
+    #[test]
+    fn a_label_without_a_config_is_warned_of() {
+        for (label, is_warned) in [("true", true), ("false", false)] {
+            let job = json!({"spec": {"template": {
+                "metadata": {"labels": {LABEL: label}}, "spec": {"containers": [{"name": "app"}]},
+            }}});
+            for object in [json!({"spec": {"jobTemplate": job}}), job] {
+                let found = warnings(&object, &[]);
+                assert_eq!(found.contains("config is missing"), is_warned, "{found}");
+            }
+        }
     }
 
     #[test]

@@ -107,6 +107,39 @@ pub fn risky_takeovers_get_warnings(cluster: &Cluster, source: Source) {
     assert!(!unlabelled.contains("ends the old pods"), "{unlabelled}");
 }
 
+pub fn label_and_config_must_come_together(cluster: &Cluster, source: Source) {
+    for (label, annotation, expected) in [
+        ("quorate.io/inject", "other", "config is missing"),
+        ("other", "quorate.io/config", "lack the label"),
+        ("quorate.io/inject", "quorate.io/api", ""),
+    ] {
+        let template = |restart: &str| {
+            json!({
+                "metadata": {"labels": {label: "true"}, "annotations": {annotation: "unix"}},
+                "spec": {"restartPolicy": restart, "containers": [{"name": "a", "image": "a"}]},
+            })
+        };
+        let job = json!({"template": template("Never")});
+        let cron_job = json!({"schedule": "@daily", "jobTemplate": {"spec": job}});
+        let deployment =
+            json!({"selector": {"matchLabels": {label: "true"}}, "template": template("Always")});
+        for (version, kind, spec) in [
+            ("apps/v1", "Deployment", deployment),
+            ("batch/v1", "Job", job),
+            ("batch/v1", "CronJob", cron_job),
+        ] {
+            let workload = json!({"apiVersion": version, "kind": kind,
+                "metadata": {"name": "half"}, "spec": spec});
+            let mut kubectl = Command::new(cluster.kubectl_path());
+            kubectl.arg("--kubeconfig").arg(cluster.kubeconfig(0));
+            kubectl.args(["create", "-n", SERVED, "--dry-run=server", "-f", "-"]);
+            let found = warnings(&mut kubectl, &workload.to_string(), source).concat();
+            assert!(found.contains(expected), "{kind}: {found}");
+            assert_eq!(found.is_empty(), expected.is_empty(), "{kind}: {found}");
+        }
+    }
+}
+
 /// The webhook fails open, so only a warning shows that the API server trusts it.
 pub async fn until_the_webhook_warns(cluster: &Cluster) {
     let annotations = json!({"quorate.io/protect": "maybe"});

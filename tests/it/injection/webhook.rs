@@ -214,6 +214,7 @@ async fn the_webhook_injects_as_the_table_says() {
     warnings::until_the_webhook_warns(&cluster).await;
     warnings::admission_and_plugin_warn_alike(&cluster, Source::Webhook);
     warnings::risky_takeovers_get_warnings(&cluster, Source::Webhook);
+    warnings::label_and_config_must_come_together(&cluster, Source::Webhook);
 }
 
 #[tokio::test(flavor = "multi_thread")]
