@@ -1,6 +1,7 @@
 //! The user's hooks: pre-publish checks and reload hooks.
 
 mod credentials;
+mod handlers;
 pub mod notify;
 mod pattern;
 mod post;
@@ -68,19 +69,23 @@ pub async fn signal(to: SignalTo) -> Result<(), HookError> {
         .map_err(HookError::Unavailable)
 }
 
-fn signal_processes(to: &SignalTo) -> Result<(), String> {
+fn processes_named(program: &str) -> Result<Vec<Pid>, String> {
     let pids = fs::read_dir("/proc")
         .map_err(|error| format!("/proc: {error}"))?
         .filter_map(|entry| {
             let entry = entry.ok()?;
             let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
             let name = fs::read_to_string(entry.path().join("comm")).ok()?;
-            (name.trim_end() == to.program).then_some(pid)
+            (name.trim_end() == program).then_some(pid)
         });
+    Ok(pids.collect())
+}
+
+fn signal_processes(to: &SignalTo) -> Result<(), String> {
     let (mut signalled, mut denied) = (0, None);
     // A process that may not be signalled, such as nginx's master run by root, does not stop the
     // others' signals.
-    for pid in pids {
+    for pid in processes_named(&to.program)? {
         match kill_process(pid, to.signal) {
             Ok(()) => signalled += 1,
             Err(error) => denied = Some(error),

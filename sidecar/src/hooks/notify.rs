@@ -242,6 +242,10 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
             limited
                 .turn(self.shared.options.notify_interval.into())
                 .await;
+            // The companion does not wait itself, because that would hold up its checks.
+            if let Some(Action::Signal(to)) = limited.written().map(|hook| &hook.action) {
+                hooks::handlers::wait_for_handler(to).await;
+            }
             self.catch_up(limited, backlog);
             let (began, switches_before) = (Instant::now(), switches());
             let Err(error) = self.call(&limited.hook, backlog).await else {

@@ -1,7 +1,14 @@
 //! Which reload hooks run, and when, in paused time. The hooks are signals: the clock stands still
 //! while one is sent.
 
-use std::{collections::BTreeMap, os::unix::fs::symlink, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io::{Read, Write},
+    os::unix::fs::symlink,
+    process::Command,
+    sync::Arc,
+    time::Duration,
+};
 
 use quorate_coordination::Boottime;
 use quorate_crds::head::{Bundle, BundleFile};
@@ -13,12 +20,7 @@ use quorate_sidecar::{
     },
     hooks::notify::Notifier,
 };
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    process::Command,
-    sync::watch,
-    time::sleep,
-};
+use tokio::{sync::watch, time::sleep};
 
 use crate::support::test_env::options;
 
@@ -57,27 +59,34 @@ fn set_at(second: i64, config: &str, changes: &[(i64, &str)]) -> FileSet {
 /// Changes files at these seconds, and returns the successful calls of a minute. `APP` in an
 /// argument is a signal to a running program.
 async fn calls(arguments: &[&str], changes: &[(i64, &str)]) -> Vec<String> {
+    calls_with_handler_from(0, arguments, changes).await
+}
+
+/// The same for a program that installs its handler at this second. `NAME` is its name.
+async fn calls_with_handler_from(
+    start: i64,
+    arguments: &[&str],
+    changes: &[(i64, &str)],
+) -> Vec<String> {
     let directory = tempfile::tempdir().unwrap();
     let name = directory.path().file_name().unwrap().to_str().unwrap();
     symlink("/bin/sh", directory.path().join(name)).unwrap();
     let mut app = Command::new(directory.path().join(name))
         .stdin(std::process::Stdio::piped())
         .stdout(std::process::Stdio::piped())
-        .kill_on_drop(true)
         .spawn()
         .unwrap();
+    // This blocks, so that the clock stands still until the shell has answered.
+    let mut run = |command: &str| {
+        writeln!(app.stdin.as_mut().unwrap(), "{command}; echo").unwrap();
+        app.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    };
     // The shell has its name once it answers.
-    app.stdin
-        .as_mut()
-        .unwrap()
-        .write_all(b"echo\n")
-        .await
-        .unwrap();
-    app.stdout.as_mut().unwrap().read_u8().await.unwrap();
+    run(":");
 
     let arguments: Vec<String> = arguments
         .iter()
-        .map(|text| text.replace("APP", &format!("WINCH:{name}")))
+        .map(|text| text.replace("APP", "WINCH:NAME").replace("NAME", name))
         .collect();
     let arguments: Vec<&str> = arguments
         .iter()
@@ -103,6 +112,9 @@ async fn calls(arguments: &[&str], changes: &[(i64, &str)]) -> Vec<String> {
     });
     let (mut calls, mut saved) = (Vec::new(), BTreeMap::new());
     for second in 0..60 {
+        if second == start {
+            run("trap : WINCH");
+        }
         for (config, _, sender) in &configs {
             sender.send_replace(Some(set_at(second, config, changes)));
         }
@@ -120,6 +132,8 @@ async fn calls(arguments: &[&str], changes: &[(i64, &str)]) -> Vec<String> {
         }
         sleep(Duration::from_millis(500)).await;
     }
+    // This closes the shell's input, which ends it.
+    app.wait().unwrap();
     calls
 }
 
@@ -167,4 +181,19 @@ async fn an_interval_spans_configs_and_loses_no_change() {
             "50s hook 0: db 50"
         ]
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_signal_waits_up_to_30_s_for_a_handler() {
+    const NEVER: i64 = -1;
+    for (signal, start, sent) in [
+        ("WINCH", 0, 1),
+        ("WINCH", 25, 25),
+        ("WINCH", NEVER, 31),
+        ("TERM", NEVER, 1),
+    ] {
+        let hook = format!("--notify-signal={signal}:NAME");
+        let calls = calls_with_handler_from(start, &[&hook], &[(1, "web/a")]).await;
+        assert_eq!(calls, [format!("{sent}s hook 0: web 1")]);
+    }
 }
