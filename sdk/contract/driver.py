@@ -95,6 +95,9 @@ def perform() -> None:
             say("result", client.counter(NAME).add(key=VALUE or None))
         case "send":
             say("result", client.queue(NAME).send(b"\xff\0", name=VALUE or None))
+        case "submit":
+            sent = client.queue(NAME).send("once", name=VALUE)
+            say("result", str(isinstance(sent, quorate.Sent) and sent.duplicate).lower())
         case "schedule":
             say("result", client.queue(NAME).send("scheduled", delay=3600))
         case "consume":
@@ -152,6 +155,9 @@ async def perform_async() -> None:
             say("result", await aio.counter(NAME).add(key=VALUE or None))
         case "send":
             say("result", await aio.queue(NAME).send(b"\xff\0", name=VALUE or None))
+        case "submit":
+            sent = await aio.queue(NAME).send("once", name=VALUE)
+            say("result", str(isinstance(sent, quorate.Sent) and sent.duplicate).lower())
         case "schedule":
             say("result", await aio.queue(NAME).send("scheduled", delay=3600))
         case "consume":

@@ -111,6 +111,13 @@ class Operations(Case):
             for program in self.drive_all(self.url, task, name):
                 self.assertEqual(program.expect("error"), [kind], program)
 
+    def test_a_sender_learns_of_a_duplicate(self) -> None:
+        apply("Queue", "duplicates")
+        for model in MODELS:
+            for is_duplicate in "false", "true":
+                sender = self.drive(self.url, model, "submit", "duplicates", model)
+                self.assertEqual(sender.expect("result"), [is_duplicate], model)
+
     def test_a_failed_message_comes_again(self) -> None:
         apply("Queue", *MODELS, visibilityTimeout="1h")
         for model in MODELS:

@@ -83,6 +83,20 @@ func (q Queue) Send(ctx context.Context, payload []byte) (string, error) {
 
 // SendOnce is like Send, but a message with this name is in the queue only once.
 func (q Queue) SendOnce(ctx context.Context, name string, payload []byte) (string, error) {
+	sent, err := q.Submit(ctx, name, payload)
+	return sent.ID, err
+}
+
+// Sent is the result of [Queue.Submit].
+type Sent struct {
+	// ID identifies the message in the queue.
+	ID string
+	// Duplicate means that the queue knew the name, and kept the earlier message.
+	Duplicate bool
+}
+
+// Submit is like SendOnce, and also tells whether the message was dropped as a duplicate.
+func (q Queue) Submit(ctx context.Context, name string, payload []byte) (Sent, error) {
 	r := q.post("messages")
 	if utf8.Valid(payload) {
 		r.body["payload"] = string(payload)
@@ -95,9 +109,9 @@ func (q Queue) SendOnce(ctx context.Context, name string, payload []byte) (strin
 	if q.delay > 0 {
 		r.body["delay"] = q.delay.Seconds()
 	}
-	var sent struct{ ID string }
+	var sent Sent
 	err := q.client.retry(ctx, name != "", func() error { return q.client.call(ctx, r, &sent) })
-	return sent.ID, err
+	return sent, err
 }
 
 // Work handles one message after the other, until ctx ends. A message is acknowledged when handle

@@ -10,7 +10,7 @@ from ._counter import Counter
 from ._errors import Busy, Error, Lost, Unavailable, Uncertain
 from ._grant import Grant
 from ._lock import Lock
-from ._queue import Message, Queue, Retry
+from ._queue import Message, Queue, Retry, Sent
 
 __all__ = [
     "Busy",
@@ -24,6 +24,7 @@ __all__ = [
     "Message",
     "Queue",
     "Retry",
+    "Sent",
     "Unavailable",
     "Uncertain",
     "Watch",

@@ -32,6 +32,12 @@ class Retry(Exception):
         self.delay = max(delay, 0)
 
 
+class Sent(str):
+    """A message's id. With `duplicate`, the queue knew its name, and kept the earlier message."""
+
+    duplicate: bool = False
+
+
 class Message(Grant):
     """A received message. `attempts` counts from 1, without deliveries that were given back."""
 
@@ -112,8 +118,12 @@ class Queue:
     def send(self, payload: str | bytes, *, name: str | None = None, delay: float = 0) -> str:
         """Sends a message and returns its id. One with a `name` is in the queue only once.
 
-        The message is not delivered until `delay` has passed.
+        The message is not delivered until `delay` has passed. The id is a `Sent`.
         """
+        return self.submit(payload, name=name, delay=delay)
+
+    def submit(self, payload: str | bytes, *, name: str | None = None, delay: float = 0) -> Sent:
+        """The same as `send`, with a result whose `duplicate` is known to type checkers."""
         body: dict[str, Any] = {"name": name}
         if delay > 0:
             body["delay"] = delay
@@ -123,7 +133,9 @@ class Queue:
             body["binaryPayload"] = b64encode(payload).decode()
         request = Request("POST", path_of("queues", self._name, "messages"), body)
         sent = retry(lambda: self._sidecar.call(request), idempotent=bool(name), stop=self._stop)
-        return str(sent["id"])
+        result = Sent(sent["id"])
+        result.duplicate = bool(sent.get("duplicate"))
+        return result
 
     def work(
         self,

@@ -48,7 +48,13 @@ class Queue:
 
     async def send(self, payload: str | bytes, *, name: str | None = None, delay: float = 0) -> str:
         """Sends a message like `quorate.Queue.send`, and returns its id."""
-        return await in_pool(lambda stop: self._queue(stop).send(payload, name=name, delay=delay))
+        return await self.submit(payload, name=name, delay=delay)
+
+    async def submit(
+        self, payload: str | bytes, *, name: str | None = None, delay: float = 0
+    ) -> _queue.Sent:
+        """The same as `send`, with a result whose `duplicate` is known to type checkers."""
+        return await in_pool(lambda stop: self._queue(stop).submit(payload, name=name, delay=delay))
 
     async def work(
         self, handle: Callable[[_queue.Message], Awaitable[object]], *, timeout: float | None = None

@@ -69,6 +69,9 @@ func perform(ctx context.Context, task, name, value string) error {
 		return show(client.Counter(name).Once(value).Add(ctx, 1))
 	case "send":
 		return show(client.Queue(name).SendOnce(ctx, value, []byte{0xff, 0}))
+	case "submit":
+		sent, err := client.Queue(name).Submit(ctx, value, []byte("once"))
+		return show(sent.Duplicate, err)
 	case "schedule":
 		return show(client.Queue(name).After(time.Hour).Send(ctx, []byte("scheduled")))
 	case "limited":
