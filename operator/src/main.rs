@@ -69,6 +69,7 @@ fn run() -> anyhow::Result<()> {
             member_network: None,
             reveal_gate_values: options.reveal_gate_values,
             notify_url: options.notify_url.clone(),
+            notify_proxy: options.notify_proxy.clone(),
             election,
             webhook: options.webhook(),
             namespace_budget_mib: Some(options.namespace_budget_mib),

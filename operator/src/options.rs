@@ -86,6 +86,15 @@ pub struct Options {
     )]
     pub notify_url: Option<NotifyUrl>,
 
+    /// HTTP proxy for notifications, and for nothing else. Its URL may have a user and a password.
+    #[arg(
+        long,
+        env = "QUORATE_NOTIFY_PROXY",
+        value_name = "URL",
+        hide_env_values = true
+    )]
+    pub notify_proxy: Option<NotifyUrl>,
+
     /// Memory that the configs of one namespace may take, in MiB. The ConfigMaps and Secrets of one
     /// config may have a quarter of it. Configs beyond either get the reason `OverBudget`.
     #[arg(long, env = "QUORATE_NAMESPACE_BUDGET_MIB", default_value_t = DEFAULT_BUDGET_MIB, value_parser = clap::value_parser!(u16).range(1..))]

@@ -94,6 +94,8 @@ pub struct Settings {
     pub reveal_gate_values: bool,
     /// The webhook that hears of rollbacks, held changes and recoveries.
     pub notify_url: Option<NotifyUrl>,
+    /// The HTTP proxy on the way to that webhook.
+    pub notify_proxy: Option<NotifyUrl>,
     /// The leader election, if there are several replicas.
     pub election: Option<leader::Election>,
     /// The webhook that injects sidecars, if the operator serves it.
@@ -136,6 +138,7 @@ pub async fn run(
         member_network,
         reveal_gate_values,
         notify_url,
+        notify_proxy,
         election,
         webhook,
         namespace_budget_mib,
@@ -161,7 +164,7 @@ pub async fn run(
             client.clone()
         },
         gates: GateClient::new(allowed_destinations.clone(), reveal_gate_values),
-        notifier: Notifier::new(notify_url),
+        notifier: Notifier::new(notify_url, notify_proxy),
         store,
         resolutions: NamespaceLimit::default(),
         resolvers: resolvers.map(Resolvers::new),

@@ -1,23 +1,15 @@
 //! The client for the API server of a ClusterQuorum's member.
 
-use base64::{Engine, engine::general_purpose::STANDARD};
-use http::{HeaderValue, Response, StatusCode, Uri, header::CONTENT_TYPE};
+use http::{Response, StatusCode, header::CONTENT_TYPE};
 use http_body_util::{Either, Full};
 use hyper::body::{Bytes, Incoming};
-use hyper_util::{
-    client::legacy::{
-        self,
-        connect::proxy::{SocksV5, Tunnel},
-    },
-    rt::{TokioExecutor, TokioIo},
-};
+use hyper_util::{client::legacy, rt::TokioExecutor};
 use kube::{Client, Config, client::ConfigExt};
-use percent_encoding::percent_decode_str;
 use serde_json::json;
-use tokio::{net::TcpStream, time::timeout};
+use tokio::time::timeout;
 use tower::{BoxError, ServiceBuilder, ServiceExt, service_fn};
 
-use super::{Connector, buffers::charged_to, connector::DestinationError, describe_failure};
+use super::{Connector, ProxyConnector, buffers::charged_to, describe_failure};
 use crate::api::CALL_LIMIT;
 
 /// The buffer of a connection, and so the longest head of a response.
@@ -30,8 +22,8 @@ const BUFFER_BYTES: usize = 16 << 10;
 /// TLS or the credentials cannot be set up.
 pub fn member_client(connector: &Connector, config: Config) -> kube::Result<Client> {
     let namespace = &connector.namespace;
-    let (connector, proxy) = (connector.clone(), config.proxy_url.clone());
-    let tcp = service_fn(move |url| in_time(connect(connector.clone(), proxy.clone(), url)));
+    let connector = ProxyConnector::new(connector.clone(), config.proxy_url.clone());
+    let tcp = service_fn(move |url| in_time(connector.clone().oneshot(url)));
     let tls = config.rustls_https_connector_with_connector(tcp)?;
     let service = ServiceBuilder::new()
         .layer(config.base_uri_layer())
@@ -52,41 +44,6 @@ pub fn member_client(connector: &Connector, config: Config) -> kube::Result<Clie
 
 async fn in_time<T>(step: impl Future<Output = Result<T, BoxError>>) -> Result<T, BoxError> {
     timeout(CALL_LIMIT, step).await?
-}
-
-async fn connect(
-    connector: Connector,
-    proxy: Option<Uri>,
-    url: Uri,
-) -> Result<TokioIo<TcpStream>, BoxError> {
-    let Some(proxy) = proxy else {
-        return connector.oneshot(url).await;
-    };
-    // The proxy may know names that cannot be resolved here.
-    if let Err(refused @ DestinationError::NotAllowed) = connector.addresses(&url).await {
-        return Err(refused.into());
-    }
-    match proxy.scheme_str() {
-        Some("http") => {
-            let authorization = proxy_authorization(&proxy);
-            let mut tunnel = Tunnel::new(proxy, connector);
-            if let Some(authorization) = authorization {
-                tunnel = tunnel.with_auth(authorization);
-            }
-            Ok(tunnel.oneshot(url).await?)
-        }
-        Some("socks5") => Ok(SocksV5::new(proxy, connector)
-            .oneshot(url)
-            .await
-            .map_err(|_| "its proxy is not allowed, or cannot connect to it")?),
-        _ => Err("its proxy needs an address with http:// or socks5://".into()),
-    }
-}
-
-fn proxy_authorization(proxy: &Uri) -> Option<HeaderValue> {
-    let (user, _) = proxy.authority()?.as_str().rsplit_once('@')?;
-    let user: Vec<u8> = percent_decode_str(user).collect();
-    format!("Basic {}", STANDARD.encode(user)).parse().ok()
 }
 
 /// Replaces the body of an error by a `Status` that only has its code.

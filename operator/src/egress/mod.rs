@@ -10,7 +10,9 @@ mod buffers;
 mod connector;
 mod lookup;
 mod member;
+mod proxy;
 
 pub use allowlist::Allowlist;
 pub use connector::{Connector, describe_failure};
 pub use member::member_client;
+pub use proxy::ProxyConnector;

@@ -14,7 +14,7 @@ use crate::egress::{Connector, describe_failure};
 /// The size limit for a response that is kept in memory.
 pub const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
-pub type HttpClient = Client<HttpsConnector<Connector>, Full<Bytes>>;
+pub type HttpClient<C = Connector> = Client<HttpsConnector<C>, Full<Bytes>>;
 
 pub type Outgoing = http::Result<Request<Full<Bytes>>>;
 

@@ -22,7 +22,7 @@ use http::{
 };
 use hyper_rustls::{FixedServerNameResolver, HttpsConnectorBuilder};
 use hyper_util::{client::legacy::Client, rt::TokioExecutor};
-use quorate_crds::{Gate, HttpGate};
+use quorate_crds::Gate;
 use rustls::{
     ClientConfig, RootCertStore,
     client::WebPkiServerVerifier,
@@ -34,7 +34,7 @@ use self::{
     credentials::Credentials,
     pod_tls::{PodVerifier, Proof},
 };
-use crate::egress::{Allowlist, Connector};
+use crate::egress::{Allowlist, Connector, ProxyConnector};
 
 pub use metrics::Readings;
 pub use pods::{Endpoints, Pods, Subject};
@@ -274,13 +274,21 @@ impl GateClient {
     }
 
     /// Returns a client for an address that the administrator has chosen.
-    pub(crate) fn plain_client(&self) -> Result<HttpClient, GateError> {
-        // As the address of a gate, it needs a certificate for its name.
-        let gate = Gate {
-            http: Some(HttpGate::default()),
-            ..Gate::default()
-        };
-        Ok(self.caller("", &gate, Credentials::default())?.client)
+    pub(crate) fn plain_client(
+        &self,
+        proxy: Option<http::Uri>,
+    ) -> Result<HttpClient<ProxyConnector>, GateError> {
+        let tls = tls(Arc::clone(&self.trusted_roots), None)
+            .map_err(|error| GateError::Tls(error.to_string()))?;
+        let tcp = ProxyConnector::new(Connector::new(&self.allowed, ""), proxy);
+        let connector = HttpsConnectorBuilder::new()
+            .with_tls_config(tls)
+            .https_or_http()
+            .enable_http1()
+            .wrap_connector(tcp);
+        Ok(Client::builder(TokioExecutor::new())
+            .pool_max_idle_per_host(0)
+            .build(connector))
     }
 
     /// Returns a client for one check. Gates are checked too rarely to keep connections open.

@@ -4,6 +4,8 @@
 //! chat tools, so no message names it.
 
 mod formats;
+#[cfg(test)]
+mod tests;
 
 use std::{convert::Infallible, fmt, str::FromStr, time::Duration};
 
@@ -26,7 +28,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The waits before each attempt, in seconds.
 const ATTEMPTS: [u64; 4] = [0, 1, 5, 25];
 
-/// The address of the webhook.
+/// The address of the webhook, or of its proxy.
 #[derive(Clone)]
 pub struct NotifyUrl(String);
 
@@ -45,24 +47,59 @@ impl fmt::Debug for NotifyUrl {
     }
 }
 
+impl NotifyUrl {
+    fn with_scheme(&self, schemes: &[&str]) -> Option<Uri> {
+        let url: Uri = self.0.parse().ok()?;
+        schemes.contains(&url.scheme_str()?).then_some(url)
+    }
+}
+
+/// Where notices go.
+struct Webhook {
+    url: Uri,
+    proxy: Option<Uri>,
+}
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum InvalidAddress {
+    #[error("--notify-url (chart: notifications) is not an http:// or https:// address")]
+    Url,
+    #[error(
+        "--notify-proxy (chart: notifications.proxy) is not an address such as http://proxy:3128"
+    )]
+    Proxy,
+}
+
+impl Webhook {
+    fn new(url: &NotifyUrl, proxy: Option<NotifyUrl>) -> Result<Self, InvalidAddress> {
+        let proxy = proxy.filter(|proxy| !proxy.0.is_empty());
+        Ok(Self {
+            url: url
+                .with_scheme(&["http", "https"])
+                .ok_or(InvalidAddress::Url)?,
+            proxy: proxy
+                .map(|proxy| proxy.with_scheme(&["http"]).ok_or(InvalidAddress::Proxy))
+                .transpose()?,
+        })
+    }
+}
+
 /// The notices that wait. The default drops all.
 #[derive(Default)]
-pub struct Notifier(Option<(Uri, mpsc::Sender<Notice>, Mutex<mpsc::Receiver<Notice>>)>);
+pub struct Notifier(Option<(Webhook, mpsc::Sender<Notice>, Mutex<mpsc::Receiver<Notice>>)>);
 
 impl Notifier {
     /// Returns a notifier for this address. One that is of no use is logged, since the operator
     /// must go on guarding changes.
     #[must_use]
-    pub fn new(url: Option<NotifyUrl>) -> Self {
+    pub fn new(url: Option<NotifyUrl>, proxy: Option<NotifyUrl>) -> Self {
         let url = url.filter(|url| !url.0.is_empty());
         Self(url.and_then(|url| {
-            let url = url.0.parse::<Uri>().ok();
-            let url = url.filter(|url| matches!(url.scheme_str(), Some("http" | "https")));
-            if url.is_none() {
-                tracing::error!("--notify-url (chart: notifications) is not an http:// or https:// address, so nobody is notified");
-            }
+            let webhook = Webhook::new(&url, proxy)
+                .inspect_err(|error| tracing::error!("{error}, so nobody is notified"))
+                .ok()?;
             let (sender, receiver) = mpsc::channel(MAX_WAITING);
-            Some((url?, sender, Mutex::new(receiver)))
+            Some((webhook, sender, Mutex::new(receiver)))
         }))
     }
 
@@ -77,12 +114,12 @@ impl Notifier {
 
     /// Sends the notices, forever.
     pub async fn run(&self, gates: &GateClient) {
-        let Some((url, _, receiver)) = &self.0 else {
+        let Some((webhook, _, receiver)) = &self.0 else {
             return std::future::pending().await;
         };
         let mut receiver = receiver.lock().await;
         while let Some(notice) = receiver.recv().await {
-            if let Err(error) = deliver(gates, url, &notice).await {
+            if let Err(error) = deliver(gates, webhook, &notice).await {
                 let Notice {
                     namespace,
                     config,
@@ -102,8 +139,14 @@ impl Notifier {
 }
 
 /// Repeats a request only if it is known to have had no effect.
-async fn deliver(gates: &GateClient, url: &Uri, notice: &Notice) -> Result<(), String> {
-    let client = gates.plain_client().map_err(|error| error.to_string())?;
+async fn deliver(
+    gates: &GateClient,
+    Webhook { url, proxy }: &Webhook,
+    notice: &Notice,
+) -> Result<(), String> {
+    let client = gates
+        .plain_client(proxy.clone())
+        .map_err(|error| error.to_string())?;
     let body = Format::of(url).body(notice).to_string();
     let mut problem = String::new();
     for wait in ATTEMPTS {
