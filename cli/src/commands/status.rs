@@ -217,6 +217,9 @@ pub struct StatusDetail {
     /// Its difference from the published content, and the log of a pod that failed with it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rejected_change: Option<RejectedChange>,
+    /// What is valid, but probably not meant.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// The reports of the pods, rejections first.
     pub replicas: Vec<PodStatus>,
     /// Outputs, restarts, pins and live sources.
@@ -244,6 +247,11 @@ impl StatusDetail {
             conditions: config.status.clone().unwrap_or_default().conditions,
             rolled_back: head.rollout_state.rolled_back.clone(),
             rejected_change: None,
+            warnings: config
+                .status
+                .iter()
+                .flat_map(|status| status.warnings.clone())
+                .collect(),
             replicas: pods,
             delivery: DeliveryView::of(config),
         }
@@ -526,6 +534,9 @@ pub fn detail_text(style: Style, detail: &StatusDetail, now: Timestamp) -> Strin
         );
     }
     text += &detail.delivery.text(style, now);
+    for warning in &detail.warnings {
+        text += &format!("\nWarning: {}\n", printable(warning));
+    }
     if !detail.replicas.is_empty() {
         text += &format!("\n{}", pods_text(style, &detail.replicas, now));
     }
@@ -916,5 +927,20 @@ mod tests {
         );
         assert_eq!(json["outcome"], "Ready");
         assert_eq!(json["replicas"][0]["state"], "Applied");
+    }
+
+    #[test]
+    fn the_warnings_of_a_config_are_shown() {
+        let text = |config: &DistributedConfig| {
+            detail_text(
+                PLAIN,
+                &StatusDetail::of(config, &head_with_rollback(), &[]),
+                at(120),
+            )
+        };
+        let mut config = config();
+        assert!(!text(&config).contains("Warning"));
+        config.status.as_mut().unwrap().warnings = vec!["set `key`".into()];
+        assert!(text(&config).contains("Warning: set `key`"));
     }
 }
