@@ -92,7 +92,7 @@ where
                     }
                 }
                 Err(error) if is_rejection(&error) => {
-                    return Err(CliError::new(format!("{what}: {}", error_chain(&error))));
+                    return Err(rejected(&what, &error));
                 }
                 Err(error) => note(&format!("{what}: {}; reconnecting", error_chain(&error))),
             }
@@ -128,13 +128,29 @@ where
 /// Whether repeating the watch cannot help.
 #[must_use]
 pub fn is_rejection(error: &watcher::Error) -> bool {
+    status_of(error).is_some_and(|status| matches!(status.code, 401 | 403 | 404))
+}
+
+/// The error of a command whose watch was rejected.
+pub(crate) fn rejected(what: &str, error: &watcher::Error) -> CliError {
+    let status = status_of(error);
+    let reason = status.map_or_else(
+        || error_chain(error),
+        |status| format!("{} ({})", status.message, status.code),
+    );
+    CliError::new(crate::cluster::with_role_advice(
+        format!("{what}: {reason}"),
+        status,
+    ))
+}
+
+fn status_of(error: &watcher::Error) -> Option<&kube::core::Status> {
     use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
-    let code = match error {
+    match error {
         InitialListFailed(kube::Error::Api(status))
         | WatchStartFailed(kube::Error::Api(status))
         | WatchFailed(kube::Error::Api(status))
-        | WatchError(status) => status.code,
-        _ => return false,
-    };
-    matches!(code, 401 | 403 | 404)
+        | WatchError(status) => Some(status),
+        _ => None,
+    }
 }

@@ -219,10 +219,8 @@ async fn until_reached(
             Some(Err(error)) => {
                 let reason = error_chain(&error);
                 if is_rejection(&error) {
-                    return Err(CliError::new(format!(
-                        "watch DistributedConfig {}/{name}: {reason}",
-                        cluster.namespace
-                    )));
+                    let what = format!("watch DistributedConfig {}/{name}", cluster.namespace);
+                    return Err(crate::listing::rejected(&what, &error));
                 }
                 if !std::mem::replace(&mut interrupted, true) {
                     note(&format!(
