@@ -6,10 +6,11 @@ use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use http::{HeaderMap, StatusCode, header, request::Parts};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use quorate_coordination::{Process, lock::object_name};
+use schemars::{JsonSchema, Schema, schema_for};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use super::problem::Problem;
+use super::{examples, problem::Problem};
 
 /// The largest body of a request, in bytes.
 pub const MAX_BODY_BYTES: usize = 384 * 1024;
@@ -25,7 +26,7 @@ pub const INSTANCE: &str = "quorate-instance";
 /// A JSON body. An empty body counts as an empty object.
 pub struct JsonBody<T>(pub T);
 
-impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for JsonBody<T> {
+impl<S: Send + Sync, T: DeserializeOwned + JsonSchema> FromRequest<S> for JsonBody<T> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
@@ -79,38 +80,45 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for JsonBody<T> {
         if !bytes.starts_with(b"{") {
             return Err(Problem::invalid("the body is not a JSON object"));
         }
-        let input =
-            serde_json::from_slice(bytes).map_err(|error| Problem::invalid(describe(&error)))?;
+        let input = serde_json::from_slice(bytes)
+            .map_err(|error| Problem::invalid(describe(&error, bytes, &schema_for!(T))))?;
         Ok(Self(input))
     }
 }
 
 /// Describes what is wrong with a body. The text of the error may quote values, such as a message's
 /// payload, and is used only where it does not.
-fn describe(error: &serde_json::Error) -> String {
-    use serde_json::error::Category;
+fn describe(error: &serde_json::Error, body: &[u8], schema: &Schema) -> String {
     let location = format!("line {}, column {}", error.line(), error.column());
-    match error.classify() {
-        Category::Data => {
-            let text = error.to_string();
-            // These messages of serde quote field names only.
-            let naming_fields = [
-                "missing field",
-                "unknown field",
-                "unknown variant",
-                "duplicate field",
-            ];
-            let reason = if naming_fields.iter().any(|start| text.starts_with(start)) {
-                text
-            } else {
-                format!("a value is of another type or out of range at {location}")
-            };
-            format!(
-                "the body does not match the operation's schema: {reason}; see /v1/openapi.json"
-            )
+    let text = error.to_string();
+    // These messages of serde quote field names only.
+    let naming_fields = ["missing field", "unknown field", "duplicate field"];
+    let field = examples::failed_field(body, error)
+        .and_then(|name| Some((examples::value(schema, &name)?, name)));
+    let reason = match field {
+        _ if naming_fields.iter().any(|start| text.starts_with(start)) => text,
+        Some((_, name)) if text.starts_with("unknown variant") => format!("{name} has an {text}"),
+        Some((example, name)) => format!(
+            "{name} is of another type or out of range, and \"{name}\": {example} would be valid"
+        ),
+        None if error.is_data() => {
+            format!("a value is of another type or out of range at {location}")
         }
-        _ => format!("the body is not valid JSON at {location}"),
-    }
+        None => return format!("the body is not valid JSON at {location}"),
+    };
+    format!("the body does not match the operation's schema: {reason}; see /v1/openapi.json")
+}
+
+/// Adds an example to axum's text about a query, which has the parameter between colons.
+fn describe_query(text: &str, schema: &Schema) -> String {
+    let example = text.split(": ").nth(1).and_then(|name| {
+        let value = examples::value(schema, name)?.to_string();
+        Some(format!(
+            "; {name}={} would be valid",
+            value.trim_matches('"')
+        ))
+    });
+    format!("{text}{}", example.unwrap_or_default())
 }
 
 fn is_json(headers: &HeaderMap) -> bool {
@@ -127,14 +135,14 @@ fn is_json(headers: &HeaderMap) -> bool {
 /// The parameters of the query.
 pub struct QueryParams<T>(pub T);
 
-impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for QueryParams<T> {
+impl<S: Send + Sync, T: DeserializeOwned + JsonSchema> FromRequestParts<S> for QueryParams<T> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
         let query = Query::try_from_uri(&parts.uri);
         query
             .map(|Query(asked)| Self(asked))
-            .map_err(|error| Problem::invalid(error.body_text()))
+            .map_err(|error| Problem::invalid(describe_query(&error.body_text(), &schema_for!(T))))
     }
 }
 

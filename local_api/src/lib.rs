@@ -11,6 +11,7 @@ mod configs;
 mod counters;
 mod event_stream;
 pub mod events;
+mod examples;
 mod extract;
 mod guard;
 mod handle_cache;

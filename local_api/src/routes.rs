@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::{
     Api,
     backend::Backend,
-    clock, configs, counters, event_stream, guard,
+    clock, configs, counters, event_stream, examples, guard,
     json::{JSON, Json},
     locks, openapi,
     operation::Route,
@@ -52,7 +52,7 @@ pub fn router<B: Backend>(api: &Arc<Api<B>>) -> Router {
         })
         // Tools look for the document here.
         .route("/openapi.json", get(document::<B>))
-        .fallback(not_found)
+        .fallback(not_found::<B>)
         .method_not_allowed_fallback(method_not_allowed)
         .layer(from_fn_with_state(Arc::clone(api), clock::stamp::<B>))
         .layer(from_fn(guard::guard))
@@ -77,10 +77,15 @@ async fn document<B: Backend>() -> Json<serde_json::Value> {
     ))
 }
 
-async fn not_found(request: Request) -> Problem {
+async fn not_found<B: Backend>(request: Request) -> Problem {
+    let known: Vec<_> = table::<B>()
+        .iter()
+        .map(|route| (route.operation.method, route.operation.path))
+        .collect();
+    let path = request.uri().path();
+    let example = examples::nearest_operation(&known, request.method().as_str(), path);
     Problem::not_found(format!(
-        "there is no {}: /v1/openapi.json lists all paths",
-        request.uri().path()
+        "there is no {path}: /v1/openapi.json lists all paths, such as {example}"
     ))
 }
 

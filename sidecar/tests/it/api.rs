@@ -746,6 +746,36 @@ async fn stamps_are_higher_than_those_seen() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_wrong_type_or_path_gets_an_example() {
+    let local = LocalApi::new(&[]).await;
+    let (lock, queue) = ("/v1/locks/job", "/v1/queues/q/messages");
+    for (path, body, field) in [
+        (lock, json!({"ttl": "hunter2", "wait": 1}), "ttl"),
+        (lock, json!({"ttl": 5, "wait": "hunter2"}), "wait"),
+        (lock, json!({"of": 1.5, "wait": 1}), "of"),
+        (lock, json!({"mode": 1}), "mode"),
+        (
+            queue,
+            json!({"name": "a", "payload": {"hunter2": 1}}),
+            "payload",
+        ),
+    ] {
+        let response = local.post(path, &body).await.is(400);
+        let detail = response.detail();
+        assert!(detail.contains(&format!("and \"{field}\": ")), "{detail}");
+        assert!(!detail.contains("hunter2"), "{detail}");
+    }
+    for (path, status, example) in [
+        ("/v1/counter/c", 404, "GET /v1/counters/{name}"),
+        ("/configs/web/file/a", 404, "GET /v1/configs/{name}/files/"),
+        ("/v1/queues/q/messages?limit=all", 400, "limit=10"),
+    ] {
+        let response = local.get(path).await.is(status);
+        assert!(response.detail().contains(example), "{}", response.json);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn bad_requests_are_rejected() {
     let local = LocalApi::new(&[]).await;
     for (path, body, expected) in [
