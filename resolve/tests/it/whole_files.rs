@@ -10,13 +10,22 @@ fn sources() -> TestSources {
 
 #[test]
 fn a_file_as_one_string_gets_advice_on_key() {
-    for (key, text) in [("a.yml", "a: hunter2"), ("a.JSON", r#"{"a":"hunter2"}"#), ("a.toml", "a = 'hunter2'"), ("a.properties", "a=hunter2"), (".env", "A=hunter2")] {
+    for (key, text) in [
+        ("a.yml", "a: hunter2"),
+        ("a.JSON", r#"{"a":"hunter2"}"#),
+        ("a.toml", "a = 'hunter2'"),
+        ("a.properties", "a=hunter2"),
+        (".env", "A=hunter2"),
+    ] {
         let keys = [(key, text.as_bytes())];
         let sources = TestSources::default().map("m", &keys).secret("m", &keys);
         for field in ["configMapRef", "secretRef"] {
             let spec = LAYERS.replace("configMapRef", field);
             let found = sources.warnings(&spec);
-            assert!(found.contains(&format!("`key: {key}` in {field}")), "{found}");
+            assert!(
+                found.contains(&format!("`key: {key}` in {field}")),
+                "{found}"
+            );
             assert!(!found.contains("hunter2"), "{found}");
             assert_eq!(sources.value(&spec)[key], text);
         }
@@ -30,7 +39,10 @@ fn a_string_that_is_meant_gets_no_warning() {
         ("{path: a.yaml, from: /app.yaml, format: Text}", true),
         ("{path: a, configMapKeyRef: {name: m, key: app.yaml}}", true),
         (r#"{path: a, template: "{{ self['app.yaml'] }}"}"#, true),
-        ("{path: a, template: '{% for k in self %}{% endfor %}'}", true),
+        (
+            "{path: a, template: '{% for k in self %}{% endfor %}'}",
+            true,
+        ),
     ] {
         let sources = sources().config("shop", "base", LAYERS);
         for layers in [LAYERS, "layers: [{name: r, configRef: {name: base}}]"] {
