@@ -193,6 +193,7 @@ const fn ten() -> i32 {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("[has(self.inline), has(self.configMapRef), has(self.secretRef), has(self.configRef)].filter(x, x).size() == 1").message("a layer has exactly one of inline, configMapRef, secretRef, configRef"))]
+#[x_kube(validation = Rule::new("!has(self.at) || self.at == '' || self.at.startsWith('/')").message("at must be a JSON pointer such as /server/tls"))]
 pub struct Layer {
     /// The layer's name in messages and provenance; unique in the config.
     #[schemars(
@@ -300,7 +301,8 @@ pub struct ConfigRef {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("[has(self.from) || has(self.format) || has(self.dialect) || has(self.keyCase), has(self.template), has(self.configMapKeyRef), has(self.secretKeyRef)].filter(x, x).size() <= 1").message("a file is rendered from a value (from, format, dialect, keyCase), from a template, or copied from one key (configMapKeyRef, secretKeyRef): only one of these"))]
-#[x_kube(validation = Rule::new("!self.path.startsWith('/') && !self.path.endsWith('/') && !self.path.startsWith('..') && self.path.split('/').all(p, p != '' && p != '.' && p != '..' && p.size() <= 255)").message("path must be relative and stay inside the directory: no leading or trailing /, no empty, '.' or '..' components, no leading '..', components of at most 255 characters"))]
+#[x_kube(validation = Rule::new("!self.path.startsWith('/') && !self.path.endsWith('/') && !self.path.startsWith('..') && self.path.split('/').all(p, p != '' && p != '.' && p != '..' && p.size() <= 255)").message("path must be relative, such as app.yaml or conf/app.yaml, because the pod's annotation quorate.io/mount.CONFIG chooses the directory. It has no leading or trailing /, no empty, '.' or '..' components, no leading '..', components of at most 255 characters"))]
+#[x_kube(validation = Rule::new("!has(self.from) || self.from == '' || self.from.startsWith('/')").message("from must be a JSON pointer such as /server/tls"))]
 pub struct File {
     /// The file's path, relative to the config's directory in the pod.
     #[schemars(length(min = 1, max = 1024), regex(pattern = r"^[^\x00-\x1f\x7f\\]+$"))]

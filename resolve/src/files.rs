@@ -106,12 +106,32 @@ fn render_value(file: &File, tree: &Tree) -> Result<(Vec<u8>, bool), Problem> {
         .ok_or_else(|| problem("`from` is not a JSON pointer").pointer(from))?;
     let part = tree
         .at(&tokens)
-        .ok_or_else(|| problem("the merged value has nothing at `from`").pointer(from))?;
+        .ok_or_else(|| problem(&nothing_at(tree, &tokens)).pointer(from))?;
     let bytes = format::render(&part, options).map_err(|error| {
         let below = part.shown_path(&pointer::tokens(&error.pointer).unwrap_or_default());
         problem(&error.reason).pointer(&pointer::of(tokens.iter().chain(&below)))
     })?;
     Ok((bytes, part.secret()))
+}
+
+/// Says that `from` leads nowhere, with a pointer nearby that does not.
+fn nothing_at(tree: &Tree, tokens: &[String]) -> String {
+    let mut parents = (0..tokens.len()).rev().map(|length| &tokens[..length]);
+    let example = parents.find_map(|parent| {
+        let part = tree.at(parent)?;
+        let (key, _) = part
+            .live_members()
+            .find(|(_, member)| !member.key().is_secret)?;
+        let path = parent.iter().map(String::as_str).chain([key]);
+        Some(format!(
+            "write a pointer such as {}, or ",
+            pointer::of(path)
+        ))
+    });
+    format!(
+        "the merged value has nothing at `from`: {}leave it out for all values",
+        example.unwrap_or_default()
+    )
 }
 
 fn copy_key(

@@ -53,7 +53,9 @@ pub fn path_error(path: &str) -> Option<String> {
         return text("the path is empty");
     }
     if path.starts_with('/') {
-        return text("the path is absolute; it must be relative to the config's directory");
+        return text(
+            "the path is absolute; it must be relative to the config's directory, such as app.yaml",
+        );
     }
     if path.contains('\\') || path.chars().any(char::is_control) {
         return text("the path has a backslash or a control character");

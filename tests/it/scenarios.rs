@@ -408,7 +408,15 @@ async fn the_schema_rejects_invalid_specs() {
         ),
         (
             "{layers: [{name: a, inline: {}}], files: [{path: ../f.yaml}]}",
-            "path must be relative",
+            "path must be relative, such as app.yaml",
+        ),
+        (
+            "{layers: [{name: a, inline: {}}], files: [{path: f.yaml, from: a.b}]}",
+            "from must be a JSON pointer such as",
+        ),
+        (
+            "{layers: [{name: a, at: db, inline: {}}]}",
+            "at must be a JSON pointer such as",
         ),
         (
             "{layers: [{name: a, inline: {}}], files: [{path: /f.yaml}]}",

@@ -646,7 +646,9 @@ mod tests {
                 "from",
                 format!("{FILES}  - path: n.conf\n    from: /nope\n  layers:\n{BASE}"),
                 "",
-                &["web.yaml:9:5: file n.conf, /nope: the merged value has nothing at `from`"],
+                &[
+                    "web.yaml:9:5: file n.conf, /nope: the merged value has nothing at `from`: write a pointer such as /",
+                ],
             ),
             (
                 "key copied",

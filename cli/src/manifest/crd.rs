@@ -10,7 +10,7 @@ use std::{
 use cel::{Context, Env, Value as Cel, extensions};
 use serde_json::{Map, Value, json};
 
-use super::yaml::Node;
+use super::{examples, yaml::Node};
 
 /// A violation of the CRD.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -193,6 +193,12 @@ impl Checker {
             // A value that matches none of several types has the same error for each.
             if seen.insert((pointer, error.to_string())) {
                 self.add(&path, error.to_string());
+                // The example comes after the cut of a long reason.
+                if let Some((added, example)) =
+                    self.violations.last_mut().zip(examples::at(schema, &path))
+                {
+                    added.reason += &format!("; a valid example is {example}");
+                }
             }
         }
     }
@@ -423,5 +429,30 @@ mod tests {
             "{files: [{path: a}], layers: [{name: a, inline: {}}, {name: a, inline: {}}]}",
         );
         assert_eq!(found, ["spec.layers[1].name: duplicate name \"a\""]);
+    }
+
+    #[test]
+    fn a_wrong_value_gets_an_example_that_is_valid() {
+        for (rest, wrong) in [
+            ("files: X", "a.yaml"),
+            ("files: [X]", "a.yaml"),
+            ("files: [{path: X}]", "1"),
+            ("files: [{path: a, from: X}]", "server.port"),
+            ("files: [{path: a, mode: X}]", "'0644'"),
+            ("files: [{path: a, format: X}]", "yaml"),
+            ("files: [{path: a, secretKeyRef: X}]", "db"),
+            ("filesFrom: X", "{configMapRef: {name: a}}"),
+            ("access: X", "[web]"),
+            ("access: {serviceAccounts: X}", "web"),
+            ("selector: X", "app=web"),
+            ("freshness: {maxAge: X}", "5"),
+            ("suspend: X", "'no'"),
+        ] {
+            let with =
+                |value: &str| violations(&format!("{{{LAYERS}, {}}}", rest.replace('X', value)));
+            let found = with(wrong);
+            let (_, example) = found[0].split_once("a valid example is ").expect(rest);
+            assert_eq!(with(example), [""; 0], "{rest}");
+        }
     }
 }

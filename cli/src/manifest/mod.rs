@@ -6,6 +6,7 @@
 //! compares them with the configs. [`rollout_checks`] warns of changes that nothing would judge.
 
 pub mod crd;
+mod examples;
 pub mod files;
 pub mod locate;
 pub mod objects;

@@ -140,7 +140,7 @@ fn text(value: Value) -> Result<String, FormatError> {
         Value::String(text) => Ok(text),
         Value::DateTime(date) => Ok(date.to_string()),
         other => Err(FormatError::whole(format!(
-            "text needs a string, but the value is {}: set `from` to a string, or `format`",
+            "text needs a string, but the value is {}: set `from` to a string, or `format` to one such as Yaml",
             type_name(&other)
         ))),
     }
