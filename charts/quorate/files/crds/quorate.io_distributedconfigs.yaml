@@ -240,8 +240,10 @@ spec:
                   x-kubernetes-validations:
                   - message: 'a file is rendered from a value (from, format, dialect, keyCase), from a template, or copied from one key (configMapKeyRef, secretKeyRef): only one of these'
                     rule: '[has(self.from) || has(self.format) || has(self.dialect) || has(self.keyCase), has(self.template), has(self.configMapKeyRef), has(self.secretKeyRef)].filter(x, x).size() <= 1'
-                  - message: 'path must be relative and stay inside the directory: no leading or trailing /, no empty, ''.'' or ''..'' components, no leading ''..'', components of at most 255 characters'
+                  - message: path must be relative, such as app.yaml or conf/app.yaml, because the pod's annotation quorate.io/mount.CONFIG chooses the directory. It has no leading or trailing /, no empty, '.' or '..' components, no leading '..', components of at most 255 characters
                     rule: '!self.path.startsWith(''/'') && !self.path.endsWith(''/'') && !self.path.startsWith(''..'') && self.path.split(''/'').all(p, p != '''' && p != ''.'' && p != ''..'' && p.size() <= 255)'
+                  - message: from must be a JSON pointer such as /server/tls
+                    rule: '!has(self.from) || self.from == '''' || self.from.startsWith(''/'')'
                 maxItems: 128
                 minItems: 1
                 type: array
@@ -591,6 +593,8 @@ spec:
                   x-kubernetes-validations:
                   - message: a layer has exactly one of inline, configMapRef, secretRef, configRef
                     rule: '[has(self.inline), has(self.configMapRef), has(self.secretRef), has(self.configRef)].filter(x, x).size() == 1'
+                  - message: at must be a JSON pointer such as /server/tls
+                    rule: '!has(self.at) || self.at == '''' || self.at.startsWith(''/'')'
                 maxItems: 64
                 minItems: 1
                 type: array
