@@ -254,7 +254,7 @@ async fn a_forbidden_head_names_the_permission() {
             .health
             .unready()
             .join("")
-            .contains("needs list and watch")
+            .contains("spec.access.serviceAccounts names the pod's service account, which needs list and watch")
     })
     .await;
     env.wait_for_revision(1).await;
