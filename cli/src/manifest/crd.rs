@@ -442,9 +442,9 @@ mod tests {
             ("files: [{path: a, format: X}]", "yaml"),
             ("files: [{path: a, secretKeyRef: X}]", "db"),
             ("filesFrom: X", "{configMapRef: {name: a}}"),
-            ("access: X", "[web]"),
-            ("access: {serviceAccounts: X}", "web"),
-            ("selector: X", "app=web"),
+            ("files: [{path: a}], access: X", "[web]"),
+            ("files: [{path: a}], access: {serviceAccounts: X}", "web"),
+            ("files: [{path: a}], selector: X", "app=web"),
             ("freshness: {maxAge: X}", "5"),
             ("suspend: X", "'no'"),
         ] {

@@ -149,7 +149,7 @@ mod tests {
     fn a_value_that_moves_to_a_secret_is_hidden() {
         for path in PATHS {
             let older = bundle(path, &json!({"password": "hunter2", "port": 80}), "{}");
-            let newer = bundle(path, &json!({"port": 80}), "password: hunter2");
+            let newer = bundle(path, &json!({"port": 81}), "password: hunter2");
             assert!(shown(&older, &newer).contains("-(hidden line)"), "{path}");
             assert!(shown(&newer, &older).contains("+(hidden line)"), "{path}");
         }
