@@ -1,4 +1,4 @@
-//! Names the ClusterRole that grants a right which RBAC has refused.
+//! Names the role that grants a right which RBAC has refused.
 
 use kube::core::Status;
 

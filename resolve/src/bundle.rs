@@ -144,7 +144,7 @@ fn likely_cause(merged: &Merged, problems: &[Problem]) -> Option<Problem> {
             ProblemKind::PathInvalid | ProblemKind::SourceMissing
         )
     };
-    let mut cause = merged.notes.whole_file.clone()?;
+    let mut cause = *merged.notes.whole_file.clone()?;
     cause.kind = problems.iter().find(is_about_values)?.kind;
     Some(cause)
 }

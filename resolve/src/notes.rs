@@ -11,7 +11,7 @@ pub struct Notes {
     pub warnings: Vec<Problem>,
     /// The first of the warnings about a file that became one string, while layers are merged.
     #[serde(skip)]
-    pub(crate) whole_file: Option<Problem>,
+    pub(crate) whole_file: Option<Box<Problem>>,
     /// The optional layers whose source is missing.
     pub absent: Vec<String>,
     /// The layers whose document has nothing but white space.
@@ -36,7 +36,10 @@ impl Notes {
             self.warn(warning.clone().layer(layer));
         }
         if self.whole_file.is_none() {
-            self.whole_file = inner.whole_file.clone().map(|warning| warning.layer(layer));
+            self.whole_file = inner
+                .whole_file
+                .clone()
+                .map(|warning| Box::new(warning.layer(layer)));
         }
         let below = |name| format!("{layer}/{name}");
         self.absent.extend(inner.absent.iter().map(below));

@@ -87,6 +87,10 @@ pub async fn reconcile(
             };
             (status, next_check)
         }
+        // An installation without sidecars has no right to look for access that nobody was given.
+        Err(error) if error.code() == Some(403) && of.1.is_empty() && !was_granted(config) => {
+            (None, RECHECK_INTERVAL)
+        }
         Err(error) => {
             operator.metrics.error(&error);
             tracing::warn!(config = %key, %error, "spec.access is not applied");

@@ -158,7 +158,9 @@ impl Reader<'_> {
             });
             if let Ok(text) = std::str::from_utf8(bytes) {
                 if let Some(warning) = self.whole_file(source, key, text) {
-                    self.notes.whole_file.get_or_insert_with(|| warning.clone());
+                    self.notes
+                        .whole_file
+                        .get_or_insert_with(|| Box::new(warning.clone()));
                     self.notes.warn(warning);
                 }
                 members.insert(key.clone(), Value::String(text.to_owned()));

@@ -87,6 +87,10 @@ fn a_change_is_taken_back_and_a_release_is_halted(shell: &Shell<'_>) {
         kubectl rollout status deployment/worker
         kubectl get deployment/web -o yaml";
     says(shell, shut_out, &MARKS);
+    let log = shell
+        .run("kubectl logs deployment/quorate-operator -n quorate-system")
+        .unwrap();
+    assert!(!log.contains("spec.access"), "{log}");
 }
 
 /// What a halt leaves on a Deployment.
@@ -161,7 +165,7 @@ fn history_and_verdicts_return(shell: &Shell<'_>) {
 }
 
 fn check_fails_without_a_way_to_the_webhooks(shell: &Shell<'_>) {
-    let results = "kubectl quorate check -o jsonpath=\"{.checks[*]['name','result']}\"";
+    let results = "kubectl quorate check | tr -s ' '";
     says(
         shell,
         results,

@@ -88,7 +88,8 @@ struct Summary {
 
 pub async fn run(cluster: &Cluster, printer: Printer, all_namespaces: bool) -> Result {
     let namespace = (!all_namespaces).then_some(cluster.namespace.as_str());
-    let survey = Survey::of(&read::snapshot(cluster, namespace).await?, Timestamp::now());
+    let snapshot = Box::pin(read::snapshot(cluster, namespace)).await?;
+    let survey = Survey::of(&snapshot, Timestamp::now());
     printer.print(&survey, |style| text::of(&survey, style, namespace))?;
     Ok(Exit::Ok)
 }
