@@ -40,7 +40,8 @@ def run(messages, version, names):
     environment = {**os.environ, "QUORATE_API_SERVER": server.strip()}
     subprocess.run([*command, "--report", report, messages], env=environment, check=False)
     programs = json.loads(report.read_text())["binaries"]
-    return {test["name"]: test["outcome"] == "passed" for one in programs for test in one["tests"]}
+    due = [test for one in programs for test in one["tests"] if test["outcome"] != "ignored"]
+    return {test["name"]: test["outcome"] == "passed" for test in due}
 
 
 def cell(results, names):
