@@ -119,7 +119,8 @@ impl Plan {
 
 /// A Deployment passes `minReadySeconds` on to the ReplicaSet of its present template, which keeps
 /// it. Young pods of that ReplicaSet then count as unavailable, and are the first that the next
-/// rollout ends. So only a template with the published content gets a longer wait.
+/// rollout ends. So only a template with the published content gets a longer wait, and no wait
+/// begins for a rollout that has replaced all pods, as it may have while protection was off.
 fn next_wait(
     facts: &Restart<'_>,
     sides: &Sides,
@@ -143,10 +144,13 @@ fn next_wait(
     let is_ahead_of_head = present > 0 && content != Some(&head.hash) && age < Times::GRACE;
     let has_head = restart.state != RestartState::Pending
         && content.is_none_or(|content| *content == head.hash);
+    let has_rolled_out = present == 0
+        && workload.state.is_uniform
+        && inputs.staying_pinned().any(|pinned| pinned.pod.ready);
     Some(match stamp {
         Some(stamp) if stamp.due_in.is_zero() => wanted,
         _ if stamp.is_some() || is_ahead_of_head => present,
-        _ if has_head => wanted,
+        _ if has_head && !has_rolled_out => wanted,
         _ => wanted.min(present),
     })
 }

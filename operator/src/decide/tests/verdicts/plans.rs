@@ -92,3 +92,14 @@ fn a_statefulset_is_freed_from_making_the_same_pod_for_ever() {
     assert_eq!(freed(Parallel, &[OLD, OLD, waiting]), None);
     assert_eq!(freed(Ordered, &[waiting, OLD, OLD]), None);
 }
+
+#[test]
+fn no_wait_begins_after_the_rollout() {
+    let young = ("new", Serving(20));
+    for mut shop in [release("image-b", young), failing_a_gate("image-b")] {
+        shop.workload.wait.as_mut().unwrap().seconds = 0;
+        assert!(plan(&shop).wait > Some(0));
+        shop.workload.state.is_uniform = true;
+        assert_eq!(plan(&shop.with(&[young, young])).wait, None);
+    }
+}
