@@ -8,7 +8,15 @@ use quorate_crds::{DistributedConfig, WorkloadState};
 use tokio::time::{Instant, sleep};
 
 use super::Protected;
-use crate::{cluster::Cluster, exit::Result, observed::Awaited, pending, protection};
+use crate::{
+    cluster::Cluster,
+    exit::Result,
+    installation::operators,
+    observed::Awaited,
+    pending,
+    printer::note,
+    protection::{self, Support},
+};
 
 /// How long `status` waits for the operator.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -32,6 +40,21 @@ pub async fn settled(
         }
         sleep(INTERVAL).await;
         config = cluster.config(&config.name_any()).await?;
+    }
+}
+
+/// Warns if an operator that serves one of these namespaces has no pod to keep the accounts true.
+pub async fn warn_of_stopped_operator(cluster: &Cluster, namespaces: &[&str]) {
+    if namespaces.is_empty() {
+        return;
+    }
+    let operators = operators(cluster).await.unwrap_or_default();
+    let is_stopped = |namespace: &&str| Support::of(&operators, namespace) == Support::Unavailable;
+    if namespaces.iter().any(is_stopped) {
+        note(&format!(
+            "warning: states and counts of pods may be outdated, because {}",
+            Support::Unavailable.text()
+        ));
     }
 }
 

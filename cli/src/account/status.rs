@@ -19,6 +19,7 @@ use crate::{
 /// Prints the account of a protected workload. Scripts get the state of its config too.
 pub async fn show(cluster: &Cluster, printer: Printer, config: DistributedConfig) -> Result {
     let (config, awaited) = freshness::settled(cluster, config).await?;
+    freshness::warn_of_stopped_operator(cluster, &[&cluster.namespace]).await;
     let outcome = match awaited {
         Some(_) => ConfigOutcome::InProgress,
         None => ConfigOutcome::with_applications(&config),

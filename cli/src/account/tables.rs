@@ -45,6 +45,7 @@ pub fn workloads(
         };
         let ready = match account.state {
             WorkloadState::Unknown => "?".to_owned(),
+            WorkloadState::Unprotected if account.pods.is_empty() => "?".to_owned(),
             _ => format!("{}/{}", account.ready_pods(), account.desired),
         };
         let cells = [

@@ -356,6 +356,13 @@ async fn list(cluster: &Cluster, printer: Printer, options: &options::ListArgs) 
         .list(|config| Some(StatusView::of(config)))
         .await?;
     let statuses = listed.readable;
+    let protected = statuses
+        .iter()
+        .filter_map(|status| status.protected.as_ref());
+    let served: Vec<_> = protected
+        .map(|protected| protected.namespace.as_str())
+        .collect();
+    account::freshness::warn_of_stopped_operator(cluster, &served).await;
     if statuses.is_empty() && !listed.has_unreadable {
         let scope = if namespaces {
             "any namespace"

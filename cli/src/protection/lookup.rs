@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use kube::{ResourceExt, api::ListParams, runtime::watcher::Event};
+use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, WorkloadRef};
 use quorate_injection::protection::Level;
 
@@ -38,6 +39,29 @@ pub async fn resolve(cluster: &Cluster, options: &Options) -> Result<Options> {
 
 /// Returns the config that protects a workload.
 pub async fn find(cluster: &Cluster, workload: &WorkloadRef) -> Result<Option<DistributedConfig>> {
+    Ok(read_config(cluster, workload).await?)
+}
+
+/// The same in a cluster that may lack Quorate, whose API server refuses the kind or does not know
+/// it.
+pub async fn find_if_installed(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+) -> Result<Option<DistributedConfig>> {
+    match read_config(cluster, workload).await {
+        Err(error) if error.code() == Some(404) => Ok(None),
+        Err(error) if error.code() == Some(403) => {
+            note("you may not list DistributedConfigs, so this goes by the annotations alone");
+            Ok(None)
+        }
+        config => Ok(config?),
+    }
+}
+
+async fn read_config(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+) -> std::result::Result<Option<DistributedConfig>, ApiError> {
     let view = |config| Some(config).filter(|config| protects(config, workload));
     let listed = list_views(&cluster.configs(), &ListParams::default(), view).await?;
     Ok(choose(listed.readable, workload))

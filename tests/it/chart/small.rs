@@ -15,7 +15,7 @@ pub const VALUES: &str = concat!(
 
 #[test]
 fn the_first_page_counts_what_is_installed() {
-    let objects = rendered(&[VALUES, "--no-hooks"]);
+    let objects = rendered(&[VALUES, "--no-hooks", "--set=operator.namespaces={shop}"]);
     let count = |kind: &str| {
         objects
             .iter()

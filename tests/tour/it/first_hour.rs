@@ -55,10 +55,15 @@ fn until_state(shell: &Shell<'_>, name: &str, state: &str) {
 }
 
 fn the_survey_finds_a_change_that_no_pod_has(shell: &Shell<'_>) {
-    let start = "sed 's/replicas: 3/replicas: 2/' docs/examples/protect.yaml | kubectl apply -f -
+    let start = "sed 's/replicas: 3/replicas: 2/; /annotations/d' docs/examples/protect.yaml | kubectl apply -f -
         kubectl rollout status deployment/worker
         kubectl quorate protect";
-    says(shell, start, &["taken back", "a risk was found in 0"]);
+    says(shell, start, &["taken back", "at risk: 0"]);
+    says(
+        shell,
+        "kubectl quorate protect deployment/worker",
+        &["no operator was found"],
+    );
     // Kubernetes records both times in whole seconds.
     let change = r#"now=$(date +%s); while [ $(date +%s) = $now ]; do sleep 0.1; done
         kubectl patch configmap worker -p '{"data": {"THREADS": "8"}}'
@@ -72,21 +77,27 @@ fn the_survey_finds_a_change_that_no_pod_has(shell: &Shell<'_>) {
 
 fn a_change_is_taken_back_and_a_release_is_halted(shell: &Shell<'_>) {
     says(shell, &format!("kubectl apply -f - <<'END'{WEB}END"), &[]);
+    says(
+        shell,
+        "kubectl quorate protect deployment/worker --apply",
+        &[],
+    );
     for name in ["web", "worker"] {
         until_state(shell, name, "Stable");
     }
-    let mistakes = r#"kubectl patch configmap worker -p '{"data": {"THREADS": "four"}}'
-        kubectl set env deployment/web PAGE=typo"#;
-    says(shell, mistakes, &[]);
-    until_state(shell, "worker", "TakenBack");
+    says(shell, "kubectl set env deployment/web PAGE=typo", &[]);
     until_state(shell, "web", "Halted");
+    let mistake = r#"kubectl patch configmap worker -p '{"data": {"THREADS": "four"}}'"#;
+    says(shell, mistake, &[]);
+    until_state(shell, "worker", "TakenBack");
     let shut_out =
         "until kubectl get pods -l quorate.io/halted -o name | grep pod; do sleep 1; done
         kubectl wait deployment/web --for=condition=Progressing=false
         kubectl wait deployment/worker --for=condition=quorate.io/Accepted=false
-        kubectl rollout status deployment/worker
+        kubectl wait deployment/worker --for=jsonpath={.status.replicas}=2
         kubectl get deployment/web -o yaml";
     says(shell, shut_out, &MARKS);
+    says(shell, "kubectl quorate protect", &["at risk: 0"]);
     let log = shell
         .run("kubectl logs deployment/quorate-operator -n quorate-system")
         .unwrap();
@@ -142,9 +153,17 @@ fn the_next_upgrade_takes_the_jobs_rights(shell: &Shell<'_>) {
     says(
         shell,
         &upgrade,
-        &["NotFound", "Deployment web is not protected"],
+        &["NotFound", "Deployment web are not protected"],
     );
     until_state(shell, "web", "Unprotected");
+    says(
+        shell,
+        "kubectl quorate protect",
+        &[
+            "ProtectionOff",
+            "2 of 2 pods run on an earlier copy of configmap/worker",
+        ],
+    );
 }
 
 fn history_and_verdicts_return(shell: &Shell<'_>) {
@@ -152,14 +171,17 @@ fn history_and_verdicts_return(shell: &Shell<'_>) {
     until_state(shell, "web", "Failing");
     says(
         shell,
+        "kubectl get deployment/web -o yaml",
+        &[" availableReplicas: 5"],
+    );
+    says(
+        shell,
         "kubectl quorate history deployment/web",
         &["protection began", "PAGE"],
     );
-    let new_pods = "kubectl delete pods --all
-        kubectl rollout status deployment/worker
-        kubectl wait deployment/web --for=jsonpath={.status.readyReplicas}=5 --timeout=2m
-        kubectl logs deployment/worker";
-    says(shell, new_pods, &["8 threads"]);
+    let are_not_shut_out = "kubectl delete pods -l app=web
+        kubectl wait pods -l app=web --for=condition=Ready --timeout=2m";
+    says(shell, are_not_shut_out, &[]);
     says(shell, "kubectl set env deployment/web PAGE=ok", &[]);
     until_state(shell, "web", "Stable");
 }
@@ -179,6 +201,13 @@ fn check_fails_without_a_way_to_the_webhooks(shell: &Shell<'_>) {
     let cut_off = "kubectl delete service quorate-webhook -n quorate-system
         kubectl quorate check || echo exit $?";
     says(shell, cut_off, &["exit 3", "got no stamp", "port 10271"]);
+    let without_rights =
+        "kubectl delete rolebinding quorate-operator; kubectl quorate check || true";
+    says(shell, without_rights, &["patch deployments/status"]);
+    let stopped = "kubectl scale deployment/quorate-operator -n quorate-system --replicas=0
+        kubectl rollout status deployment/quorate-operator -n quorate-system
+        kubectl quorate status 2>&1";
+    says(shell, stopped, &["may be outdated"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

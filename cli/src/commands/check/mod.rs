@@ -178,7 +178,7 @@ async fn leads(cluster: &Cluster, operator: &Operator, now: Timestamp) -> Checke
     let valid_for = i64::from(spec.lease_duration_seconds.unwrap_or(0)) + clocks::MAX_SKEW;
     if now.as_second() - renewed.0.as_second() > valid_for {
         return failed(&format!(
-            "has not renewed its Lease for {}",
+            "has not renewed its Lease for {}, unless it has just started and waits for that to expire",
             age(renewed.0, now)
         ));
     }

@@ -14,7 +14,7 @@ use quorate_injection::protection::{Level, OPERATOR_VERSION, Settings};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{Checked, Finding, admission::pod_spec};
+use super::{Checked, Finding, admission::pod_spec, rights};
 use crate::{
     cluster::{Cluster, call, request_timeout},
     installation::Operator,
@@ -74,12 +74,20 @@ async fn prove(
                     "protection.enabled is off, and no workload in {namespace} is annotated"
                 )),
                 Some(workload) => Finding::Warning(format!(
-                    "{workload} is not protected, because {}",
+                    "annotated workloads such as {workload} are not protected, because {}",
                     support.text()
                 )),
             });
         }
         Support::Enabled | Support::Unavailable | Support::Unknown => {}
+    }
+    if let Some(operator) = operator
+        && let Some(rights) =
+            rights::lacking_for_protection(cluster, operator, first_kind(Some(operator))).await?
+    {
+        return failed(&format!(
+            "the operator may not {rights}: repeat the chart's last upgrade if it has failed, or restore its roles"
+        ));
     }
     let stamped = dry_run(cluster, operator).await;
     if let Ok(Some(workload)) = &stamped {
@@ -118,11 +126,22 @@ fn usual_causes(operator: &Operator) -> String {
     let address = operator.values("--webhook-listen").last();
     let port = address.and_then(|address| address.rsplit(':').next());
     format!(
-        "a dry run got no stamp. The API server must reach the operator's pods on port {}: open it in the firewall, in networkPolicy.webhookFrom and in a service mesh, or set hostNetwork=true if the API server has no route to pods. Otherwise see kubectl -n {} logs deployment/{}",
+        "a dry run got no stamp. The API server must reach the operator's pods on port {} through the Service {}: see that it exists and has endpoints, and open the port in the firewall, in networkPolicy.webhookFrom and in a service mesh. If the API server has no route to pods, set hostNetwork=true",
         port.unwrap_or("injection.webhook.port"),
-        operator.namespace,
-        operator.name
+        operator
+            .values("--webhook")
+            .last()
+            .unwrap_or("of the webhooks")
     )
+}
+
+/// A kind that the operator protects.
+fn first_kind(operator: Option<&Operator>) -> WorkloadKind {
+    let kinds = operator
+        .iter()
+        .flat_map(|operator| operator.values("--workload-kinds"));
+    let kind = (kinds.filter_map(|kind| kind.parse().ok())).find(|kind| KINDS.contains(kind));
+    kind.unwrap_or(WorkloadKind::Deployment)
 }
 
 /// Returns an annotated workload as it would be stored, if that has the stamp.
@@ -130,11 +149,7 @@ async fn dry_run(
     cluster: &Cluster,
     operator: Option<&Operator>,
 ) -> Result<Option<Value>, ApiError> {
-    let kinds = operator
-        .iter()
-        .flat_map(|operator| operator.values("--workload-kinds"));
-    let kind = (kinds.filter_map(|kind| kind.parse().ok())).find(|kind| KINDS.contains(kind));
-    let (kind, name) = (kind.unwrap_or(WorkloadKind::Deployment), "quorate-check");
+    let (kind, name) = (first_kind(operator), "quorate-check");
     let labels = json!({"app.kubernetes.io/name": name});
     let spec = json!({"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod_spec()}});
     let mut workload = DynamicObject::new(name, &protection::resource(&format!("{kind:?}")))

@@ -5,6 +5,7 @@ use k8s_openapi::api::authorization::v1::{
 };
 use kube::{Api, api::PostParams};
 use quorate_client::ApiError;
+use quorate_crds::WorkloadKind;
 
 use super::{Checked, Finding};
 use crate::{
@@ -50,6 +51,29 @@ pub(super) async fn of_operators(cluster: &Cluster, operators: &[Operator]) -> C
         "{} in {served}: add the namespace to operator.namespaces, or restore the chart's roles",
         problems.join("; ")
     )))
+}
+
+/// Lists the rights that an operator lacks to judge and restart the workloads of a kind.
+pub(super) async fn lacking_for_protection(
+    cluster: &Cluster,
+    operator: &Operator,
+    kind: WorkloadKind,
+) -> Result<Option<String>, ApiError> {
+    let [workloads, status] = match kind {
+        WorkloadKind::StatefulSet => ["statefulsets", "statefulsets/status"],
+        WorkloadKind::DaemonSet => ["daemonsets", "daemonsets/status"],
+        _ => ["deployments", "deployments/status"],
+    };
+    let rules = [
+        ("apps", workloads, "get watch patch"),
+        ("apps", status, "patch"),
+        ("", "configmaps", "create"),
+        ("quorate.io", "distributedconfigs", "create"),
+    ];
+    match lacking(cluster, &rules, Some(operator)).await {
+        Err(error) if error.code() == Some(403) => Ok(None),
+        lacking => lacking,
+    }
 }
 
 pub(super) async fn of_user(cluster: &Cluster) -> Checked {

@@ -86,7 +86,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &ProtectArgs) -> 
         return Box::pin(survey::run(cluster, printer, options.all_namespaces)).await;
     };
     let object = protection::read(cluster, workload).await?;
-    let config = lookup::find(cluster, workload).await?;
+    let config = lookup::find_if_installed(cluster, workload).await?;
     let settings = Settings::of(&object);
     let level = protection::requested_level(cluster, &object).await?;
     let spec = match &config {

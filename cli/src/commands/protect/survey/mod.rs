@@ -34,7 +34,7 @@ use crate::{
     cluster::Cluster,
     exit::{Exit, Result},
     printer::Printer,
-    protection::{follows_its_namespace, lookup},
+    protection::{Support, follows_its_namespace, lookup},
 };
 
 /// The warnings that hold for most workloads, or that another part of a row shows.
@@ -164,7 +164,7 @@ impl Place<'_> {
         let chosen = (config.as_ref()).and_then(|config| config.spec.workload.clone());
         let chosen = chosen.unwrap_or_else(|| settings.choices(reference, Level::Releases));
         let content = Content::of(&chosen, uses, |source| {
-            let (stored, _) = self.namespace.sources.get(source)?.as_ref()?;
+            let stored = self.namespace.stored(source)?;
             Some(Found {
                 keys: &stored.keys,
                 has_controller: stored.has_controller,
@@ -172,12 +172,16 @@ impl Place<'_> {
         });
         let mut obstacles = self.obstacles(workload, &spec, &content);
         obstacles.extend(ignored_settings(&settings, config.as_ref(), reference));
+        let requested = config.is_some() || settings.level.is_some();
+        let support = (self.snapshot.operators.as_ref()).map(|all| Support::of(all, self.name));
+        let lack = support.filter(|support| requested && *support != Support::Enabled);
+        obstacles.extend(lack.map(|support| caveat("ProtectionOff", support.text())));
         let unchecked = uses.keys().filter(|source| !self.snapshot.has_read(source));
         Row {
             namespace: self.name.to_owned(),
             kind: reference.kind,
             name: reference.name.clone(),
-            requested: config.is_some() || settings.level.is_some(),
+            requested,
             forecast: Forecast::of(Subject {
                 kind: reference.kind,
                 workload: object,
@@ -186,7 +190,7 @@ impl Place<'_> {
                 live: content.live.len(),
             }),
             obstacles,
-            risks: self.risks(workload, &content),
+            risks: self.risks(workload, &content, requested && lack.is_none()),
             unchecked: unchecked.map(ToString::to_string).collect(),
         }
     }
@@ -213,7 +217,7 @@ impl Place<'_> {
         all
     }
 
-    fn risks(&self, workload: &Workload, content: &Content) -> Vec<Risk> {
+    fn risks(&self, workload: &Workload, content: &Content, is_protected: bool) -> Vec<Risk> {
         let mut all = Vec::new();
         for (source, usage) in
             (workload.uses.iter()).filter(|(source, _)| self.snapshot.has_read(source))
@@ -225,7 +229,10 @@ impl Place<'_> {
                     Some(Live::Certificate | Live::Token | Live::Rotated | Live::Delivered)
                 );
             let missing = risks::missing(workload, source, listed.map(|(stored, _)| stored));
-            all.extend(missing.or_else(|| {
+            let on_copies = || {
+                risks::left_on_copies(workload, source, self.namespace).filter(|_| !is_protected)
+            };
+            all.extend(missing.or_else(on_copies).or_else(|| {
                 let (_, writes) = listed.filter(|_| !is_meant_to_be_reloaded)?;
                 risks::untried(workload, source, writes, self.now)
             }));

@@ -20,7 +20,8 @@ use super::snapshot::Snapshot;
 use crate::{
     cluster::{Cluster, call},
     exit::{CliError, Result},
-    protection::{KINDS, resource},
+    installation::operators,
+    protection::{KINDS, has_stamp, resource},
 };
 
 /// The objects of a page, as for kubectl.
@@ -48,7 +49,7 @@ pub async fn snapshot(cluster: &Cluster, namespace: Option<&str>) -> Result<Snap
         namespace,
         snapshot: Mutex::default(),
     };
-    // The workloads come first, because they say which sources and pods to keep.
+    // Workloads and pods come first, because they say which sources to keep.
     for kind in KINDS {
         let add = |snapshot: &mut Snapshot, workload| snapshot.add_workload(kind, workload);
         reader.list(resource(&format!("{kind:?}")), add).await?;
@@ -59,6 +60,9 @@ pub async fn snapshot(cluster: &Cluster, namespace: Option<&str>) -> Result<Snap
             namespace.unwrap_or("all namespaces")
         )));
     }
+    reader
+        .list(of::<Pod>(), |snapshot, pod| snapshot.add_pod(&pod))
+        .await?;
     let rollouts =
         ApiResource::from_gvk(&GroupVersionKind::gvk("argoproj.io", "v1alpha1", "Rollout"));
     let uncovered =
@@ -68,7 +72,6 @@ pub async fn snapshot(cluster: &Cluster, namespace: Option<&str>) -> Result<Snap
             .add_source(false, &map)),
         reader.list(of::<Secret>(), |snapshot, secret| snapshot
             .add_source(true, &secret)),
-        reader.list(of::<Pod>(), |snapshot, pod| snapshot.add_pod(&pod)),
         reader.list(of::<PersistentVolumeClaim>(), |snapshot, claim| snapshot
             .add_claim(&claim)),
         reader.list(of::<DistributedConfig>(), Snapshot::add_config),
@@ -78,7 +81,13 @@ pub async fn snapshot(cluster: &Cluster, namespace: Option<&str>) -> Result<Snap
         reader.list(of::<Job>(), uncovered("Job")),
         reader.list(rollouts, uncovered("Rollout")),
     )?;
-    Ok(reader.snapshot.into_inner())
+    let mut snapshot = reader.snapshot.into_inner();
+    let mut workloads =
+        (snapshot.namespaces.values()).flat_map(|namespace| namespace.workloads.values());
+    if workloads.any(|workload| has_stamp(&workload.object)) {
+        snapshot.operators = operators(cluster).await.ok();
+    }
+    Ok(snapshot)
 }
 
 fn of<K: Resource<DynamicType = ()>>() -> ApiResource {

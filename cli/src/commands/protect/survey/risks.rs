@@ -11,7 +11,7 @@ use quorate_resolve::workload::{Source, Use, references};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::snapshot::Workload;
+use super::snapshot::{Namespace, Workload};
 use crate::{
     format::{age, some_of},
     protection::Stored,
@@ -35,6 +35,10 @@ fn time(value: &Value) -> Option<Timestamp> {
 pub struct Starts(BTreeMap<Source, Timestamp>);
 
 impl Starts {
+    pub fn sources(&self) -> impl Iterator<Item = &Source> {
+        self.0.keys()
+    }
+
     pub fn of(pod: &Value) -> Self {
         let (mut starts, references) = (BTreeMap::new(), references(pod));
         for (field, statuses) in [
@@ -165,7 +169,7 @@ pub fn untried(
         age(at, now)
     );
     if !usage.is_read_once {
-        message += ", and have it only if they reload their files";
+        message += ", but may have reloaded its files";
     }
     if let Some(doubt) = doubt {
         message += &format!(" (a guess: {doubt})");
@@ -175,6 +179,32 @@ pub fn untried(
         source: source.to_string(),
         guess: doubt.is_some(),
         message,
+    })
+}
+
+/// Names the pods whose copy differs from its source. Without protection, their successors get that
+/// source, even if it was rejected.
+pub fn left_on_copies(workload: &Workload, source: &Source, namespace: &Namespace) -> Option<Risk> {
+    let (usage, present) = (
+        workload.uses.get(source)?,
+        &namespace.stored(source)?.keys.0,
+    );
+    let is_copy = |named: &&Source| {
+        named.is_secret == source.is_secret
+            && (named.name.rsplit_once(".q-")).is_some_and(|(original, _)| original == source.name)
+    };
+    let differs = |copy: &Stored| {
+        let mut keys = copy.keys.0.keys().chain(present.keys());
+        keys.any(|key| usage.sees(key) && copy.keys.0.get(key) != present.get(key))
+    };
+    let copies =
+        (workload.pods.iter()).filter_map(|pod| namespace.stored(pod.sources().find(is_copy)?));
+    let outdated = copies.filter(|copy| differs(copy)).count();
+    (outdated > 0).then(|| Risk {
+        reason: "ChangedSinceStart",
+        source: source.to_string(),
+        guess: false,
+        message: format!("{outdated} of {} pods run on an earlier copy of {source}, which their successors will not get", workload.pods.len()),
     })
 }
 

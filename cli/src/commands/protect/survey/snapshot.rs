@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::risks::{Starts, Writes};
 use crate::{
     commands::protect::overlap,
+    installation::Operator,
     protection::{Stored, controller},
 };
 
@@ -27,7 +28,7 @@ pub struct Namespace {
     /// What its label asks for.
     pub label: Option<Level>,
     pub workloads: BTreeMap<(WorkloadKind, String), Workload>,
-    /// The sources that workloads name; `None` for one that was not listed.
+    /// The sources that workloads and their pods name; `None` for one that was not listed.
     pub sources: BTreeMap<Source, Option<(Stored, Writes)>>,
     pub shared_claims: BTreeSet<String>,
     /// The configs with `spec.workload`.
@@ -41,6 +42,8 @@ pub struct Snapshot {
     pub uncovered: BTreeMap<String, BTreeSet<String>>,
     /// The kinds that the user may not list.
     pub unread: BTreeSet<String>,
+    /// They are looked for only where a workload has been protected.
+    pub operators: Option<Vec<Operator>>,
 }
 
 fn text(value: &Value) -> &str {
@@ -49,6 +52,12 @@ fn text(value: &Value) -> &str {
 
 fn name(object: &Value) -> &str {
     text(&object["metadata"]["name"])
+}
+
+impl Namespace {
+    pub fn stored(&self, source: &Source) -> Option<&Stored> {
+        self.sources.get(source)?.as_ref().map(|(stored, _)| stored)
+    }
 }
 
 impl Snapshot {
@@ -140,8 +149,13 @@ impl Snapshot {
                 );
             }
         };
-        if let Some(workload) = self.around(pod).workloads.get_mut(&(kind, name.to_owned())) {
-            workload.pods.push(Starts::of(pod));
+        let namespace = self.around(pod);
+        if let Some(workload) = namespace.workloads.get_mut(&(kind, name.to_owned())) {
+            let starts = Starts::of(pod);
+            for source in starts.sources() {
+                namespace.sources.entry(source.clone()).or_default();
+            }
+            workload.pods.push(starts);
         }
     }
 

@@ -41,10 +41,7 @@ pub(super) fn of(survey: &Survey, style: Style, namespace: Option<&str>) -> Stri
     };
     let sections = [
         ("In the way:", obstacles(rows)),
-        (
-            "At risk today, because a restart would meet what these pods have never started on:",
-            risks(rows),
-        ),
+        ("At risk at their next restart:", risks(rows)),
         ("Summary:", summary(&survey.summary)),
     ];
     for (title, items) in sections.iter().filter(|(_, items)| !items.is_empty()) {
@@ -134,7 +131,7 @@ fn summary(summary: &Summary) -> Vec<String> {
             .then(|| format!(", or for their own settings where a * marks them ({requested})"));
         lines.extend([
             format!("A bad config would be taken back in {taken_back} of {all}{}. A bad release would be halted in {halted}.", after_outage.unwrap_or_default()),
-            format!("Something stands in the way in {with_obstacles}, and a risk was found in {at_risk}."),
+            format!("Workloads with something in the way: {with_obstacles}. Known to be at risk: {at_risk}. A removed key is found only if the pod template names it."),
             format!("The rows are for the annotation `quorate.io/protect: releases`{}. `kubectl quorate protect WORKLOAD` has the details of one.", own.unwrap_or_default()),
         ]);
     }
@@ -158,7 +155,7 @@ fn summary(summary: &Summary) -> Vec<String> {
 fn gap(kind: &str) -> Option<&'static str> {
     Some(match kind {
         "Secret" | "ConfigMap" => {
-            "their risks are unknown, and it is a guess that they would be covered"
+            "they were not checked for risks, and the rows assume that they can be protected"
         }
         "Pod" => "it is unknown which have started before a change",
         "PersistentVolumeClaim" => "ExclusiveVolume is a guess",
