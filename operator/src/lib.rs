@@ -4,8 +4,8 @@
 //!
 //! 1. [`observe`] reads the config's sources, its head and the reports of its pods.
 //! 2. The crate `quorate-resolve` merges the layers and renders the files.
-//! 3. [`decide`] chooses the next action.
-//! 4. [`apply`] writes it.
+//! 3. [`decide`] chooses the next action, and the plan for a protected workload.
+//! 4. [`apply`] writes the action, and [`protection`] carries out the plan.
 //! 5. [`status`] computes the config's status and events.
 //!
 //! A run depends only on the current state, not on past events, so it can be repeated at any time.

@@ -98,7 +98,7 @@ test("a halted release shows its difference and its log, also after the rollback
   await shows(page, new RegExp(`${canary} crashed`), fact("Why it failed"));
   await page.reload();
   await shows(page, evidence, ".file");
-  await shows(page, /Reverted the failed change .* Halted/, "[aria-label=History]");
+  await shows(page, /Rolled back the failed change .* Halted/, "[aria-label=History]");
 });
 
 test("a change of a ConfigMap bakes, and buttons take it back and try it again", async () => {

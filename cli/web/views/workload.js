@@ -34,7 +34,7 @@ const OUTCOMES = {
   Passed: "Passed",
   Untried: "Not tried",
   Promoted: "Let through",
-  Reverted: "Reverted the failed change",
+  Reverted: "Rolled back the failed change",
   Replaced: "Replaced during its trial",
   Halted: "Halted",
   TakenBack: "Taken back",
@@ -115,7 +115,7 @@ function Account({ account, awaitsCommand, revertedChange, warnings }) {
   const ofReturn = revertedChange && {
     "Failed change": html`<${Change} change=${revertedChange} />`,
     "Why it failed": revertedChange.cause && paragraph(revertedChange.cause),
-    Reverted: html`<${Origin} ...${change} />`,
+    "Rolled back": html`<${Origin} ...${change} />`,
   };
   const verdict = {
     ...(ofReturn ?? { Change: subjectOf(change) && html`<${Change} change=${change} />` }),

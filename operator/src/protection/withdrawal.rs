@@ -71,7 +71,7 @@ fn exposure(workload: &ObservedWorkload) -> Option<&'static str> {
     } else if are_pods_failing {
         "failing pods are no longer reported, because protection has ended"
     } else {
-        "the next pods get the change that was rejected or held, because protection has ended. Correct the ConfigMaps and Secrets"
+        "the next pods get the change that was taken back or held, because protection has ended. Correct the ConfigMaps and Secrets"
     })
 }
 

@@ -45,7 +45,8 @@ pub(super) fn of(
     let is_unattended_safe = reading.state == WorkloadState::Halted && !reading.old_pods_fail;
     let single = [
         is_unattended_safe.then(|| {
-            "the halt holds by itself, and an old pod that ends is replaced by an old one".into()
+            "the rollout stays halted, and a lost old pod is replaced by one of the old version"
+                .into()
         }),
         problems.map(|problems| reading::describe(facts, problems)),
         waiting.map(|(pod, waits)| format!("{} cannot start: {}", pod.name, waits.reason)),
