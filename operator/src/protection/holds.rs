@@ -139,7 +139,7 @@ impl Holder<'_> {
             return Ok(Held::default());
         }
         if self.occasion() == Occasion::NewPodSpec {
-            let waits = restored::is_awaited(self);
+            let waits = restored::is_awaited(self) || self.pace().awaits_release();
             let held = lacking.into_keys().filter(|_| waits);
             return Ok(Held {
                 holds: held.map(|source| (source, Hold::FirstPods)).collect(),

@@ -42,7 +42,7 @@ impl LackingSource {
     pub(super) fn reason(&self) -> Option<String> {
         let reason = match self.hold.as_ref()? {
             Hold::Rejected => "it was taken back",
-            Hold::FirstPods => "the restored pods have yet to become ready",
+            Hold::FirstPods => "the present pods must first show that they work",
             Hold::Unfit | Hold::Reported => "it is held",
             Hold::PendingRelease => "its release has yet to reach the workload",
             Hold::FailedRelease => "its release has failed",

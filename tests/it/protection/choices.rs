@@ -150,7 +150,7 @@ async fn a_restored_pod_gives_a_config_without_history_its_last_good_content() {
     env.until("statefulset-web", "the wait for the pod", |config| {
         config["status"]
             .to_string()
-            .contains("the restored pods have yet")
+            .contains("must first show that they work")
     })
     .await;
     let restored = env.get("pod", "web-0");

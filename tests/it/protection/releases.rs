@@ -56,6 +56,36 @@ fn rollout_status(env: &TestEnv<'_>) -> Result<String, String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_bad_change_just_after_a_good_release_is_taken_back() {
+    let fixture = fixture().await;
+    let env = with_sources(&fixture.cluster);
+    let first = running_as(&env, &kind_with_image("StatefulSet", "good")).await;
+    let mut next = kind_with_image("StatefulSet", "next");
+    next["metadata"]["annotations"]["quorate.io/bake-time"] = json!("10m");
+    env.apply(&next.to_string());
+    let released = new_pod(&env, "web", &[&first]).await;
+    report(&env, &released, true);
+    env.until("statefulset-web", "the bake time", |config| {
+        config["status"]["account"]["bake"]["endsAt"].is_string()
+    })
+    .await;
+
+    set_mode(&env, "typo");
+    env.until("statefulset-web", "the change to wait", |config| {
+        let waiting = condition(config, "SourcesPublished")["message"].to_string();
+        waiting.contains("must first show that they work")
+    })
+    .await;
+    env.apply(&kind_with_image("StatefulSet", "next").to_string());
+    let canary = new_pod(&env, "web", &[&first, &released]).await;
+    assert_eq!(reads(&env, &canary).1, "typo");
+    report(&env, &canary, false);
+    let restored = new_pod(&env, "web", &[&first, &released, &canary]).await;
+    assert_eq!(reads(&env, &restored).1, "good");
+    assert_eq!(restored["spec"]["containers"][0]["image"], "next");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_bad_image_is_halted_and_its_verdict_ends_with_its_template() {
     let fixture = fixture().await;
     let env = with_sources(&fixture.cluster);

@@ -37,7 +37,8 @@ pub enum Hold {
     RejectedBy(WorkloadRef),
     /// It keeps changing, so the present trial ends first.
     Restless,
-    /// The config has no history, and its pods have yet to show that their content works.
+    /// No content is known to work with the pod spec, as after a restore or a release, and its
+    /// first pods are about to show that theirs does.
     FirstPods,
     /// The status lists it as waiting. Admission runs in every replica, and knows no more than
     /// that.

@@ -238,6 +238,24 @@ impl Pace<'_> {
         times.collect::<Option<Vec<_>>>()?.into_iter().max()
     }
 
+    /// Whether a release that goes well must pass its bake time before the next change. That change
+    /// could otherwise not be taken back, since no content is known to work with a new pod spec. A
+    /// workload that can be halted keeps its old pods instead.
+    #[must_use]
+    pub fn awaits_release(&self) -> bool {
+        let (head, inputs) = (self.head, self.inputs);
+        // A later release brings its own content, which must not wait.
+        let has_published_content =
+            self.workload.current().and_then(|version| version.hash()) == Some(&head.hash);
+        let new = pods::started(head, inputs);
+        !head.rollout_state.proven.is_empty()
+            && has_published_content
+            && !halt::is_possible(head, inputs)
+            && self.outcome() == Outcome::Baking
+            && new.iter().any(|new| new.pod.ready)
+            && new.iter().all(|new| self.goes_well(new.pod))
+    }
+
     /// Whether the first settle time after a pause still runs. What is written during it is one
     /// change, such as a login and its password.
     fn is_settling(&self, log: &Log) -> bool {

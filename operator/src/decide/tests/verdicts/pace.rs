@@ -137,6 +137,32 @@ fn a_trial_that_goes_well_ends_before_a_restless_source_begins_the_next() {
 }
 
 #[test]
+fn a_release_that_cannot_be_halted_passes_before_the_next_change() {
+    let release = |succession, pods: &[_]| {
+        let shop = Shop::new(succession, 1).by_a_tool();
+        shop.release("image-b").with(pods)
+    };
+    let well = || release(Recreate, &[("new", Serving(5))]);
+    let (mut with_own_content, mut first) = (well(), well());
+    with_own_content.workload.versions[1].content = None;
+    first.head.rollout_state.proven.clear();
+    #[rustfmt::skip]
+    let cases = [
+        ("its pod is ready", well(), true),
+        ("it has passed", well().observed_for(1), false),
+        ("the change may be its second half", release(Recreate, &[("new", Starting(1))]), false),
+        ("the change may be the fix", release(Recreate, &[("new", Serving(5)), ("new", FailedStarts(1))]), false),
+        ("old pods stay", release(Surge, &[OLD, ("new", Serving(5))]), false),
+        ("the next release has other content", with_own_content, false),
+        ("protection has just begun", first, false),
+    ];
+    for (case, shop, expected) in cases {
+        let waits = with_pace(&shop, |pace| pace.awaits_release());
+        assert_eq!(waits, expected, "{case}");
+    }
+}
+
+#[test]
 fn a_fifth_change_of_two_sources_stays_whole() {
     for (pause, is_held) in [(60, false), (6, true), (1, true)] {
         let mut shop = Shop::new(Surge, 1).with(&[OLD]).after(-99);
