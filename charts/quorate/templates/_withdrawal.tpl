@@ -37,6 +37,7 @@ the operator's Service says whether protection is on, or names the last such Job
     {{ $kind }} {{ $workload.metadata.namespace }}/{{ $workload.metadata.name }}:
 {{- if and $hasFailed (eq $kind "Deployment") $workload.spec.minReadySeconds }} its halted release now goes on.
 {{- else if eq .reason "PodsFailing" }} its pods were failing.
+{{- else if $hasFailed }} its next pods get the release that has failed.
 {{- else }} its next pods get the change that Quorate had taken back or held.
 {{- end }}
 {{- end }}

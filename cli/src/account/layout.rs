@@ -130,6 +130,26 @@ pub fn cut(line: &str, columns: usize) -> String {
         .collect()
 }
 
+/// Shortens two values so that their first difference stays in view.
+pub fn cut_pair([old, new]: [&str; 2], columns: usize) -> [String; 2] {
+    let pairs = old.chars().zip(new.chars());
+    let common = pairs.take_while(|(old, new)| old == new).count();
+    let fits = |value: &str| value.chars().count() <= columns;
+    let skipped = if fits(old) && fits(new) {
+        0
+    } else {
+        common.saturating_sub(columns / 2)
+    };
+    [old, new].map(|value| {
+        let mark = (skipped > 0).then_some('…');
+        let rest: String = mark
+            .into_iter()
+            .chain(value.chars().skip(skipped))
+            .collect();
+        cut(&rest, columns)
+    })
+}
+
 /// Breaks a text at spaces, but not within the backticks of a command.
 pub fn wrap(text: &str, columns: usize) -> Vec<String> {
     let mut is_in_command = false;

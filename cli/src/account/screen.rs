@@ -9,7 +9,7 @@ use quorate_resolve::{failure::FailedContainer, workload::FieldChange};
 use super::{
     Protected,
     evidence::Evidence,
-    layout::{COLUMNS, Keep, Line, Part, cut, fit, wrap},
+    layout::{COLUMNS, Keep, Line, Part, cut_pair, fit, wrap},
     sentence,
 };
 use crate::{
@@ -125,12 +125,10 @@ impl Screen {
         }
         let limit = if style.wide { usize::MAX } else { MAX_VALUE };
         let with_values = |field: &FieldChange| match &field.values {
-            Some([old, new]) => format!(
-                "{}: {} -> {}",
-                field.field,
-                cut(old, limit),
-                cut(new, limit)
-            ),
+            Some([old, new]) => {
+                let [old, new] = cut_pair([old, new], limit);
+                format!("{}: {old} -> {new}", field.field)
+            }
             None => field.name.clone(),
         };
         let mut lines: Vec<String> = self.evidence.fields.iter().map(with_values).collect();
@@ -194,7 +192,7 @@ fn trial(style: Style, account: &Account, now: Timestamp) -> Vec<String> {
         }
         .bar(done, 0, all);
         format!(
-            "{bar}a new pod must stay well for {}s before the others get the change",
+            "{bar}the change passes if a new pod stays well for {}s",
             bake.seconds
         )
     });

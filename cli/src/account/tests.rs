@@ -309,3 +309,21 @@ fn an_undo_that_cannot_help_names_what_can() {
         "{halt}"
     );
 }
+
+#[test]
+fn long_values_show_where_they_differ() {
+    for (values, expected) in [
+        (["ok", "leak"], ["ok", "leak"]),
+        (["level=info", "level=warn"], ["level=info", "level=warn"]),
+        (
+            ["a --port=8080", "b --port=8080"],
+            ["a --port=…", "b --port=…"],
+        ),
+        (
+            ["äpp --port=80 -v", "äpp --port=81 -v"],
+            ["…ort=80 -v", "…ort=81 -v"],
+        ),
+    ] {
+        assert_eq!(super::layout::cut_pair(values, 10), expected);
+    }
+}

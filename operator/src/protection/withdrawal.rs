@@ -70,6 +70,8 @@ fn exposure(workload: &ObservedWorkload) -> Option<&'static str> {
         "the halted release now goes on, because protection has ended. Correct it, or roll it back"
     } else if are_pods_failing {
         "failing pods are no longer reported, because protection has ended"
+    } else if verdict.failed_template.is_some() {
+        "the next pods get the release that has failed, because protection has ended. Correct it, or roll it back"
     } else {
         "the next pods get the change that was taken back or held, because protection has ended. Correct the ConfigMaps and Secrets"
     })

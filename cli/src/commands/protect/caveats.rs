@@ -117,7 +117,7 @@ fn first_batch(kind: WorkloadKind, workload: &Value) -> Option<Caveat> {
     } else if kind == WorkloadKind::Deployment {
         let seconds = workload["spec"]["minReadySeconds"].as_u64().unwrap_or(0);
         let message = format!(
-            "{}, so the first new pods get {seconds} s as a canary, and not the bake time, and a failing release is not halted: apply the manifest without that field, or with a higher value",
+            "{}, so the first new pods get {seconds} s as a canary, and not the bake time, and a failing release is not halted: remove that field from the manifest, or if you cannot, set it to 60 so that the rollout at least waits",
             owner_of_min_ready(workload)?
         );
         caveat("NoCanaryWait", message)

@@ -138,7 +138,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &ProtectArgs) -> 
     let argument = protection::argument(workload);
     if !coverage.requested {
         note(&format!(
-            "nothing was changed: give {argument} the annotation {PROTECT}: \"true\" in your manifests, or add --apply"
+            "nothing was changed: give {argument} the annotation {PROTECT}: \"true\" in your manifests, or add --apply. With the value {PROTECT_RELEASES}, new images are tried too"
         ));
     } else if coverage.changed && !printer.dry_run {
         note(&format!(

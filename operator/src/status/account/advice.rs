@@ -28,7 +28,14 @@ pub(super) fn next_step(
         names => names,
     };
     let is_release = is_release(facts, change);
-    let way_back = || way_back(facts, change);
+    let way_back = || {
+        let way_back = way_back(facts, change);
+        if may_helm_wait(facts) {
+            format!("stop any running upgrade and {way_back}")
+        } else {
+            way_back
+        }
+    };
     let describe = |object: &str| format!("`kubectl describe {object}`");
     let or_recreate = if may_have_met_a_lock(facts, reading) {
         format!(
@@ -88,6 +95,13 @@ format!("run `kubectl quorate status {other} -n {namespace}`, and follow its nex
             names::STAMP_ASIDE
         ),
     })
+}
+
+/// Whether a Helm upgrade may still be waiting for the pods. A rollback beside it makes them ready,
+/// so that upgrade would report success for a release that does not run.
+fn may_helm_wait(facts: &Facts<'_>) -> bool {
+    let write = facts.workload.template_write.as_ref();
+    facts.is_baking() && write.is_some_and(|write| write.tool == Tool::Helm)
 }
 
 /// Whether the new pod has failed beside a Deployment's only pod. Nothing shows that two of its

@@ -134,7 +134,7 @@ impl Reading {
             (_, ApplyOutcome::Blocked(BlockReason::Kept(kept))) => of_kept(facts, kept),
             (_, ApplyOutcome::Blocked(BlockReason::NoGoodRevision(failure))) => {
                 Self::new(State::Failing, About::Current)
-                    .because(format!("{failure}, and no earlier version has worked"))
+                    .because(format!("{failure}, and there are no earlier ConfigMaps and Secrets to go back to"))
                     .advising(Advice::Correct)
             }
             (Reason::RolledBack, _) if let Some(rollback) = rollback => taken_back(facts, rollback),

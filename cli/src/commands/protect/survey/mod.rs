@@ -26,7 +26,7 @@ use self::{
 };
 use super::{
     caveats::{self, Caveat, caveat},
-    forecast::{Forecast, Outcome, Subject},
+    forecast::{FirstBatch, Forecast, Outcome, Subject},
     ignored_settings, overlap,
     time_limit::AddedTime,
 };
@@ -38,12 +38,11 @@ use crate::{
 };
 
 /// The warnings that hold for most workloads, or that another part of a row shows.
-const NO_OBSTACLES: [&str; 7] = [
+const NO_OBSTACLES: [&str; 6] = [
     "ReplacesPods",
     "NoReloads",
     overlap::SINGLE_POD,
     "NoSources",
-    "NoReadinessProbe",
     "PortProbe",
     "SourceMissing",
 ];
@@ -209,10 +208,13 @@ impl Place<'_> {
                 format!("{source} is not protected, because {live}"),
             )
         }));
-        all.retain(|caveat| {
-            let holds_for_its_kind =
-                caveat.reason == "NoCanaryWait" && kind != WorkloadKind::Deployment;
-            !holds_for_its_kind && !NO_OBSTACLES.contains(&caveat.reason)
+        // Without a wait or a probe, nothing keeps a change from all pods for longer than a start.
+        let batch = FirstBatch::of(kind, object);
+        let needs_probe = !batch.waits && batch.ended < batch.pods;
+        all.retain(|caveat| match caveat.reason {
+            "NoCanaryWait" => kind == WorkloadKind::Deployment,
+            "NoReadinessProbe" => needs_probe,
+            reason => !NO_OBSTACLES.contains(&reason),
         });
         all
     }

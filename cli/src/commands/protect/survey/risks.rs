@@ -169,7 +169,7 @@ pub fn untried(
         age(at, now)
     );
     if !usage.is_read_once {
-        message += ", but may have reloaded its files";
+        message += ", though they may have reloaded its files";
     }
     if let Some(doubt) = doubt {
         message += &format!(" (a guess: {doubt})");

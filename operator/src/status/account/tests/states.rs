@@ -143,7 +143,8 @@ fn a_message_has_at_most_two_sentences_in_the_owners_words() {
     assert_eq!(
         Story::halted().told.unwrap().message,
         "the release of variable MODE is halted, and the old pods keep serving: web-3 crashed \
-         (container app, exit code 1). Correct the release, or run `helm rollback web -n shop`."
+         (container app, exit code 1). Correct the release, or stop any running upgrade and run \
+         `helm rollback web -n shop`."
     );
 }
 
