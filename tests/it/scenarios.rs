@@ -57,13 +57,13 @@ fn mode(path: &Path) -> u32 {
 }
 
 #[test]
-fn the_readme_shows_a_tested_example() {
-    let readme = fs::read_to_string(root().join("README.md")).unwrap();
-    let (_, shown) = readme.split_once("```yaml\n").unwrap();
+fn the_tutorial_shows_a_tested_example() {
+    let page = fs::read_to_string(root().join("docs/get-started.md")).unwrap();
+    let (_, shown) = page.split_once("```yaml\n").unwrap();
     let (shown, _) = shown.split_once("```").unwrap();
     assert!(
         example("hello.yaml").contains(shown),
-        "README.md differs from hello.yaml"
+        "the tutorial differs from hello.yaml"
     );
 }
 

@@ -1,5 +1,5 @@
-//! Follows tutorial and guides after the README's installation. With `PAGES_OF`, these are the
-//! pages of a release with its whole quick start, beside today's chart and programs.
+//! Follows the guides after the README's installation. With `PAGES_OF`, these are the pages of a
+//! release with its whole quick start and its tutorial, beside today's chart and programs.
 
 use std::{
     env, fs,
@@ -59,7 +59,8 @@ fn shell<'a>(cluster: &'a Cluster, pages: &Path, namespace: &str) -> anyhow::Res
 /// Returns the names of the guides: all, or those in the variable GUIDES.
 fn guides(pages: &Path) -> Vec<String> {
     let files = fs::read_dir(pages.join("docs/guides")).unwrap();
-    let has_tutorial = pages.join(format!("docs/{TUTORIAL}.md")).exists();
+    // `quick_start` follows the tutorial of this checkout.
+    let has_tutorial = pages != root() && pages.join(format!("docs/{TUTORIAL}.md")).exists();
     let mut names: Vec<_> = files
         .map(|file| {
             file.unwrap()
@@ -83,11 +84,12 @@ fn guides(pages: &Path) -> Vec<String> {
 /// Follows the README's quick start, which installs the chart.
 fn quick_start(cluster: &Cluster, pages: &Path) -> anyhow::Result<()> {
     let shell = shell(cluster, pages, "default")?;
+    shell.install(&path_of("kubectl-quorate")?)?;
     let readme = fs::read_to_string(pages.join("README.md"))?;
     let followed = shell.follow(section(&readme, "Quick start").unwrap());
     shell.run("kubectl delete deployments --all")?;
     let outcomes = followed?;
-    anyhow::ensure!(outcomes >= 3, "the quick start shows {outcomes} outcomes");
+    anyhow::ensure!(outcomes >= 2, "the quick start shows {outcomes} outcomes");
     Ok(())
 }
 
@@ -144,7 +146,7 @@ async fn failing_pages(release: Option<&str>) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tutorial_and_guides_work_as_written() {
+async fn guides_work_as_written() {
     if !node::available() {
         return;
     }

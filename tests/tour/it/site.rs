@@ -27,24 +27,28 @@ pub async fn empty() -> Cluster {
     cluster
 }
 
+pub fn page(path: &str) -> String {
+    fs::read_to_string(root().join(path)).unwrap()
+}
+
 /// The parts of the README's quick start.
 pub struct QuickStart {
     installation: String,
-    pub protection: String,
-    pub files: String,
+    pub bad_change: String,
+    pub bad_release: String,
 }
 
 impl QuickStart {
     pub fn read() -> Self {
-        let readme = fs::read_to_string(root().join("README.md")).unwrap();
+        let readme = page("README.md");
         let parts = section(&readme, "Quick start").unwrap().split("\n### ");
         let parts: Vec<_> = parts.map(str::to_owned).collect();
-        let [installation, protection, files] =
-            parts.try_into().expect("each part needs a test of its own");
+        let [installation, bad_change, bad_release] =
+            parts.try_into().expect("each part needs a test");
         Self {
             installation,
-            protection,
-            files,
+            bad_change,
+            bad_release,
         }
     }
 }
