@@ -147,7 +147,7 @@ fn a_release_that_cannot_be_halted_passes_before_the_next_change() {
     with_own_content.workload.versions[1].content = None;
     first.head.rollout_state.proven.clear();
     #[rustfmt::skip]
-    let cases = [
+    let cases = vec![
         ("its pod is ready", well(), true),
         ("it has passed", well().observed_for(1), false),
         ("the change may be its second half", release(Recreate, &[("new", Starting(1))]), false),
