@@ -8,7 +8,7 @@ FROM ${BUILDER} AS build
 ARG PROFILE=release
 WORKDIR /source
 COPY . .
-RUN CARGO_INCREMENTAL=0 release/static.sh && cp -r target/images/programs /programs
+RUN CARGO_INCREMENTAL=0 hack/release/static.sh && cp -r target/images/programs /programs
 
 FROM scratch AS operator
 ARG VERSION=unknown

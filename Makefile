@@ -58,9 +58,9 @@ UNTESTED := --exclude quorate-demo --exclude quorate-bench
 # measures adds no feature to their libraries, so these are compiled once: hack/package.sh checks it.
 BUILD_MEASURED := $(CARGO) build --release --bin bench \
   -p quorate-operator -p quorate-sidecar -p quorate-cli -p quorate-bench && \
-  PROFILE=release release/static.sh quorate-operator quorate-sidecar kubectl-quorate >/dev/null
+  PROFILE=release hack/release/static.sh quorate-operator quorate-sidecar kubectl-quorate >/dev/null
 # With PERF=1, a profile says what the processors did during the samples.
-BENCH := ulimit -Sn hard; BESIDE=$(BESIDE) $(if $(PERF),bench/profiler.py) target/release/bench
+BENCH := ulimit -Sn hard; BESIDE=$(BESIDE) $(if $(PERF),tests/bench/profiler.py) target/release/bench
 
 .PHONY: help tools restored demo demo-stop test test-pure test-cluster test-node readers images bench \
   bench-resolve scale soak repeat chart-check manifest crds cluster lint docs book deny \
@@ -96,7 +96,7 @@ build-quick: tools restored-quick
 	@$(PREBUILT) $(TOGETHER) \
 	  '$(CARGO) build --profile $(QUICK_PROFILE) $(patsubst %,-p quorate-%,$(SHIPPED) tour demo suite) --bins --tests --message-format=json-render-diagnostics >$(QUICK_MESSAGES)' \
 	  '$(KUBE) && if tests/cluster/node.sh check >/dev/null; then $(HELM_PROGRAM) && $(NODE); fi'
-	@[ "$$(id -u)" != 0 ] || PROFILE=$(QUICK_PROFILE) release/static.sh >/dev/null
+	@[ "$$(id -u)" != 0 ] || PROFILE=$(QUICK_PROFILE) hack/release/static.sh >/dev/null
 	@hack/cache.sh save-rust $(QUICK) || echo "The libraries of Rust are not saved for other clones" >&2
 
 test-quick: build-quick
@@ -106,7 +106,7 @@ test-quick: build-quick
 # linked last, since tests run those that they replace.
 build-test: tools restored
 	@$(TOGETHER) '$(CARGO) build --workspace $(UNTESTED) --bins --tests --examples $(NOTED)' '$(KUBE) && $(HELM_PROGRAM) && $(NODE) && $(GO_CLIENTS)' '$(FOR_FEW)'
-	@[ "$$(id -u)" != 0 ] || release/static.sh >/dev/null
+	@[ "$$(id -u)" != 0 ] || hack/release/static.sh >/dev/null
 	@hack/cache.sh save-rust || echo "The libraries of Rust are not saved for other clones" >&2
 	@hack/skew.sh >/dev/null || true # after the libraries are saved; its test reports a failure
 
@@ -181,12 +181,12 @@ images: tools restored ## builds the images of operator and sidecar as OCI archi
 
 .PHONY: release-dry-run
 release-dry-run: tools restored ## builds a release in target/dist/files, and installs it on a real node; as root; PROFILE=dev is faster
-	@PROFILE=$(PROFILE) release/dry-run.sh
+	@PROFILE=$(PROFILE) hack/release/dry-run.sh
 
 bench: tools restored $(if $(PART)$(RIVALS),,bench-resolve) ## measures latency, memory and rollouts, with tables and target/bench/results.json; PART= selects one: headline (the README's figures), idle, propagation, memory, sidecar-memory, rollout, scale, pods, pod-start or protection (as root), or handover; RIVALS=1 measures other systems beside Quorate instead; BESIDE=FOLDER also measures the programs of another build; PERF=1 adds a profile
 	@$(TOGETHER) '$(KUBE) && $(NODE)' '$(BUILD_MEASURED)'
 	@$(BENCH) $(if $(RIVALS),rivals,$(PART))
-	@bench/figures.py report
+	@tests/bench/figures.py report
 
 .PHONY: bench-page
 bench-page: tools restored ## measures all tables of docs/benchmarks.md in one run, and fills them; as root, on an idle machine
@@ -198,7 +198,7 @@ bench-page: tools restored ## measures all tables of docs/benchmarks.md in one r
 	@$(BENCH) sidecar-memory
 	@export REST=0; $(BENCH) scale-sidecars
 	@export SIZES=1000,10000 SAMPLES=20 PODS=0 REST=0; $(BENCH) scale-configs
-	@bench/figures.py publish
+	@tests/bench/figures.py publish
 
 scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs, with pictures in target/bench; PART= selects one: sidecars, configs, hot or one-namespace; SIZES=100,1000, SAMPLES=, REST=0 and PODS=0 shorten it; PERF=1 adds a profile
 	@$(TOGETHER) '$(KUBE)' '$(BUILD_MEASURED)'
@@ -284,7 +284,7 @@ lint: lint-scripts ## checks formatting, the width of texts, clippy, and the oth
 .PHONY: check-docs
 check-docs:
 	hack/docs.py links
-	bench/figures.py check
+	tests/bench/figures.py check
 
 docs: check-docs ## checks links, and builds the documentation of the crates in target/doc without warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --keep-going

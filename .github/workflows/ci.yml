@@ -31,7 +31,7 @@ jobs:
     steps:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       with: {persist-credentials: false}
-    - run: PROFILE=dev release/build.sh plugin out quorate/quorate-sidecar
+    - run: PROFILE=dev hack/release/build.sh plugin out quorate/quorate-sidecar
       shell: bash
   package:
     runs-on: ubuntu-24.04

@@ -34,8 +34,8 @@ jobs:
     steps:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       with: {persist-credentials: false}
-    - run: release/release.sh check "${GITHUB_REF_NAME#v}"
-    - run: release/release.sh settings "$REGISTRY" "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+    - run: hack/release/release.sh check "${GITHUB_REF_NAME#v}"
+    - run: hack/release/release.sh settings "$REGISTRY" "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
     # Fails too if the database of advisories cannot be fetched.
     - run: make deny advisories
     - run: |
@@ -44,7 +44,7 @@ jobs:
         cargo cyclonedx --format json --target all
         mkdir sbom
         cp {operator,sidecar,cli}/*.cdx.json sbom
-        release/notices.py >sbom/NOTICES.txt
+        hack/release/notices.py >sbom/NOTICES.txt
     - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
       with: {name: out-sbom, path: sbom}
   images:
@@ -56,7 +56,7 @@ jobs:
     steps:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       with: {persist-credentials: false}
-    - run: release/build.sh images part
+    - run: hack/release/build.sh images part
     - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
       with: {name: "part-${{ matrix.runner }}", path: part}
   index:
@@ -73,9 +73,9 @@ jobs:
       with: {pattern: "part-*", path: parts}
     - id: index
       run: |
-        release/release.sh index parts out
+        hack/release/release.sh index parts out
         for name in operator sidecar; do
-          image=$(release/release.sh image out "$REGISTRY" $name)
+          image=$(hack/release/release.sh image out "$REGISTRY" $name)
           echo "$name=${image#*@}" >>"$GITHUB_OUTPUT"
         done
     - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
@@ -89,7 +89,7 @@ jobs:
     steps:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       with: {persist-credentials: false}
-    - run: release/build.sh plugin out "$REGISTRY/quorate/quorate-sidecar@$SIDECAR"
+    - run: hack/release/build.sh plugin out "$REGISTRY/quorate/quorate-sidecar@$SIDECAR"
       env: {SIDECAR: "${{ needs.index.outputs.sidecar }}"}
     - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
       with: {name: "out-plugin-${{ matrix.runner }}", path: out}
@@ -111,9 +111,9 @@ jobs:
         SIDECAR: "${{ needs.index.outputs.sidecar }}"
       run: |
         # A job that built a plugin could have uploaded other images under the same names.
-        release/release.sh image out "$REGISTRY" operator | grep -F "@$OPERATOR"
-        release/release.sh image out "$REGISTRY" sidecar | grep -F "@$SIDECAR"
-        release/release.sh package out "$REGISTRY"
+        hack/release/release.sh image out "$REGISTRY" operator | grep -F "@$OPERATOR"
+        hack/release/release.sh image out "$REGISTRY" sidecar | grep -F "@$SIDECAR"
+        hack/release/release.sh package out "$REGISTRY"
         cosign sign-blob --yes --bundle out/SHA256SUMS.bundle out/SHA256SUMS
     - uses: actions/attest-build-provenance@e8998f949152b193b063cb0ec769d69d929409be # v2.4.0
       with: {subject-checksums: out/SHA256SUMS}
@@ -124,10 +124,10 @@ jobs:
       run: |
         trap 'docker logout "${REGISTRY%%/*}"' EXIT
         docker login "${REGISTRY%%/*}" -u "$LOGIN" --password-stdin <<<"$TOKEN"
-        release/release.sh push out "$REGISTRY" 2>&1 | tee pushed
+        hack/release/release.sh push out "$REGISTRY" 2>&1 | tee pushed
         cosign sign --yes "$REGISTRY/charts/quorate@$(sed -n 's/^Digest: //p' pushed)"
         for name in operator sidecar; do
-          image=$(release/release.sh image out "$REGISTRY" $name)
+          image=$(hack/release/release.sh image out "$REGISTRY" $name)
           cosign sign --yes --recursive "$image"
           cosign attest --yes --type cyclonedx --predicate "out/quorate-$name.cdx.json" "$image"
         done

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use quorate_cli::{compat, exit::Exit, options::usage_exit, printer::note, resolver, run};
 
-/// How the program is linked. Cargo links it again when this changes: release/static.sh.
+/// How the program is linked. Cargo links it again when this changes: hack/release/static.sh.
 const _: Option<&str> = option_env!("QUORATE_LINK");
 
 fn main() -> ExitCode {

@@ -8,7 +8,7 @@ use quorate_operator::{Settings, compat, options::Options, protection};
 use quorate_telemetry::start_log;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// How the program is linked. Cargo links it again when this changes: release/static.sh.
+/// How the program is linked. Cargo links it again when this changes: hack/release/static.sh.
 const _: Option<&str> = option_env!("QUORATE_LINK");
 
 fn main() -> anyhow::Result<()> {

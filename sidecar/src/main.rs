@@ -1,6 +1,6 @@
 //! The program `quorate-sidecar`.
 
-/// How the program is linked. Cargo links it again when these change: release/static.sh.
+/// How the program is linked. Cargo links it again when these change: hack/release/static.sh.
 const _: Option<&str> = option_env!("QUORATE_LINK");
 const _: &str = include_str!("../cold-code.ld");
 

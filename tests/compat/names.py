@@ -13,7 +13,7 @@ WORD = r'"([A-Z][a-z]\w+)"'
 # The subject, the files, and the parts of their code in which each such word belongs to it.
 CONDITIONS = (
     ("DistributedConfig reason", "operator/src/reason.rs", r"=> .*"),
-    ("DistributedConfig reason", "resolve/src/problem.rs", r"(?s)fn reason\(.*?\n    \}"),
+    ("DistributedConfig reason", "libs/resolve/src/problem.rs", r"(?s)fn reason\(.*?\n    \}"),
     (
         "DistributedConfig condition",
         "operator/src/status/**/*.rs",

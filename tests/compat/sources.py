@@ -10,13 +10,13 @@ from facts import Facts
 
 CRATES = (
     "cli",
-    "coordination",
     "crds",
-    "injection",
-    "local_api",
+    "libs/coordination",
+    "libs/injection",
+    "libs/local_api",
+    "libs/telemetry",
     "operator",
     "sidecar",
-    "telemetry",
 )
 
 
@@ -31,7 +31,7 @@ def of_checkout(root: Path) -> Facts:
     for crate in CRATES:
         for file in root.glob(f"{crate}/src/**/*.rs"):
             code = shipped(file.read_text())
-            facts |= annotations(code) | metrics(crate, code)
+            facts |= annotations(code) | metrics(Path(crate).name, code)
             if crate == "cli" and "dashboard" not in file.relative_to(root).parts:
                 facts |= keys(code)
     return facts

@@ -85,7 +85,7 @@ class Controls(unittest.TestCase):
             ("operator/src", "clusters/health.rs", '"Degraded"', '"Bad"', "condition Degraded"),
             ("operator/src", "status/mod.rs", '"Stalled"', '"Stuck"', "condition Stalled: is"),
             ("operator/src", "status/health.rs", '"PodsHealthy"', '"Ok"', "PodsHealthy: is gone"),
-            ("resolve/src", "problem.rs", '"TooLarge"', '"TooBig"', "reason TooLarge: is gone"),
+            ("libs/resolve/src", "problem.rs", '"TooLarge"', '"Big"', "reason TooLarge: is gone"),
         ]:
             self.check_copy(lambda _: names.conditions(self.folder), folder, name, case)
 
@@ -178,7 +178,7 @@ class Controls(unittest.TestCase):
             (values, '"extraArgs"', '"args"', "value extraArgs: is gone"),
             ("crds/quorate.io_distributedqueues.yaml", "keepDead:", "x:", "spec keepDead: is gone"),
             ("crds/src/names.rs", '"quorate.io/paused"', '"x"', "quorate.io/paused: is gone"),
-            ("injection/src/parameters.rs", '"cpu-limit"', '"x"', "quorate.io/cpu-limit: is gone"),
+            ("libs/injection/src/parameters.rs", '"cpu-limit"', '"x"', "io/cpu-limit: is gone"),
             ("sidecar/src/metrics.rs", '"locks_lost"', '"x"', "sidecar locks_lost: is gone"),
             ("cli/src/commands/history.rs", "changed_by", "x", "key changedBy: is gone"),
         ]:

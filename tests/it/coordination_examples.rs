@@ -14,7 +14,7 @@ use rustix::process::Signal;
 
 /// Returns the commands in the header of an example. An indented line continues the one before it.
 fn commands(example: &str) -> Vec<String> {
-    let source = root().join(format!("coordination/examples/{example}.rs"));
+    let source = root().join(format!("libs/coordination/examples/{example}.rs"));
     let mut commands: Vec<String> = Vec::new();
     for line in fs::read_to_string(source).unwrap().lines() {
         match (line.strip_prefix("//!     "), commands.last_mut()) {

@@ -37,7 +37,8 @@ policies.nudge.enabled: {to: policies.volumeRefresh.enabled, default: true}
 {{- end }}
 
 {{/* The CEL for an annotation of a pod without its prefix, from `name` and `text`. Beside its
-     successor, a deprecated one stays, and is rejected. injection/src/compat.rs does the same. */}}
+     successor, a deprecated one stays, and is rejected.
+     libs/injection/src/compat.rs does the same. */}}
 {{- define "quorate.compat.annotation" -}}
 name == 'quorate.io/hook-seconds' && !('quorate.io/hook-timeout' in object.metadata.annotations) ? {'hook-timeout': string(text) + 's'} : {name.substring(11): string(text)}
 {{- end }}

@@ -62,7 +62,7 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ include "quorate.serviceAccoun
 
 {{/* Not empty for an image that a node would ask Docker Hub's account `quorate` for. That account is
      not the project's, and the operator can read Secrets. With a digest, the source does not matter.
-     injection/src/parameters.rs has the same rule. */}}
+     libs/injection/src/parameters.rs has the same rule. */}}
 {{- define "quorate.isUnpublished" -}}
 {{- $name := include "quorate.image" . }}
 {{- if and (regexMatch `^((index\.|registry-1\.)?docker\.io/)?quorate/` $name) (not (contains "@" $name)) }}true{{ end }}

@@ -1,5 +1,5 @@
 {{/* The companion, which runs checks and reload hooks in the application's image. In Rust, with the
-     reasons: injection/src/companion.rs. */}}
+     reasons: libs/injection/src/companion.rs. */}}
 {{- define "quorate.injection.companion" -}}
 # The container whose image the companion has, or none.
 - name: applications

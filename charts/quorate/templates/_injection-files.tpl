@@ -1,4 +1,4 @@
-{{/* Which containers get the files, and where. In Rust: injection/src/files.rs. */}}
+{{/* Which containers get the files, and where. In Rust: libs/injection/src/files.rs. */}}
 {{- define "quorate.injection.files" -}}
 - name: ownInitContainers
   expression: >-

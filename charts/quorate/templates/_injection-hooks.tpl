@@ -1,4 +1,4 @@
-{{/* Pre-publish checks and reload hooks. In Rust: injection/src/hooks.rs. */}}
+{{/* Pre-publish checks and reload hooks. In Rust: libs/injection/src/hooks.rs. */}}
 {{- define "quorate.injection.hooks" -}}
 {{- $thisPod := `(localhost|127[.][0-9.]+|\\[::1\\])(:|/|$)` -}}
 # The hooks of each annotation: patterns and action. Each line is a reload hook.

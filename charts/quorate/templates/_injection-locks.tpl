@@ -1,4 +1,4 @@
-{{/* Containers whose command runs under a lock. In Rust: injection/src/locks.rs. */}}
+{{/* Containers whose command runs under a lock. In Rust: libs/injection/src/locks.rs. */}}
 {{- define "quorate.injection.locks" -}}
 - name: lockProblems
   expression: >-

@@ -1,4 +1,4 @@
-{{/* Operating system, user and group. In Rust: injection/src/platform.rs. */}}
+{{/* Operating system, user and group. In Rust: libs/injection/src/platform.rs. */}}
 {{- define "quorate.injection.platform" -}}
 - name: isWindows
   expression: >-

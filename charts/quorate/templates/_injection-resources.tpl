@@ -1,4 +1,5 @@
-{{/* CPU and memory of the added containers. In Rust, with the reasons: injection/src/resources.rs. */}}
+{{/* CPU and memory of the added containers. In Rust, with the reasons:
+     libs/injection/src/resources.rs. */}}
 
 {{/* Whether a Guaranteed pod keeps its class. This is CEL of Kubernetes 1.31, and follows
      quorate.injection.limits and the variable `settings`. */}}

@@ -1,4 +1,5 @@
-{{/* ConfigMap and Secret volumes that a config replaces. In Rust: injection/src/volumes.rs. */}}
+{{/* ConfigMap and Secret volumes that a config replaces. In Rust:
+     libs/injection/src/volumes.rs. */}}
 {{- define "quorate.injection.volumes" -}}
 - name: replacingConfigs
   expression: variables.annotations.transformList(name, _, name.startsWith('volume.'), name.substring(7)).sort()

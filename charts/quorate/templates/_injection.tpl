@@ -1,5 +1,6 @@
-{{/* Shared by the mutation and the validation, so that both always agree. injection/src implements
-     the same in Rust, with the same messages. The pods in tests/injection go through both. */}}
+{{/* Shared by the mutation and the validation, so that both always agree. libs/injection/src
+     implements the same in Rust, with the same messages. The pods in tests/injection go
+     through both. */}}
 
 {{/* The CEL variables, which follow the variable `parameters`. */}}
 {{- define "quorate.injection.variables" -}}

@@ -5,7 +5,7 @@
 {{- $redirects := "['istio-init', 'linkerd-init']" }}
 {{- $vault := "['vault-agent-init', 'vault-agent']" }}
 # Fits the added containers among those of other injectors. In Rust, with the reasons:
-# injection/src/neighbours.rs.
+# libs/injection/src/neighbours.rs.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata:

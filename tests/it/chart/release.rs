@@ -9,7 +9,7 @@ use serde_json::Value;
 fn shell(folder: &Path, commands: &str) -> String {
     let output = Command::new("bash")
         .args(["-euo", "pipefail", "-c", commands])
-        .env("release", root().join("release/release.sh"))
+        .env("release", root().join("hack/release/release.sh"))
         .current_dir(folder)
         .output()
         .unwrap();
@@ -25,7 +25,7 @@ fn a_release_has_no_features_of_tests() {
         let tree = shell(root(), &tree);
         ["test-util", "simulation"].map(|part| tree.contains(part))
     };
-    let script = fs::read_to_string(root().join("release/static.sh")).unwrap();
+    let script = fs::read_to_string(root().join("hack/release/static.sh")).unwrap();
     let (_, rest) = script.split_once("\npackages=(").unwrap();
     let (shipped, _) = rest.split_once(')').unwrap();
     assert_eq!(test_features(shipped), [false; 2]);
@@ -36,8 +36,12 @@ fn a_release_has_no_features_of_tests() {
 fn a_release_names_its_images_by_digest() {
     tools::debian("skopeo").unwrap();
     tools::debian("jq").unwrap();
-    tools::script("release/release.sh", &["check", env!("CARGO_PKG_VERSION")]).unwrap();
-    tools::script("release/release.sh", &["check", "99.0.0"]).unwrap_err();
+    tools::script(
+        "hack/release/release.sh",
+        &["check", env!("CARGO_PKG_VERSION")],
+    )
+    .unwrap();
+    tools::script("hack/release/release.sh", &["check", "99.0.0"]).unwrap_err();
     let folder = tempfile::tempdir().unwrap();
     let run = |commands: &str| shell(folder.path(), commands);
     for name in ["operator", "sidecar"] {
@@ -88,7 +92,7 @@ fn a_release_names_its_images_by_digest() {
 #[test]
 fn a_release_stops_early_at_a_wrong_setting() {
     let settings =
-        |registry, home| tools::script("release/release.sh", &["settings", registry, home]);
+        |registry, home| tools::script("hack/release/release.sh", &["settings", registry, home]);
     let home = env!("CARGO_PKG_REPOSITORY");
     settings("example.com:5000/team", home).unwrap();
     for registry in [
@@ -113,8 +117,8 @@ fn raising_the_version_leaves_no_old_one() {
     run(&format!(
         "(cd '{}' && git ls-files -z | tar -c --null --ignore-failed-read -T -) | tar -x
         git init --quiet && git add .
-        release/version.py 98.7.6 && release/version.py next
-        release/release.sh check 98.8.0
+        hack/release/version.py 98.7.6 && hack/release/version.py next
+        hack/release/release.sh check 98.8.0
         cargo tree --locked --offline --workspace --depth 0",
         root().display()
     ));

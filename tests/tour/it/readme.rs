@@ -109,8 +109,8 @@ fn follow(cluster: &Cluster, pages: &Path, guide: &str) -> anyhow::Result<()> {
         shell.run(&format!(
             "clone='{}'
             mkdir -p parts/this && cp \"$clone\"/target/images/*.tar parts/this
-            \"$clone/release/release.sh\" index parts release
-            \"$clone/release/release.sh\" package release unreachable.invalid
+            \"$clone/hack/release/release.sh\" index parts release
+            \"$clone/hack/release/release.sh\" package release unreachable.invalid
             mv release/* .",
             root().display()
         ))?;

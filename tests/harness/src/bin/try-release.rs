@@ -31,7 +31,7 @@ async fn main() -> Result<()> {
     shell.use_registry()?;
     shell.run(&format!(
         "cp '{}'/* .
-        '{}/release/release.sh' push . $REGISTRY --plain-http
+        '{}/hack/release/release.sh' push . $REGISTRY --plain-http
         rm quorate-*.tar quorate-*.tgz
         helm pull oci://$REGISTRY/charts/quorate --version {} --plain-http",
         folder.display(),

@@ -25,7 +25,7 @@ const RELOADER: &str = r#"
 
 /// Starts Reloader in the node's network, because its port is fixed.
 pub fn start_reloader(cluster: &Cluster) -> Inside {
-    let folder = tools::built("bench/rivals/build.sh", &["reloader"]).unwrap();
+    let folder = tools::built("tests/bench/rivals/build.sh", &["reloader"]).unwrap();
     let arguments = [
         format!("KUBECONFIG={}", cluster.kubeconfig(0).display()),
         format!("{}/reloader", folder.display()),
