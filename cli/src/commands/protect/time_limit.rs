@@ -36,8 +36,8 @@ impl AddedTime {
         let own = span(&spec["rollout"]["bakeTime"]);
         let asked = own.or(Rollout::default().for_workload().bake_time);
         let wanted = bake::seconds(asked, own.is_some(), readiness_probes(workload).map(notice));
-        let wait = pacing::wait(workload)?;
-        let bake_seconds = wanted.min(wait.longest_trial().cast_unsigned());
+        let longest = pacing::wait(workload).map(|wait| wait.longest_trial().cast_unsigned());
+        let bake_seconds = wanted.min(longest.unwrap_or(wanted));
         let is_rolling = workload["spec"]["strategy"]["type"] != "Recreate";
         (kind == WorkloadKind::Deployment && is_rolling).then(|| Self {
             settle_time: span(&spec["restart"]["settleTime"]).unwrap_or(DEFAULT_SETTLE_TIME),
@@ -90,32 +90,12 @@ mod tests {
 
     use super::*;
 
-    /// A Deployment of whose spec a deploy tool has set `fields`.
-    fn deployment(fields: &Value, containers: &Value) -> Value {
-        json!({
-            "metadata": {"managedFields": [{"manager": "helm", "fieldsV1": {"f:spec": fields}}]},
-            "spec": {"template": {"spec": {"containers": containers}}},
-        })
-    }
-
-    #[test]
-    fn a_deployment_that_cannot_wait_needs_no_longer_timeout() {
-        let adds_time = |fields: Value| {
-            let workload = deployment(&fields, &json!([]));
-            AddedTime::of(WorkloadKind::Deployment, &workload, &Value::Null).is_some()
-        };
-        assert!(adds_time(json!({"f:selector": {}})));
-        assert!(!adds_time(
-            json!({"f:selector": {}, "f:minReadySeconds": {}})
-        ));
-    }
-
     #[test]
     fn a_long_bake_outlasts_helms_default() {
         let added = |probe: Value, spec: Value| {
             let containers =
                 json!([{"readinessProbe": probe, "livenessProbe": {"periodSeconds": 300}}]);
-            let workload = deployment(&json!({"f:selector": {}}), &containers);
+            let workload = json!({"spec": {"template": {"spec": {"containers": containers}}}});
             assert!(AddedTime::of(WorkloadKind::StatefulSet, &workload, &spec).is_none());
             let added = AddedTime::of(WorkloadKind::Deployment, &workload, &spec).unwrap();
             (added.total().seconds(), added.caveat().is_some())
