@@ -38,6 +38,7 @@ mod skew;
 mod span;
 mod status;
 mod step;
+pub mod undo;
 mod workload;
 mod yaml;
 

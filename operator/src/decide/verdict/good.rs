@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_crds::{Proof, ReplicaState, Rollout, RolloutState, Span, head::Head};
+use quorate_crds::{Proof, ReplicaState, Rollout, RolloutState, Span, head::Head, undo};
 
 use crate::{
     decide::{
@@ -117,20 +117,24 @@ pub fn has_way_back(head: &Head, log: &Log, inputs: &RolloutInputs) -> bool {
     restorable(head, log).is_some_and(|good| suits(good, head, log, inputs))
 }
 
-/// The newest earlier revision with other content, unless a rollback has replaced that content.
+/// The revision before the last change. Content that no pod has worked with is a part of that
+/// change.
 #[must_use]
 pub fn before_last_change(head: &Head, log: &Log) -> Option<i64> {
-    let was_taken_back = |hash: &String| {
-        let mut pairs = log.values().zip(log.values().skip(1));
-        pairs.any(|(entry, next)| {
-            entry.hash == *hash && next.hash != *hash && next.restored.is_some()
-        })
+    let kept = log.iter().map(|(number, entry)| undo::Revision {
+        number: *number,
+        hash: &entry.hash,
+        restored: entry.restored,
+    });
+    let published = undo::Revision {
+        number: head.revision,
+        hash: &head.hash,
+        restored: head.restored,
     };
-    let others = log
-        .range(..head.revision)
-        .filter(|(_, entry)| entry.hash != head.hash && !was_taken_back(&entry.hash));
-    let best = others.max_by_key(|(_, entry)| proofs::with_any_code(head, &entry.hash).is_some());
-    best.map(|(revision, _)| *revision)
+    let way = undo::way_back(published, &kept.collect::<Vec<_>>());
+    let has_worked =
+        |earlier: &&undo::Revision<'_>| proofs::with_any_code(head, earlier.hash).is_some();
+    Some(way.iter().find(has_worked).or(way.first())?.number)
 }
 
 /// Whether the present pod spec of a protected workload has worked with a revision.
