@@ -13,6 +13,7 @@ use crate::{
     paths,
     problem::{Location, Observer, Problem, ProblemKind, Problems},
     provenance::{Merged, Provenance},
+    public_values::StoredValues,
     sources::Sources,
     spellings,
     template::Templates,
@@ -109,8 +110,10 @@ pub fn resolve_observed(
         let masked = MaskedFiles::render(root, &merged.tree, &bundle);
         // Provenance only explains values, so a lack of space for it must not prevent publishing.
         let fits = |json: &Vec<u8>| stored + json.len() <= MAX_BYTES;
-        bundle.provenance = Some(masked.to_json_with(&provenance))
-            .filter(fits)
+        let with =
+            |values: StoredValues| Some(masked.to_json_with(&provenance, &values)).filter(fits);
+        bundle.provenance = with(StoredValues::of(&root.spec, &merged.tree, &bundle, &masked))
+            .or_else(|| with(StoredValues::default()))
             .or_else(|| Some(provenance.to_json()).filter(fits))
             .unwrap_or_default();
     }

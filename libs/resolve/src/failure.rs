@@ -2,9 +2,12 @@
 //!
 //! The operator stores it as JSON in the Secret `NAME.quorate-failure`, and the plugin shows it.
 
-use std::{cmp::Reverse, collections::BTreeSet, fmt};
+use std::fmt;
 
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus};
 use serde::{Deserialize, Serialize};
+
+use crate::redaction::Redaction;
 
 /// The type of that Secret.
 pub const TYPE: &str = "quorate.io/failure";
@@ -15,14 +18,8 @@ pub const KEY: &str = "failure.json";
 /// The most bytes that are kept of one text.
 pub const MAX_BYTES: usize = 16 << 10;
 
-/// The replacement for a value from a Secret.
-const REDACTED: &str = "«redacted»";
-
-/// The fewest bytes of a value that is replaced. Shorter ones are parts of most words and numbers.
-const MIN_SECRET_BYTES: usize = 4;
-
-/// The most lines of Secrets that are searched for, the longest first.
-const MAX_SECRET_LINES: usize = 4096;
+/// The most containers of a pod whose logs are read.
+const MAX_CONTAINERS: usize = 3;
 
 /// The name of that Secret.
 #[must_use]
@@ -64,34 +61,79 @@ impl fmt::Debug for FailedContainer {
     }
 }
 
-/// Returns the end of a text, without the lines of these values of Secrets.
+impl FailedContainer {
+    /// Puts a log together with what the container's status says. Neither is redacted yet.
+    #[must_use]
+    pub fn new(status: &ContainerStatus, log: String) -> Self {
+        let waiting = || status.state.as_ref()?.waiting.as_ref()?.message.clone();
+        let message = crash(status).map_or_else(waiting, |crash| crash.message.clone());
+        Self {
+            name: status.name.clone(),
+            // With `FallbackToLogsOnError`, the message is the log.
+            message: message
+                .filter(|message| !log.contains(message))
+                .unwrap_or_default(),
+            log,
+        }
+    }
+
+    /// Whether it has left no text.
+    #[must_use]
+    pub const fn is_silent(&self) -> bool {
+        self.log.is_empty() && self.message.is_empty()
+    }
+}
+
+/// Whether the log of a container's crash is its previous one.
+#[must_use]
+pub fn has_restarted(status: &ContainerStatus) -> bool {
+    let is_running = (status.state.as_ref()).is_some_and(|state| state.running.is_some());
+    is_running && crash(status).is_some()
+}
+
+/// The last end of a container, unless it has done its work.
+#[must_use]
+pub fn crash(status: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+    let mut states = status.state.iter().chain(&status.last_state);
+    let end = states.find_map(|state| state.terminated.as_ref())?;
+    (end.exit_code != 0 || !status.ready).then_some(end)
+}
+
+/// The containers that have crashed, or else the unready ones, or else those that run.
+pub fn suspects(statuses: &[ContainerStatus]) -> impl Iterator<Item = &ContainerStatus> {
+    let suspicion = |status: &ContainerStatus| {
+        let state = status.state.as_ref();
+        let is_running = state.is_some_and(|state| state.running.is_some());
+        let waiting = state.and_then(|state| state.waiting.as_ref());
+        let has_reason = waiting.is_some_and(|waiting| waiting.message.is_some());
+        let is_unready = !status.ready && (is_running || has_reason);
+        (crash(status).is_some(), is_unready, is_running)
+    };
+    let gravest = statuses.iter().map(suspicion).max().unwrap_or_default();
+    let is_suspect = move |status: &&ContainerStatus| match gravest {
+        (true, ..) => suspicion(status).0,
+        (_, true, _) => suspicion(status).1,
+        _ => suspicion(status).2,
+    };
+    statuses.iter().filter(is_suspect).take(MAX_CONTAINERS)
+}
+
+/// Returns the end of a text, without these values of Secrets.
 #[must_use]
 pub fn excerpt(text: &[u8], secrets: &[&[u8]]) -> String {
-    let lines = secrets
-        .iter()
-        .filter_map(|value| str::from_utf8(value).ok())
-        .flat_map(str::lines)
-        .map(str::trim)
-        .filter(|line| line.len() >= MIN_SECRET_BYTES);
-    let longest_first: BTreeSet<_> = lines.map(|line| (Reverse(line.len()), line)).collect();
-    let text = String::from_utf8_lossy(text);
-    let mut is_secret = vec![false; text.len()];
-    for (_, line) in longest_first.into_iter().take(MAX_SECRET_LINES) {
-        for (start, _) in text.match_indices(line) {
-            is_secret[start..start + line.len()].fill(true);
-        }
+    let mut redaction = Redaction::of(vec![FailedContainer {
+        name: String::new(),
+        message: String::new(),
+        log: String::from_utf8_lossy(text).into_owned(),
+    }]);
+    for value in secrets {
+        redaction.hide_value(value);
     }
-    let mut kept = String::new();
-    for (index, character) in text.char_indices() {
-        if !is_secret[index] {
-            kept.push(character);
-        } else if index == 0 || !is_secret[index - 1] {
-            kept += REDACTED;
-        }
-    }
-    let mut starts = kept.len().saturating_sub(MAX_BYTES)..kept.len();
-    let start = starts.find(|start| kept.is_char_boundary(*start));
-    kept.split_off(start.unwrap_or_default())
+    redaction
+        .finish()
+        .into_iter()
+        .map(|only| only.log)
+        .collect()
 }
 
 #[cfg(test)]

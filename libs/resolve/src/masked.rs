@@ -9,7 +9,8 @@ use quorate_crds::{DistributedConfig, File};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Bundle, Provenance, Sources, Tree, Value, files::Renderer, pointer, template::Templates,
+    Bundle, Provenance, Sources, Tree, Value, files::Renderer, pointer,
+    public_values::StoredValues, template::Templates,
 };
 
 /// Stands for a value from a Secret. Every format writes it without escapes.
@@ -36,6 +37,16 @@ impl MaskedFiles {
     #[must_use]
     pub fn get(&self, path: &str) -> Option<&str> {
         self.masked.get(path).map(String::as_str)
+    }
+
+    /// Returns what anybody may see of a file: all of it, or its masked text.
+    pub(crate) fn public_text<'a>(&'a self, bundle: &'a Bundle, path: &str) -> Option<&'a str> {
+        let file = bundle.files.get(path)?;
+        if file.secret {
+            self.get(path)
+        } else {
+            str::from_utf8(&file.bytes).ok()
+        }
     }
 
     /// Leaves out a file that is too large, or whose template fails on the placeholder.
@@ -77,19 +88,22 @@ impl MaskedFiles {
         Self { masked }
     }
 
-    /// Encodes the files as one more field of the provenance.
-    pub(crate) fn to_json_with(&self, provenance: &Provenance) -> Vec<u8> {
+    /// Encodes the files and the values as further fields of the provenance.
+    pub(crate) fn to_json_with(&self, provenance: &Provenance, values: &StoredValues) -> Vec<u8> {
         #[derive(Serialize)]
         struct Stored<'a> {
             #[serde(flatten)]
             provenance: &'a Provenance,
             #[serde(flatten)]
             files: &'a MaskedFiles,
+            #[serde(flatten)]
+            values: &'a StoredValues,
         }
         // Strings and integers always serialize.
         serde_json::to_vec(&Stored {
             provenance,
             files: self,
+            values,
         })
         .unwrap_or_default()
     }

@@ -7,6 +7,11 @@ fn label(index: usize) -> String {
     format!("«key {}»", index + 1)
 }
 
+/// Whether a pointer has a key that is shown by its place.
+pub fn has_label(pointer: &str) -> bool {
+    pointer.contains("/«key ")
+}
+
 impl Tree {
     /// Marks all keys below this part as secret.
     pub(crate) fn mark_secret_keys(&mut self) {

@@ -8,18 +8,19 @@ use std::{sync::Arc, time::Duration};
 use futures::{AsyncReadExt, future::join_all};
 use k8s_openapi::{
     ByteString,
-    api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, Secret},
+    api::core::v1::{ContainerStatus, Pod, Secret},
 };
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{LogParams, ObjectMeta, PostParams},
 };
-use quorate_crds::{DistributedConfig, names};
+use quorate_crds::{DistributedConfig, head::Head, names};
 use quorate_resolve::{
-    Keys, SourceKind, Sources,
-    failure::{self, FailedContainer, FailedPod, excerpt},
+    Sources,
+    failure::{self, FailedContainer, FailedPod, crash, has_restarted, suspects},
+    redaction::Redaction,
 };
-use tokio::time::timeout;
+use tokio::{task::spawn_blocking, time::timeout};
 
 use super::run::Run;
 use crate::{
@@ -28,6 +29,7 @@ use crate::{
     decide::{ApplyOutcome, BlockReason},
     observe::pods,
     protection::is_reported_as_failing,
+    revisions,
 };
 
 /// How long a rollback waits. A slower read goes on beside it, and may still find the pod.
@@ -35,8 +37,6 @@ const ROLLBACK_DELAY: Duration = Duration::from_secs(2);
 
 /// How long kubelet may take for a log.
 const LOG_TIME_LIMIT: Duration = Duration::from_secs(10);
-
-const MAX_CONTAINERS: usize = 3;
 
 /// The most lines and bytes that are read of a log.
 const MAX_LINES: i64 = 100;
@@ -66,24 +66,29 @@ pub(super) async fn keep(
     let Some(hash) = newly_failed(config, run) else {
         return;
     };
-    // Pods with a sidecar stay, and so do their logs.
     let inputs = pods::rollout_inputs(&operator.store, config, snapshot);
     let is_halted = snapshot.head().is_some_and(|head| head.hash == *hash);
     let tried = (inputs.pinned.iter())
         .filter(|pinned| pinned.hash.as_ref() == Some(hash))
         .filter(|pinned| pinned.is_current || !is_halted)
         .map(|pinned| &pinned.pod);
-    let worst = tried.max_by_key(|pod| (!pod.terminating, !pod.ready, pod.health.crashes()));
+    // A pod with a sidecar stays with its log, unless the operator has the rights to evict it.
+    let may_evict = operator.store.templates(&Key::of(&**config), &[]).is_ok();
+    let victims = inputs.victims.as_ref().filter(|_| may_evict);
+    let harmed = (inputs.pods.iter())
+        .filter(|pod| victims.is_some_and(|victims| victims.has(&pod.uid)))
+        .filter(|pod| !pod.ready || pod.health.crashes() > 0);
+    let worst = tried
+        .chain(harmed)
+        .max_by_key(|pod| (!pod.terminating, !pod.ready, pod.health.crashes()));
     let Some(pod) = worst else {
         return;
     };
-    let secrets = (sources.keys.iter())
-        .filter(|(source, _)| source.kind == SourceKind::Secret)
-        .filter_map(|(_, keys)| keys.as_ref());
     let keeper = Keeper {
         client: operator.client.clone(),
         config: Arc::clone(config),
-        secrets: secrets.cloned().collect(),
+        sources: sources.clone(),
+        revisions: snapshot.log.keys().copied().collect(),
         template: (inputs.workload.as_ref()).map(|workload| workload.template.digest()),
     };
     let (pod, hash) = (pod.name.clone(), hash.clone());
@@ -98,8 +103,9 @@ pub(super) async fn keep(
 struct Keeper {
     client: Client,
     config: Arc<DistributedConfig>,
-    /// The Secrets among the config's sources.
-    secrets: Vec<Arc<Keys>>,
+    sources: Sources,
+    /// The kept revisions, which have the earlier values of Secrets.
+    revisions: Vec<i64>,
     /// The digest of a protected workload's pod template.
     template: Option<String>,
 }
@@ -114,7 +120,7 @@ impl Keeper {
         let statuses: Vec<_> = statuses.into_iter().flatten().flatten().collect();
         let read = suspects(&statuses).map(|status| self.last_words(&pods, name, status));
         let mut containers = join_all(read).await;
-        containers.retain(|container| !container.log.is_empty() || !container.message.is_empty());
+        containers.retain(|container| !container.is_silent());
         if containers.is_empty() {
             return Ok(());
         }
@@ -122,9 +128,39 @@ impl Keeper {
             hash: hash.to_owned(),
             template: self.template.clone(),
             name: name.to_owned(),
-            containers,
+            containers: self.redacted(containers).await?,
         };
         self.store(&failed).await
+    }
+
+    /// Takes the present, the earlier and the rejected values of Secrets out of the texts.
+    async fn redacted(
+        &self,
+        containers: Vec<FailedContainer>,
+    ) -> Result<Vec<FailedContainer>, ApiError> {
+        let (client, config, sources) = (&self.client, &self.config, self.sources.clone());
+        let candidate = found(revisions::candidate::read(client, config).await)?;
+        let begin = move || {
+            let mut redaction = Redaction::of(containers);
+            redaction.hide_sources(&sources);
+            if let Some(Ok(rejected)) = candidate.as_ref().map(Head::from_secret) {
+                redaction.hide_revision(&rejected.bundle);
+            }
+            redaction
+        };
+        let mut so_far = spawn_blocking(begin).await.ok();
+        for revision in &self.revisions {
+            if let Some(entry) = revisions::log::read(client, config, *revision).await?
+                && let Some(mut redaction) = so_far.take()
+            {
+                let hide = move || {
+                    redaction.hide_revision(&entry.bundle);
+                    redaction
+                };
+                so_far = spawn_blocking(hide).await.ok();
+            }
+        }
+        Ok(so_far.map(Redaction::finish).unwrap_or_default())
     }
 
     async fn last_words(
@@ -133,8 +169,7 @@ impl Keeper {
         pod: &str,
         status: &ContainerStatus,
     ) -> FailedContainer {
-        let state = status.state.clone().unwrap_or_default();
-        let has_restarted = state.running.is_some() && crash(status).is_some();
+        let has_restarted = has_restarted(status);
         let read = async {
             let log = read_log(pods, pod, &status.name, has_restarted).await?;
             if log.is_empty() && crash(status).is_some() {
@@ -151,24 +186,7 @@ impl Keeper {
             tracing::info!(config = %Key::of(&*self.config), pod, problem, "the log of a failed pod cannot be read");
             Vec::new()
         });
-        let message = match crash(status) {
-            Some(crash) => crash.message.clone(),
-            None => state.waiting.and_then(|waiting| waiting.message),
-        };
-        let values = self.secrets.iter().flat_map(|keys| keys.0.values());
-        let secrets: Vec<_> = values.map(Vec::as_slice).collect();
-        let log = excerpt(&log, &secrets);
-        let message = excerpt(message.unwrap_or_default().as_bytes(), &secrets);
-        FailedContainer {
-            name: status.name.clone(),
-            // With `FallbackToLogsOnError`, the message is the log.
-            message: if log.contains(&message) {
-                String::new()
-            } else {
-                message
-            },
-            log,
-        }
+        FailedContainer::new(status, String::from_utf8_lossy(&log).into_owned())
     }
 
     /// Replaces the Secret of an earlier rollback, and no other Secret of that name.
@@ -209,32 +227,6 @@ async fn read_log(
     read.map(|_| log).map_err(kube::Error::ReadEvents)
 }
 
-/// The last end of a container, unless it has done its work.
-fn crash(status: &ContainerStatus) -> Option<&ContainerStateTerminated> {
-    let mut states = status.state.iter().chain(&status.last_state);
-    let end = states.find_map(|state| state.terminated.as_ref())?;
-    (end.exit_code != 0 || !status.ready).then_some(end)
-}
-
-/// The containers that have crashed, or else the unready ones, or else those that run.
-fn suspects(statuses: &[ContainerStatus]) -> impl Iterator<Item = &ContainerStatus> {
-    let suspicion = |status: &ContainerStatus| {
-        let state = status.state.as_ref();
-        let is_running = state.is_some_and(|state| state.running.is_some());
-        let waiting = state.and_then(|state| state.waiting.as_ref());
-        let has_reason = waiting.is_some_and(|waiting| waiting.message.is_some());
-        let is_unready = !status.ready && (is_running || has_reason);
-        (crash(status).is_some(), is_unready, is_running)
-    };
-    let gravest = statuses.iter().map(suspicion).max().unwrap_or_default();
-    let is_suspect = move |status: &&ContainerStatus| match gravest {
-        (true, ..) => suspicion(status).0,
-        (_, true, _) => suspicion(status).1,
-        _ => suspicion(status).2,
-    };
-    statuses.iter().filter(is_suspect).take(MAX_CONTAINERS)
-}
-
 fn secret(config: &DistributedConfig, failed: &FailedPod) -> Secret {
     let workload = config.spec.workload.as_ref();
     let mut labels = (workload.and_then(|workload| workload.labels.clone())).unwrap_or_default();
@@ -267,6 +259,7 @@ mod tests {
     use http::{Method, Request, Response};
     use kube::client::Body;
     use parking_lot::Mutex;
+    use quorate_resolve::{Keys, SourceKind, SourceRef};
     use serde_json::{Value, json};
 
     use super::*;
@@ -307,13 +300,20 @@ mod tests {
             }
         });
         let config = json!({"metadata": {"name": "web", "namespace": "shop"}, "spec": {}});
+        let secret = SourceRef {
+            kind: SourceKind::Secret,
+            namespace: "shop".into(),
+            name: "db".into(),
+        };
+        let keys = Keys([("db.yaml".into(), "password: hunter2".into())].into());
+        let mut sources = Sources::default();
+        sources.keys.insert(secret, Some(keys.into()));
         let keeper = Keeper {
             client: Client::new(service, "shop"),
             template: None,
             config: Arc::new(serde_json::from_value(config).unwrap()),
-            secrets: vec![Arc::new(Keys(
-                [("password".into(), "hunter2".into())].into(),
-            ))],
+            sources,
+            revisions: Vec::new(),
         };
         keeper.keep("web-1", "sha256:1").await.unwrap();
         let data = stored.lock().take().and_then(|secret| secret.data);
