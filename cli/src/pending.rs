@@ -16,7 +16,7 @@ pub fn undone_revision(config: &DistributedConfig) -> Option<i64> {
         .ok()
 }
 
-/// Whether the status of a protected workload is older than its last command.
+/// Whether the status is older than the last command.
 #[must_use]
 pub fn has_command(config: &DistributedConfig) -> bool {
     match config

@@ -27,6 +27,35 @@ pub async fn read(
         .transpose()
 }
 
+/// Reads a revision from wherever it is kept. The published one may have yet to reach the history,
+/// and one that is being tried or was rejected is only in the candidate.
+///
+/// # Errors
+/// Those of [`read`].
+pub async fn revision(
+    cluster: &Cluster,
+    config: &DistributedConfig,
+    number: i64,
+) -> Result<Option<Head>> {
+    let name = config.name_any();
+    let mut places = [
+        (names::revision_name(&name, number), names::REVISION_TYPE),
+        (names::head_name(&name), names::HEAD_TYPE),
+        (names::candidate_name(&name), names::CANDIDATE_TYPE),
+    ];
+    // Some users may read only the published Secret.
+    if config.status.as_ref().and_then(|status| status.revision) == Some(number) {
+        places.swap(0, 1);
+    }
+    for (secret, type_) in places {
+        let found = read(cluster, config, &secret, type_).await?;
+        if found.as_ref().is_some_and(|head| head.revision == number) {
+            return Ok(found);
+        }
+    }
+    Ok(None)
+}
+
 /// Reads a Secret; `None` if it does not exist.
 ///
 /// # Errors

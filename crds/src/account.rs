@@ -1,4 +1,4 @@
-//! `status.account`: what is happening to a protected workload, in its owner's words.
+//! `status.account`: what is happening to a config or a protected workload, in its owner's words.
 //!
 //! The operator builds it. The plugin, the dashboard, conditions, events and notifications only
 //! print it. It names fields and keys, and never has the value of a variable, an argument or a key.
@@ -11,9 +11,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::{head::hex, names};
+use crate::{Refuser, head::hex, names};
 
-/// What is happening to a protected workload.
+/// What is happening to a config or a protected workload.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Account {
@@ -48,10 +48,20 @@ pub struct Account {
     /// The bake time of the change that is being tried.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bake: Option<BakeProgress>,
+    /// How far a config's change has come with its steps, its votes or its bake time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<String>,
+    /// What spec.pin keeps from the pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pin: Option<Box<PinEffect>>,
+    /// The configs that the sidecars of a protected workload read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub configs: Vec<ReadConfig>,
     /// When a change that was taken back is tried again by itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_at: Option<Time>,
-    /// How many pods the workload wants.
+    /// How many pods the workload wants, or how many read the config.
     pub desired: i32,
     /// The pods, grouped by their version and their state. Those in trouble come first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -68,13 +78,57 @@ pub struct Account {
     /// A digest of the commands in the config's annotations that the operator has acted on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_commands: Option<String>,
-    /// The last ten changes, newest first.
+    /// The last ten changes of a workload, newest first. A config has its current changes and its
+    /// last five failures here, and nothing if that would only repeat `change`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub history: Vec<WorkloadChange>,
 }
 
 impl Account {
+    /// An account that says nothing but its state.
+    #[must_use]
+    pub const fn new(state: WorkloadState, since: Time) -> Self {
+        Self {
+            state,
+            since,
+            summary: String::new(),
+            serving: String::new(),
+            change: None,
+            cause: None,
+            next: None,
+            way_back: None,
+            judged: None,
+            bake: None,
+            progress: None,
+            pin: None,
+            configs: Vec::new(),
+            retry_at: None,
+            desired: 0,
+            pods: Vec::new(),
+            notes: Vec::new(),
+            actions: Vec::new(),
+            observed_commands: None,
+            history: Vec::new(),
+        }
+    }
+
+    /// The changes that are kept, newest first.
+    #[must_use]
+    pub fn changes(&self) -> &[WorkloadChange] {
+        if self.history.is_empty() {
+            self.change.as_slice()
+        } else {
+            &self.history
+        }
+    }
+
+    /// Whether a pin keeps a change from the pods that was written after it.
+    #[must_use]
+    pub fn has_change_behind_pin(&self) -> bool {
+        self.pin.as_ref().is_some_and(|pin| pin.holds_change)
+    }
+
     /// The value of `observedCommands` for a config with these annotations.
     #[must_use]
     pub fn commands_in(annotations: &BTreeMap<String, String>) -> Option<String> {
@@ -110,7 +164,45 @@ impl Account {
     }
 }
 
-/// The state of a protected workload.
+/// What spec.pin keeps from the pods.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PinEffect {
+    /// The pinned revision.
+    pub revision: i64,
+    /// A digest of what the sources had when the pin was set, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sources: Option<String>,
+    /// Whether the pods lack a change that was written after the pin.
+    pub holds_change: bool,
+}
+
+/// A config that the sidecars of a protected workload read.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadConfig {
+    /// Its name.
+    pub name: String,
+    /// Its state, unless it does not exist or has none yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<WorkloadState>,
+    /// That state in words, with the change and the next step if it needs a person. It also says if
+    /// the config has no health gate.
+    pub message: String,
+}
+
+/// A pod whose log may show why a change has failed.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Witness {
+    /// Its name.
+    pub pod: String,
+    /// What has refused the files in that pod, if anything has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::skew::if_known")]
+    pub refused_by: Option<Refuser>,
+}
+
+/// The state of a config or a protected workload.
 #[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WorkloadState {
     /// The pods run what was deployed.
@@ -193,7 +285,7 @@ pub struct PodGroup {
     pub ready: bool,
     /// How many they are.
     pub count: i32,
-    /// The names of the first three.
+    /// The names of the first three. A config names none while all its pods are alike and ready.
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub names: Vec<String>,
 }
@@ -209,7 +301,7 @@ pub enum PodVersion {
     Old,
 }
 
-/// One change of a workload's pod template, of its sources, or of both.
+/// One change of a config's sources, or of a workload's pod template and sources.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkloadChange {
@@ -226,7 +318,7 @@ pub struct WorkloadChange {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub sources: Vec<ChangedSource>,
-    /// How far it has come, or how it has ended. First: protection began with it. Untried: it was
+    /// How far it has come, or how it has ended. First: the record began with it. Untried: it was
     /// rolled out without a trial. Promoted: a person let it through. Reverted: it went back from a
     /// failed change. Replaced: another change came before its verdict.
     pub outcome: ChangeOutcome,
@@ -237,10 +329,14 @@ pub struct WorkloadChange {
     /// Why it last failed or was held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
+    /// A pod with a sidecar that has failed with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub witness: Option<Box<Witness>>,
     /// What the workload had before. It is absent if that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<WorkloadVersion>,
-    /// What the workload has with it. It is absent until the change is on its way to the pods.
+    /// What the workload has with it. It is absent until the change is on its way to the pods. That
+    /// of a config lacks only its revision until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<WorkloadVersion>,
 }
@@ -269,11 +365,14 @@ impl WorkloadChange {
     pub const RESTART: &str = "restart";
 }
 
-/// A ConfigMap or Secret that has changed.
+/// A ConfigMap, a Secret or a config's own spec that has changed.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangedSource {
     /// Its kind and name, such as configmap/web.
     pub name: String,
+    /// The layer that reads it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub layer: Option<String>,
     /// The keys that were added, changed or removed, at most eight.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
@@ -282,9 +381,12 @@ pub struct ChangedSource {
 
 impl fmt::Display for ChangedSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.keys.as_slice() {
-            [] => f.write_str(&self.name),
-            keys => write!(f, "{} ({})", self.name, first_three(keys)),
+        let Self { name, layer, keys } = self;
+        match (layer, keys.as_slice()) {
+            (None, []) => f.write_str(name),
+            (None, keys) => write!(f, "{name} ({})", first_three(keys)),
+            (Some(layer), []) => write!(f, "layer {layer} ({name})"),
+            (Some(layer), keys) => write!(f, "{} in layer {layer} ({name})", first_three(keys)),
         }
     }
 }
@@ -292,7 +394,7 @@ impl fmt::Display for ChangedSource {
 /// A pod template together with the content of its sources.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkloadVersion {
-    /// A digest of the pod template.
+    /// A digest of the pod template, or of a config's layers and sources.
     pub template: String,
     /// The name of a ReplicaSet or ControllerRevision with that template.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -308,7 +410,7 @@ pub struct WorkloadVersion {
 /// How far a change has come, or how it has ended.
 #[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChangeOutcome {
-    /// Protection began with it.
+    /// The record began with it.
     First,
     /// It has yet to reach a pod.
     Waiting,
@@ -348,7 +450,7 @@ impl ChangeOutcome {
 impl fmt::Display for ChangeOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::First => "protection began",
+            Self::First => "record began",
             Self::Waiting => "waiting",
             Self::Trying => "being tried",
             Self::Passed => "passed",

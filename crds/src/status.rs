@@ -38,8 +38,8 @@ pub struct DistributedConfigStatus {
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 
-    /// With spec.workload: what is happening to that workload, and what has become of its last
-    /// changes.
+    /// What is happening to the config, or to the workload that it protects, and what has become of
+    /// the last changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "crate::skew::if_known")]
     pub account: Option<Box<Account>>,

@@ -16,7 +16,7 @@ use k8s_openapi::{
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{ListParams, Patch, PatchParams, PostParams},
-    runtime::wait::{await_condition, conditions::is_deleted},
+    runtime::wait::await_condition,
 };
 use quorate_crds::{ConfigReplica, DistributedConfig, names};
 use quorate_harness::{
@@ -347,14 +347,13 @@ async fn history(
     test.until_all_run(&replicas, if strategy == "Immediate" { 4 } else { 2 })
         .await;
     let candidate = names::candidate_name("web");
-    if let Some(last) = test.secrets.get_opt(&candidate).await.unwrap() {
-        let uid = last.uid().unwrap();
-        let gone = await_condition(test.secrets.clone(), &candidate, is_deleted(&uid));
-        timeout(DEADLINE, gone)
-            .await
-            .expect("the candidate to be gone")
-            .unwrap();
-    }
+    let kept = test.secrets.get_opt(&candidate).await.unwrap();
+    let kept = kept.map(|secret| secret.annotations()[names::REVISION].clone());
+    assert_eq!(
+        kept.as_deref(),
+        (strategy != "Immediate").then_some("3"),
+        "the rejected candidate stays"
+    );
     assert!(
         tasks.try_join_next().is_none(),
         "an operator or a sidecar ended by itself"

@@ -166,21 +166,14 @@ async fn no_pod_reads_a_revision_that_a_majority_rejects() {
     env.apply(&env.config("web", &spec("bad", "strategy: Quorum")));
     let message = env.reason("web", "RolledBack").await;
     assert!(
-        message.contains("revision 3 stays") && message.contains("pods rejected it"),
+        message.contains("was taken back") && message.contains("pods rejected it"),
         "{message}"
     );
     let head = env.get("secret", "web.quorate");
     assert_eq!(head["metadata"]["annotations"]["quorate.io/revision"], "3");
-    wait_for("the candidate to be gone", || async {
-        let there = env.get("secret", "web.quorate-next");
-        if there.is_null() {
-            Ok(())
-        } else {
-            Err("it still exists".to_owned())
-        }
-    })
-    .await
-    .unwrap();
+    // It stays to be read, and never enters the history.
+    assert!(env.get("secret", "web.quorate-next").is_object());
+    assert!(env.get("secret", "web.quorate-r4").is_null());
     assert_eq!(
         (
             events(&env, "Proposed"),
@@ -325,7 +318,7 @@ async fn rejections_roll_an_immediate_rollout_back() {
     env.apply(&env.config("web", &spec("bad", "strategy: Immediate")));
     let message = env.reason("web", "RolledBack").await;
     assert!(
-        message.contains("revision 2 was rolled back") && message.contains("revision 3 stays"),
+        message.contains("(dcfg/web) was taken back") && message.contains("pods rejected it"),
         "{message}"
     );
     let config = env.get("dcfg", "web");
@@ -519,7 +512,7 @@ async fn impossible_rollouts_are_rejected_or_reported() {
     ));
     let message = env.reason("web", "RolloutInvalid").await;
     assert!(
-        message.contains("steps[1].pods") && message.contains("revision 1 stays"),
+        message.contains("steps[1].pods") && message.contains("is held back from the pods"),
         "{message}"
     );
 

@@ -118,7 +118,8 @@ async fn a_config_is_published_validated_and_pinned() {
     env.map("web-eu", "values.yaml", "server: {port: 80}");
     let message = env.reason("web", "ValidationFailed").await;
     assert!(
-        message.contains("the port must be above 1024") && message.contains("revision 2 stays"),
+        message.contains("the port must be above 1024")
+            && message.contains("is held back from the pods"),
         "{message}"
     );
     assert_eq!(
@@ -142,10 +143,7 @@ async fn a_config_is_published_validated_and_pinned() {
     .unwrap();
     env.file("web/nginx.conf", "listen 0.0.0.0:8443;\n").await;
     let message = env.reason("web", "Pinned").await;
-    assert!(
-        message.contains("revision 3 has the content of revision 1"),
-        "{message}"
-    );
+    assert!(message.contains("pinned to revision 1"), "{message}");
     let config = env.get("dcfg", "web");
     let revisions: Vec<i64> = config["status"]["history"]
         .as_array()
@@ -375,7 +373,7 @@ async fn bad_input_keeps_the_last_good_files() {
     env.kubectl(&["delete", "configmap", "gone"]).unwrap();
     for (name, _, reason, expected) in &cases {
         let message = env.reason(name, reason).await;
-        for part in [&["revision 1 stays"], *expected].concat() {
+        for part in [&["is held back from the pods"], *expected].concat() {
             assert!(
                 message.contains(part),
                 "{name}: {part:?} is not in: {message}"

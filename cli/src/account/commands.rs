@@ -2,10 +2,10 @@
 
 use quorate_crds::{DistributedConfig, WorkloadAction as Action, WorkloadChange, WorkloadState};
 
-use super::{Protected, sentence};
+use super::{Subject, sentence};
 use crate::exit::{CliError, Exit, Result};
 
-impl Protected {
+impl Subject {
     pub fn offers(&self, action: Action) -> bool {
         self.account.actions.contains(&action)
     }
@@ -138,16 +138,16 @@ impl Protected {
 
 /// Fails for a workload that `undo` and `abort` cannot help.
 pub fn check_undo(config: &DistributedConfig) -> Result<()> {
-    Protected::of(config).map_or(Ok(()), |protected| protected.check_undo())
+    Subject::protected(config).map_or(Ok(()), |protected| protected.check_undo())
 }
 
 /// The effect of a command on a protected workload, or else `of_config`.
 pub fn effect(config: &DistributedConfig, action: Action, of_config: String) -> String {
-    Protected::of(config).map_or(of_config, |protected| protected.effect(action))
+    Subject::protected(config).map_or(of_config, |protected| protected.effect(action))
 }
 
 /// Words an error for a protected workload anew, and keeps its exit code.
 pub fn refusal(config: &DistributedConfig, reason: &str, of_config: CliError) -> CliError {
     let exit = of_config.exit;
-    Protected::of(config).map_or(of_config, |protected| protected.refusal(exit, reason))
+    Subject::protected(config).map_or(of_config, |protected| protected.refusal(exit, reason))
 }

@@ -6,7 +6,7 @@
 use jiff::Timestamp;
 use quorate_crds::{Account, DistributedConfig, WorkloadState};
 
-use super::{Protected, evidence::Evidence, freshness, screen::Screen, sentence};
+use super::{Subject, evidence::Evidence, freshness, screen::Screen, sentence};
 use crate::{
     cluster::Cluster,
     commands::status::StatusView,
@@ -17,12 +17,12 @@ use crate::{
     printer::{Printer, note, write_stdout},
 };
 
-/// What `watch` has shown of a workload.
+/// What `watch` has shown of a config or a workload.
 pub struct AccountDisplay<'a> {
     cluster: &'a Cluster,
     printer: Printer,
     sources: Awaited,
-    shown: Option<(Screen, StatusView)>,
+    shown: Option<Screen>,
     /// The height of the display on the terminal.
     lines: usize,
 }
@@ -42,10 +42,10 @@ impl<'a> AccountDisplay<'a> {
     pub async fn show(
         &mut self,
         config: &DistributedConfig,
-        mut screen: Screen,
         exit: Option<Exit>,
     ) -> Result<Option<Exit>> {
-        let (status, state) = (StatusView::of(config), screen.protected.account.state);
+        let mut screen = Screen::of(config);
+        let (status, state) = (screen.status.clone(), screen.subject.account.state);
         let is_verdict = exit.is_some() || state == WorkloadState::Stable || state.needs_person();
         if is_verdict {
             screen.awaited = freshness::awaited(self.cluster, config, &mut self.sources).await?;
@@ -58,13 +58,14 @@ impl<'a> AccountDisplay<'a> {
         if exit == Some(Exit::Failed) && self.is_live() {
             screen.evidence = Evidence::read(self.cluster, config).await;
         }
-        let is_new = self.shown.as_ref().is_none_or(|(before, shown)| {
+        let is_new = self.shown.as_ref().is_none_or(|before| {
             let is_other_state = before.awaited != screen.awaited
-                || is_other_state(&before.protected.account, &screen.protected.account);
+                || votes(&before.status) != votes(&status)
+                || is_other_state(&before.subject.account, &screen.subject.account);
             if self.printer.output.is_text() {
                 is_other_state
             } else {
-                *shown != status
+                before.status != status
             }
         });
         if is_new && !self.is_live() {
@@ -77,8 +78,8 @@ impl<'a> AccountDisplay<'a> {
             };
             self.printer.print_item(&status, line)?;
         }
-        let remark = remark(&screen.protected, &status, exit, self.printer);
-        self.shown = Some((screen, status));
+        let remark = remark(&screen.subject, &status, exit, self.printer);
+        self.shown = Some(screen);
         self.refresh()?;
         if let Some(remark) = remark {
             note(&printable(&remark));
@@ -92,13 +93,24 @@ impl<'a> AccountDisplay<'a> {
 
     /// Redraws the display, since the time left has changed.
     pub fn refresh(&mut self) -> Result<()> {
-        if let Some((screen, _)) = self.shown.as_ref().filter(|_| self.is_live()) {
+        if let Some(screen) = self.shown.as_ref().filter(|_| self.is_live()) {
             let text = screen.text(self.printer.style, Timestamp::now());
             write_stdout(&self.printer.style.redraw(&text, self.lines))?;
             self.lines = text.lines().count();
         }
         Ok(())
     }
+}
+
+/// Each step and each vote of a config gets a line.
+fn votes(status: &StatusView) -> Option<(i64, Option<i32>, i32, i32)> {
+    let candidate = status.candidate.as_ref()?;
+    Some((
+        candidate.revision,
+        candidate.step,
+        candidate.accepted,
+        candidate.rejected,
+    ))
 }
 
 /// Pods that come and go, and the time, are no change of state.
@@ -113,34 +125,41 @@ pub(super) fn line(screen: &Screen, status: &StatusView) -> String {
     if let Some(awaited) = &screen.awaited {
         return format!("Progressing: {awaited}.");
     }
-    let account = &screen.protected.account;
+    let account = &screen.subject.account;
     let word = match (account.state, status.outcome) {
         (_, ConfigOutcome::Failed) => "Failed",
         (WorkloadState::Stable, _) => "Ready",
         (state, _) if state.needs_person() => "Warning",
         _ => "Progressing",
     };
-    let message = status.message.trim_end_matches('.');
+    let message = match (&status.subject, status.message.trim_end_matches('.')) {
+        (_, "") => "the operator has yet to read the config".to_owned(),
+        (Some(_), message) => message.to_owned(),
+        (None, message) => [&[message.to_owned()], &status.unmet[..]]
+            .concat()
+            .join("; "),
+    };
     format!("{word}: {message}. {}", sentence(&account.serving))
 }
 
 /// The last line of a command that does not end well, for standard error.
 fn remark(
-    protected: &Protected,
+    subject: &Subject,
     status: &StatusView,
     exit: Option<Exit>,
     printer: Printer,
 ) -> Option<String> {
-    let (title, account) = (protected.title(), &protected.account);
+    let (title, account) = (subject.title(), &subject.account);
     match exit? {
         _ if printer.output.is_text() && printer.style.live => None,
-        Exit::Failed if printer.output.is_text() => Some(format!(
+        Exit::Failed if printer.output.is_text() && status.subject.is_some() => Some(format!(
             "{title}: {}; {} shows the details",
             account.summary,
-            protected.command("status")
+            subject.command("status")
         )),
         Exit::Failed => Some(format!("{title}: {}", status.message)),
-        _ => (account.state == WorkloadState::Held)
-            .then(|| format!("warning: {title}: {}", status.message)),
+        _ => (account.state == WorkloadState::Held
+            || account.pin.is_some() && account.state.needs_person())
+        .then(|| format!("warning: {title}: {}", status.message)),
     }
 }

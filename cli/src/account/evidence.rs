@@ -1,12 +1,9 @@
 //! Reads, with the user's own rights, what an account must not store because it may have passwords:
 //! the values of changed fields, the difference of the sources, and the log of a failed pod.
 
-use kube::{
-    ResourceExt,
-    api::{Api, DynamicObject},
-};
+use kube::api::{Api, DynamicObject};
 use quorate_crds::{
-    ChangeOutcome, DistributedConfig, WorkloadChange, WorkloadKind, WorkloadVersion, names,
+    ChangeOutcome, DistributedConfig, WorkloadChange, WorkloadKind, WorkloadVersion,
 };
 use quorate_resolve::{
     failure::FailedPod,
@@ -15,15 +12,11 @@ use quorate_resolve::{
 use serde::Serialize;
 use serde_json::Value;
 
-use super::Protected;
+use super::{Subject, pod_log, written};
 use crate::{
     cluster::{Cluster, call},
-    commands::{
-        diff::{FileChange, FileDiff, compare_files},
-        rejected::RejectedChange,
-    },
-    protection::{self, Inventory},
-    revision_store,
+    commands::{diff::FileDiff, rejected::RejectedChange},
+    protection,
 };
 
 /// The details of the change that is shown.
@@ -39,15 +32,19 @@ pub struct Evidence {
 impl Evidence {
     /// Reads as much as the user may. The account names the change without any of it.
     pub async fn read(cluster: &Cluster, config: &DistributedConfig) -> Self {
-        let (mut evidence, protected) = (Self::default(), Protected::of(config));
-        let shown = protected
+        let (mut evidence, subject) = (Self::default(), Subject::of(config));
+        let shown = subject
             .as_ref()
-            .and_then(|protected| Some((protected, protected.shown_change()?)));
-        let Some((protected, change)) = shown else {
+            .and_then(|subject| Some((subject, subject.shown_change()?)));
+        let Some((subject, change)) = shown else {
             return evidence;
         };
-        evidence.fields = fields(cluster, protected, change).await.unwrap_or_default();
-        let is_reverted = protected.reverted_change().is_some();
+        if subject.workload.is_none() {
+            evidence.content = Box::pin(of_config(cluster, config, subject, change)).await;
+            return evidence;
+        }
+        evidence.fields = fields(cluster, subject, change).await.unwrap_or_default();
+        let is_reverted = subject.reverted_change().is_some();
         let is_settled = matches!(
             change.outcome,
             ChangeOutcome::Passed | ChangeOutcome::Untried
@@ -72,6 +69,50 @@ impl Evidence {
         }
         evidence
     }
+}
+
+/// The difference and the log of a change of a sidecar's config.
+async fn of_config(
+    cluster: &Cluster,
+    config: &DistributedConfig,
+    subject: &Subject,
+    change: &WorkloadChange,
+) -> RejectedChange {
+    let (mut content, account) = (RejectedChange::default(), &subject.account);
+    let is_open = matches!(
+        change.outcome,
+        ChangeOutcome::Waiting | ChangeOutcome::Trying
+    );
+    if !is_open && !change.outcome.is_failure() {
+        return content;
+    }
+    let [from, to] = [&change.from, &change.to].map(|version| version.as_ref()?.revision);
+    let published = config.status.as_ref().and_then(|status| status.revision);
+    // A change that the pods lack is compared with what they have.
+    let base = if to == published { from } else { published };
+    if let Some((base, to)) = base.zip(to) {
+        content.add_difference(cluster, config, [base, to]).await;
+    }
+    let is_written = account.changes().first() == Some(change) && to != published;
+    if is_written && content.files.is_empty() && content.notes.is_empty() {
+        match written::difference(cluster, config).await {
+            Ok(files) => content.files = files,
+            Err(error) => content
+                .notes
+                .push(format!("the difference is not shown: {error}")),
+        }
+    }
+    if matches!(
+        change.outcome,
+        ChangeOutcome::TakenBack | ChangeOutcome::Failed
+    ) {
+        let is_meant = |failed: &FailedPod| change.to.as_ref().is_some_and(|to| had(failed, to));
+        content.add_log(cluster, config, is_meant).await;
+        if content.containers.is_empty() {
+            pod_log::add(cluster, config, &mut content).await;
+        }
+    }
+    content
 }
 
 fn has_other_template(change: &WorkloadChange) -> bool {
@@ -105,32 +146,22 @@ async fn undelivered(
     config: &DistributedConfig,
     change: &WorkloadChange,
 ) -> Option<Vec<FileDiff>> {
-    let (spec, name) = (
-        config.spec.workload.as_ref()?,
-        names::head_name(&config.name_any()),
-    );
-    let head = revision_store::read(cluster, config, &name, names::HEAD_TYPE)
-        .await
-        .ok()??;
-    let workload = protection::read(cluster, &spec.reference()).await.ok()?;
-    let sources = Inventory::read(cluster, &workload).await.ok()?;
     let is_part = |file: &FileDiff| {
         let source = file.path.rsplit_once('/').map(|(source, _)| source);
         (change.sources.iter()).any(|changed| Some(changed.name.as_str()) == source)
     };
-    let mut files = compare_files(&head.bundle, &sources.content(spec).bundle);
-    files.retain(|file| file.change != FileChange::Unchanged && is_part(file));
-    // A source that the user may not read would look deleted.
-    sources.forbidden.is_empty().then_some(files)
+    let mut files = written::difference(cluster, config).await.ok()?;
+    files.retain(is_part);
+    Some(files)
 }
 
 /// Compares the ReplicaSets or ControllerRevisions of a change, while both exist.
 async fn fields(
     cluster: &Cluster,
-    protected: &Protected,
+    subject: &Subject,
     change: &WorkloadChange,
 ) -> Option<Vec<FieldChange>> {
-    let kind = match protected.workload.kind {
+    let kind = match subject.workload.as_ref()?.kind {
         _ if change.fields.is_empty() => return None,
         WorkloadKind::Deployment | WorkloadKind::Rollout => "ReplicaSet",
         WorkloadKind::StatefulSet | WorkloadKind::DaemonSet => "ControllerRevision",

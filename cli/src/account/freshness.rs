@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, WorkloadState};
 use tokio::time::{Instant, sleep};
 
-use super::Protected;
+use super::Subject;
 use crate::{
     cluster::Cluster,
     exit::Result,
@@ -49,7 +49,10 @@ pub async fn warn_of_stopped_operator(cluster: &Cluster, namespaces: &[&str]) {
         return;
     }
     let operators = operators(cluster).await.unwrap_or_default();
-    let is_stopped = |namespace: &&str| Support::of(&operators, namespace) == Support::Unavailable;
+    let is_stopped = |namespace: &&str| {
+        let own = operators.iter().find(|operator| operator.serves(namespace));
+        own.is_some_and(|operator| operator.available == 0)
+    };
     if namespaces.iter().any(is_stopped) {
         note(&format!(
             "warning: states and counts of pods may be outdated, because {}",
@@ -77,10 +80,12 @@ pub async fn awaited(
 
 /// Says so if the workload itself counts fewer ready pods than a green account does.
 async fn lost_pods(cluster: &Cluster, config: &DistributedConfig) -> Option<String> {
-    let protected = Protected::of(config)?;
+    let protected = Subject::protected(config)?;
     let account =
         Some(&protected.account).filter(|account| account.state == WorkloadState::Stable)?;
-    let workload = protection::read(cluster, &protected.workload).await.ok()?;
+    let workload = protection::read(cluster, protected.workload.as_ref()?)
+        .await
+        .ok()?;
     let counts = ["readyReplicas", "numberReady"].map(|field| workload["status"][field].as_i64());
     let ready = counts.into_iter().flatten().next().unwrap_or_default();
     let has_lost = ready < account.ready_pods().min(account.desired).into();

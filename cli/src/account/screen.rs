@@ -1,29 +1,37 @@
 //! The account as `status` and `watch` show it. Pure.
 
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use quorate_crds::{
     Account, ChangeOutcome, DistributedConfig, PodGroup, PodVersion, WorkloadChange, WorkloadState,
 };
 use quorate_resolve::{failure::FailedContainer, workload::FieldChange};
 
 use super::{
-    Protected,
+    Subject,
     evidence::Evidence,
     layout::{COLUMNS, Keep, Line, Part, cut_pair, fit, wrap},
-    sentence,
+    pod_log::COMPANION,
+    sentence, trial,
 };
 use crate::{
-    commands::diff::{FileDiff, files_text},
+    commands::{
+        diff::{FileDiff, files_text},
+        status::{KSTATUS, StatusView},
+    },
     format::{Cell, Style, Tone, age, table},
+    pause::PauseState,
 };
 
 /// The most columns of a field's value, without `-o wide`.
 const MAX_VALUE: usize = 60;
 
-/// What is shown of one workload.
+/// What is shown of one config or workload.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Screen {
-    pub protected: Protected,
+    pub subject: Subject,
+    /// The steps, votes and gates of a config.
+    pub status: StatusView,
     /// The values, the difference and the log of the change.
     pub evidence: Evidence,
     /// Why the account is outdated, if it is.
@@ -35,21 +43,27 @@ pub struct Screen {
 }
 
 impl Screen {
-    pub fn of(config: &DistributedConfig) -> Option<Self> {
-        let status = config.status.as_ref()?;
-        let live = status.live_sources.iter();
-        Some(Self {
-            protected: Protected::of(config)?,
+    pub fn of(config: &DistributedConfig) -> Self {
+        let (status, stored) = (StatusView::of(config), config.status.as_ref());
+        let live = stored.into_iter().flat_map(|stored| &stored.live_sources);
+        let subject = status.subject.clone();
+        let subject = subject.unwrap_or_else(|| Subject::from_conditions(config, &status));
+        let warnings = stored
+            .into_iter()
+            .flat_map(|stored| stored.warnings.clone());
+        Self {
+            warnings: unmet_conditions(config, &subject).chain(warnings).collect(),
+            subject,
+            status,
             evidence: Evidence::default(),
             awaited: None,
-            warnings: status.warnings.clone(),
             live_sources: (live.map(|(source, why)| format!("{source} is not protected: {why}")))
                 .collect(),
-        })
+        }
     }
 
     pub fn text(&self, style: Style, now: Timestamp) -> String {
-        let (protected, account) = (&self.protected, &self.protected.account);
+        let (subject, account) = (&self.subject, &self.subject.account);
         let (headline, tone, parts) = match &self.awaited {
             Some(awaited) => {
                 let earlier = format!(
@@ -58,7 +72,7 @@ impl Screen {
                 );
                 let next = format!(
                     "look at the pods with `kubectl get pods -n {}`, and at Quorate's installation with `kubectl quorate check`",
-                    protected.namespace
+                    subject.namespace
                 );
                 let parts = vec![Part::prose("Next", [next]), Part::prose("Note", [earlier])];
                 (
@@ -69,11 +83,11 @@ impl Screen {
             }
             None => (
                 format!("{}. {}", state(account, now), sentence(&account.serving)),
-                protected.tone(),
+                subject.tone(),
                 self.details(style, now),
             ),
         };
-        let headline = wrap(&format!("{}: {headline}", protected.title()), COLUMNS);
+        let headline = wrap(&format!("{}: {headline}", subject.title()), COLUMNS);
         let headline = headline.into_iter().map(|line| (line, Some(tone)));
         let headline = Part::plain(headline.chain([blank()])).keeping(Keep::All);
         let text = fit(style, [headline].into_iter().chain(parts).collect());
@@ -81,9 +95,9 @@ impl Screen {
     }
 
     fn details(&self, style: Style, now: Timestamp) -> Vec<Part> {
-        let account = &self.protected.account;
-        let change = self.protected.shown_change();
-        let reverted = self.protected.reverted_change();
+        let account = &self.subject.account;
+        let change = self.subject.shown_change();
+        let reverted = self.subject.reverted_change();
         let cause = match reverted {
             Some(failed) => failed.cause.clone(),
             None => account.cause.clone(),
@@ -98,7 +112,20 @@ impl Screen {
         let retry = (account.retry_at.as_ref())
             .map(|at| format!("the next try begins by itself in {}", age(now, at.0)));
         let of_return = (reverted.and(account.cause.clone())).into_iter();
-        let notes = of_return.chain(retry).chain(account.notes.iter().cloned());
+        let notes = of_return
+            .chain(retry)
+            .chain(account.notes.iter().cloned())
+            .chain(self.pause());
+        let progress = trial::progress(style, account, self.status.candidate.as_ref());
+        let gates = self
+            .status
+            .gates
+            .iter()
+            .filter(|_| self.subject.workload.is_none() || style.wide);
+        let configs =
+            (account.configs.iter()).map(|config| format!("{}: {}", config.name, config.message));
+        // Only the operator knows whether a state goes on by itself.
+        let next = next_step(account, reverted).filter(|_| self.status.subject.is_some());
         let changes = change.map(|change| self.changes(style, change, now));
         vec![
             Part::prose("Change", rollback),
@@ -106,8 +133,15 @@ impl Screen {
             Part::quoted(difference(style, &self.evidence.content.files)),
             Part::prose("Cause", cause),
             Part::quoted(self.log()).keeping(Keep::End),
-            Part::prose("Trial", trial(style, account, now)),
-            Part::prose("Next", next_step(account, reverted)).keeping(Keep::All),
+            Part::prose(
+                "Trial",
+                progress
+                    .into_iter()
+                    .chain(trial::grounds(style, account, now)),
+            ),
+            Part::prose("Gate", gates.map(|gate| trial::gate(gate, now))),
+            Part::prose("Next", next).keeping(Keep::All),
+            Part::prose("Config", configs),
             Part::prose("Note", notes),
             Part::prose("Warning", self.warnings.iter().cloned()),
             Part::prose("Live", self.live_sources.iter().cloned()),
@@ -115,11 +149,33 @@ impl Screen {
         ]
     }
 
+    /// A pause that no rollout shows.
+    fn pause(&self) -> Option<String> {
+        match self.status.paused {
+            PauseState::Active if self.status.candidate.is_none() => Some(format!(
+                "rollouts are paused until {}",
+                self.subject.command("resume")
+            )),
+            PauseState::Ignored => Some(
+                "the pause has no effect, because the strategy Immediate has no steps; use \
+                 `spec.suspend: true`"
+                    .to_owned(),
+            ),
+            PauseState::Active | PauseState::NotPaused => None,
+        }
+    }
+
     /// One line for each field and each source, and who has made the change.
     fn changes(&self, style: Style, change: &WorkloadChange, now: Timestamp) -> Vec<String> {
+        if has_earlier_changes(change) {
+            return vec![format!(
+                "none on record; {} lists earlier ones",
+                self.subject.command("history")
+            )];
+        }
         if change.outcome == ChangeOutcome::First {
             return vec![format!(
-                "none since protection began {} ago",
+                "none since the record began {} ago",
                 age(change.time.0, now)
             )];
         }
@@ -138,6 +194,9 @@ impl Screen {
         lines.extend(change.sources.iter().map(ToString::to_string));
         match lines.as_mut_slice() {
             [] => {}
+            [only] if change.outcome == ChangeOutcome::Reverted => {
+                *only += &format!(", changed back{}", made(change, now));
+            }
             [only] => *only += &format!(", changed{}", made(change, now)),
             _ => lines.push(format!("last changed{}", made(change, now))),
         }
@@ -149,12 +208,37 @@ impl Screen {
         let lines = containers
             .iter()
             .flat_map(|FailedContainer { name, message, log }| {
-                let name = if containers.len() > 1 { name } else { "log" };
+                let name = match name.as_str() {
+                    COMPANION => "output",
+                    name if containers.len() > 1 => name,
+                    _ => "log",
+                };
                 let lines = log.lines().chain(message.lines());
                 lines.map(move |line| (format!("{name}| {line}"), None))
             });
         lines.collect()
     }
+}
+
+/// Whether the record begins with this entry, although the sources had changed before.
+pub fn has_earlier_changes(change: &WorkloadChange) -> bool {
+    let revision = change.to.as_ref().and_then(|to| to.revision);
+    change.outcome == ChangeOutcome::First && revision.is_some_and(|revision| revision > 1)
+}
+
+/// The conditions of a config that are False, and that its account does not cover.
+fn unmet_conditions(config: &DistributedConfig, subject: &Subject) -> impl Iterator<Item = String> {
+    let account = &subject.account;
+    let is_covered = |condition: &Condition| match condition.type_.as_str() {
+        _ if subject.workload.is_some() => true,
+        "PodsHealthy" => account.state == WorkloadState::Failing,
+        "SourcesPublished" => true,
+        type_ => KSTATUS.contains(&type_) || account.cause.as_ref() == Some(&condition.message),
+    };
+    let conditions = config.status.iter().flat_map(|status| &status.conditions);
+    let unmet =
+        conditions.filter(move |condition| condition.status == "False" && !is_covered(condition));
+    unmet.map(|condition| condition.message.clone())
 }
 
 /// Who has made a change, and when: ` by Helm 2m ago`.
@@ -177,38 +261,6 @@ fn state(account: &Account, now: Timestamp) -> String {
         (WorkloadState::Halted | WorkloadState::TakenBack, _) => format!("{summary} {lasted} ago"),
         _ => format!("{summary} for {lasted}"),
     }
-}
-
-/// What a change must pass, or what has judged it.
-fn trial(style: Style, account: &Account, now: Timestamp) -> Vec<String> {
-    let bake = account.bake.as_ref().map(|bake| {
-        let left =
-            (bake.ends_at.as_ref()).map_or(bake.seconds, |end| end.0.as_second() - now.as_second());
-        let [done, all] = [bake.seconds - left.max(0), bake.seconds]
-            .map(|seconds| seconds.try_into().unwrap_or(0));
-        let bar = Style {
-            colour: false,
-            ..style
-        }
-        .bar(done, 0, all);
-        format!(
-            "{bar}the change passes if a new pod stays well for {}s",
-            bake.seconds
-        )
-    });
-    let verdict = match (
-        account.state,
-        account.change.as_ref().map(|change| change.outcome),
-    ) {
-        (WorkloadState::RollingOut, Some(ChangeOutcome::Trying))
-        | (_, Some(ChangeOutcome::Passed)) => "passed; ",
-        _ => "",
-    };
-    let judged = account
-        .judged
-        .iter()
-        .map(|judged| format!("{verdict}{judged}"));
-    bake.into_iter().chain(judged).collect()
 }
 
 fn next_step(account: &Account, reverted: Option<&WorkloadChange>) -> Option<String> {
@@ -245,7 +297,16 @@ fn difference(style: Style, files: &[FileDiff]) -> Vec<Line> {
             .skip(2)
             .filter(|line| line.starts_with(['+', '-']));
         let path = (files.len() > 1).then(|| (format!("{}:", file.path), Some(Tone::Faint)));
-        path.into_iter().chain(changed.map(toned)).collect()
+        let hidden = (file.hidden_change).then(|| {
+            (
+                "(values from a Secret have changed too)".to_owned(),
+                Some(Tone::Faint),
+            )
+        });
+        path.into_iter()
+            .chain(changed.map(toned))
+            .chain(hidden)
+            .collect()
     };
     // A source without keys is a file without content.
     let has_lines =
@@ -259,7 +320,7 @@ fn pods(account: &Account) -> Vec<Line> {
         .pods
         .windows(2)
         .any(|pair| pair[0].version != pair[1].version);
-    if !has_both_versions && account.pods.iter().all(|group| group.ready) {
+    if account.pods.len() < 2 && account.pods.iter().all(|group| group.ready) {
         return Vec::new();
     }
     let row = |group: &PodGroup| {

@@ -1,14 +1,14 @@
-//! `status` for one protected workload.
+//! `status` for one config or protected workload.
 
 use jiff::Timestamp;
 use quorate_crds::DistributedConfig;
 
-use super::{evidence::Evidence, freshness, screen::Screen};
+use super::{Subject, evidence::Evidence, freshness, pod_log, screen::Screen};
 use crate::{
     cluster::Cluster,
     commands::{
         rejected::RejectedChange,
-        status::{KSTATUS, StatusDetail, detail_text, read_detail},
+        status::{KSTATUS, StatusDetail, detail_text, read_detail, replicas},
     },
     exit::Result,
     outcome::ConfigOutcome,
@@ -16,38 +16,59 @@ use crate::{
     revision_store::HeadAnnotations,
 };
 
-/// Prints the account of a protected workload. Scripts get the state of its config too.
+/// Prints the account. Scripts and `-o wide` get the conditions and the pods' reports too.
 pub async fn show(cluster: &Cluster, printer: Printer, config: DistributedConfig) -> Result {
-    let (config, awaited) = freshness::settled(cluster, config).await?;
+    let has_account = Subject::of(&config).is_some();
+    let (config, awaited) = if has_account {
+        freshness::settled(cluster, config).await?
+    } else {
+        (config, None)
+    };
     freshness::warn_of_stopped_operator(cluster, &[&cluster.namespace]).await;
     let outcome = match awaited {
         Some(_) => ConfigOutcome::InProgress,
         None => ConfigOutcome::with_applications(&config),
     };
-    let Some(mut screen) = Screen::of(&config).filter(|_| printer.output.is_text()) else {
+    if !printer.output.is_text() {
         let mut detail = read_detail(cluster, &config, false).await;
         detail.status.outcome = outcome;
+        if let Some(rejected) = detail
+            .rejected_change
+            .as_mut()
+            .filter(|rejected| rejected.pod.is_none())
+        {
+            Box::pin(pod_log::add(cluster, &config, rejected)).await;
+        }
         printer.print(&detail, |style| {
             detail_text(style, &detail, Timestamp::now())
         })?;
         return Ok(outcome.exit());
-    };
+    }
+    let mut screen = Screen::of(&config);
     (screen.evidence, screen.awaited) = (Evidence::read(cluster, &config).await, awaited);
     for text in &screen.evidence.content.notes {
         note(text);
     }
     let (style, now) = (printer.style, Timestamp::now());
     let mut text = screen.text(style, now);
-    if style.wide {
-        let mut detail = StatusDetail::of(&config, &HeadAnnotations::default(), &[]);
-        if screen.evidence.content.containers.is_empty() {
+    if !has_account {
+        text += &detail_text(style, &read_detail(cluster, &config, style.wide).await, now);
+    } else if style.wide {
+        let is_workload = config.spec.workload.is_some();
+        let reports = if is_workload {
+            Vec::new()
+        } else {
+            replicas(cluster, &screen.subject.name).await
+        };
+        let mut detail = StatusDetail::of(&config, &HeadAnnotations::default(), &reports);
+        if is_workload && screen.evidence.content.containers.is_empty() {
             detail.rejected_change = Some(RejectedChange::last_log(cluster, &config).await);
         }
         detail.status.message.clear();
         detail
             .conditions
             .retain(|condition| !KSTATUS[1..].contains(&condition.type_.as_str()));
-        text += &format!("\n{}", detail_text(style, &detail, now));
+        text += &detail_text(style, &detail, now);
     }
     write_stdout(&text)?;
     Ok(outcome.exit())

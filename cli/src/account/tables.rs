@@ -1,4 +1,4 @@
-//! The list of protected workloads, and the list of one's changes. Pure.
+//! The lists of configs and of protected workloads, and the list of one's changes. Pure.
 
 use std::cmp::Reverse;
 
@@ -6,42 +6,49 @@ use jiff::Timestamp;
 use quorate_crds::{ChangeOutcome, WorkloadChange, WorkloadState};
 
 use super::{
-    Protected,
+    Subject,
     layout::{COLUMNS, wrap},
 };
 use crate::{
     commands::status::StatusView,
     format::{Cell, Style, Tone, age, table},
-    protection::argument,
 };
 
-/// The workloads among these configs. Those that need a person come first.
-pub fn workloads(
+/// Lists workloads, or else configs. Those that need a person come first.
+pub fn subjects(
     style: Style,
     statuses: &[StatusView],
     has_namespaces: bool,
     now: Timestamp,
 ) -> String {
     let mut all: Vec<_> = (statuses.iter())
-        .filter_map(|status| Some((status, status.protected.as_ref()?)))
+        .filter_map(|status| Some((status, status.subject.as_ref()?)))
         .collect();
-    if all.is_empty() {
+    let Some(are_workloads) = all.first().map(|(status, _)| status.workload.is_some()) else {
         return String::new();
-    }
-    all.sort_by_key(|(_, protected)| {
-        let state = protected.account.state;
+    };
+    all.sort_by_key(|(_, subject)| {
+        let state = subject.account.state;
         Reverse((
             state == WorkloadState::Failing,
             state.needs_person(),
             state != WorkloadState::Stable,
         ))
     });
-    let row = |(status, protected): (&StatusView, &Protected)| {
-        let account = &protected.account;
+    let row = |(status, subject): (&StatusView, &Subject)| {
+        let account = &subject.account;
         let state = if status.is_outdated() {
             Cell::toned("waiting for the operator", Tone::Busy)
         } else {
-            Cell::toned(&account.summary, protected.tone())
+            let step = status
+                .candidate
+                .as_ref()
+                .and_then(|candidate| candidate.step.zip(candidate.steps));
+            let step = step.map(|(step, steps)| format!(", step {step} of {steps}"));
+            Cell::toned(
+                account.summary.clone() + &step.unwrap_or_default(),
+                subject.tone(),
+            )
         };
         let ready = match account.state {
             WorkloadState::Unknown => "?".to_owned(),
@@ -49,34 +56,44 @@ pub fn workloads(
             _ => format!("{}/{}", account.ready_pods(), account.desired),
         };
         let cells = [
-            Cell::from(&protected.namespace),
-            argument(&protected.workload).into(),
+            Cell::from(&subject.namespace),
+            subject.argument().into(),
             state,
             age(account.since.0, now).into(),
             ready.into(),
             account
                 .change
                 .as_ref()
-                .map(WorkloadChange::what)
+                .map(|change| brief(style, change))
                 .filter(|what| !what.is_empty())
                 .unwrap_or_else(|| "-".to_owned())
                 .into(),
-            (&status.name).into(),
+            if are_workloads {
+                (&status.name).into()
+            } else {
+                status
+                    .revision
+                    .map(|number| number.to_string())
+                    .unwrap_or_default()
+                    .into()
+            },
+            status.hash.as_deref().unwrap_or_default().into(),
             (&status.message).into(),
         ];
         cells[usize::from(!has_namespaces)..].to_vec()
     };
     let head = [
         "NAMESPACE",
-        "WORKLOAD",
+        if are_workloads { "WORKLOAD" } else { "NAME" },
         "STATE",
         "SINCE",
         "READY",
         "LAST CHANGE",
-        "CONFIG",
+        if are_workloads { "CONFIG" } else { "REVISION" },
+        "HASH",
         "MESSAGE",
     ];
-    let head = style.columns(&head[usize::from(!has_namespaces)..], 2);
+    let head = style.columns(&head[usize::from(!has_namespaces)..], 3);
     table(style, head, &all.into_iter().map(row).collect::<Vec<_>>())
 }
 
@@ -91,7 +108,7 @@ pub fn changes(style: Style, changes: &[WorkloadChange], now: Timestamp) -> Stri
             outcome if outcome.is_failure() => Tone::Bad,
             _ => Tone::Faint,
         };
-        let what = Some(change.what()).filter(|what| !what.is_empty());
+        let what = Some(brief(style, change)).filter(|what| !what.is_empty());
         vec![
             Cell::from(change.time.0.strftime("%F %R").to_string()),
             age(change.time.0, now).into(),
@@ -119,4 +136,13 @@ pub fn changes(style: Style, changes: &[WorkloadChange], now: Timestamp) -> Stri
         .zip(causes)
         .map(with_cause)
         .collect()
+}
+
+/// Names a change in a cell. The object implies the layer, which only `-o wide` has room for.
+fn brief(style: Style, change: &WorkloadChange) -> String {
+    let mut change = change.clone();
+    for source in change.sources.iter_mut().filter(|_| !style.wide) {
+        source.layer = None;
+    }
+    change.what()
 }

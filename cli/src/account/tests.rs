@@ -1,6 +1,8 @@
 //! What the plugin prints for the accounts in `cli/tests/states`, which the operator's tests write.
 //! To write the texts anew, run `QUORATE_UPDATE=1 cargo test -p quorate-cli --lib account`.
 
+mod configs;
+
 use std::{env, fs, path::PathBuf};
 
 use jiff::{SignedDuration, Timestamp};
@@ -8,7 +10,7 @@ use quorate_crds::{Account, DistributedConfig, WorkloadAction, names};
 use quorate_resolve::{failure::FailedContainer, workload::field_changes};
 use serde_json::{from_value, json};
 
-use super::{Protected, commands::check_undo, display, evidence::Evidence, screen::Screen, tables};
+use super::{Subject, commands::check_undo, display, evidence::Evidence, screen::Screen, tables};
 use crate::{
     commands::{
         diff::{FileChange, FileDiff},
@@ -74,9 +76,9 @@ fn container(log: &str) -> FailedContainer {
 
 /// The screen, with what a user who may read everything gets of the change.
 fn screen(state: &str) -> Screen {
-    let (mut screen, mut evidence) = (Screen::of(&config(state)).unwrap(), Evidence::default());
+    let (mut screen, mut evidence) = (Screen::of(&config(state)), Evidence::default());
     if let Some(change) = screen
-        .protected
+        .subject
         .shown_change()
         .filter(|change| change.to.is_some())
     {
@@ -100,7 +102,7 @@ fn screen(state: &str) -> Screen {
 }
 
 fn text(screen: &Screen) -> String {
-    screen.text(PLAIN, now(&screen.protected.account))
+    screen.text(PLAIN, now(&screen.subject.account))
 }
 
 #[track_caller]
@@ -113,13 +115,19 @@ fn assert_fits(text: &str) {
 }
 
 #[track_caller]
-fn assert_is_in_file(name: &str, text: &str) {
+fn assert_file_has(name: &str, text: &str) {
     let path = folder().join(format!("{name}.txt"));
     if env::var_os("QUORATE_UPDATE").is_some() {
         fs::write(&path, text).unwrap();
     }
     assert_eq!(fs::read_to_string(path).unwrap(), text, "{name}");
     assert_fits(text);
+}
+
+/// The owner of a workload knows none of the words of a sidecar's config.
+#[track_caller]
+fn assert_is_in_file(name: &str, text: &str) {
+    assert_file_has(name, text);
     for word in ["publish", "candidate", "applied", "revision", "sha256"] {
         assert!(!text.to_lowercase().contains(word), "{name}: {text}");
     }
@@ -146,11 +154,18 @@ fn the_lists_have_the_text_in_their_files() {
     ];
     let statuses = named.map(|(name, state)| {
         let mut status = StatusView::of(&config(state));
-        status.protected.as_mut().unwrap().workload.name = name.into();
+        status
+            .subject
+            .as_mut()
+            .unwrap()
+            .workload
+            .as_mut()
+            .unwrap()
+            .name = name.into();
         status
     });
     let now = now(&account("failing"));
-    assert_is_in_file("list", &tables::workloads(PLAIN, &statuses, true, now));
+    assert_is_in_file("list", &tables::subjects(PLAIN, &statuses, true, now));
     let history = account("rolled-back-by-helm").history;
     assert_is_in_file("history", &tables::changes(PLAIN, &history, now));
 }
@@ -159,7 +174,7 @@ fn the_lists_have_the_text_in_their_files() {
 fn long_texts_give_way_to_the_first_line_and_the_next_step() {
     let mut screen = screen("halted");
     let long = "word ".repeat(120);
-    let account = &mut screen.protected.account;
+    let account = &mut screen.subject.account;
     (account.cause, account.notes) = (Some(long.clone()), vec![long.clone(); 8]);
     account.pods = vec![account.pods.clone(); 5].concat();
     account.pods[0].state = "x".repeat(300);
@@ -192,7 +207,7 @@ fn long_texts_give_way_to_the_first_line_and_the_next_step() {
 fn a_terminal_shows_the_time_left() {
     let screen = screen("trying");
     let end = screen
-        .protected
+        .subject
         .account
         .bake
         .clone()
@@ -242,7 +257,7 @@ fn an_account_that_the_operator_could_not_renew_shows_no_pods() {
     let status = config.status.as_mut().unwrap();
     status.account.as_mut().unwrap().state = quorate_crds::WorkloadState::Unknown;
     status.conditions[0].message = "upgrade the operator".into();
-    let shown = text(&Screen::of(&config).unwrap());
+    let shown = text(&Screen::of(&config));
     assert!(
         shown.contains("upgrade the operator") && !shown.contains("serving"),
         "{shown}"
@@ -301,7 +316,7 @@ fn an_undo_that_cannot_help_names_what_can() {
     for state in ["stable", "trying", "trying-an-edit", "taken-back"] {
         assert_eq!(check_undo(&config(state)), Ok(()), "{state}");
     }
-    let halt = Protected::of(&config("trying"))
+    let halt = Subject::protected(&config("trying"))
         .unwrap()
         .effect(WorkloadAction::Halt);
     assert!(
@@ -326,4 +341,18 @@ fn long_values_show_where_they_differ() {
     ] {
         assert_eq!(super::layout::cut_pair(values, 10), expected);
     }
+}
+
+#[test]
+fn an_upgraded_workload_does_not_deny_its_earlier_changes() {
+    let shown = |revision| {
+        let mut screen = screen("stable");
+        let account = &mut screen.subject.account;
+        let mut first = account.history.pop().unwrap();
+        first.to.as_mut().unwrap().revision = Some(revision);
+        account.change = Some(first);
+        text(&screen)
+    };
+    assert!(shown(1).contains("none since the record began"));
+    assert!(shown(2).contains("lists earlier ones") && !shown(2).contains("none since"));
 }

@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use kube::ResourceExt;
 use quorate_crds::{
-    DistributedConfig,
+    ChangeOutcome, DistributedConfig,
     head::{Bundle, BundleFile, Head, hex},
     names,
 };
@@ -25,6 +25,7 @@ use crate::{
     exit::{CliError, Exit, Result},
     format::{Style, Tone, bytes, printable, printable_line, short_hash},
     options::{self, Side},
+    printer::note,
     revision_store,
 };
 
@@ -98,12 +99,17 @@ pub async fn run(target: ConfigTarget<'_>, options: &options::DiffArgs) -> Resul
         name,
     } = target;
     let to = options.to.unwrap_or(Side::Current);
-    let from = options.from.unwrap_or(if to == Side::Candidate {
+    let config = cluster.config(name).await?;
+    let is_unpublished = matches!(to, Side::Candidate | Side::Rejected);
+    let from = options.from.unwrap_or(if is_unpublished {
         Side::Current
     } else {
         Side::Previous
     });
-    let difference = fetch(cluster, name, from, to).await?;
+    if (options.from, options.to) == (None, None) && rejected(&config).is_some() {
+        note("the last change was taken back; `--to rejected` shows it");
+    }
+    let difference = between(cluster, &config, from, to).await?;
     printer.print(&difference, |style| text(style, &difference))?;
     Ok(if options.exit_code && !difference.same {
         Exit::Different
@@ -119,10 +125,26 @@ pub(super) async fn fetch(
     from: Side,
     to: Side,
 ) -> Result<RevisionDiff> {
-    let config = cluster.config(name).await?;
-    let newer = read(cluster, &config, to, None).await?;
-    let older = read(cluster, &config, from, Some(newer.revision)).await?;
-    Ok(compare(&config, &older, &newer))
+    between(cluster, &cluster.config(name).await?, from, to).await
+}
+
+pub(super) async fn between(
+    cluster: &Cluster,
+    config: &DistributedConfig,
+    from: Side,
+    to: Side,
+) -> Result<RevisionDiff> {
+    let newer = read(cluster, config, to, None).await?;
+    let older = read(cluster, config, from, Some(newer.revision)).await?;
+    Ok(compare(config, &older, &newer))
+}
+
+/// The revision of the change that was taken back, by a rollback or by a pin.
+fn rejected(config: &DistributedConfig) -> Option<i64> {
+    let status = config.status.as_ref()?;
+    let change = (status.account.as_ref()).and_then(|account| account.change.as_ref());
+    let undone = change.filter(|change| change.outcome == ChangeOutcome::TakenBack);
+    status.rolled_back.or_else(|| undone?.to.as_ref()?.revision)
 }
 
 /// Reads one side. [`Side::Previous`] is the revision before `before`, the newer side.
@@ -147,7 +169,12 @@ async fn read(
             names::CANDIDATE_TYPE,
         )
         .await?
+        .filter(|candidate| Some(candidate.revision) != rejected(config))
         .ok_or_else(|| gone("candidate: no rollout is in progress")),
+        Side::Rejected => {
+            let revision = rejected(config).ok_or_else(|| gone("change that was taken back"))?;
+            read_revision(cluster, config, revision).await
+        }
         Side::Current => {
             revision_store::read(cluster, config, &names::head_name(&name), names::HEAD_TYPE)
                 .await?
@@ -179,14 +206,7 @@ pub(super) async fn read_revision(
     revision: i64,
 ) -> Result<Head> {
     let name = config.name_any();
-    let entry = names::revision_name(&name, revision);
-    if let Some(head) = revision_store::read(cluster, config, &entry, names::REVISION_TYPE).await? {
-        return Ok(head);
-    }
-    // If the operator stopped after it wrote the head, the copy of the revision is still missing.
-    let head =
-        revision_store::read(cluster, config, &names::head_name(&name), names::HEAD_TYPE).await?;
-    head.filter(|head| head.revision == revision).ok_or_else(|| {
+    revision_store::revision(cluster, config, revision).await?.ok_or_else(|| {
         CliError::not_found(format!(
             "revision {revision} of DistributedConfig {}/{name} is no longer kept; `history` lists the kept ones",
             cluster.namespace

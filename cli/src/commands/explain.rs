@@ -1,17 +1,18 @@
 //! `explain`: which layer sets each value, and which layers it overrides; and which object each
 //! file of `spec.filesFrom` is copied from.
 //!
-//! The published Secret (head) stores this provenance without values. The command gets the values
-//! by resolving the layers with the user's own permissions, and shows them only if the result is
-//! identical to the head, or if the operator confirms that these layers give the head. Values from
-//! Secrets are never shown.
+//! The published Secret (head) stores this provenance. The command gets the values by resolving the
+//! layers with the user's own permissions, if the result is identical to the head, or if the
+//! operator confirms that these layers give the head. Otherwise it shows those that the published
+//! files have. Values from Secrets are never shown.
 
 use std::collections::BTreeMap;
 
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, Layer, head::Head, names};
 use quorate_resolve::{
-    Bundle, Merged, Provenance, SourceKind, SourceRef, Sources, Tree, files_from, merge,
+    Bundle, Merged, Provenance, SourceKind, SourceRef, Sources, difference::Origins, files_from,
+    masked::PLACEHOLDER, merge, public_values::PublicValues, redaction::MIN_SECRET_BYTES,
     workload::copies,
 };
 use serde::Serialize;
@@ -169,6 +170,7 @@ fn explain(
     let published = head.as_ref().ok().and_then(Option::as_ref);
     let mut files = copied_files(config, published, sources.as_ref().ok());
     files.retain(|path, _| prefix.is_empty() || prefix == format!("/{path}"));
+    let in_files = published.map(|head| published_values(config, head, sources.as_ref().ok()));
     let resolved = sources.and_then(|sources| resolve_layers(config, &sources));
     let (mut provenance, revision, mut merged, note) = match (head, resolved) {
         (Ok(Some(head)), resolved) => {
@@ -197,11 +199,17 @@ fn explain(
                 Ok(_) => (
                     None,
                     Some(format!(
-                        "values are not shown: the current layers differ from revision {}",
+                        "these are the values in the pods' files: the current layers differ from \
+                         revision {}",
                         head.revision
                     )),
                 ),
-                Err(failure) => (None, Some(format!("values are not shown: {failure}"))),
+                Err(failure) => (
+                    None,
+                    Some(format!(
+                        "these are the values in the pods' files: {failure}"
+                    )),
+                ),
             };
             (provenance, Some(head.revision), merged, note)
         }
@@ -233,7 +241,15 @@ fn explain(
         keys: if provenance.layers.is_empty() && !config.spec.files_from.is_empty() {
             Vec::new()
         } else {
-            keys(&provenance, merged.as_ref(), prefix)
+            keys(
+                &provenance,
+                &merged
+                    .as_ref()
+                    .map(merged_values)
+                    .or(in_files)
+                    .unwrap_or_default(),
+                prefix,
+            )
         },
         files,
         note,
@@ -274,13 +290,53 @@ fn resolve_layers(config: &DistributedConfig, sources: &Sources) -> Result<(Bund
     Ok((bundle, merged))
 }
 
-fn keys(provenance: &Provenance, merged: Option<&Merged>, prefix: &str) -> Vec<ExplainedKey> {
-    let mut values = BTreeMap::new();
-    if let Some(merged) = merged {
-        merged.tree.visit_leaves(&mut |pointer, leaf| {
-            values.insert(pointer.to_owned(), leaf);
-        });
-    }
+/// The known values by their pointers. One from a Secret is `None`.
+type Values = BTreeMap<String, Option<Value>>;
+
+fn merged_values(merged: &Merged) -> Values {
+    let mut values = Values::new();
+    merged.tree.visit_leaves(&mut |pointer, leaf| {
+        values.insert(pointer.to_owned(), (!leaf.secret()).then(|| leaf.to_json()));
+    });
+    values
+}
+
+/// The values in the published files. One that has moved into a Secret since is hidden too.
+fn published_values(config: &DistributedConfig, head: &Head, sources: Option<&Sources>) -> Values {
+    let PublicValues { provenance, values } = PublicValues::of(&config.spec, &head.bundle);
+    let no_sources = Sources::default();
+    let origins = Origins {
+        config,
+        sources: sources.unwrap_or(&no_sources),
+    };
+    let secrets = origins
+        .sources
+        .keys
+        .iter()
+        .filter(|(source, _)| source.kind == SourceKind::Secret);
+    let secrets = secrets
+        .flat_map(|(_, keys)| keys)
+        .flat_map(|keys| keys.0.values());
+    let secrets: Vec<_> = secrets
+        .map(|value| String::from_utf8_lossy(value))
+        .collect();
+    let is_public = |value: &Value| {
+        let text = value.as_str().filter(|text| text.len() >= MIN_SECRET_BYTES);
+        text.is_none_or(|text| {
+            text != PLACEHOLDER && !secrets.iter().any(|secret| secret.contains(text))
+        })
+    };
+    let of_secret_layers = provenance.leaves.iter().filter_map(|(pointer, layers)| {
+        let layer = provenance.layers.get(usize::from(*layers.first()?))?;
+        (origins.source_of(layer).kind == SourceKind::Secret).then(|| (pointer.clone(), None))
+    });
+    let shown = values
+        .into_iter()
+        .map(|(pointer, value)| (pointer, Some(value).filter(is_public)));
+    shown.chain(of_secret_layers).collect()
+}
+
+fn keys(provenance: &Provenance, values: &Values, prefix: &str) -> Vec<ExplainedKey> {
     let name = |index: &u16| {
         provenance
             .layers
@@ -293,15 +349,15 @@ fn keys(provenance: &Provenance, merged: Option<&Merged>, prefix: &str) -> Vec<E
         pointer::is_within(key, prefix) || (!key.is_empty() && pointer::is_within(prefix, key))
     };
     let key = |(key, layers): (&String, &Vec<u16>), deleted: bool| {
-        let leaf = values.get(key).copied().filter(|_| !deleted);
-        let secret = leaf.is_some_and(Tree::secret);
+        let leaf = values.get(key).filter(|_| !deleted);
+        let secret = leaf.is_some_and(Option::is_none);
         ExplainedKey {
             key: if key.is_empty() {
                 "/".to_owned()
             } else {
                 key.clone()
             },
-            value: leaf.filter(|_| !secret).map(Tree::to_json),
+            value: leaf.cloned().flatten(),
             secret,
             deleted,
             layer: layers.first().map(name),

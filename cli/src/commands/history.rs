@@ -1,12 +1,12 @@
-//! `history`: the changes of a protected workload, or the kept revisions of a config, newest first.
+//! `history`: the changes with their outcomes, and the kept revisions, newest first.
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, RolledBack, WorkloadChange};
+use quorate_crds::{Account, DistributedConfig, RolledBack, WorkloadChange};
 use serde::Serialize;
 
 use crate::{
-    account::tables,
+    account::{screen::has_earlier_changes, tables},
     cluster::Cluster,
     commands::status::{describe_rollback, describe_rollout, head_annotations},
     exit::{Exit, Result},
@@ -31,9 +31,12 @@ pub struct History {
     /// A description of the rollout in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub candidate: Option<String>,
-    /// The changes of a protected workload, newest first.
+    /// The changes, newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<WorkloadChange>,
+    /// Whether those leave nothing out that the revisions would show.
+    #[serde(skip)]
+    has_all_changes: bool,
 }
 
 /// One revision.
@@ -105,16 +108,20 @@ pub(super) fn summarize(config: &DistributedConfig, head: &HeadAnnotations) -> H
     };
     let mut revisions: Vec<RevisionEntry> = status.history.iter().map(entry).collect();
     revisions.sort_by_key(|entry| std::cmp::Reverse(entry.revision));
+    let changes = status
+        .account
+        .as_deref()
+        .map(Account::changes)
+        .unwrap_or_default()
+        .to_vec();
     History {
         namespace: config.namespace().unwrap_or_default(),
         name: config.name_any(),
         revisions,
         rolled_back,
         candidate: status.candidate.as_ref().map(describe_rollout),
-        changes: status
-            .account
-            .map(|account| account.history)
-            .unwrap_or_default(),
+        has_all_changes: config.spec.workload.is_some() && !changes.iter().any(has_earlier_changes),
+        changes,
     }
 }
 
@@ -123,7 +130,7 @@ fn text(style: Style, history: &History, now: Timestamp) -> String {
         return revisions_text(style, history, now);
     }
     let changes = tables::changes(style, &history.changes, now);
-    if style.wide {
+    if style.wide || !history.has_all_changes {
         format!("{changes}\n{}", revisions_text(style, history, now))
     } else {
         changes
@@ -187,7 +194,11 @@ fn revisions_text(style: Style, history: &History, now: Timestamp) -> String {
             style.paint(Tone::Busy, "In progress:")
         );
     }
-    if let Some(rolled_back) = &history.rolled_back {
+    if let Some(rolled_back) = history
+        .rolled_back
+        .as_ref()
+        .filter(|_| history.changes.is_empty())
+    {
         text += &format!("\n{}\n", describe_rollback(style, rolled_back, now));
     }
     text

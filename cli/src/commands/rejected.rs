@@ -2,7 +2,7 @@
 //! published content, and the log that the operator has kept of a failed pod.
 
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, RolledBack, names};
+use quorate_crds::{DistributedConfig, RolledBack};
 use quorate_resolve::failure::{self, FailedContainer, FailedPod};
 use serde::Serialize;
 
@@ -63,19 +63,7 @@ impl RejectedChange {
         config: &DistributedConfig,
         [old, new]: [i64; 2],
     ) {
-        let published = config.status.as_ref().and_then(|status| status.revision);
-        let read = |revision: i64| async move {
-            // The published revision may have yet to reach the log.
-            let (name, type_) = if Some(revision) == published {
-                (names::head_name(&config.name_any()), names::HEAD_TYPE)
-            } else {
-                (
-                    names::revision_name(&config.name_any(), revision),
-                    names::REVISION_TYPE,
-                )
-            };
-            revision_store::read(cluster, config, &name, type_).await
-        };
+        let read = |number| revision_store::revision(cluster, config, number);
         match tokio::join!(read(old), read(new)) {
             (Ok(Some(old)), Ok(Some(new))) => {
                 self.files = compare_files(&old.bundle, &new.bundle);

@@ -2,11 +2,13 @@
 //! `undo` rejects one change instead, so that later changes still arrive.
 
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, HistoryEntry, Phase, WorkloadAction, names};
+use quorate_crds::{
+    ChangeOutcome, DistributedConfig, HistoryEntry, Phase, WorkloadAction, names, undo,
+};
 use serde_json::json;
 
 use crate::{
-    account::{self, Protected},
+    account::{self, Subject},
     commands::{
         rollout_control::{abort, report},
         watch::{ConfigTarget, Goal},
@@ -39,22 +41,24 @@ pub(super) fn pin_intent(seen: &DistributedConfig, to: Option<i64>) -> Result<In
         revision: Some(revision),
         plan: Box::new(move |config| plan(config, revision)),
         effect: Box::new(move |config| {
-            if let Some(protected) = Protected::of(config) {
+            if let Some(protected) = Subject::protected(config) {
                 return format!(
                     "pinned to revision {revision} of the ConfigMaps and Secrets, while the pod spec stays; no later change reaches the pods until {}",
                     protected.command("unpin")
                 );
             }
             format!(
-                "pinned to revision {revision}; `kubectl quorate unpin {}` publishes the content of the {} again",
+                "pinned to revision {revision}; no later change reaches the pods until \
+                 `kubectl quorate unpin {} -n {}` publishes the content of the {} again",
                 config.name_any(),
+                config.namespace().unwrap_or_default(),
                 inputs(config.spec.workload.is_some())
             )
         }),
     })
 }
 
-/// Runs `undo`. After a rollback it changes nothing, since the change before that was a good one.
+/// Runs `undo`. It changes nothing if the pods lack the last change, since the one before was good.
 ///
 /// # Errors
 /// Those of `abort` during a rollout, else those of `rollback`.
@@ -63,13 +67,28 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
         Some(options.to_revision).filter(|to| *to != 0),
         options.follow,
     );
-    let config = target.cluster.config(target.name).await?;
+    let mut config = target.cluster.config(target.name).await?;
+    // A status from before the last change would have the one before it taken back.
+    if to.is_none() && Subject::of(&config).is_some() {
+        (config, _) = account::freshness::settled(target.cluster, config).await?;
+    }
     let status = config.status.clone().unwrap_or_default();
     if to.is_none() {
         account::commands::check_undo(&config)?;
     }
     if to.is_none() && (status.candidate.is_some() || status.baking_since.is_some()) {
         return abort(target, follow).await;
+    }
+    if let Some(message) = unreceived_change(&config).filter(|_| to.is_none()) {
+        let (namespace, name) = (&target.cluster.namespace, target.name);
+        target.printer.print_action(&ActionResult {
+            namespace,
+            name,
+            changed: false,
+            revision: status.rolled_back.or(status.revision),
+            message: format!("{namespace}/{name}: {message}"),
+        })?;
+        return Ok(Exit::Ok);
     }
     let is_held = status.phase != Some(Phase::Published) && config.spec.pin.is_none();
     if let Some(revision) = status.rolled_back.filter(|_| to.is_none() && is_held) {
@@ -78,7 +97,7 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
             names => names,
         };
         let (namespace, name) = (&target.cluster.namespace, target.name);
-        let further = match Protected::of(&config) {
+        let further = match Subject::protected(&config) {
             Some(protected) => format!(
                 "{} for a number that {} lists",
                 protected.command("rollback --to NUMBER"),
@@ -114,6 +133,24 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
         },
     )
     .await
+}
+
+/// Says so if a config's last change is held, so that there is nothing to take back.
+fn unreceived_change(config: &DistributedConfig) -> Option<String> {
+    let subject = Subject::of(config).filter(|subject| subject.workload.is_none())?;
+    let change = subject
+        .account
+        .change
+        .as_ref()
+        .filter(|_| !config.spec.suspend)?;
+    matches!(change.outcome, ChangeOutcome::Held | ChangeOutcome::Waiting).then(|| {
+        format!(
+            "nothing was changed, because {} has reached no pod: revert it where it was made, or \
+             take the change before it back with {}",
+            change.subject(),
+            subject.command("rollback")
+        )
+    })
 }
 
 /// Rejects the content that a protected workload has, after its trial.
@@ -165,10 +202,11 @@ pub async fn unpin(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
         (_, change) = intent.apply(target.cluster, target.name).await?;
     } else if !change.changed {
         let inputs = inputs(config.spec.workload.is_some());
-        change.effect = match Protected::of(&config).and_then(|protected| protected.account.next) {
-            Some(next) => format!("not pinned; {next}"),
-            None => format!("not pinned: the content of the {inputs} is published"),
-        };
+        change.effect =
+            match Subject::protected(&config).and_then(|protected| protected.account.next) {
+                Some(next) => format!("not pinned; {next}"),
+                None => format!("not pinned: the content of the {inputs} is published"),
+            };
     }
     report(target, change, Goal::Finished, follow).await
 }
@@ -213,7 +251,7 @@ fn target_revision(config: &DistributedConfig, requested: Option<i64>) -> Result
         .unwrap_or_default();
     match requested {
         Some(revision) => in_history(config, history, revision).map(|()| revision),
-        None => newest_that_differs(config, history).ok_or_else(|| {
+        None => before_last_change(config, history).ok_or_else(|| {
             CliError::not_found(format!(
                 "DistributedConfig {}/{} has no earlier revision with other content; its history has {}",
                 config.namespace().unwrap_or_default(),
@@ -224,23 +262,22 @@ fn target_revision(config: &DistributedConfig, requested: Option<i64>) -> Result
     }
 }
 
-/// The newest earlier revision with other content than the published one, unless a rollback has
-/// replaced that content: a pin has no gates.
-fn newest_that_differs(config: &DistributedConfig, history: &[HistoryEntry]) -> Option<i64> {
+/// The revision that the pods had before the last change. `history` has the newest first.
+fn before_last_change(config: &DistributedConfig, history: &[HistoryEntry]) -> Option<i64> {
     let status = config.status.as_ref()?;
-    let (current, hash) = (status.revision?, status.hash.as_ref()?);
-    // The history has the newest entry first.
-    let was_taken_back = |hash: &String| {
-        let mut pairs = history.iter().zip(history.iter().skip(1));
-        pairs.any(|(next, entry)| {
-            entry.hash == *hash && next.hash != *hash && next.restored.is_some()
-        })
+    let kept = history.iter().rev().map(|entry| undo::Revision {
+        number: entry.revision,
+        hash: &entry.hash,
+        restored: entry.restored,
+    });
+    let (kept, number): (Vec<_>, _) = (kept.collect(), status.revision?);
+    let own = kept.iter().find(|revision| revision.number == number);
+    let published = undo::Revision {
+        number,
+        hash: status.hash.as_ref()?,
+        restored: own.and_then(|own| own.restored),
     };
-    let older = history
-        .iter()
-        .filter(|entry| entry.revision < current && entry.hash != *hash)
-        .filter(|entry| !was_taken_back(&entry.hash));
-    older.map(|entry| entry.revision).max()
+    Some(undo::way_back(published, &kept).first()?.number)
 }
 
 fn in_history(config: &DistributedConfig, history: &[HistoryEntry], revision: i64) -> Result<()> {

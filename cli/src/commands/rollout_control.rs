@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use quorate_crds::{CandidateStatus, DistributedConfig, Phase, Strategy, WorkloadAction, names};
 
 use crate::{
-    account::{self, Protected},
+    account::{self, Subject},
     commands::{
         status::describe_rollout,
         watch::{self, ConfigTarget},
@@ -110,7 +110,7 @@ pub(super) fn control_intent(seen: &DistributedConfig, action: ControlAction) ->
 
 /// Ends the bake time of the published revision.
 fn bake_intent(seen: &DistributedConfig, action: ControlAction, revision: i64) -> Result<Intent> {
-    let protected = Protected::of(seen);
+    let protected = Subject::protected(seen);
     let (of_workload, effect) = match action {
         ControlAction::Abort => {
             account::commands::check_undo(seen)?;
@@ -247,7 +247,7 @@ pub(super) fn second_try_intent(
             return Err(account::commands::refusal(seen, reason, error));
         }
     };
-    let protected = Protected::of(seen).filter(|_| !seen.spec.suspend);
+    let protected = Subject::protected(seen).filter(|_| !seen.spec.suspend);
     let of_workload = protected.map(|protected| protected.effect(WorkloadAction::Retry));
     let mut intent = retry_intent(revision);
     if let Some(effect) = of_workload.or(effect) {
@@ -351,7 +351,7 @@ pub(super) fn pause_intent() -> Intent {
 
 /// Plans the annotation for a pause.
 fn plan_pause(config: &DistributedConfig) -> Result<PatchPlan> {
-    if let Some(protected) = Protected::of(config) {
+    if let Some(protected) = Subject::protected(config) {
         return Err(CliError::new(format!(
             "{}: nothing was changed, because its workload's own strategy replaces the pods. `kubectl rollout pause` stops a Deployment, and `spec.suspend: true` in dcfg/{} keeps changes of its ConfigMaps and Secrets away.",
             protected.title(),
@@ -386,7 +386,7 @@ pub async fn resume(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
 
 pub(super) fn resume_intent(seen: &DistributedConfig) -> Intent {
     let step = pause::pause_step(seen);
-    let at_no_step = match Protected::of(seen).and_then(|protected| protected.account.next) {
+    let at_no_step = match Subject::protected(seen).and_then(|protected| protected.account.next) {
         Some(next) => format!("`resume` only continues a sidecar's rollout; {next}"),
         None => "rollouts continue".to_owned(),
     };

@@ -4,17 +4,17 @@ use jiff::Timestamp;
 use kube::{ResourceExt, api::ListParams};
 use quorate_crds::{
     Account, CandidateStatus, ConfigReplica, DistributedConfig, GateStatus, Phase, PodCounts,
-    ReplicaState, RolledBack, WorkloadRef, names,
+    ReplicaState, RolledBack, WorkloadRef, WorkloadState, names,
 };
 use serde::{Serialize, Serializer};
 
 use crate::{
-    account::{self, Protected, tables},
+    account::{self, Subject, tables},
     cluster::{Cluster, list_readable},
-    commands::{rejected::RejectedChange, rollback::inputs},
+    commands::rejected::RejectedChange,
     delivery::DeliveryView,
     exit::{Exit, Result},
-    format::{Cell, Fields, Style, Tone, age, count, printable, short_hash, table},
+    format::{Cell, Style, Tone, age, count, printable, short_hash, table},
     listing::Listing,
     options,
     outcome::ConfigOutcome,
@@ -82,10 +82,10 @@ pub struct StatusView {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(serialize_with = "crate::compat::keys::candidate")]
     pub candidate: Option<CandidateStatus>,
-    /// What is happening to the protected workload.
+    /// What is happening to the config or its workload.
     #[serde(rename = "account", skip_serializing_if = "Option::is_none")]
     #[serde(serialize_with = "without_history")]
-    pub(crate) protected: Option<Protected>,
+    pub(crate) subject: Option<Subject>,
     /// Whether the operator has yet to answer the last command.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub awaits_command: bool,
@@ -94,12 +94,12 @@ pub struct StatusView {
 /// `history` has the changes.
 #[allow(clippy::ref_option, reason = "the signature is serde's")]
 fn without_history<S: Serializer>(
-    protected: &Option<Protected>,
+    subject: &Option<Subject>,
     serializer: S,
 ) -> std::result::Result<S::Ok, S::Error> {
-    let account = protected.as_ref().map(|protected| Account {
+    let account = subject.as_ref().map(|subject| Account {
         history: Vec::new(),
-        ..protected.account.clone()
+        ..subject.account.clone()
     });
     account.serialize(serializer)
 }
@@ -146,7 +146,7 @@ impl StatusView {
             paused: PauseState::of(config),
             pods: status.pods,
             candidate: status.candidate,
-            protected: Protected::of(config),
+            subject: Subject::of(config),
             awaits_command: pending::has_command(config),
         }
     }
@@ -296,23 +296,16 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &options::StatusA
         return watch(cluster, printer, options).await;
     }
     let exit = if let Some(name) = &options.name {
-        show(cluster, printer, name).await?
+        Box::pin(account::status::show(
+            cluster,
+            printer,
+            cluster.config(name).await?,
+        ))
+        .await?
     } else {
         list(cluster, printer, &options.list).await?
     };
     Ok(if options.exit_code { exit } else { Exit::Ok })
-}
-
-async fn show(cluster: &Cluster, printer: Printer, name: &str) -> Result {
-    let config = cluster.config(name).await?;
-    if Protected::of(&config).is_some() {
-        return Box::pin(account::status::show(cluster, printer, config)).await;
-    }
-    let detail = read_detail(cluster, &config, printer.style.wide).await;
-    printer.print(&detail, |style| {
-        detail_text(style, &detail, Timestamp::now())
-    })?;
-    Ok(detail.status.outcome.exit())
 }
 
 /// `wants_last_log` adds the log of a protected workload's last failed pod, however old.
@@ -356,12 +349,8 @@ async fn list(cluster: &Cluster, printer: Printer, options: &options::ListArgs) 
         .list(|config| Some(StatusView::of(config)))
         .await?;
     let statuses = listed.readable;
-    let protected = statuses
-        .iter()
-        .filter_map(|status| status.protected.as_ref());
-    let served: Vec<_> = protected
-        .map(|protected| protected.namespace.as_str())
-        .collect();
+    let subjects = statuses.iter().filter_map(|status| status.subject.as_ref());
+    let served: Vec<_> = subjects.map(|subject| subject.namespace.as_str()).collect();
     account::freshness::warn_of_stopped_operator(cluster, &served).await;
     if statuses.is_empty() && !listed.has_unreadable {
         let scope = if namespaces {
@@ -373,16 +362,20 @@ async fn list(cluster: &Cluster, printer: Printer, options: &options::ListArgs) 
         note(&format!("there is no {such}DistributedConfig in {scope}"));
     }
     printer.print(&List { configs: &statuses }, |style| {
-        let configs = statuses.iter().filter(|status| status.protected.is_none());
-        let both = [
-            tables::workloads(style, &statuses, namespaces, Timestamp::now()),
-            list_text(style, &configs.cloned().collect::<Vec<_>>(), namespaces),
+        let (told, plain): (Vec<_>, Vec<_>) = statuses
+            .iter()
+            .cloned()
+            .partition(|status| status.subject.is_some());
+        let (workloads, configs): (Vec<_>, Vec<_>) = told
+            .into_iter()
+            .partition(|status| status.workload.is_some());
+        let mut tables = vec![
+            tables::subjects(style, &workloads, namespaces, Timestamp::now()),
+            tables::subjects(style, &configs, namespaces, Timestamp::now()),
+            list_text(style, &plain, namespaces),
         ];
-        both.join(if both.iter().any(String::is_empty) {
-            ""
-        } else {
-            "\n"
-        })
+        tables.retain(|table| !table.is_empty());
+        tables.join("\n")
     })?;
     // The operator cannot read such a config either.
     let unreadable = listed.has_unreadable.then_some(ConfigOutcome::Failed);
@@ -402,7 +395,7 @@ pub async fn head_annotations(cluster: &Cluster, name: &str) -> HeadAnnotations 
 }
 
 /// Lists the reports of a config's pods. Without permission the list is empty, and a note says so.
-async fn replicas(cluster: &Cluster, name: &str) -> Vec<ConfigReplica> {
+pub(crate) async fn replicas(cluster: &Cluster, name: &str) -> Vec<ConfigReplica> {
     let of_config = ListParams::default().labels(&format!("{}={name}", names::LABEL_CONFIG));
     let replicas = cluster.replicas();
     match list_readable(&replicas, &of_config).await {
@@ -414,6 +407,7 @@ async fn replicas(cluster: &Cluster, name: &str) -> Vec<ConfigReplica> {
     }
 }
 
+/// The rows of `status --watch`, and of configs whose operator writes no account.
 fn list_text(style: Style, statuses: &[StatusView], namespaces: bool) -> String {
     if statuses.is_empty() {
         return String::new();
@@ -427,11 +421,16 @@ fn list_text(style: Style, statuses: &[StatusView], namespaces: bool) -> String 
                 .candidate
                 .as_ref()
                 .map(|c| format!("{}: {}", describe_rollout(c), c.message));
-            let message = waiting.or_else(|| {
-                let is_ready = status.outcome == ConfigOutcome::Ready
-                    || status.observed && status.ready == "True";
-                (!is_ready).then(|| status.message.clone())
-            });
+            let told = (status.subject.as_ref())
+                .filter(|subject| subject.account.state != WorkloadState::Stable);
+            let message = told
+                .map(|_| status.message.clone())
+                .or(waiting)
+                .or_else(|| {
+                    let is_ready = status.outcome == ConfigOutcome::Ready
+                        || status.observed && status.ready == "True";
+                    (!is_ready).then(|| status.message.clone())
+                });
             let rest = [
                 Cell::from(&status.name),
                 Cell::toned(&status.ready, status.tone()),
@@ -442,10 +441,8 @@ fn list_text(style: Style, statuses: &[StatusView], namespaces: bool) -> String 
                     .map(|pods| pods.summary.clone())
                     .unwrap_or_default()
                     .into(),
-                match &status.protected {
-                    Some(protected) => {
-                        Cell::toned(protected.account.state.to_string(), protected.tone())
-                    }
+                match &status.subject {
+                    Some(subject) => Cell::toned(subject.account.state.to_string(), subject.tone()),
                     None => Cell::toned(status.phase(), status.tone()),
                 },
                 message.unwrap_or_else(|| status.unmet.join("; ")).into(),
@@ -499,11 +496,18 @@ pub fn describe_rollback(style: Style, rolled_back: &RolledBack, now: Timestamp)
     )
 }
 
-/// The state of a config in detail, as text.
+/// What the account leaves out: the revision, the conditions, and the tables.
 #[must_use]
 pub fn detail_text(style: Style, detail: &StatusDetail, now: Timestamp) -> String {
     let status = &detail.status;
-    let mut text = summary(style, status, now);
+    let published = status
+        .revision
+        .zip(status.hash.as_deref())
+        .map(|(revision, hash)| {
+            let (name, hash) = (printable(&status.name), printable(short_hash(hash)));
+            format!("\nRevision {revision} ({hash}) of dcfg/{name} is published.\n")
+        });
+    let mut text = published.unwrap_or_default();
     // The message of a protected workload has said that, in the words of its sources.
     let is_told = status.workload.is_some() && status.phase == Some(Phase::RolledBack);
     if let Some(rolled_back) = detail.rolled_back.as_ref().filter(|_| !is_told) {
@@ -516,7 +520,7 @@ pub fn detail_text(style: Style, detail: &StatusDetail, now: Timestamp) -> Strin
             .iter()
             .map(|c| {
                 let since = age(c.last_transition_time.0, now);
-                // The summary has the message of `Ready`.
+                // The screen has the message of `Ready`.
                 let message = if c.message == status.message {
                     ""
                 } else {
@@ -541,142 +545,10 @@ pub fn detail_text(style: Style, detail: &StatusDetail, now: Timestamp) -> Strin
         );
     }
     text += &detail.delivery.text(style, now);
-    for warning in &detail.warnings {
-        text += &format!("\nWarning: {}\n", printable(warning));
-    }
     if !detail.replicas.is_empty() {
         text += &format!("\n{}", pods_text(style, &detail.replicas, now));
     }
     text
-}
-
-/// The first part of the detailed text: the config and its rollout.
-#[must_use]
-pub fn summary(style: Style, status: &StatusView, now: Timestamp) -> String {
-    let mut fields = Fields::default();
-    fields.add(
-        "Config",
-        format!(
-            "{}/{}",
-            printable(&status.namespace),
-            printable(&status.name)
-        ),
-    );
-    if let Some(workload) = &status.workload {
-        fields.add("Workload", printable(&workload.to_string()));
-    }
-    let phase = style.paint(status.tone(), &printable(status.phase()));
-    fields.add(
-        "Phase",
-        if status.message.is_empty() {
-            phase
-        } else {
-            format!("{phase}: {}", printable(&status.message))
-        },
-    );
-    if !status.observed {
-        fields.add("", "the operator has not observed the current spec yet");
-    }
-    if let Some(revision) = status.revision {
-        let hash = status
-            .hash
-            .as_deref()
-            .map(|hash| format!(" ({})", printable(short_hash(hash))))
-            .unwrap_or_default();
-        fields.add("Revision", format!("{revision}{hash}"));
-    }
-    if let Some(pin) = status.pinned {
-        let inputs = inputs(status.workload.is_some());
-        fields.add(
-            "Pinned",
-            format!("to revision {pin}; `unpin` publishes the content of the {inputs} again"),
-        );
-    }
-    if status.suspended {
-        fields.add(
-            "Suspended",
-            "spec.suspend is true: changes are not published",
-        );
-    }
-    match status.paused {
-        PauseState::NotPaused => {}
-        PauseState::Active => fields.add("Paused", "rollouts are paused; `resume` continues them"),
-        PauseState::Ignored => fields.add(
-            "Paused",
-            "without effect: with strategy Immediate all pods read a change at once; use spec.suspend: true",
-        ),
-    }
-    if let Some(pods) = &status.pods {
-        let parts = [
-            (pods.rejected, "rejected", Tone::Bad),
-            (pods.unhealthy, "unhealthy", Tone::Bad),
-            (pods.pending, "pending", Tone::Busy),
-            (pods.stale, "stale", Tone::Busy),
-            (pods.pinned, "pinned", Tone::Strong),
-        ];
-        let parts = parts.iter().filter(|(number, ..)| *number > 0);
-        let counts =
-            parts.map(|(number, what, tone)| style.paint(*tone, &format!("{number} {what}")));
-        let applied = format!("{} of {} applied", pods.applied, pods.desired);
-        let counts: Vec<String> = std::iter::once(applied).chain(counts).collect();
-        let bar = style.bar(pods.applied, pods.rejected, pods.desired);
-        fields.add("Pods", bar + &counts.join(", "));
-    }
-    if let Some(candidate) = &status.candidate {
-        let hash = printable(short_hash(&candidate.hash));
-        fields.add(
-            "Rollout",
-            format!(
-                "{} ({hash}), for {}",
-                describe_rollout(candidate),
-                age(candidate.since.0, now)
-            ),
-        );
-        fields.add("", describe_votes(style, candidate));
-        fields.add("Waiting", printable(&candidate.message));
-    }
-    for gate in &status.gates {
-        fields.add("Gate", describe_gate(style, gate, now));
-    }
-    fields.text(style)
-}
-
-/// Describes the last check of a gate: `errors passed 5s ago, value 0.1, max 0.5`.
-fn describe_gate(style: Style, gate: &GateStatus, now: Timestamp) -> String {
-    let (name, ago) = (&gate.name, age(gate.checked_at.0, now));
-    if let Some(message) = &gate.message {
-        return style.paint(
-            Tone::Bad,
-            &printable(&format!("{name} failed {ago} ago: {message}")),
-        );
-    }
-    if let Some(reason) = &gate.inconclusive {
-        return printable(&format!("{name} was inconclusive {ago} ago: {reason}"));
-    }
-    let parts = [
-        Some(format!("{name} passed {ago} ago")),
-        gate.value.as_ref().map(|value| format!("value {value}")),
-        gate.min.map(|min| format!("min {min}")),
-        gate.max.map(|max| format!("max {max}")),
-    ];
-    printable(&parts.into_iter().flatten().collect::<Vec<_>>().join(", "))
-}
-
-/// Describes the votes, with a bar on a terminal: `7 of 10 accepted, 1 rejected`.
-#[must_use]
-pub fn describe_votes(style: Style, candidate: &CandidateStatus) -> String {
-    let rejected = match candidate.rejected {
-        0 => String::new(),
-        number => format!(
-            ", {}",
-            style.paint(Tone::Bad, &format!("{number} rejected"))
-        ),
-    };
-    let bar = style.bar(candidate.accepted, candidate.rejected, candidate.total);
-    format!(
-        "{bar}{} of {} accepted{rejected}",
-        candidate.accepted, candidate.total
-    )
 }
 
 fn pods_text(style: Style, pods: &[PodStatus], now: Timestamp) -> String {
@@ -772,7 +644,7 @@ mod tests {
     }
 
     #[test]
-    fn the_detail_shows_progress_and_rejections() {
+    fn the_detail_shows_conditions_and_rejections() {
         let config = config_with(&|c| {
             let status = c.status.as_mut().unwrap();
             status.candidate = Some(candidate());
@@ -790,13 +662,7 @@ mod tests {
         let detail = StatusDetail::of(&config, &head_with_rollback(), &replicas);
         assert_eq!(
             detail_text(PLAIN, &detail, at(120)),
-            "Config:   shop/web\n\
-             Phase:    Progressing: revision 3 is published\n\
-             Revision: 3 (cccccccccccc)\n\
-             Pods:     9 of 10 applied, 1 rejected\n\
-             Rollout:  revision 4, Canary step 2 of 4 (dddddddddddd), for 60s\n\
-             \u{20}         7 of 10 accepted, 1 rejected\n\
-             Waiting:  7 of 10 applied, baking 40 s more\n\
+            "\nRevision 3 (cccccccccccc) of dcfg/web is published.\n\
              \n\
              Rolled back: revision 4 (dddddddddddd), 30s ago: 1 of 10 pods rejected it\n\
              \n\
@@ -840,24 +706,24 @@ mod tests {
         );
     }
 
+    fn screen(config: &DistributedConfig) -> String {
+        account::screen::Screen::of(config).text(PLAIN, at(120))
+    }
+
     #[test]
-    fn pin_pause_suspend_and_unobserved_are_shown() {
-        let config = config_with(&|c| {
-            c.spec.pin = Some(quorate_crds::Pin { revision: 2 });
-            c.spec.suspend = true;
-            c.metadata.generation = Some(5);
-            pause(c, Strategy::Canary);
-        });
-        let text = summary(PLAIN, &StatusView::of(&config), at(0));
+    fn the_conditions_of_an_older_operator_stand_for_the_account() {
+        let mut config = config_with(&|c| c.status.as_mut().unwrap().candidate = Some(candidate()));
+        let text = screen(&config);
         for part in [
-            "Unobserved",
-            "has not observed the current spec",
-            "to revision 2",
-            "changes are not published",
-            "`resume`",
+            "Config shop/web",
+            "9/10",
+            "revision 3 is published",
+            "Canary, 7 of 10 applied",
         ] {
             assert!(text.contains(part), "{part}: {text}");
         }
+        config.metadata.generation = Some(5);
+        assert!(screen(&config).contains("Unobserved"));
     }
 
     fn pause(config: &mut DistributedConfig, strategy: Strategy) {
@@ -871,16 +737,12 @@ mod tests {
     #[test]
     fn a_pause_without_effect_is_shown_as_such() {
         for (strategy, is_paused, expected) in [
-            (
-                Strategy::Immediate,
-                false,
-                "without effect: with strategy Immediate",
-            ),
+            (Strategy::Immediate, false, "the pause has no effect"),
             (Strategy::Quorum, true, "rollouts are paused"),
             (Strategy::Canary, true, "rollouts are paused"),
         ] {
             let status = StatusView::of(&config_with(&|c| pause(c, strategy)));
-            let text = summary(PLAIN, &status, at(0));
+            let text = screen(&config_with(&|c| pause(c, strategy)));
             assert!(text.contains(expected), "{strategy}: {text}");
             assert_eq!(
                 serde_json::to_value(&status).unwrap()["paused"],
@@ -938,16 +800,9 @@ mod tests {
 
     #[test]
     fn the_warnings_of_a_config_are_shown() {
-        let text = |config: &DistributedConfig| {
-            detail_text(
-                PLAIN,
-                &StatusDetail::of(config, &head_with_rollback(), &[]),
-                at(120),
-            )
-        };
         let mut config = config();
-        assert!(!text(&config).contains("Warning"));
+        assert!(!screen(&config).contains("Warning"));
         config.status.as_mut().unwrap().warnings = vec!["set `key`".into()];
-        assert!(text(&config).contains("Warning: set `key`"));
+        assert!(screen(&config).contains("Warning: set `key`"));
     }
 }

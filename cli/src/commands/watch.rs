@@ -3,26 +3,22 @@
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use jiff::Timestamp;
 use kube::{
     api::ListParams,
     runtime::watcher::{self, Event},
 };
 use quorate_client::{Raw, error_chain};
-use quorate_crds::{CandidateStatus, DistributedConfig, Phase, RestartState, RestartStatus};
+use quorate_crds::{DistributedConfig, Phase, RestartState, RestartStatus};
 
 use crate::{
-    account::{display::AccountDisplay, screen::Screen},
+    account::{Subject, display::AccountDisplay},
     cluster::Cluster,
-    commands::status::{StatusView, describe_rollout, describe_votes, summary},
     exit::{CliError, Exit, Result},
-    format::{Style, count, printable},
+    format::{count, printable},
     listing::is_rejection,
-    observed::Awaited,
     options::TimeoutArgs,
-    outcome::{ConfigOutcome, fails_applications},
-    printer::{Printer, note, write_stdout},
-    revision_store,
+    outcome::ConfigOutcome,
+    printer::{Printer, note},
 };
 
 /// The interval at which ages are redrawn.
@@ -183,7 +179,6 @@ async fn until_reached(
         printer,
         name,
     } = target;
-    let mut display = ProgressDisplay::new(printer);
     let mut account = AccountDisplay::new(cluster, printer);
     let gone = || {
         CliError::not_found(format!(
@@ -193,12 +188,10 @@ async fn until_reached(
     };
     let mut listed = None;
     let mut interrupted = false;
-    let mut awaited = Awaited::default();
     loop {
         let event = tokio::select! {
             event = events.next() => event,
             () = tokio::time::sleep(TICK) => {
-                display.refresh()?;
                 account.refresh()?;
                 continue;
             }
@@ -234,45 +227,26 @@ async fn until_reached(
         let config = config
             .parse()
             .map_err(|error| CliError::new(format!("DistributedConfig {error}")))?;
-        let exit = goal.reached(&config);
-        if let Some(screen) = Screen::of(&config) {
-            match Box::pin(account.show(&config, screen, exit)).await? {
-                Some(exit) => return Ok(exit),
-                None => continue,
-            }
-        }
-        let is_unread = (config.status.as_ref()).is_none_or(|status| status.conditions.is_empty());
-        let awaits_first_account = config.spec.workload.is_some() && is_unread;
-        if !(awaits_first_account && printer.output.is_text()) {
-            display.update(&config)?;
-        }
-        if let Some(exit) = exit {
-            if matches!(goal, Goal::Finished | Goal::Delivered)
-                && let Some(source) = awaited.unobserved(cluster, &config).await?
+        let Some(exit) = Box::pin(account.show(&config, goal.reached(&config))).await? else {
+            continue;
+        };
+        if (goal, exit) == (Goal::Delivered, Exit::Ok) {
+            for warning in [held_sources(&config), without_readers(&config)]
+                .iter()
+                .flatten()
             {
-                note(&format!(
-                    "waiting for the operator to read {}",
-                    printable(&source)
-                ));
-                continue;
+                note(&format!("warning: {}", printable(warning)));
             }
-            if exit == Exit::Failed {
-                print_reason(cluster, name, &config).await;
-            } else if goal == Goal::Delivered {
-                for warning in [held_sources(&config), without_readers(&config)]
-                    .iter()
-                    .flatten()
-                {
-                    note(&format!("warning: {}", printable(warning)));
-                }
-            }
-            return Ok(exit);
         }
+        return Ok(exit);
     }
 }
 
 /// Says so if the config is ready, but the change that the user has just made is not published.
 fn held_sources(config: &DistributedConfig) -> Option<String> {
+    if Subject::of(config).is_some_and(|subject| subject.account.state.needs_person()) {
+        return None;
+    }
     let waiting = config.status.as_ref()?.waiting_sources.join(", ");
     let remedy = match config.spec.pin {
         Some(_) => "spec.pin holds the config: `kubectl quorate unpin` releases them",
@@ -311,148 +285,10 @@ fn without_readers(config: &DistributedConfig) -> Option<String> {
     ))
 }
 
-/// Prints why the rollout failed to standard error, as the last line of a script's log.
-async fn print_reason(cluster: &Cluster, name: &str, config: &DistributedConfig) {
-    let rolled_back = revision_store::head_annotations(cluster, name)
-        .await
-        .ok()
-        .flatten()
-        .and_then(|head| head.rollout_state.rolled_back)
-        .filter(|_| config.spec.workload.is_none());
-    let what = format!("DistributedConfig {}/{name}", cluster.namespace);
-    if ConfigOutcome::of(config) == ConfigOutcome::Ready {
-        let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
-        if let Some(failure) = conditions.find(|one| fails_applications(one)) {
-            return note(&format!("{what}: {}", printable(&failure.message)));
-        }
-    }
-    note(&match rolled_back {
-        Some(rolled_back) => format!(
-            "{what}: revision {} was rolled back: {}",
-            rolled_back.revision,
-            printable(&rolled_back.reason)
-        ),
-        None => format!("{what}: {}", printable(&StatusView::of(config).message)),
-    });
-}
-
-/// The progress on the screen, and the last state of each step.
-struct ProgressDisplay {
-    printer: Printer,
-    last: Option<StatusView>,
-    last_line: String,
-    lines: usize,
-    steps: Vec<CandidateStatus>,
-}
-
-impl ProgressDisplay {
-    fn new(printer: Printer) -> Self {
-        Self {
-            printer,
-            last: None,
-            last_line: String::new(),
-            lines: 0,
-            steps: Vec::new(),
-        }
-    }
-
-    /// Shows a config if its state has changed.
-    fn update(&mut self, config: &DistributedConfig) -> Result<()> {
-        let status = StatusView::of(config);
-        if self.last.as_ref() == Some(&status) {
-            return Ok(());
-        }
-        self.record_step(status.candidate.as_ref());
-        self.last = Some(status);
-        self.draw()
-    }
-
-    fn record_step(&mut self, candidate: Option<&CandidateStatus>) {
-        let Some(candidate) = candidate else { return };
-        self.steps
-            .retain(|seen| seen.uid == candidate.uid && seen.step != candidate.step);
-        self.steps.push(candidate.clone());
-    }
-
-    /// Redraws the state, since ages have changed.
-    fn refresh(&mut self) -> Result<()> {
-        if self.is_live() { self.draw() } else { Ok(()) }
-    }
-
-    fn is_live(&self) -> bool {
-        self.printer.output.is_text() && self.printer.style.live
-    }
-
-    fn draw(&mut self) -> Result<()> {
-        let Some(status) = &self.last else {
-            return Ok(());
-        };
-        let now = Timestamp::now();
-        if self.is_live() {
-            let text = frame(self.printer.style, status, &self.steps, now);
-            write_stdout(&self.printer.style.redraw(&text, self.lines))?;
-            self.lines = text.lines().count();
-            return Ok(());
-        }
-        let last_line = line(status);
-        if self.printer.output.is_text() && last_line == self.last_line {
-            return Ok(());
-        }
-        self.printer
-            .print_item(status, |_| format!("{now:.0} {last_line}\n"))?;
-        self.last_line = last_line;
-        Ok(())
-    }
-}
-
-/// The text that is redrawn on a terminal.
-fn frame(style: Style, status: &StatusView, steps: &[CandidateStatus], now: Timestamp) -> String {
-    let current = status
-        .candidate
-        .as_ref()
-        .map(|candidate| (&candidate.uid, candidate.step));
-    let mut text = String::new();
-    for seen in steps
-        .iter()
-        .filter(|seen| Some((&seen.uid, seen.step)) != current)
-    {
-        text += &format!(
-            "{}: {}\n",
-            describe_rollout(seen),
-            describe_votes(style, seen)
-        );
-    }
-    text + &summary(style, status, now)
-}
-
-/// One change as a line of a log.
-fn line(status: &StatusView) -> String {
-    let revision = status
-        .revision
-        .map(|revision| format!(" revision {revision}"))
-        .unwrap_or_default();
-    let pods = status
-        .pods
-        .as_ref()
-        .map(|pods| format!(", {} applied", pods.summary))
-        .unwrap_or_default();
-    let rest = match &status.candidate {
-        Some(candidate) => format!(
-            "; {}: {}; {}",
-            describe_rollout(candidate),
-            describe_votes(Style::default(), candidate),
-            printable(&candidate.message)
-        ),
-        None if status.message.is_empty() => String::new(),
-        None => format!("; {}", printable(&status.message)),
-    };
-    format!("{}{revision}{pods}{rest}", printable(status.phase()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{PLAIN, at, candidate, config, config_with};
+    use crate::testing::{candidate, config, config_with};
 
     fn rolling() -> DistributedConfig {
         config_with(&|c| {
@@ -460,54 +296,6 @@ mod tests {
             status.candidate = Some(candidate());
             status.phase = Some(Phase::Progressing);
         })
-    }
-
-    #[test]
-    fn a_change_is_one_line_in_a_log() {
-        assert_eq!(
-            line(&StatusView::of(&config())),
-            "Published revision 3, 9/10 applied; revision 3 is published"
-        );
-        assert_eq!(
-            line(&StatusView::of(&rolling())),
-            "Progressing revision 3, 9/10 applied; revision 4, Canary step 2 of 4: 7 of 10 accepted, 1 rejected; \
-             7 of 10 applied, baking 40 s more"
-        );
-    }
-
-    #[test]
-    fn finished_steps_stay_until_the_next_candidate() {
-        let mut display = ProgressDisplay::new(Printer {
-            style: PLAIN,
-            ..Printer::default()
-        });
-        let first = CandidateStatus {
-            step: Some(1),
-            total: 1,
-            accepted: 1,
-            rejected: 0,
-            ..candidate()
-        };
-        for seen in [
-            &CandidateStatus {
-                accepted: 0,
-                ..first.clone()
-            },
-            &first,
-            &candidate(),
-        ] {
-            display.record_step(Some(seen));
-        }
-        let text = frame(PLAIN, &StatusView::of(&rolling()), &display.steps, at(60));
-        assert!(
-            text.starts_with("revision 4, Canary step 1 of 4: 1 of 1 accepted\nConfig:"),
-            "{text}"
-        );
-        display.record_step(Some(&CandidateStatus {
-            uid: "c2".into(),
-            ..candidate()
-        }));
-        assert_eq!(display.steps.len(), 1);
     }
 
     #[test]

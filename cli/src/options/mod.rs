@@ -304,12 +304,12 @@ pub struct DiffArgs {
     #[arg(short, long, conflicts_with_all = ["from", "to"])]
     pub filename: Vec<PathBuf>,
 
-    /// Older side: a revision number, previous, current or candidate. By default previous, or
-    /// current if the newer side is the candidate.
+    /// Older side: a revision number, previous, current, candidate or rejected. By default
+    /// previous, or current if the newer side is one of the last two.
     #[arg(long)]
     pub from: Option<Side>,
 
-    /// Newer side: a revision number, previous, current or candidate. By default current.
+    /// Newer side: a revision number, previous, current, candidate or rejected. By default current.
     #[arg(long)]
     pub to: Option<Side>,
 
@@ -327,6 +327,8 @@ pub enum Side {
     Previous,
     /// The revision that a rollout proposes.
     Candidate,
+    /// The revision that was taken back.
+    Rejected,
     /// A revision by its number.
     Revision(i64),
 }
@@ -339,9 +341,13 @@ impl std::str::FromStr for Side {
             "current" => Ok(Self::Current),
             "previous" => Ok(Self::Previous),
             "candidate" => Ok(Self::Candidate),
+            "rejected" => Ok(Self::Rejected),
             number => match number.trim_start_matches('r').parse() {
                 Ok(revision) if revision > 0 => Ok(Self::Revision(revision)),
-                _ => Err("expected a revision such as 7, or current, previous or candidate".into()),
+                _ => Err(
+                    "expected a revision such as 7, or current, previous, candidate or rejected"
+                        .into(),
+                ),
             },
         }
     }

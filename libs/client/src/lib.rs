@@ -51,7 +51,7 @@ pub use kubeconfig::config_of;
 pub use list::{list, list_patiently};
 pub use pool::Reconnecting;
 pub use proxy::InvalidProxy;
-pub use raw::{MAX_OBJECT_WEIGHT, Raw, Unreadable};
+pub use raw::{MAX_OBJECT_WEIGHT, Raw, Unreadable, weight_of};
 pub use retry_after::requested_delay;
 pub use roles::role_advice;
 pub use scanner::Scanner;

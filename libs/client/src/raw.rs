@@ -112,6 +112,12 @@ impl<K> Raw<K> {
     }
 }
 
+/// Returns what a part of an object's JSON adds to [`Raw::weight`].
+#[must_use]
+pub fn weight_of(json: &str) -> usize {
+    prune(json).1
+}
+
 /// Writes `NAMESPACE/NAME`.
 impl<K> fmt::Display for Raw<K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,35 +1,182 @@
-//! Gathers what the account of a protected workload needs beyond the facts of its run.
+//! Gathers what an account needs beyond the facts of its run.
+
+use std::{sync::Arc, time::Duration};
 
 use quorate_crds::{ChangedSource, DistributedConfig};
-use quorate_resolve::workload::View;
+use quorate_resolve::{
+    Bundle, ProblemKind, Problems,
+    difference::{ChangedKeys, Origins, unvalidated},
+    workload::View,
+};
+use tokio::{task::spawn_blocking, time::timeout};
 
-use super::run::Run;
+use super::{report::delivery_inputs, resolve::resolve, run::Run};
 use crate::{
     Key, Operator,
-    decide::facts::RolloutInputs,
+    decide::{Desired, facts::RolloutInputs, inputs_hash},
     protection, revisions,
     status::{
         ConditionSet,
-        account::{self, Facts, Told},
+        account::{self, Facts, Neighbour, Told, config::Written},
     },
+    store::{HeadSnapshot, SourceSnapshot},
 };
+
+/// How long a status waits for the revision that a change is compared with.
+const READ_LIMIT: Duration = Duration::from_secs(2);
+
+/// The most bytes of files that are compared without a thread of their own.
+const SMALL: usize = 16 << 10;
 
 /// Builds the account after a run. Only a new change and a rejected source cost calls, and an error
 /// of these only leaves something out.
 pub(super) async fn tell(
     operator: &Operator,
-    (config, run): (&DistributedConfig, &Run),
+    config: &Arc<DistributedConfig>,
+    run: &Run,
+    conditions: &ConditionSet,
+    inputs: &RolloutInputs,
+) -> Told {
+    let store = &operator.store;
+    let Some(written) = run.written.as_deref() else {
+        return of_workload(operator, config, run, conditions, inputs).await;
+    };
+    let previous = store.account(&Key::of(&**config));
+    let facts = account::config::Facts {
+        config,
+        conditions,
+        outcome: &run.outcome,
+        progress: run.progress.as_ref(),
+        findings: &run.findings,
+        written,
+        snapshot: &run.snapshot,
+        inputs,
+        delivery: &delivery_inputs(store, config, &run.snapshot),
+        previous: previous.as_deref(),
+    };
+    let changed = match facts.revision_to_compare() {
+        Some(base) => Box::pin(changed_keys(operator, config, written, base)).await,
+        None => None,
+    };
+    let told = facts.tell(changed.unwrap_or_default());
+    store.keep_account(config, &told.account);
+    told
+}
+
+/// Keeps what a run has made of a config's sources.
+pub(super) fn written(
+    config: &DistributedConfig,
+    content: Result<Desired, Problems>,
+    sources: SourceSnapshot,
+) -> Box<Written> {
+    let inputs = match &content {
+        Ok(desired) => desired.inputs.as_ref().unwrap_or(&desired.hash).clone(),
+        Err(_) => inputs_hash(config, &sources),
+    };
+    Box::new(Written {
+        content,
+        inputs,
+        sources,
+    })
+}
+
+/// Notes the rollback of a config's change, with the pods that it was decided by.
+pub(super) fn note_rollback(
+    operator: &Operator,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+    inputs: &RolloutInputs,
+) {
+    if let Some(head) = snapshot.head().filter(|_| config.spec.workload.is_none())
+        && let Some(rollback) = &head.rollout_state.rolled_back
+        && let Some(last) = operator.store.account(&Key::of(config))
+        && let Some(noted) = account::config::with_rollback(&last, rollback, inputs)
+    {
+        operator.store.keep_account(config, &noted);
+    }
+}
+
+/// The keys in which what was written differs from a revision.
+async fn changed_keys(
+    operator: &Operator,
+    config: &Arc<DistributedConfig>,
+    written: &Written,
+    base: i64,
+) -> Option<ChangedKeys> {
+    let sources = &written.sources.content;
+    let new = match &written.content {
+        Ok(desired) => desired.bundle.clone(),
+        Err(problems) => match refused_files(operator, config, written, problems).await {
+            Some(files) => files,
+            None => return Some(Origins { config, sources }.of_problems(problems)),
+        },
+    };
+    let read = revisions::log::read(&operator.client, config, base);
+    let old = timeout(READ_LIMIT, read).await.ok()?.ok()??.bundle;
+    let is_small = old.size() + new.size() <= SMALL;
+    let namespace = Key::of(&**config).namespace;
+    let (config, sources) = (Arc::clone(config), sources.clone());
+    let compare = move || {
+        Origins {
+            config: &config,
+            sources: &sources,
+        }
+        .between(&old, &new)
+    };
+    if is_small {
+        return Some(compare());
+    }
+    let _turn = operator.resolutions.take(&namespace).await;
+    spawn_blocking(compare).await.ok()
+}
+
+/// The files of a change that only validation keeps from the pods.
+async fn refused_files(
+    operator: &Operator,
+    config: &DistributedConfig,
+    written: &Written,
+    problems: &Problems,
+) -> Option<Bundle> {
+    use ProblemKind::{Omitted, TransitionDenied, ValidationFailed};
+    let mut kinds = problems.0.iter().map(|problem| problem.kind);
+    if !kinds.all(|kind| matches!(kind, Omitted | TransitionDenied | ValidationFailed)) {
+        return None;
+    }
+    for lenient in unvalidated(config).map(Arc::new) {
+        if let Ok((desired, _)) = resolve(operator, &lenient, &written.sources, None)
+            .await
+            .ok()?
+        {
+            return Some(desired.bundle);
+        }
+    }
+    None
+}
+
+async fn of_workload(
+    operator: &Operator,
+    config: &DistributedConfig,
+    run: &Run,
     conditions: &ConditionSet,
     inputs: &RolloutInputs,
 ) -> Told {
     let (store, key) = (&operator.store, Key::of(config));
-    let previous = store.account(config);
+    let previous = store.account(&key);
     let (Some(head), Some(workload)) = (run.snapshot.head(), inputs.workload.as_deref()) else {
         let known = (config, previous.as_deref());
         return account::without_verdict(known, conditions, Some(inputs), inputs.now);
     };
     let restarts = store.delivery(config).restarts;
+    let neighbour = |name: &String| Neighbour {
+        name: name.clone(),
+        config: store.config(&Key {
+            name: name.clone(),
+            ..key.clone()
+        }),
+    };
+    let configs: Vec<_> = workload.configs.iter().map(neighbour).collect();
     let facts = Facts {
+        configs: &configs,
         config,
         conditions,
         outcome: &run.outcome,
@@ -50,9 +197,7 @@ pub(super) async fn tell(
     let rejected = account::rejected_sources(&told.account);
     let readers = protection::other_readers(operator, (&key, &workload.reference), rejected).await;
     account::add_readers(&mut told.account, &readers);
-    // The status may not be written before the next run, which must not lose an outcome.
-    let kept = Some(told.account.clone().into());
-    store.protections.amend(&key, |known| known.account = kept);
+    store.keep_account(config, &told.account);
     told
 }
 

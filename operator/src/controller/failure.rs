@@ -75,22 +75,17 @@ impl<'a> Attempt<'a> {
         if conditions.reason.is_transient() && !persists {
             return;
         }
-        let told = self.config.spec.workload.as_ref().map(|_| {
-            let previous = store.account(self.config);
-            let known = (self.config, previous.as_deref());
-            account::without_verdict(known, &conditions, None, store.clock.now())
-        });
-        if let Some(told) = &told {
-            conditions.message.clone_from(&told.message);
-            let kept = Some(told.account.clone().into());
-            store.protections.amend(&key, |known| known.account = kept);
-        }
+        let previous = store.account(&key);
+        let known = (self.config, previous.as_deref());
+        let told = account::without_verdict(known, &conditions, None, store.clock.now());
+        conditions.message.clone_from(&told.message);
+        store.keep_account(self.config, &told.account);
         let write = || {
             let report = Report {
                 run: None,
                 access,
                 conditions: &conditions,
-                told: told.as_ref(),
+                told: &told,
             };
             Box::pin(write_status(self.operator, self.config, report))
         };

@@ -54,6 +54,7 @@ impl Screening<'_> {
         };
         self.findings.warnings = notes.warnings.iter().map(ToString::to_string).collect();
         let awaited = self.awaited_configs();
+        self.findings.awaits_other_config = !awaited.is_empty();
         let mut declared = config.spec.files.iter();
         let lacks_sources = !notes.absent.is_empty()
             || !notes.absent_objects.is_empty()

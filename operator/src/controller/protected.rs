@@ -21,7 +21,7 @@ use crate::{
     observe::{ReadError, pods},
     protection::{self, Holder, restored::Running},
     status::{self, Findings},
-    store::{HeadSnapshot, LastWrite, ObservedWorkload, SourceSnapshot, Tool, peers::Peer},
+    store::{HeadSnapshot, ObservedWorkload, SourceSnapshot, peers::Peer},
 };
 
 /// The content that is to be published, or why there is none.
@@ -119,14 +119,11 @@ impl Protected<'_> {
             Box::pin(self.first(&running)).await?
         };
         let last_write = |source: &Source| {
-            let object = source.within(&key.namespace);
-            let write = LastWrite {
-                at: self.sources.writes.get(&object)?.at,
-                tool: Tool::of(self.sources.managers.get(&object)?),
-            };
+            let write = self.sources.last_write(&source.within(&key.namespace))?;
             Some((source.clone(), write))
         };
         findings.writes = workload.uses.keys().filter_map(last_write).collect();
+        findings.behind_pin = (self.config.spec.pin.as_ref()).map(|_| present.bundle.hash());
         findings.template = Some(workload.template.clone());
         let written = |source: &Source| Some(findings.writes.get(source)?.at);
         findings.outdated_by = status::outdating_sources(present, &inputs, written);

@@ -9,7 +9,7 @@ use quorate_resolve::{Problem, ProblemKind, Problems, SourceRef, has_same_values
 use quorate_telemetry::Category;
 
 use super::{
-    RunError, compression,
+    RunError, account, compression,
     evaluate::decide_run,
     failed_pod,
     failure::Attempt,
@@ -57,10 +57,13 @@ pub(super) async fn publish(
     attempt.step("writing the log and events");
     Box::pin(archive_published(operator, config, &mut snapshot)).await?;
     // These events come before the next step, which may replace the state they are derived from.
-    let events = status::rollout_events(config, &snapshot, Timestamp::now());
+    let last_account = store.account(&Key::of(&**config));
+    let events =
+        status::rollout_events(config, &snapshot, last_account.as_deref(), Timestamp::now());
     (emit_events(operator, config, events).await).map_err(RunError::Report)?;
     attempt.step(super::run_error::RESOLVING);
     let for_agreed = config.spec.agreement.as_ref().map(|_| sources.clone());
+    let for_account = config.spec.workload.is_none().then(|| sources.clone());
     let inspection = Inspection {
         operator,
         config,
@@ -145,6 +148,7 @@ pub(super) async fn publish(
         Box::pin(applier.apply(snapshot, decision.action, head_written)).await?;
     if let Some(rollout_end) = rollout_end {
         operator.metrics.rollout(rollout_end);
+        account::note_rollback(operator, config, &snapshot, &inputs);
     }
     let is_over = match outcome {
         ApplyOutcome::Continue => false,
@@ -160,20 +164,21 @@ pub(super) async fn publish(
         progress: decision.progress,
         problems: decision.problems,
         findings,
+        written: None,
         is_deferred,
     });
     let Some(run) = run else {
         return Ok(None);
     };
-    Ok(Some(
-        Box::pin(annotate(
-            operator,
-            config,
-            (&inspection, desired.as_ref().ok()),
-            run,
-        ))
-        .await,
+    let mut run = Box::pin(annotate(
+        operator,
+        config,
+        (&inspection, desired.as_ref().ok()),
+        run,
     ))
+    .await;
+    run.written = for_account.map(|sources| account::written(config, desired, sources));
+    Ok(Some(run))
 }
 
 /// Returns the content of the sources, or why there is none.

@@ -194,15 +194,12 @@ async fn finish(
     );
     conditions = status::with_waiting_pods(conditions, &store.pods_without_files(&key));
     let (rollout, mut next_verdict) = (rollout_of(&config.spec), None);
+    let inputs = pods::rollout_inputs(store, config, &run.snapshot);
     let is_gated = rollout.health_gate().is_some();
     if let Some(head) = run.snapshot.head()
         && (is_gated || head.rollout_state.blamed.is_some() || store.has_pinned_pods(&key))
     {
-        let inputs = pods::rollout_inputs(store, config, &run.snapshot);
         conditions = status::with_health(conditions, head, &inputs);
-        if is_gated {
-            conditions = status::with_untried(conditions, (&rollout, head), &inputs);
-        }
         let restarts = store.delivery(config).restarts;
         conditions = status::with_leftovers(conditions, &restarts, head, &inputs);
         if config.spec.workload.is_some() {
@@ -211,31 +208,24 @@ async fn finish(
             conditions = status::with_differing_secrets(conditions, &run.findings);
         }
     }
-    let mut told = None;
-    if config.spec.workload.is_some() {
-        let inputs = pods::rollout_inputs(store, config, &run.snapshot);
-        conditions = status::with_start_command(conditions, config, &run.snapshot);
-        let new = Box::pin(account::tell(operator, (config, run), &conditions, &inputs)).await;
-        if let Some(head) = run.snapshot.head() {
-            let verdict =
-                status::workload_verdict((&conditions, &new), &run.findings, head, &inputs);
-            let show = protection::show_verdict(operator, config, verdict);
-            next_verdict = yielding(operator, &key, Box::pin(show)).await;
-        }
-        conditions.message.clone_from(&new.message);
-        told = Some(new);
-    } else {
-        if let Some(head) = run.snapshot.head().filter(|_| !rollout.gates.is_empty()) {
-            let inputs = pods::rollout_inputs(store, config, &run.snapshot);
-            conditions = status::with_grounds(conditions, config, head, &inputs);
-        }
-        conditions = status::with_start_command(conditions, config, &run.snapshot);
+    conditions = status::with_start_command(conditions, config, &run.snapshot);
+    let told = Box::pin(account::tell(operator, config, run, &conditions, &inputs)).await;
+    if let Some(head) = run
+        .snapshot
+        .head()
+        .filter(|_| config.spec.workload.is_some())
+    {
+        let verdict = status::workload_verdict((&conditions, &told), &run.findings, head, &inputs);
+        let show = protection::show_verdict(operator, config, verdict);
+        next_verdict = yielding(operator, &key, Box::pin(show)).await;
     }
+    drop(inputs);
+    conditions.message.clone_from(&told.message);
     let report = Report {
         run: Some(run),
         access,
         conditions: &conditions,
-        told: told.as_ref(),
+        told: &told,
     };
     let wait = write_status(operator, config, report)
         .await
@@ -356,6 +346,7 @@ mod tests {
                 progress: None,
                 problems: None,
                 findings: status::Findings::default(),
+                written: None,
                 is_deferred: false,
             };
             assert_eq!(next_run(&config, &run), next);

@@ -17,7 +17,7 @@ use crate::{
         self, ConditionSet, DeliveryInputs, Notice, StatusInputs,
         account::{self, Told},
     },
-    store::{AccessStatus, HeadSnapshot, STATUS_INTERVAL, has_same_spec},
+    store::{AccessStatus, HeadSnapshot, STATUS_INTERVAL, Store, has_same_spec},
     volume_refresh,
     workloads::pins,
 };
@@ -51,8 +51,8 @@ pub(super) struct Report<'a> {
     pub access: Option<&'a AccessStatus>,
     /// The other conditions.
     pub conditions: &'a ConditionSet,
-    /// The account of a protected workload.
-    pub told: Option<&'a Told>,
+    /// The account.
+    pub told: &'a Told,
 }
 
 impl Report<'_> {
@@ -65,16 +65,14 @@ impl Report<'_> {
         let outcome = self.run.map(|run| &run.outcome);
         let mut events = status::publication_events(config, outcome, self.snapshot(), now);
         if let Some(run) = self.run {
-            events.extend(status::rollout_events(config, &run.snapshot, now));
+            let account = Some(&self.told.account);
+            events.extend(status::rollout_events(config, &run.snapshot, account, now));
         }
-        if let Some(told) = self
-            .told
-            .filter(|told| told.account.state == WorkloadState::TakenBack)
-        {
+        if config.spec.workload.is_some() && self.told.account.state == WorkloadState::TakenBack {
             let is_rollback =
                 |event: &&mut Event| event.reason.as_deref() == Some(Reason::RolledBack.as_str());
             for event in events.iter_mut().filter(is_rollback) {
-                told.word(event);
+                self.told.word(event);
             }
         }
         events
@@ -87,14 +85,14 @@ impl Report<'_> {
         config: &DistributedConfig,
         now: Timestamp,
     ) -> Option<Event> {
-        let Some(told) = self.told else {
+        if config.spec.workload.is_none() {
             return status::condition_warning(config, self.conditions, self.snapshot(), now);
-        };
+        }
         let key = Key::of(config);
         let workload = (operator.store.protections.get(&key).workload).map(|workload| {
             status::reference((&key.namespace, &workload.reference, &workload.state.uid))
         });
-        account::state_event((config, workload), told, self.conditions, now)
+        account::state_event((config, workload), self.told, self.conditions, now)
     }
 
     /// The warning about unhealthy pods. A protected workload needs it only if nothing else says
@@ -106,23 +104,25 @@ impl Report<'_> {
         now: Timestamp,
     ) -> Option<Event> {
         let mut warning = status::health_warning(config, self.snapshot()?.head()?, inputs, now)?;
-        let Some(told) = self.told else {
-            return Some(warning);
-        };
-        told.word(&mut warning);
-        let is_untold =
-            told.account.state == WorkloadState::Failing && self.conditions.ready == Some(true);
-        is_untold.then_some(warning)
+        let is_failing = self.told.account.state == WorkloadState::Failing;
+        if is_failing {
+            self.told.word(&mut warning);
+        }
+        let is_untold = is_failing && self.conditions.ready == Some(true);
+        (is_untold || config.spec.workload.is_none()).then_some(warning)
     }
 
-    /// The warnings about access and the history.
+    /// The warnings about access, the history and a pin.
     fn warnings(&self, config: &DistributedConfig, now: Timestamp) -> impl Iterator<Item = Event> {
         let access = self.access;
         let access = access.and_then(|access| status::access_warning(config, access, now));
         let archive = self
             .snapshot()
             .and_then(|snapshot| status::archive_warning(config, snapshot, now));
-        access.into_iter().chain(archive)
+        access
+            .into_iter()
+            .chain(archive)
+            .chain(account::pin_warning(config, self.told, now))
     }
 
     /// The status to write, or `None` if it is unchanged.
@@ -136,22 +136,10 @@ impl Report<'_> {
         let agreement = config.spec.agreement.as_ref();
         let store = &operator.store;
         let inputs = StatusInputs {
-            delivery: snapshot.map(|snapshot| DeliveryInputs {
-                delivery: store.delivery(config),
-                templates: store.templates(&Key::of(config), &[]),
-                retained: pins::retained(store, config, &snapshot.log),
-                workload: store.protections.get(&Key::of(config)).workload.map(|of| {
-                    let (namespace, WorkloadRef { kind, name }) =
-                        (Key::of(config).namespace, &of.reference);
-                    (
-                        format!("{kind:?} {namespace}/{name}"),
-                        of.generation.to_string(),
-                    )
-                }),
-            }),
+            delivery: snapshot.map(|snapshot| delivery_inputs(store, config, snapshot)),
             conditions: self.conditions,
             access: self.access,
-            account: self.told.map(|told| &told.account),
+            account: Some(&self.told.account),
             snapshot,
             rollout,
             progress: self.run.and_then(|run| run.progress.as_ref()),
@@ -164,6 +152,27 @@ impl Report<'_> {
             Some(run) => run.findings.add_to(config, new, now),
             None => new,
         }
+    }
+}
+
+/// What is known of a config's outputs and workloads.
+pub(super) fn delivery_inputs(
+    store: &Store,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+) -> DeliveryInputs {
+    DeliveryInputs {
+        delivery: store.delivery(config),
+        templates: store.templates(&Key::of(config), &[]),
+        retained: pins::retained(store, config, &snapshot.log),
+        workload: store.protections.get(&Key::of(config)).workload.map(|of| {
+            let (namespace, WorkloadRef { kind, name }) =
+                (Key::of(config).namespace, &of.reference);
+            (
+                format!("{kind:?} {namespace}/{name}"),
+                of.generation.to_string(),
+            )
+        }),
     }
 }
 
@@ -236,7 +245,17 @@ pub(super) async fn write_status(
                     .metadata
                     .managed_fields
                     .clone_from(&newest.metadata.managed_fields);
+                let has_news = account::news_for_readers(&written)
+                    != account::news_for_readers(&newest)
+                    || status.observed_generation
+                        != newest
+                            .status
+                            .as_ref()
+                            .and_then(|old| old.observed_generation);
                 operator.store.status_written(written);
+                if has_news && config.spec.workload.is_none() {
+                    operator.store.tell_readers(&key);
+                }
             }
             Ok(None)
         }

@@ -15,6 +15,8 @@ pub(super) struct Run {
     pub progress: Option<Progress>,
     pub problems: Option<Problems>,
     pub findings: status::Findings,
+    /// What the layers of a sidecar's config have.
+    pub written: Option<Box<status::account::config::Written>>,
     /// Whether the run ends with its head, and leaves log entry and report to the next one.
     pub is_deferred: bool,
 }

@@ -215,7 +215,7 @@ fn decide_suspended(active: Option<(&PublishedHead, &ActiveRollout)>) -> Action 
 }
 
 /// Updates the head's freshness and template, and deletes an unused candidate, before a decision
-/// that keeps the content.
+/// that keeps the content. A rejected candidate stays, so that people can read what has failed.
 fn after_upkeep(
     context: &DecisionInput<'_>,
     published: &PublishedHead,
@@ -233,7 +233,13 @@ fn after_upkeep(
             ..decision
         };
     }
+    let rejected = rollout_state.rolled_back.as_ref();
     match context.candidate {
+        ObservedCandidate::Owned { head, .. }
+            if rejected.is_some_and(|rejected| rejected.revision == head.revision) =>
+        {
+            decision
+        }
         ObservedCandidate::Owned { version, .. } | ObservedCandidate::Damaged(version)
             if rollout_state.rollout.is_none() =>
         {

@@ -15,8 +15,8 @@ use crate::{
 
 /// Records a created or changed config. One that there is no room for is not even parsed.
 pub fn record(operator: &Operator, raw: &Raw<DistributedConfig>) {
-    let (store, identity, weight) = (&operator.store, raw.identity(), raw.weight());
-    let config = if weight > MAX_OBJECT_WEIGHT {
+    let (store, identity, weight) = (&operator.store, raw.identity(), charge(raw));
+    let config = if raw.weight() > MAX_OBJECT_WEIGHT {
         Err(WithheldReason::TooLarge)
     } else if store.has_room(identity, weight) {
         parse(raw)
@@ -37,6 +37,26 @@ pub fn record(operator: &Operator, raw: &Raw<DistributedConfig>) {
             });
         }
     }
+}
+
+/// What a config costs of its namespace's budget. Its account is free, up to the weight of the
+/// rest, so that what the operator writes pushes no config out.
+fn charge(raw: &Raw<DistributedConfig>) -> usize {
+    #[derive(Deserialize)]
+    struct Stored<'a> {
+        #[serde(borrow)]
+        status: Status<'a>,
+    }
+    #[derive(Deserialize)]
+    struct Status<'a> {
+        #[serde(borrow)]
+        account: &'a RawValue,
+    }
+    let stored = serde_json::from_str::<Stored<'_>>(raw.json());
+    let account = stored.map_or(0, |stored| {
+        quorate_client::weight_of(stored.status.account.get())
+    });
+    raw.weight() - account.min(raw.weight() / 2)
 }
 
 /// Parses a config, unless that would lose a part of its spec.

@@ -23,6 +23,9 @@ use crate::{
 /// The most differences that are named of a version.
 const MAX_DIFFERENCES: usize = 8;
 
+/// The most configs that are named of a pod template.
+const MAX_CONFIGS: usize = 16;
+
 /// Reads a workload, without its versions.
 pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<ObservedWorkload> {
     let pruned = Raw::<()>::new(json).ok()?;
@@ -45,6 +48,7 @@ pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<O
         template_seen_at: now,
         template_write: template_write(&object),
         uses: uses_within(pods, &object),
+        configs: read_configs(pods),
         batch: pacing::batch([&object, &object]),
         managed_entry: pacing::managed_entry(&object),
         current_revision: object["status"]["currentRevision"]
@@ -56,6 +60,13 @@ pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<O
         deployer: releases::deployer(&object["metadata"]),
         shown: verdict::shown(&object),
     })
+}
+
+fn read_configs(pods: &Value) -> Vec<String> {
+    let listed = pods["metadata"]["annotations"][names::LABEL_CONFIG].as_str();
+    let names = listed.unwrap_or_default().split(',').map(str::trim);
+    let names = names.filter(|name| !name.is_empty()).take(MAX_CONFIGS);
+    names.map(|name| format!("{name:.63}")).collect()
 }
 
 fn template_write(workload: &Value) -> Option<LastWrite> {

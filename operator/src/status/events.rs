@@ -7,7 +7,7 @@ use k8s_openapi::{
 };
 use kube::{Resource, api::ObjectMeta};
 use quorate_crds::{
-    ContentRef, DistributedConfig, Phase, RestartState, RestartStatus, RolledBack, RolloutState,
+    Account, ContentRef, DistributedConfig, Phase, RestartState, RestartStatus, RolloutState,
     head::{Head, hex},
 };
 use sha2::{Digest, Sha256};
@@ -109,6 +109,7 @@ pub fn layer_warnings(
 pub fn rollout_events(
     config: &DistributedConfig,
     snapshot: &HeadSnapshot,
+    account: Option<&Account>,
     now: Timestamp,
 ) -> Vec<Event> {
     let ObservedHead::Owned(PublishedHead { head, .. }) = &snapshot.observed else {
@@ -132,14 +133,11 @@ pub fn rollout_events(
         .as_ref()
         .filter(|entry| status.rolled_back != Some(entry.revision))
     {
-        let RolledBack {
-            revision, reason, ..
-        } = entry;
         let note = match config.spec.workload {
-            Some(_) => account::taken_back(status.account.as_deref(), entry),
-            None => format!("revision {revision} was rolled back: {reason}"),
+            Some(_) => account::taken_back(account, entry),
+            None => account::config::taken_back(config, head, account, entry),
         };
-        events.push(Draft::warning(*revision, "RolledBack", &note).build(config, now));
+        events.push(Draft::warning(entry.revision, "RolledBack", &note).build(config, now));
     }
     let Some(active) = rollout else {
         return events;

@@ -21,6 +21,10 @@ pub struct Findings {
     pub denied: Option<String>,
     /// When the grace time of a vanished source ends.
     pub recheck_after: Option<Duration>,
+    /// Whether the change waits for the rollout of another config.
+    pub awaits_other_config: bool,
+    /// The hash of a pinned workload's present sources.
+    pub behind_pin: Option<String>,
     /// What the sources of a protected workload amount to.
     pub sources: Option<Content>,
     /// Those of them whose changes the published content lacks.

@@ -2,9 +2,8 @@
 
 use quorate_crds::{DistributedConfig, Gate, GateStatus, Strategy, head::Head};
 
-use super::{ConditionSet, gates::statuses};
+use super::gates::statuses;
 use crate::{
-    Reason,
     decide::{
         facts::{RolloutInputs, proofs, rollout_of},
         pods,
@@ -113,26 +112,6 @@ fn joined(items: &[String], conjunction: &str) -> String {
     }
 }
 
-fn is_green(conditions: &ConditionSet) -> bool {
-    conditions.ready == Some(true) && conditions.reason == Reason::Published
-}
-
-/// Adds to the message of a config that is ready what its last change rests on.
-#[must_use]
-pub fn with_grounds(
-    mut conditions: ConditionSet,
-    config: &DistributedConfig,
-    head: &Head,
-    inputs: &RolloutInputs,
-) -> ConditionSet {
-    if is_green(&conditions)
-        && let Some(grounds) = Grounds::of(config, head, inputs)
-    {
-        conditions.message += &format!("; {}", grounds.line());
-    }
-    conditions
-}
-
 /// Says what has judged the published revision, and what could not.
 pub(super) fn line(
     config: &DistributedConfig,
@@ -153,20 +132,12 @@ mod tests {
         store::Succession::Surge,
     };
 
-    /// The message of a config that is ready.
     fn grounds(shop: &Shop, mut inputs: RolloutInputs, probe: Readiness) -> String {
         for pinned in &mut inputs.pinned {
             pinned.pod.health.probes.readiness = probe;
         }
         let config = DistributedConfig::new("web", shop.spec.clone());
-        let green = ConditionSet {
-            ready: Some(true),
-            reconciling: false,
-            stalled: false,
-            reason: Reason::Published,
-            message: "published".into(),
-        };
-        with_grounds(green, &config, &shop.head, &inputs).message
+        line(&config, &shop.head, &inputs).unwrap_or_default()
     }
 
     #[test]
@@ -186,15 +157,15 @@ mod tests {
         ];
         for (shop, inputs, probe, expected) in cases {
             let message = grounds(shop, inputs, probe);
-            assert_eq!(message, format!("published; judged by {expected}"));
+            assert_eq!(message, format!("judged by {expected}"));
         }
         let mut undone = Shop::new(Surge, 2).with(&[NEW, NEW]).observed_for(1);
         undone.head.previous_hash = Some(undone.head.hash.clone());
-        assert_ne!(grounds(&undone, undone.inputs(), Answer), "published");
+        assert_ne!(grounds(&undone, undone.inputs(), Answer), "");
         undone.head.decided_at = undone.inputs().now;
-        assert_eq!(grounds(&undone, undone.inputs(), Answer), "published");
+        assert_eq!(grounds(&undone, undone.inputs(), Answer), "");
         bare.head.restored = Some(1);
         let of_rollback = grounds(&bare, bare.inputs(), Answer);
-        assert_eq!(of_rollback, "published");
+        assert_eq!(of_rollback, "");
     }
 }

@@ -32,7 +32,7 @@ const REASONS: [Reason; 6] = [
 ];
 
 /// How a change reaches an application.
-const DELIVERY: &str = "give the config spec.restart or the pods a reload hook, or annotate them \
+pub(super) const DELIVERY: &str = "give the config spec.restart or the pods a reload hook, or annotate them \
     with quorate.io/watches-files: \"true\" if they watch their files";
 
 /// The pods that are unhealthy now.
@@ -40,7 +40,7 @@ pub(super) struct Troubles {
     /// A reason and a description for each pod, gravest first.
     all: Vec<(Reason, String)>,
     /// Whether a ready pod has started on the published revision.
-    has_started: bool,
+    pub has_started: bool,
 }
 
 impl Troubles {
@@ -112,10 +112,15 @@ impl Troubles {
         self.all.len()
     }
 
+    /// The gravest reason, with a description of the first pods.
+    pub fn gravest(&self) -> Option<(Reason, String)> {
+        let texts = self.all.iter().map(|(_, text)| text.as_str());
+        Some((self.all.first()?.0, name_list(texts)))
+    }
+
     /// The reason and the message of the condition, if there is one.
     pub fn condition(&self) -> Option<(Reason, String)> {
-        let (reason, _) = self.all.first()?;
-        let mut message = name_list(self.all.iter().map(|(_, text)| text.as_str()));
+        let (reason, mut message) = self.gravest()?;
         message += &match reason {
             Reason::RestartNeeded if self.has_started => {
                 format!(": restart these pods now. For later changes, {DELIVERY}")
@@ -130,7 +135,7 @@ impl Troubles {
             }
             _ => String::new(),
         };
-        Some((*reason, message))
+        Some((reason, message))
     }
 }
 
@@ -156,22 +161,14 @@ fn aftermath(head: &Head, pod: &Pod, inputs: &RolloutInputs) -> Option<(Reason, 
 }
 
 /// Says so if the pods have a change, and none is known to have read it.
-#[must_use]
-pub fn with_untried(
-    mut conditions: ConditionSet,
-    (rollout, head): (&Rollout, &Head),
-    inputs: &RolloutInputs,
-) -> ConditionSet {
+pub(super) fn untried(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<String> {
     let is_change = head.previous_hash.is_some() && head.restored.is_none();
-    if is_change
-        && conditions.reason == Reason::Published
-        && pods::of_head(rollout, head, inputs).is_untried()
-    {
-        conditions.message += &format!(
-            ", but untried, because no pod is known to have read it. To have changes tried, {DELIVERY}"
-        );
-    }
-    conditions
+    let is_gated = rollout.health_gate().is_some();
+    (is_change && is_gated && pods::of_head(rollout, head, inputs).is_untried()).then(|| {
+        format!(
+            "untried, because no pod is known to have read it; to have changes tried, {DELIVERY}"
+        )
+    })
 }
 
 /// Whether the pod has been ready for a while between the switch and its present trouble.
@@ -229,18 +226,11 @@ pub fn with_health(conditions: ConditionSet, head: &Head, inputs: &RolloutInputs
         )
     };
     match &head.rollout_state.blamed {
-        Some(blame) if conditions.reason == Reason::Published && still_fail() => stalled(
-            Reason::PodsFailing,
-            format!(
-                "{}, but {blame}; `kubectl quorate undo` restores the last good content",
-                conditions.message
-            ),
-        ),
+        Some(blame) if conditions.reason == Reason::Published && still_fail() => {
+            stalled(Reason::PodsFailing, blame.clone())
+        }
         _ if conditions.ready == Some(true) => match failing_pinned(inputs) {
-            Some(how) => stalled(
-                Reason::PodsFailing,
-                format!("{}, but {how}", conditions.message),
-            ),
+            Some(how) => stalled(Reason::PodsFailing, how),
             None => conditions,
         },
         _ => conditions,

@@ -46,8 +46,7 @@ pub use events::{
 };
 pub use findings::Findings;
 pub use gates::gate_status;
-pub use grounds::with_grounds;
-pub use health::{with_health, with_untried};
+pub use health::with_health;
 pub use notices::Notice;
 pub use protection::{
     on_workload, reference, refusal_event, with_leftovers, with_restart, workload_event,
@@ -91,7 +90,7 @@ pub struct StatusInputs<'a> {
     pub progress: Option<&'a Progress>,
     /// Outputs and workloads; `None` after a failed run.
     pub delivery: Option<DeliveryInputs>,
-    /// What is happening to a protected workload.
+    /// What is happening to the config or its workload.
     pub account: Option<&'a Account>,
     /// What the ClusterQuorum decided.
     pub agreement: Option<AgreementStatus>,
@@ -356,10 +355,7 @@ mod tests {
     use quorate_crds::head::{Bundle, Head};
     use quorate_resolve::{Problem, ProblemKind, Problems, SourceKind, SourceRef};
 
-    use super::{
-        conditions::{invalid, stalled},
-        *,
-    };
+    use super::{conditions::stalled, *};
     use crate::{
         decide::{ApplyOutcome, NoOpReason},
         store::{ObservedCandidate, Version},
@@ -568,7 +564,7 @@ mod tests {
                 highest: 2,
                 assessment: None,
             };
-            rollout_events(config, &snapshot, at(now))
+            rollout_events(config, &snapshot, None, at(now))
                 .into_iter()
                 .filter(|event| event.reason.as_deref() == Some("Paused"))
                 .filter_map(|event| event.metadata.name)
@@ -592,7 +588,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_names_the_layer_and_the_revision() {
+    fn a_failure_names_the_layer() {
         let mut config = config();
         config.spec.layers[0].secret_ref =
             serde_json::from_value(serde_json::json!({"name": "db"})).unwrap();
@@ -607,15 +603,8 @@ mod tests {
             Some(&source),
             &"get Secret shop/db: forbidden (403)",
         );
-        let expected =
-            "nothing is published yet: layer a: get Secret shop/db: forbidden (403); retrying";
+        let expected = "layer a: get Secret shop/db: forbidden (403); retrying";
         assert_eq!(conditions.message, expected);
-        let problem = quorate_resolve::Problem {
-            reason: "x".repeat(MAX_MESSAGE_BYTES),
-            ..quorate_resolve::Problem::new(ProblemKind::SourceMissing, "")
-        };
-        let message = invalid(&Problems(vec![problem]), "revision 4 stays").message;
-        assert!(truncated(&message, MAX_MESSAGE_BYTES).contains("revision 4 stays"));
     }
 
     #[test]

@@ -14,7 +14,12 @@ use crate::{Key, Reason};
 const MAX_CHARACTERS: usize = 600;
 
 /// The words after which a message has the output of a pod's program.
-const BEFORE_OUTPUT: [&str; 3] = ["the pre-publish check", "a reload hook", "fails to reload"];
+const BEFORE_OUTPUT: [&str; 4] = [
+    "the pre-publish check",
+    "a reload hook",
+    "through the local API",
+    "fails to reload",
+];
 
 /// What a webhook hears.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -44,9 +49,13 @@ impl Notice {
         );
         let ends = BEFORE_OUTPUT.map(|words| Some(message.find(words)? + words.len()));
         let end = ends.into_iter().flatten().min().unwrap_or(message.len());
-        let message: String = message[..end].chars().take(MAX_CHARACTERS).collect();
+        let mut shown: String = message[..end].chars().take(MAX_CHARACTERS).collect();
+        if shown.len() < message.len() {
+            let Key { namespace, name } = &key;
+            shown += &format!(". `kubectl quorate status {name} -n {namespace}` shows the rest.");
+        }
         // Chat tools would make links and mentions of these.
-        let inert = (message.replace('@', "@\u{200b}")).replace("](", "]\u{200b}(");
+        let inert = (shown.replace('@', "@\u{200b}")).replace("](", "]\u{200b}(");
         let text = format!("Quorate: {subject}: {inert}");
         Self {
             text: (text.replace('&', "&amp;").replace('<', "&lt;")).replace('>', "&gt;"),
@@ -71,6 +80,15 @@ impl Notice {
     pub fn of_status(config: &DistributedConfig, new: &DistributedConfigStatus) -> Option<Self> {
         let old = config.status.as_ref();
         let (ready, was_ready) = (find(new, "Ready")?, old.and_then(|old| find(old, "Ready")));
+        let behind_pin = |of: &DistributedConfigStatus| {
+            let account = of.account.as_deref()?;
+            account
+                .has_change_behind_pin()
+                .then(|| account.changes().first().map(|last| last.time.0))
+        };
+        if behind_pin(new).is_some() && behind_pin(new) != old.and_then(behind_pin) {
+            return Some(Self::new(config, "Held", &ready.message));
+        }
         if holds(ready) {
             let (was_ready, stalled) = (was_ready?, find(old?, "Stalled")?);
             // Otherwise a rollout has merely ended, or a call had failed.
@@ -123,7 +141,8 @@ mod tests {
             Notice::new(&config, "Held", message)
                 .text
                 .replace('\u{200b}', "|"),
-            "Quorate: shop/web: &lt;!here&gt; @|all [a]|(b) a: rejected by the pre-publish check"
+            "Quorate: shop/web: &lt;!here&gt; @|all [a]|(b) a: rejected by the pre-publish check. \
+             `kubectl quorate status web -n shop` shows the rest."
         );
     }
 }

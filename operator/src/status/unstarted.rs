@@ -34,9 +34,6 @@ pub fn with_waiting_pods(conditions: ConditionSet, pods: &[(String, String)]) ->
         return conditions;
     };
     let names = name_list(pods.iter().map(|(name, _)| name.as_str()));
-    let message = format!(
-        "{}, but pods cannot read it and do not start: {names}; for {first}, {remedy}",
-        conditions.message
-    );
+    let message = format!("pods cannot read it and do not start: {names}; for {first}, {remedy}");
     stalled(Reason::PodsUnready, message)
 }

@@ -12,6 +12,7 @@
 //! Does not call the API server.
 
 mod access;
+mod accounts;
 mod assessments;
 mod budget;
 mod delivery;
@@ -48,7 +49,7 @@ use std::{
 
 use kube::ResourceExt;
 use parking_lot::{Mutex, MutexGuard};
-use quorate_crds::{DistributedConfig, RolloutControl, names};
+use quorate_crds::{Account, DistributedConfig, RolloutControl, names};
 use quorate_resolve::{SourceKind, SourceRef};
 use tokio::time::Instant;
 
@@ -174,6 +175,7 @@ struct ConfigEntry {
     access_changed_at: Option<Instant>,
     triggered_at: Option<Instant>,
     status_pace: StatusPace,
+    unshown_account: Option<Arc<Account>>,
     verdict: Verdict,
     vanished: Option<(Vec<String>, Instant)>,
     failures: Option<Failures>,
@@ -217,6 +219,7 @@ impl Store {
         for due in self.protections.config_changed(&key, Some(&config)) {
             self.queue.add(due);
         }
+        entry.forget_account(&config);
         match entry.config.replace(Arc::clone(&config)) {
             Some(known) if has_same_intent(&known, &config) => {
                 // The report of a failure may land after a later run has succeeded.
@@ -276,6 +279,7 @@ impl Store {
     pub fn config_deleted(&self, key: &Key) {
         let mut inner = self.lock();
         self.queue.cancel(key);
+        self.tell_readers(key);
         for rival in self.protections.config_changed(key, None) {
             self.queue.add(rival);
         }
@@ -467,6 +471,9 @@ fn compact(mut config: DistributedConfig) -> Arc<DistributedConfig> {
     if let Some(status) = &mut config.status {
         status.conditions.shrink_to_fit();
         status.history.shrink_to_fit();
+        if let Some(account) = &mut status.account {
+            accounts::compact(account);
+        }
     }
     Arc::new(config)
 }
@@ -508,9 +515,16 @@ pub(crate) fn has_same_intent(a: &DistributedConfig, b: &DistributedConfig) -> b
         |config: &DistributedConfig| RolloutControl::from_annotations(config.annotations());
     has_same_spec(a, b)
         && control(a) == control(b)
-        && [names::ALLOW, names::TRY_GATES]
-            .iter()
-            .all(|name| a.annotations().get(*name) == b.annotations().get(*name))
+        && [
+            names::ABORT,
+            names::ALLOW,
+            names::FORCE_PROMOTE,
+            names::RETRY,
+            names::TRY_GATES,
+            names::UNDO,
+        ]
+        .iter()
+        .all(|name| a.annotations().get(*name) == b.annotations().get(*name))
 }
 
 /// Whether `config` has a higher resourceVersion than `than`.

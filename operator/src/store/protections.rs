@@ -8,9 +8,7 @@ use std::{
 use jiff::Timestamp;
 use kube::ResourceExt;
 use parking_lot::Mutex;
-use quorate_crds::{
-    Account, ChangedSource, DistributedConfig, WorkloadKind, WorkloadRef, head::Bundle,
-};
+use quorate_crds::{ChangedSource, DistributedConfig, WorkloadKind, WorkloadRef, head::Bundle};
 use quorate_injection::protection::Level;
 use quorate_resolve::{
     SourceRef,
@@ -19,7 +17,7 @@ use quorate_resolve::{
 use tokio::sync::Notify;
 
 pub use super::versions::{COPY_INFIX, revision_name};
-use super::{ObservedWorkload, Store, TemplateId, peers::Peer};
+use super::{ObservedWorkload, TemplateId, peers::Peer};
 use crate::Key;
 
 /// What a leader knows of the workload of one config.
@@ -51,8 +49,6 @@ pub struct Protection {
     pub peer_has_secret_since: Option<i64>,
     /// By their suffix, the hashes of the copies that pods from a backup use.
     pub restored: BTreeMap<String, String>,
-    /// The account of the last run, which the status may not have yet.
-    pub account: Option<Arc<Account>>,
     /// Who else reads the sources that were last rejected.
     pub readers: Option<Arc<Readers>>,
 }
@@ -66,18 +62,6 @@ pub struct Readers {
     pub listed_at: Timestamp,
     /// Each reader, after the name of its source.
     pub all: Vec<(String, String)>,
-}
-
-impl Store {
-    /// The last account of a config's workload, by this operator or by the one before it.
-    #[must_use]
-    pub fn account(&self, config: &DistributedConfig) -> Option<Arc<Account>> {
-        let shown = || Some(Arc::from(config.status.as_ref()?.account.clone()?));
-        self.protections
-            .get(&Key::of(config))
-            .account
-            .or_else(shown)
-    }
 }
 
 impl Protection {
@@ -206,6 +190,17 @@ impl Protections {
     #[must_use]
     pub fn configs_of(&self, namespace: &str, workload: &WorkloadRef) -> Vec<Key> {
         self.inner.lock().configs_of(namespace, workload)
+    }
+
+    /// The configs of the workloads whose sidecars read this config.
+    #[must_use]
+    pub fn readers_of(&self, config: &Key) -> Vec<Key> {
+        let inner = self.inner.lock();
+        let readers = inner.within(&config.namespace).filter(|(_, other)| {
+            let workload = other.state.workload.as_ref();
+            workload.is_some_and(|workload| workload.configs.contains(&config.name))
+        });
+        readers.map(|(key, _)| key.clone()).collect()
     }
 
     /// What is known of a config's workload.

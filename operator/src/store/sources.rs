@@ -14,7 +14,7 @@ use quorate_resolve::{
     workload::{Content, Found, Source, Use, copies},
 };
 
-use super::{Inner, Members, Store, config_ref, key_of};
+use super::{Inner, LastWrite, Members, Store, Tool, config_ref, key_of};
 use crate::Key;
 
 /// The limit for cached ConfigMaps and Secrets, in bytes. Beyond it, content is fetched again when
@@ -37,8 +37,8 @@ pub struct SourceSnapshot {
     pub controlled: BTreeSet<SourceRef>,
     /// The last write of each ConfigMap and Secret.
     pub writes: BTreeMap<SourceRef, SourceWrite>,
-    /// The field manager of each such write.
-    pub managers: BTreeMap<SourceRef, String>,
+    /// The same with its tool, for selected ConfigMaps too.
+    last_writes: BTreeMap<SourceRef, LastWrite>,
     /// The keys that ConfigMaps have in `binaryData`.
     binary_keys: BTreeMap<SourceRef, Arc<[String]>>,
     /// The versions of the ConfigMaps and Secrets.
@@ -64,8 +64,13 @@ impl SourceSnapshot {
         for (source, member) in members {
             let labelled = member.labelled.clone();
             self.content.labelled.insert(source.clone(), labelled);
+            self.add_write(source, member.changed.as_ref());
         }
         (self.selected, self.selected_before) = (Some(version(members)), Some(version(before)));
+    }
+
+    fn add_write(&mut self, source: &SourceRef, change: Option<&SourceChange>) {
+        (self.last_writes).extend(change.map(|change| (source.clone(), change.last_write())));
     }
 
     /// What these sources amount to for a workload that uses them so.
@@ -100,6 +105,12 @@ impl SourceSnapshot {
             (sources.content.keys).insert(source.within(namespace), Some(Arc::new(keys)));
         }
         sources
+    }
+
+    /// When and by which tool a ConfigMap or Secret was last written.
+    #[must_use]
+    pub fn last_write(&self, source: &SourceRef) -> Option<LastWrite> {
+        self.last_writes.get(source).cloned()
     }
 
     /// The version of a ConfigMap or Secret.
@@ -247,8 +258,7 @@ impl SourceContent {
             .controlled
             .extend(self.has_controller.then(|| source.clone()));
         (snapshot.writes).extend(self.write.map(|write| (source.clone(), write)));
-        let manager = self.changed.as_ref().map(|change| change.manager.clone());
-        (snapshot.managers).extend(manager.map(|manager| (source.clone(), manager)));
+        snapshot.add_write(source, self.changed.as_ref());
         (snapshot.binary_keys).extend(self.binary_keys.clone().map(|keys| (source.clone(), keys)));
         if let (SourceKind::Secret, Some(uid)) = (source.kind, &self.uid) {
             snapshot.secret_uids.insert(source.clone(), uid.clone());
@@ -275,6 +285,15 @@ pub struct SourceChange {
 }
 
 impl SourceChange {
+    /// Its time and its tool.
+    #[must_use]
+    pub fn last_write(&self) -> LastWrite {
+        LastWrite {
+            at: self.at,
+            tool: Tool::of(&self.manager),
+        }
+    }
+
     /// Reads the last change from an object's managedFields. Changes of the status do not count.
     #[must_use]
     pub fn of(object: &impl ResourceExt, kind: &str) -> Option<Self> {

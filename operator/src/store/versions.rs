@@ -40,6 +40,8 @@ pub struct ObservedWorkload {
     pub current_revision: Option<String>,
     /// The sources of that template.
     pub uses: BTreeMap<Source, Use>,
+    /// The configs that its sidecars read.
+    pub configs: Vec<String>,
     /// A Deployment's `minReadySeconds`, unless the field is somebody else's.
     pub wait: Option<Wait>,
     /// How many pods a Deployment replaces at once.

@@ -108,7 +108,8 @@ async fn a_rollout_can_finish_before_newer_content() {
     // Taking a change back does not wait.
     shop.set(5).await;
     shop.set(4).await;
-    shop.shows("Ready", "True Published: revision 3");
+    shop.shows("Ready", "True Published");
+    assert_eq!(shop.status("web")["revision"], 3);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1114,8 +1114,14 @@ impl Simulation {
             return;
         };
         if head.rollout_state.rollout.is_none() {
+            let rejected = head
+                .rollout_state
+                .rolled_back
+                .as_ref()
+                .map(|last| last.revision);
             assert!(
-                self.candidate.is_none(),
+                (self.candidate.as_ref())
+                    .is_none_or(|(_, kept, _)| Some(kept.revision) == rejected),
                 "an unused candidate was not deleted"
             );
             for pod_model in self

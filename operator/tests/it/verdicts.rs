@@ -142,14 +142,14 @@ async fn a_webhook_hears_of_each_rollback_hold_and_recovery_once() {
             .await;
         assert_eq!(
             next().await,
-            "Recovered Quorate: shop/web: recovered: revision 1 is published"
+            "Recovered Quorate: shop/web: recovered: the files are up to date"
         );
 
         shop.set(2).await;
         shop.put_report("a", 1, "Rejected");
         let told = next().await;
         assert!(
-            told.starts_with("RolledBack Quorate: shop/web: revision 2 was rolled back"),
+            told.starts_with("RolledBack Quorate: shop/web: the change of /x in layer a (dcfg/web) was taken back"),
             "{told}"
         );
         drop(operator);
@@ -158,7 +158,7 @@ async fn a_webhook_hears_of_each_rollback_hold_and_recovery_once() {
             .await;
         let told = next().await;
         assert!(
-            told.starts_with("Held Quorate: shop/web: revision 3 stays published"),
+            told.starts_with("Held Quorate: shop/web: ") && told.contains("is held back"),
             "{told}"
         );
     };

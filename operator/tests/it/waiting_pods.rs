@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::support::shop::{PODS, REPLICAS, Shop, pass};
 
 const GREEN: &str = "True Published";
-const NO_ACCESS: &str = "False PodsUnready: revision 1 is published, but pods cannot read it and \
+const NO_ACCESS: &str = "False PodsUnready: pods are failing: pods cannot read it and \
     do not start: a; for a, add its service account shop to spec.access.serviceAccounts";
 
 /// Pod `a`, whose sidecar has waited for this many seconds.

@@ -1,5 +1,6 @@
 //! The plugin beside the real kubectl, on a control plane with the whole chart and an operator.
 
+mod accounts;
 mod check;
 pub mod dashboard;
 mod dry_run;

@@ -121,7 +121,7 @@ async fn a_canary_goes_by_place_pauses_and_bakes() {
         config["status"]["bakingSince"].is_string()
     })
     .await;
-    plugin(&env, "status web --exit-code").says(4, "revision 2 is published; baking");
+    plugin(&env, "status web --exit-code").says(4, "Trial:   baking");
 
     errors.send("7").unwrap();
     env.reason("web", "RolledBack").await;

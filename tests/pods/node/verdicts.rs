@@ -38,7 +38,7 @@ async fn start(cluster: &Cluster, rollout: &str, script: &str) -> TestApp {
 }
 
 /// Waits until the operator has seen the pods start, which it records in the head.
-async fn until_start_is_known(cluster: &Cluster, app: &TestApp) {
+pub(super) async fn until_start_is_known(cluster: &Cluster, app: &TestApp) {
     let has_starts = |head: &Value| {
         let health = head["metadata"]["annotations"]["quorate.io/health-state"].as_str();
         health.is_some_and(|health| health.contains("\"starts\""))

@@ -52,7 +52,7 @@ async fn files_restart_and_roll_back_with_the_code() {
             && status["pins"][0]["pods"] == 0
     })
     .await;
-    let shown = app.plugin(&cluster, "status web");
+    let shown = app.plugin(&cluster, "status web -o wide");
     let rows: Vec<String> = shown
         .lines()
         .filter(|line| line.starts_with("ReplicaSet/web-"))

@@ -177,7 +177,7 @@ fn history_and_verdicts_return(shell: &Shell<'_>) {
     says(
         shell,
         "kubectl quorate history deployment/web",
-        &["protection began", "PAGE"],
+        &["record began", "PAGE"],
     );
     let are_not_shut_out = "kubectl delete pods -l app=web
         kubectl wait pods -l app=web --for=condition=Ready --timeout=2m";

@@ -2,26 +2,27 @@
 
 use k8s_openapi::api::authorization::v1::ResourceAttributes;
 use quorate_client::ApiError;
-use quorate_crds::{DistributedConfig, WorkloadAction, head::hex, names};
+use quorate_crds::{DistributedConfig, Phase, WorkloadAction, head::hex, names};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::{
-    account::Protected,
+    account::{Subject, written},
     cluster::{Cluster, call},
     commands::{
         allow::allow_intent,
         check::rights::is_allowed,
+        diff::{self, FileChange, FileDiff},
         rollback::{pin_intent, undo_intent, unpin_intent},
         rollout_control::{
-            ControlAction, control_intent, pause_intent, resume_intent, retry_intent, rolled_back,
-            second_try_intent,
+            ControlAction, control_intent, pause_intent, resume_intent, second_try_intent,
         },
         watch::baking_revision,
     },
     exit::{CliError, Result},
     intent::Intent,
+    options::Side,
     patch::{PatchPlan, patch_config},
     revision_store::{HeadAnnotations, head_annotations},
 };
@@ -65,35 +66,43 @@ impl Action {
             Self::Resume => Ok(resume_intent(config)),
             Self::Promote => control_intent(config, ControlAction::Promote),
             Self::ForcePromote => control_intent(config, ControlAction::ForcePromote),
-            Self::Retry if config.spec.workload.is_some() => second_try_intent(config, head),
-            Self::Retry => rolled_back(config, head).map(retry_intent),
+            Self::Retry => second_try_intent(config, head),
             Self::Unpin => Ok(unpin_intent()),
             Self::Pause => Ok(pause_intent()),
             Self::Abort => control_intent(config, ControlAction::Abort),
             Self::Undo if config.status.as_ref().and_then(baking_revision).is_some() => {
                 control_intent(config, ControlAction::Abort)
             }
-            Self::Undo => undo_intent(config),
+            Self::Undo if config.spec.workload.is_some() => undo_intent(config),
+            Self::Undo => pin_intent(config, None),
             Self::Allow => allow_intent(config),
             Self::Rollback => pin_intent(config, to),
         }
     }
 
-    /// A protected workload gets the buttons that its account lists.
-    fn fits(self, protected: Option<&Protected>) -> bool {
-        let Some(protected) = protected else {
+    /// The account lists what fits its state. Only a config has steps to pause or to skip.
+    fn fits(self, config: &DistributedConfig, subject: Option<&Subject>) -> bool {
+        let Some(subject) = subject else {
             return !matches!(self, Self::Undo | Self::Allow);
         };
-        protected.offers(match self {
-            Self::Retry => WorkloadAction::Retry,
-            Self::ForcePromote => WorkloadAction::Promote,
-            Self::Undo => WorkloadAction::Undo,
-            Self::Abort => WorkloadAction::Halt,
-            Self::Allow => WorkloadAction::Allow,
-            Self::Unpin => WorkloadAction::Unpin,
-            Self::Rollback => return true,
-            Self::Resume | Self::Promote | Self::Pause => return false,
-        })
+        let is_config = subject.workload.is_none();
+        let is_tried = is_config && subject.offers(WorkloadAction::Promote);
+        let phase = config.status.as_ref().and_then(|status| status.phase);
+        let has_candidate =
+            (config.status.as_ref()).is_some_and(|status| status.candidate.is_some());
+        match self {
+            Self::Retry => subject.offers(WorkloadAction::Retry),
+            Self::ForcePromote => subject.offers(WorkloadAction::Promote),
+            Self::Undo => subject.offers(WorkloadAction::Undo) && !is_tried,
+            Self::Abort => subject.offers(WorkloadAction::Halt) || is_tried,
+            Self::Allow => subject.offers(WorkloadAction::Allow),
+            Self::Unpin => subject.offers(WorkloadAction::Unpin),
+            Self::Resume => is_config,
+            Self::Promote => is_tried,
+            Self::Pause => is_tried && has_candidate && phase != Some(Phase::Paused),
+            // Each revision of the history has a button of its own.
+            Self::Rollback => false,
+        }
     }
 }
 
@@ -212,10 +221,10 @@ pub fn offers(config: &DistributedConfig, head: &HeadAnnotations, rights: Rights
             effect: (intent.effect)(config),
         })
     };
-    let protected = Protected::of(config);
+    let subject = Subject::of(config);
     let fitting = Action::ALL
         .into_iter()
-        .filter(|action| action.fits(protected.as_ref()));
+        .filter(|action| action.fits(config, subject.as_ref()));
     let all = fitting.map(|action| (action, None));
     all.chain(rollbacks).filter_map(offer).collect()
 }
@@ -235,6 +244,41 @@ fn fingerprint(config: &DistributedConfig, patch: &Value) -> String {
     hex(&Sha256::digest(
         json!([config.metadata.uid, revisions, patch]).to_string(),
     ))
+}
+
+/// The files that an action would change, in the pods that it concerns.
+pub async fn preview(cluster: &Cluster, name: &str, request: &Confirmed) -> Result<Vec<FileDiff>> {
+    use Action::{
+        Abort, Allow, ForcePromote, Pause, Promote, Resume, Retry, Rollback, Undo, Unpin,
+    };
+    let config = cluster.config(name).await?;
+    let head = head_annotations(cluster, name).await?.unwrap_or_default();
+    let state = &head.rollout_state;
+    let (has_candidate, is_baking) = (state.rollout.is_some(), state.baking_since.is_some());
+    let (current, good) = (
+        Some(Side::Current),
+        head.last_good_revision.map(Side::Revision),
+    );
+    let is_workload = config.spec.workload.is_some();
+    let (from, to) = match request.action {
+        Allow | Retry | Unpin => return written::difference(cluster, &config).await,
+        Resume | Promote | ForcePromote if has_candidate => (current, Some(Side::Candidate)),
+        Abort if has_candidate => (Some(Side::Candidate), current),
+        ForcePromote if is_workload => (good, current),
+        Abort if !is_workload => (current, good),
+        Undo if is_baking => (current, good),
+        Undo | Rollback => {
+            let target = request.action.intent(&config, &head, request.to)?.revision;
+            (current, target.map(Side::Revision))
+        }
+        Pause | Resume | Promote | ForcePromote | Abort => (None, None),
+    };
+    let Some((from, to)) = from.zip(to) else {
+        return Ok(Vec::new());
+    };
+    let mut files = diff::between(cluster, &config, from, to).await?.files;
+    files.retain(|file| file.change != FileChange::Unchanged);
+    Ok(files)
 }
 
 /// Makes the change if it is still the confirmed one, and returns its effect.

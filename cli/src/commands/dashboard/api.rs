@@ -64,6 +64,7 @@ pub fn routes(scope: Arc<Scope>) -> Router {
         .route("/api/configs/{namespace}/{name}/diff", get(compare))
         .route("/api/configs/{namespace}/{name}/rejected", get(rejected))
         .route("/api/configs/{namespace}/{name}/evidence", get(evidence))
+        .route("/api/configs/{namespace}/{name}/preview", get(preview))
         .route("/api/configs/{namespace}/{name}/actions", post(act))
         .with_state(scope)
 }
@@ -171,6 +172,14 @@ async fn evidence(Named(cluster, name): Named) -> Result<Response> {
     Ok(respond(&json!(
         Box::pin(Evidence::read(&cluster, &config)).await
     )))
+}
+
+async fn preview(
+    Named(cluster, name): Named,
+    request: Query<actions::Confirmed>,
+) -> Result<Response> {
+    let files = Box::pin(actions::preview(&cluster, &name, &request)).await?;
+    Ok(respond(&json!({"files": files})))
 }
 
 async fn act(

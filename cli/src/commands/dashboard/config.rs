@@ -77,10 +77,10 @@ impl ConfigPage {
     }
 
     async fn selector_of(&mut self, config: &DistributedConfig) -> Result<LabelSelector> {
-        let Some(protected) = &config.spec.workload else {
+        let Some(subject) = &config.spec.workload else {
             return Ok(config.spec.selector.clone().unwrap_or_default());
         };
-        let workload = protected.reference();
+        let workload = subject.reference();
         if let Some((_, selector)) = self.workload.as_ref().filter(|(of, _)| *of == workload) {
             return Ok(selector.clone());
         }
@@ -171,8 +171,8 @@ impl Page for ConfigPage {
         let detail = StatusDetail::of(&config, &self.head, &[]);
         let mut status = json!(detail);
         status["phase"] = detail.status.phase().into();
-        if let Some(protected) = &detail.status.protected {
-            status["revertedChange"] = json!(protected.reverted_change());
+        if let Some(subject) = &detail.status.subject {
+            status["revertedChange"] = json!(subject.reverted_change());
             status["warnings"] = json!(config.status.as_ref().map(|status| &status.warnings));
         }
         let history = history::summarize(&config, &self.head);

@@ -57,7 +57,8 @@ enum Role {
     Revision(String, i64),
     /// The published Secret of this config, with its revision.
     Head(String, i64),
-    Candidate,
+    /// The candidate of this config, with its revision.
+    Candidate(String, Option<i64>),
     Agreed,
     /// The log of a pod that failed under this config.
     Failure(String),
@@ -105,7 +106,7 @@ impl Holder {
         match &self.role {
             Role::Record(suffix) | Role::Copy(suffix) => Some(Unit::Version(suffix.clone())),
             Role::Revision(config, revision) => Some(Unit::Revision(config.clone(), *revision)),
-            Role::Head(..) | Role::Candidate | Role::Agreed | Role::Failure(_) => None,
+            Role::Head(..) | Role::Candidate(..) | Role::Agreed | Role::Failure(_) => None,
         }
     }
 
@@ -157,7 +158,7 @@ impl Judge<'_> {
             names::VERSION_TYPE => Role::Record(name.rsplit_once(".quorate-v")?.1.to_owned()),
             names::REVISION_TYPE => Role::Revision(config.clone(), revision()?),
             names::HEAD_TYPE => Role::Head(config.clone(), revision()?),
-            names::CANDIDATE_TYPE => Role::Candidate,
+            names::CANDIDATE_TYPE => Role::Candidate(config.clone(), revision()),
             names::AGREED_TYPE if secret.annotations().contains_key(names::HASH) => Role::Agreed,
             failure::TYPE => {
                 let json = &secret.data.as_ref()?.get(failure::KEY)?.0;
@@ -208,11 +209,15 @@ fn has_other_secret_file(old: &Bundle, current: &Bundle) -> bool {
 
 /// Why versions and revisions are needed.
 #[derive(Default)]
-pub struct Users(BTreeMap<Unit, BTreeSet<String>>);
+pub struct Users {
+    reasons: BTreeMap<Unit, BTreeSet<String>>,
+    /// The revision that each config has rejected, whose candidate is only kept to be read.
+    rejected: BTreeMap<String, i64>,
+}
 
 impl Users {
     fn add(&mut self, unit: Unit, reason: String) {
-        self.0.entry(unit).or_default().insert(reason);
+        self.reasons.entry(unit).or_default().insert(reason);
     }
 
     /// Adds a pod that has not ended.
@@ -246,6 +251,11 @@ impl Users {
         let Some(status) = &config.status else {
             return;
         };
+        (self.rejected).extend(
+            status
+                .rolled_back
+                .map(|revision| (config.name_any(), revision)),
+        );
         for restart in &status.restarts {
             if let Some(revision) = restart.pinned {
                 let reason = format!("{} is pinned to it", restart.workload);
@@ -261,7 +271,7 @@ impl Users {
     }
 
     fn of(&self, unit: &Unit) -> Vec<String> {
-        let all = self.0.get(unit).cloned().unwrap_or_default();
+        let all = self.reasons.get(unit).cloned().unwrap_or_default();
         let more = all.len().saturating_sub(MAX_USERS);
         let more = (more > 0).then(|| format!("and {more} more"));
         all.into_iter().take(MAX_USERS).chain(more).collect()
@@ -341,7 +351,10 @@ fn reasons_to_keep(holder: &Holder, holders: &[Holder], users: &Users) -> Vec<St
         Role::Revision(config, revision) if is_published(config, *revision) => {
             "it is the published revision".to_owned()
         }
-        Role::Candidate => "a rollout proposes it".to_owned(),
+        Role::Candidate(config, Some(revision)) if users.rejected.get(config) == Some(revision) => {
+            return Vec::new();
+        }
+        Role::Candidate(..) => "a rollout proposes it".to_owned(),
         Role::Agreed => "a ClusterQuorum has it, so it needs a manual repair in each member".into(),
         _ => return (holder.unit()).map_or_else(Vec::new, |unit| users.of(&unit)),
     };

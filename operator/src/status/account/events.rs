@@ -7,7 +7,10 @@ use quorate_crds::{
 };
 
 use super::Told;
-use crate::status::{ConditionSet, events::Draft};
+use crate::{
+    Reason,
+    status::{ConditionSet, events::Draft},
+};
 
 /// The event for a state that the status does not show yet. A warning is about the config, and is
 /// copied to the workload. A take-back has its event from the rollback itself.
@@ -57,6 +60,16 @@ pub fn state_event(
             .of_step(&step)
             .build(config, now),
     )
+}
+
+/// The warning that a pin keeps a later change away. The conditions do not show that.
+#[must_use]
+pub fn pin_warning(config: &DistributedConfig, told: &Told, now: Timestamp) -> Option<Event> {
+    let shown = (config.status.as_ref()).and_then(|status| status.account.as_deref());
+    let step = occasion(&told.account);
+    let is_held = told.account.has_change_behind_pin() && told.account.state == WorkloadState::Held;
+    let draft = Draft::warning(0, Reason::Pinned.as_str(), &told.message).of_step(&step);
+    (is_held && shown.is_none_or(|shown| occasion(shown) != step)).then(|| draft.build(config, now))
 }
 
 /// Identifies a state of one try of one change.

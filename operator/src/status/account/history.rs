@@ -34,7 +34,7 @@ use crate::{
 const MAX_CHANGES: usize = 10;
 
 /// The most sources of a change, and the most keys of each.
-const MAX_NAMES: usize = 8;
+pub(super) const MAX_NAMES: usize = 8;
 
 /// The limit for the cause of a change, in bytes.
 const MAX_CAUSE_BYTES: usize = 400;
@@ -44,6 +44,7 @@ const MAX_CAUSE_BYTES: usize = 400;
 pub fn changed_source(source: &Source, keys: &BTreeSet<String>) -> ChangedSource {
     ChangedSource {
         name: source.to_string(),
+        layer: None,
         keys: keys.iter().take(MAX_NAMES).cloned().collect(),
     }
 }
@@ -261,6 +262,7 @@ impl<'a> History<'a> {
             outcome,
             earlier_outcomes: Vec::new(),
             cause: None,
+            witness: None,
             from: None,
             to: None,
         }
@@ -274,7 +276,10 @@ impl<'a> History<'a> {
         }
         let Some(from) = self.base() else {
             let mut first = self.new_change(Vec::new(), Outcome::First);
-            first.time = self.facts.config.creation_timestamp().unwrap_or(first.time);
+            // An earlier operator may have delivered changes of which there is no record.
+            let config = self.facts.config;
+            let is_new = (config.status.as_ref()).is_none_or(|status| status.revision.is_none());
+            first.time = (config.creation_timestamp().filter(|_| is_new)).unwrap_or(first.time);
             first.to = Some(self.present_version());
             return self.changes.insert(0, first);
         };
@@ -498,7 +503,7 @@ fn is_among(sources: &[ChangedSource], name: &str) -> bool {
 }
 
 /// Gives a change another outcome, and keeps the one before unless that was only a step.
-fn conclude(change: &mut WorkloadChange, outcome: Outcome, cause: Option<&String>) {
+pub(super) fn conclude(change: &mut WorkloadChange, outcome: Outcome, cause: Option<&String>) {
     let before = std::mem::replace(&mut change.outcome, outcome);
     if before.is_failure() || matches!(before, Outcome::Passed | Outcome::Promoted) {
         change.earlier_outcomes.push(before);

@@ -4,14 +4,18 @@
 //! 2. `history` continues the list of changes, and finds the one that the state is about.
 //! 3. `pods`, `advice` and `notes` put the rest into words.
 //!
+//! [`config`] does the same for a sidecar's config, and `read_configs` repeats that for a workload.
+//!
 //! Guarantees that no text has the value of a variable, an argument or a key, or any output of a
 //! container. No decision reads an account.
 
 mod advice;
+pub mod config;
 mod events;
 mod history;
 mod notes;
 mod pods;
+mod read_configs;
 mod reading;
 #[cfg(test)]
 mod tests;
@@ -20,10 +24,12 @@ use jiff::Timestamp;
 use k8s_openapi::{api::events::v1::Event, apimachinery::pkg::apis::meta::v1::Time};
 use kube::ResourceExt;
 use quorate_crds::{
-    Account, BakeProgress, ChangeOutcome, ChangedSource, DistributedConfig, PodVersion,
-    RestartStatus, WorkloadChange, WorkloadState, head::Head,
+    Account, BakeProgress, ChangeOutcome, ChangedSource, DistributedConfig, PinEffect, PodVersion,
+    RestartStatus, WorkloadChange, WorkloadState,
+    head::{Head, hex},
 };
 use quorate_resolve::Problems;
+use sha2::{Digest, Sha256};
 
 use self::{
     history::History,
@@ -39,13 +45,14 @@ use crate::{
         facts::{PinnedPod, RolloutInputs, rollout_of},
         pods::{Row, Sides, working_times},
     },
-    store::{Log, ObservedWorkload},
+    store::{Log, ObservedWorkload, SourceWrite},
 };
 
 pub use self::{
-    events::{occasion, routine_note, state_event, taken_back},
+    events::{occasion, pin_warning, routine_note, state_event, taken_back},
     history::changed_source,
     notes::{add_readers, rejected_sources},
+    read_configs::{Neighbour, news_for_readers},
 };
 
 /// The limit for a cause or a note, in bytes.
@@ -73,6 +80,8 @@ pub struct Facts<'a> {
     pub workload: &'a ObservedWorkload,
     /// How far it has come with the published revision.
     pub restart: Option<&'a RestartStatus>,
+    /// The configs that its sidecars read.
+    pub configs: &'a [Neighbour],
     /// The account of the run before.
     pub previous: Option<&'a Account>,
 }
@@ -136,9 +145,15 @@ impl Facts<'_> {
             notes: notes::of(self, &reading, change.as_ref()),
             actions: advice::actions(self, &reading, change.as_ref()),
             observed_commands: Account::commands_in(self.config.annotations()),
+            progress: None,
+            pin: self.pin(),
+            configs: self.configs.iter().map(Neighbour::describe).collect(),
             history,
             change,
         };
+        if (state, reading.about) == (WorkloadState::Failing, About::Pods) {
+            read_configs::suspect(&mut account, self.configs);
+        }
         let subject = account.change.as_ref().filter(|change| {
             reading.about != About::Pods && change.outcome != ChangeOutcome::First
         });
@@ -148,6 +163,19 @@ impl Facts<'_> {
             message: message(&account, outcome),
             account,
         }
+    }
+
+    fn pin(&self) -> Option<Box<PinEffect>> {
+        let pinned_at = SourceWrite::of(self.config).map(|write| write.at);
+        let mut writes =
+            (self.lacking()).filter_map(|lacking| self.findings.writes.get(&lacking.source));
+        let sources = PinnedSources {
+            digest: self.findings.behind_pin.as_deref()?,
+            predate_pin: writes
+                .all(|write| pinned_at.is_none_or(|pinned_at| write.at <= pinned_at)),
+            are_published: self.lacking().next().is_none(),
+        };
+        sources.effect(self.config, self.previous)
     }
 
     fn is_baking(&self) -> bool {
@@ -205,7 +233,45 @@ impl Facts<'_> {
     }
 }
 
-/// The account of a workload that the operator does not judge now. It keeps the history.
+/// What the sources of a pinned config have.
+struct PinnedSources<'a> {
+    digest: &'a str,
+    /// Whether they had it before the pin. This counts only when the pin is first seen.
+    predate_pin: bool,
+    are_published: bool,
+}
+
+impl PinnedSources<'_> {
+    /// Whoever sets a pin means to keep the sources of that time away. Whoever writes later may not
+    /// know of it.
+    fn effect(
+        &self,
+        config: &DistributedConfig,
+        previous: Option<&Account>,
+    ) -> Option<Box<PinEffect>> {
+        let (revision, digest) = (
+            config.spec.pin.as_ref()?.revision,
+            short_digest(self.digest),
+        );
+        let known = previous.and_then(|account| account.pin.as_deref());
+        let sources = match known.filter(|known| known.revision == revision) {
+            Some(known) => known.sources.clone(),
+            None => self.predate_pin.then(|| digest.clone()),
+        };
+        Some(Box::new(PinEffect {
+            revision,
+            holds_change: !self.are_published && sources != Some(digest),
+            sources,
+        }))
+    }
+}
+
+fn short_digest(text: &str) -> String {
+    hex(&Sha256::digest(text)[..8])
+}
+
+/// The account of a config or a workload that the operator does not judge now. It keeps the
+/// history.
 #[must_use]
 pub fn without_verdict(
     (config, previous): (&DistributedConfig, Option<&Account>),
@@ -225,30 +291,25 @@ pub fn without_verdict(
     let pods = inputs.map(|inputs| pods::groups(inputs, |_| PodVersion::New));
     let pods = pods.unwrap_or_default();
     let mut account = Account {
-        state,
-        since: since(previous, (state, None), now),
-        summary: String::new(),
         serving: desired.map_or_else(
             || "nothing is known of its pods".to_owned(),
             |desired| pods::serving(&pods, desired, &reading),
         ),
-        change: None,
         cause: Some(truncated(&conditions.message, MAX_TEXT_BYTES)),
         next,
-        way_back: None,
-        judged: None,
-        bake: None,
-        retry_at: None,
         desired: count(desired.unwrap_or_default()),
         pods,
-        notes: Vec::new(),
-        actions: Vec::new(),
         observed_commands: Account::commands_in(config.annotations()),
-        history: previous
-            .map(|known| known.history.clone())
-            .unwrap_or_default(),
+        pin: previous
+            .filter(|_| config.spec.pin.is_some())
+            .and_then(|known| known.pin.clone()),
+        history: previous.map(Account::changes).unwrap_or_default().to_vec(),
+        ..Account::new(state, since(previous, (state, None), now))
     };
-    let (summary, outcome) = words(&account, None, &reading);
+    let (summary, mut outcome) = words(&account, None, &reading);
+    if config.spec.workload.is_none() {
+        "Quorate cannot check the config, and the pods keep their files".clone_into(&mut outcome);
+    }
     account.summary = summary.to_owned();
     Told {
         message: message(&account, outcome),
@@ -334,11 +395,11 @@ fn message(account: &Account, mut outcome: String) -> String {
         }
         (None, _) => {}
     }
-    match account
-        .next
-        .as_deref()
-        .and_then(|next| next.split_at_checked(1))
-    {
+    with_next_step(outcome, account.next.as_deref())
+}
+
+fn with_next_step(outcome: String, next: Option<&str>) -> String {
+    match next.and_then(|next| next.split_at_checked(1)) {
         Some((first, rest)) => format!("{outcome}. {}{rest}.", first.to_uppercase()),
         None => outcome,
     }

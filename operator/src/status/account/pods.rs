@@ -49,7 +49,7 @@ pub(super) fn has_change(facts: &Facts<'_>, reading: &Reading, pinned: &PinnedPo
     }
 }
 
-/// Groups the pods that stay. Those that are not ready come first.
+/// Groups the pods of a workload that stay.
 pub(super) fn groups(
     inputs: &RolloutInputs,
     version: impl Fn(&PinnedPod) -> PodVersion,
@@ -70,8 +70,15 @@ pub(super) fn groups(
             "Kept from starting by the halt".to_owned(),
         )
     });
+    grouped(running.chain(standbys).chain(shut_out))
+}
+
+/// Groups pods by their version and their state. Those that are not ready come first.
+pub(super) fn grouped<'a>(
+    pods: impl Iterator<Item = (&'a Pod, PodVersion, String)>,
+) -> Vec<PodGroup> {
     let mut all = BTreeMap::<_, Vec<&str>>::new();
-    for (pod, version, state) in running.chain(standbys).chain(shut_out) {
+    for (pod, version, state) in pods {
         let names = all.entry((pod.ready, version, state)).or_default();
         names.push(&pod.name);
     }
@@ -90,7 +97,7 @@ pub(super) fn groups(
     unready.chain(ready).collect()
 }
 
-fn describe(pod: &Pod) -> String {
+pub(super) fn describe(pod: &Pod) -> String {
     let last_exit = pod
         .health
         .ends()

@@ -129,21 +129,34 @@ impl Reading {
         let (conditions, rollback) = (facts.conditions, &facts.head.rollout_state.rolled_back);
         let reading = match (conditions.reason, facts.outcome) {
             _ if facts.inputs.is_aside() => Self::new(State::Unprotected, About::Pods)
-                .because("the API server refused its pods while they used Quorate's copies of their ConfigMaps and Secrets")
+                .because(
+                    "the API server refused its pods while they used Quorate's copies of \
+                     their ConfigMaps and Secrets",
+                )
                 .advising(Advice::AllowCopies),
             (_, ApplyOutcome::Blocked(BlockReason::Kept(kept))) => of_kept(facts, kept),
             (_, ApplyOutcome::Blocked(BlockReason::NoGoodRevision(failure))) => {
                 Self::new(State::Failing, About::Current)
-                    .because(format!("{failure}, and there are no earlier ConfigMaps and Secrets to go back to"))
+                    .because(format!(
+                        "{failure}, and there are no earlier ConfigMaps and Secrets to go \
+                         back to"
+                    ))
                     .advising(Advice::Correct)
             }
             (Reason::RolledBack, _) if let Some(rollback) = rollback => taken_back(facts, rollback),
             // The restored content may get a trial of its own, which is nobody's change.
-(Reason::RolloutProgressing, _) if let Some(rollback) = rollback && current.is_none() && facts.is_baking() => {
-taken_back(facts, rollback)
-}
-// Nobody should delete a pod whose successor would fail.
-(Reason::RestartFailed, _) if let Some(rollback) = rollback && !pods::has_unready_successor(facts) => {
+            (Reason::RolloutProgressing, _)
+                if let Some(rollback) = rollback
+                    && current.is_none()
+                    && facts.is_baking() =>
+            {
+                taken_back(facts, rollback)
+            }
+            // Nobody should delete a pod whose successor would fail.
+            (Reason::RestartFailed, _)
+                if let Some(rollback) = rollback
+                    && !pods::has_unready_successor(facts) =>
+            {
                 Self::new(State::Failing, About::Rejected)
                     .because(&rollback.reason)
                     .advising(Advice::DeleteLeftovers)
@@ -153,9 +166,13 @@ taken_back(facts, rollback)
                 refused(facts, problems)
             }
             (Reason::RestartBlocked, _) => blocked(facts),
-            (Reason::SecretsDiffer, _) if let Some((_, other)) = facts.findings.differing_secrets.first() => {
-Self::new(State::SecretsDiffer, About::Pods).because("this workload has the newest values").advising(Advice::SeeOtherWorkload(other.clone()))
-}
+            (Reason::SecretsDiffer, _)
+                if let Some((_, other)) = facts.findings.differing_secrets.first() =>
+            {
+                Self::new(State::SecretsDiffer, About::Pods)
+                    .because("this workload has the newest values")
+                    .advising(Advice::SeeOtherWorkload(other.clone()))
+            }
             (Reason::RolloutProgressing, _) => in_progress(facts),
             (Reason::Published | Reason::Pinned | Reason::Suspended, _) => at_rest(facts, current),
             _ if conditions.stalled => {

@@ -143,8 +143,14 @@ pub fn is_reconciled(world: &World) -> Result<(), String> {
         "revision {} should be {phases:?}: {status}",
         head.revision
     );
+    let candidate = world.get("Secret", "web.quorate-next");
+    let proposed = candidate["metadata"]["annotations"][names::REVISION].as_str();
+    let rejected = state
+        .rolled_back
+        .as_ref()
+        .map(|last| last.revision.to_string());
     require!(
-        world.get("Secret", "web.quorate-next").is_null(),
+        proposed.is_none() || proposed == rejected.as_deref(),
         "a candidate is left"
     );
     let entry = names::revision_name("web", head.revision);

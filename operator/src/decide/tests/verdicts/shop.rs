@@ -94,6 +94,7 @@ impl Shop {
                     ..Template::default()
                 },
                 generation: 1,
+                configs: Vec::new(),
                 template: TemplateId {
                     stamp: Some("2".into()),
                     code: "image-a".into(),

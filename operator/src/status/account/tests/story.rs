@@ -177,6 +177,7 @@ impl Story {
             inputs: &inputs,
             workload: &self.shop.workload,
             restart: Some(&restart),
+            configs: &[],
             previous: self.told.as_ref().map(|told| &told.account),
         };
         self.told = Some(facts.tell(Some(self.changed.clone())));

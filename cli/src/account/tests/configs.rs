@@ -1,0 +1,115 @@
+//! The same for the configs in `cli/tests/states/configs`.
+
+use quorate_crds::{ChangeOutcome, DistributedConfigStatus};
+use serde_json::Value;
+
+use super::*;
+use crate::{
+    account::pod_log::COMPANION, commands::watch::Goal, format::Tone, outcome::ConfigOutcome,
+};
+
+/// Each state with the exit code of `status --exit-code`.
+const STATES: [(&str, u8); 17] = [
+    ("behind-a-pin", 3),
+    ("canary-step", 4),
+    ("changed-back", 0),
+    ("failing", 3),
+    ("held", 3),
+    ("invalid", 3),
+    ("malformed", 3),
+    ("paused", 4),
+    ("reaching-the-pods", 0),
+    ("source-missing", 3),
+    ("stable", 0),
+    ("suspended", 0),
+    ("taken-back", 3),
+    ("unchanged", 0),
+    ("undone", 0),
+    ("voted-down", 3),
+    ("voting", 4),
+];
+
+fn config(state: &str) -> DistributedConfig {
+    let text = fs::read(folder().join(format!("configs/{state}.json"))).unwrap();
+    let stored: Value = serde_json::from_slice(&text).unwrap();
+    let status: DistributedConfigStatus = from_value(stored["status"].clone()).unwrap();
+    config_with(&|config| {
+        config.metadata.annotations = from_value(stored["annotations"].clone()).unwrap();
+        config.metadata.generation = status.observed_generation;
+        config.spec.rollout = from_value(json!({"strategy": "Canary"})).unwrap();
+        config.status = Some(status.clone());
+    })
+}
+
+/// The screen, with what a user who may read everything gets of the change.
+fn screen(state: &str) -> Screen {
+    let mut screen = Screen::of(&config(state));
+    let is_unsettled =
+        |outcome: ChangeOutcome| outcome.is_failure() || outcome == ChangeOutcome::Trying;
+    let change = screen.subject.account.change.clone();
+    if let Some(change) = change.filter(|change| is_unsettled(change.outcome)) {
+        let content = &mut screen.evidence.content;
+        let edited = change
+            .sources
+            .iter()
+            .filter(|source| !source.keys.is_empty());
+        content.files = edited.map(|_| file("-  size: 20\n+  size: 0\n")).collect();
+        content
+            .containers
+            .extend(change.witness.map(|witness| FailedContainer {
+                name: witness.refused_by.map_or("app", |_| COMPANION).into(),
+                ..container("pool size must be positive\n")
+            }));
+    }
+    screen
+}
+
+#[test]
+fn each_state_has_the_text_in_its_file() {
+    for (state, _) in STATES {
+        assert_file_has(&format!("configs/{state}"), &text(&screen(state)));
+    }
+    let statuses =
+        ["stable", "canary-step", "failing", "behind-a-pin"].map(|state| screen(state).status);
+    let account = screen("changed-back").subject.account;
+    assert_file_has(
+        "configs/list",
+        &tables::subjects(PLAIN, &statuses, false, now(&account)),
+    );
+    assert_file_has(
+        "configs/history",
+        &tables::changes(PLAIN, account.changes(), now(&account)),
+    );
+}
+
+/// Released plugins derive their exit codes in the same way, but know nothing of a pin's effect.
+#[test]
+fn an_account_changes_no_exit_code_but_that_behind_a_pin() {
+    let exits = |config: &DistributedConfig| {
+        (
+            ConfigOutcome::with_applications(config).exit().code(),
+            Goal::Delivered.reached(config),
+        )
+    };
+    for (state, code) in STATES {
+        let (with_account, mut plain) = (config(state), config(state));
+        plain.status.as_mut().unwrap().account = None;
+        assert_eq!(exits(&with_account).0, code, "{state}");
+        assert_eq!(
+            exits(&with_account) == exits(&plain),
+            state != "behind-a-pin",
+            "{state}"
+        );
+    }
+    assert_eq!(exits(&config("behind-a-pin")).1, Some(Exit::Failed));
+}
+
+#[test]
+fn only_a_config_whose_pods_have_what_was_written_is_green() {
+    let states = STATES.into_iter().map(|(state, _)| state);
+    let green = states.filter(|state| screen(state).subject.tone() == Tone::Good);
+    assert_eq!(
+        green.collect::<Vec<_>>(),
+        ["changed-back", "stable", "unchanged"]
+    );
+}

@@ -1,0 +1,271 @@
+//! Continues the list of a config's changes.
+//!
+//! A *change* is one state of the layers and sources, compared with what the pods had when it was
+//! written. The newest is listed first, and is what the sources have now. Guarantees that each is
+//! listed once, however often it is tried.
+
+use quorate_crds::{
+    Account, ChangeOutcome as Outcome, PinEffect, RolledBack, WorkloadChange,
+    WorkloadState as State, WorkloadVersion, head::Head,
+};
+use quorate_resolve::difference::ChangedKeys;
+
+use super::{
+    Facts, edit,
+    readers::witness,
+    reading::{About, Reading},
+};
+use crate::{
+    decide::facts::RolloutInputs,
+    status::account::{history::conclude, short_digest},
+};
+
+/// The most failed changes that are kept beside the current ones.
+const MAX_FAILURES: usize = 5;
+
+/// The changes during one run.
+pub(super) struct Changes<'a> {
+    facts: &'a Facts<'a>,
+    all: Vec<WorkloadChange>,
+}
+
+impl<'a> Changes<'a> {
+    pub fn continued(facts: &'a Facts<'a>) -> Self {
+        let all = facts.previous.map(Account::changes).unwrap_or_default();
+        Self {
+            facts,
+            all: all.to_vec(),
+        }
+    }
+
+    /// Whether the newest change is what the sources have.
+    pub fn has_written(&self) -> bool {
+        let written = self.facts.written;
+        let last = self.all.first().and_then(|last| last.to.as_ref());
+        last.is_some_and(|last| {
+            last.template == short_digest(&written.inputs)
+                || last
+                    .hash
+                    .as_ref()
+                    .is_some_and(|hash| Some(hash) == written.hash())
+        })
+    }
+
+    fn is_complete(&self) -> bool {
+        self.has_written() || self.facts.written.is_unknown()
+    }
+
+    /// The revision that the pods had before a change that is not listed yet. A config that an
+    /// earlier operator has left at rest has none, so an upgrade compares nothing for it.
+    pub fn base_of_new_change(&self) -> Option<i64> {
+        let facts = self.facts;
+        let head = facts.head().filter(|_| !self.is_complete())?;
+        if !facts.is_published() {
+            return Some(head.revision);
+        }
+        let shown = facts
+            .config
+            .status
+            .as_ref()
+            .and_then(|status| status.revision);
+        let is_listed = self.position(head.revision).is_some();
+        let is_open = facts.is_baking() || head.rollout_state.blamed.is_some();
+        let is_news = shown != Some(head.revision) || is_open && self.all.is_empty();
+        let (before, _) = facts.snapshot.log.range(..head.revision).next_back()?;
+        (is_news && !is_listed && head.restored.is_none()).then_some(*before)
+    }
+
+    /// Adds what the sources have, if that is new.
+    pub fn record(&mut self, changed: ChangedKeys) {
+        let facts = self.facts;
+        let lacking = self.all.first().filter(|last| {
+            matches!(
+                last.outcome,
+                Outcome::Waiting | Outcome::Held | Outcome::TakenBack
+            ) || revision_of(last) > facts.snapshot.published()
+        });
+        let mut new = match (self.base_of_new_change(), self.all.first()) {
+            (Some(base), _) => WorkloadChange {
+                from: Some(WorkloadVersion {
+                    revision: Some(base),
+                    ..WorkloadVersion::default()
+                }),
+                ..edit::describe(facts, changed, lacking)
+            },
+            // The sources have returned to what the pods have, which makes no revision.
+            (None, Some(last)) if !self.is_complete() && facts.is_published() => WorkloadChange {
+                sources: last.sources.clone(),
+                outcome: if last.outcome.is_failure() {
+                    Outcome::Reverted
+                } else {
+                    Outcome::Untried
+                },
+                ..edit::describe(facts, changed, None)
+            },
+            (None, _) => return self.identify_newest(),
+        };
+        new.to = Some(WorkloadVersion {
+            template: short_digest(&facts.written.inputs),
+            ..WorkloadVersion::default()
+        });
+        self.all.insert(0, new);
+        self.identify_newest();
+    }
+
+    /// Gives the newest change the revision in which it has last gone to pods.
+    fn identify_newest(&mut self) {
+        let (facts, is_written) = (self.facts, self.has_written());
+        let newest = self.all.first_mut().and_then(|last| last.to.as_mut());
+        let Some(to) = newest.filter(|_| is_written) else {
+            return;
+        };
+        let proposed = (facts.snapshot.active_rollout())
+            .filter(|active| {
+                facts
+                    .written
+                    .is(&active.proposal.hash, active.inputs.as_ref())
+            })
+            .map(|active| active.proposal.revision);
+        let published = facts.snapshot.published().filter(|_| facts.is_published());
+        let revision = proposed
+            .or(published)
+            .or_else(|| facts.withdrawn_revision());
+        to.revision = revision.or(to.revision);
+        to.hash = facts.written.hash().cloned().or(to.hash.take());
+    }
+
+    fn position(&self, revision: i64) -> Option<usize> {
+        (self.all.iter()).position(|change| revision_of(change) == Some(revision))
+    }
+
+    /// Brings the outcomes up to date. Returns the change that the state is about, and all that are
+    /// kept.
+    pub fn settle(
+        mut self,
+        reading: &Reading,
+        pin: Option<&PinEffect>,
+    ) -> (Option<WorkloadChange>, Vec<WorkloadChange>) {
+        let facts = self.facts;
+        let Some(head) = facts.head() else {
+            return (None, self.all);
+        };
+        let published = self.position(head.revision);
+        let proposed = facts.snapshot.active_rollout();
+        let proposed = proposed.and_then(|active| self.position(active.proposal.revision));
+        let rejected = facts
+            .rollback()
+            .and_then(|last| self.position(last.revision));
+        let subject = match reading.about {
+            About::Written => Some(0),
+            About::Tried if facts.is_baking() => published,
+            About::Tried => proposed,
+            About::Rejected => rejected,
+            About::Published | About::Pods => published,
+        };
+        let is_undone = pin.is_some_and(|pin| !pin.holds_change);
+        for (index, change) in self.all.iter_mut().enumerate() {
+            let own =
+                Some(reading).filter(|_| subject == Some(index) && reading.about != About::Pods);
+            let outcome = match Some(index) {
+                _ if own
+                    .is_some_and(|own| (own.state, own.about) == (State::Held, About::Written))
+                    && revision_of(change).is_none() =>
+                {
+                    Outcome::Held
+                }
+                place if place == proposed => Outcome::Trying,
+                place if place == published => of_published(facts, head, change, own),
+                place if place == rejected => continue,
+                Some(0) if is_undone && revision_of(change).is_some() => Outcome::TakenBack,
+                Some(0) => change.outcome,
+                _ if matches!(change.outcome, Outcome::Waiting | Outcome::Trying) => {
+                    Outcome::Replaced
+                }
+                _ => change.outcome,
+            };
+            // The first cause stands, whatever a later pin adds.
+            let is_explained = change.cause.is_some() && (outcome == change.outcome || is_undone);
+            let cause = own.and_then(|own| own.cause.as_ref());
+            conclude(
+                change,
+                outcome,
+                cause.filter(|_| outcome.is_failure() && !is_explained),
+            );
+            if outcome == Outcome::Failed && own.is_some() {
+                change.witness = witness(head.revision, facts.inputs).or(change.witness.take());
+            } else if outcome == Outcome::Trying {
+                change.witness = None;
+            }
+        }
+        if let Some((index, rollback)) = rejected.zip(facts.rollback()) {
+            take_back(&mut self.all[index], rollback, facts.inputs);
+        }
+        let change = subject.and_then(|index| self.all.get(index)).cloned();
+        (change, self.kept(&[Some(0), published, proposed, rejected]))
+    }
+
+    /// The changes at these positions, and the last failures.
+    fn kept(self, current: &[Option<usize>]) -> Vec<WorkloadChange> {
+        let mut room = 0..MAX_FAILURES;
+        let kept = self.all.into_iter().enumerate().filter(|(index, change)| {
+            let mut outcomes = change.earlier_outcomes.iter().chain([&change.outcome]);
+            current.contains(&Some(*index))
+                || outcomes.any(|outcome| outcome.is_failure()) && room.next().is_some()
+        });
+        kept.map(|(_, change)| change).collect()
+    }
+}
+
+/// The outcome of the published change. `reading` is the state, if it is about that change.
+fn of_published(
+    facts: &Facts<'_>,
+    head: &Head,
+    change: &WorkloadChange,
+    reading: Option<&Reading>,
+) -> Outcome {
+    match (reading.map(|reading| reading.state), change.outcome) {
+        (Some(State::Failing), _) => Outcome::Failed,
+        _ if change.from.is_none() && change.outcome != Outcome::Failed => change.outcome,
+        _ if facts.is_baking() => Outcome::Trying,
+        (_, settled @ (Outcome::Passed | Outcome::Promoted))
+        | (None, settled @ Outcome::Failed) => settled,
+        _ if facts.inputs.control.force_promote == Some(head.revision) => Outcome::Promoted,
+        (_, Outcome::Untried) => Outcome::Untried,
+        (Some(State::Waiting | State::Trying), _) => Outcome::Trying,
+        _ if facts.was_tried(head) => Outcome::Passed,
+        _ => Outcome::Untried,
+    }
+}
+
+/// The revision in which a change has last gone to pods.
+pub(super) fn revision_of(change: &WorkloadChange) -> Option<i64> {
+    change.to.as_ref()?.revision
+}
+
+fn take_back(change: &mut WorkloadChange, rollback: &RolledBack, inputs: &RolloutInputs) {
+    if change.outcome != Outcome::TakenBack {
+        change.witness = witness(rollback.revision, inputs).or(change.witness.take());
+    }
+    conclude(change, Outcome::TakenBack, Some(&rollback.reason));
+}
+
+/// Notes a new rollback in the last account. By the end of the run, the pods may have other
+/// reports, and the next change may have replaced the head's record of it.
+#[must_use]
+pub fn with_rollback(
+    account: &Account,
+    rollback: &RolledBack,
+    inputs: &RolloutInputs,
+) -> Option<Account> {
+    let mut history = account.changes().to_vec();
+    let own = (history.iter_mut()).find(|change| revision_of(change) == Some(rollback.revision));
+    take_back(
+        own.filter(|own| own.outcome != Outcome::TakenBack)?,
+        rollback,
+        inputs,
+    );
+    Some(Account {
+        history,
+        ..account.clone()
+    })
+}

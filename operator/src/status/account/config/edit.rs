@@ -1,0 +1,144 @@
+//! Says which keys of which layers a new change has touched, when, and by which tool.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use quorate_crds::{ChangeOutcome, ChangedSource, DistributedConfig, WorkloadChange};
+use quorate_resolve::{
+    SourceKind, SourceRef,
+    difference::{ChangedKeys, Origins},
+};
+
+use super::Facts;
+use crate::{
+    Key,
+    status::{account::history::MAX_NAMES, truncated, whole_seconds},
+    store::{LastWrite, SourceChange, config_ref},
+};
+
+/// The limit for the name of a key, in bytes.
+const MAX_KEY_BYTES: usize = 120;
+
+/// `lacking` is the change before, if the pods do not have it, so that it may be a part of this
+/// one.
+pub(super) fn describe(
+    facts: &Facts<'_>,
+    mut changed: ChangedKeys,
+    lacking: Option<&WorkloadChange>,
+) -> WorkloadChange {
+    let (key, rewritten) = (Key::of(facts.config), rewritten(facts));
+    let origins = Origins {
+        config: facts.config,
+        sources: &facts.written.sources.content,
+    };
+    let is_still_lacking = |source: &SourceRef| {
+        let mut earlier = lacking.into_iter().flat_map(|change| &change.sources);
+        earlier.any(|earlier| earlier.keys.is_empty() && earlier.name == name(source, &key))
+    };
+    // Keys do not show the values of a Secret, a template, or a document that does not parse.
+    let has_keys = changed.values().any(|keys| !keys.is_empty());
+    for source in all_sources(facts) {
+        let is_secret = source.kind == SourceKind::Secret;
+        let is_named = changed.keys().any(|(named, _)| *named == source);
+        let is_touched = rewritten.contains(&source) || is_secret && is_still_lacking(&source);
+        if is_touched && !is_named && (is_secret || !has_keys) {
+            let layer = origins.layer_of(&source);
+            changed.insert((source, layer), BTreeSet::new());
+        }
+    }
+    let writes = changed
+        .keys()
+        .filter_map(|(source, _)| Some((source, last_write(facts, source)?)));
+    let write = writes.max_by_key(|(source, write)| (rewritten.contains(source), write.at));
+    // A write that only removes keys leaves no entry in managedFields.
+    let earlier = facts.previous.map(|account| {
+        let last = account.changes().first();
+        last.map_or(account.since.0, |last| last.time.0)
+    });
+    let write =
+        (write.map(|(_, write)| write)).filter(|write| earlier.is_none_or(|at| write.at >= at));
+    let sources = changed
+        .into_iter()
+        .map(|((source, layer), keys)| ChangedSource {
+            name: name(&source, &key),
+            layer,
+            keys: keys
+                .iter()
+                .take(MAX_NAMES)
+                .map(|key| truncated(key, MAX_KEY_BYTES))
+                .collect(),
+        });
+    WorkloadChange {
+        time: Time(whole_seconds(
+            write.as_ref().map_or(facts.inputs.now, |write| write.at),
+        )),
+        by: write.map(|write| write.tool.to_string()),
+        fields: Vec::new(),
+        sources: sources.take(MAX_NAMES).collect(),
+        outcome: ChangeOutcome::Waiting,
+        earlier_outcomes: Vec::new(),
+        cause: None,
+        witness: None,
+        from: None,
+        to: None,
+    }
+}
+
+/// The config itself, and the objects that it names.
+fn all_sources(facts: &Facts<'_>) -> impl Iterator<Item = SourceRef> {
+    let content = &facts.written.sources.content;
+    let named = content.keys.keys().chain(content.configs.keys()).cloned();
+    named.chain([config_ref(&Key::of(facts.config))])
+}
+
+/// Those of them that were written since the last status.
+fn rewritten(facts: &Facts<'_>) -> BTreeSet<SourceRef> {
+    let Some(status) = &facts.config.status else {
+        return BTreeSet::new();
+    };
+    let versions: BTreeMap<_, _> = facts.snapshot.view.versions().collect();
+    let own = config_ref(&Key::of(facts.config));
+    let is_rewritten = |source: &SourceRef| {
+        if *source == own {
+            return status.observed_generation != facts.config.metadata.generation;
+        }
+        let name = source.to_string();
+        // The status of an operator without accounts names what has waited since before it.
+        status.observed_sources.get(&name) != versions.get(&name)
+            || status.account.is_none() && status.waiting_sources.contains(&name)
+    };
+    all_sources(facts).filter(is_rewritten).collect()
+}
+
+fn last_write(facts: &Facts<'_>, source: &SourceRef) -> Option<LastWrite> {
+    let sources = &facts.written.sources;
+    if source.kind != SourceKind::DistributedConfig {
+        return sources.last_write(source);
+    }
+    let config: &DistributedConfig = match sources.content.configs.get(source) {
+        Some(other) => other.as_deref()?,
+        None => facts.config,
+    };
+    Some(SourceChange::of(config, "DistributedConfig")?.last_write())
+}
+
+/// Names an object as kubectl takes it.
+fn name(
+    SourceRef {
+        kind,
+        namespace,
+        name,
+    }: &SourceRef,
+    config: &Key,
+) -> String {
+    let kind = match kind {
+        SourceKind::DistributedConfig => "dcfg",
+        SourceKind::ConfigMap => "configmap",
+        SourceKind::Secret => "secret",
+    };
+    if *namespace == config.namespace {
+        format!("{kind}/{name}")
+    } else {
+        format!("{kind}/{name} -n {namespace}")
+    }
+}

@@ -1,0 +1,337 @@
+//! Tells the owner of a sidecar's config whether the pods have what was written. Pure.
+//!
+//! 1. `changes` continues the list of changes, and `edit` names the keys and layers of a new one.
+//! 2. `reading` turns the decision of a run into a state, a cause and a kind of advice.
+//! 3. `readers` and `advice` put the rest into words.
+
+mod advice;
+mod changes;
+mod edit;
+mod readers;
+mod reading;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::ResourceExt;
+use quorate_crds::{
+    Account, ChangeOutcome, DistributedConfig, PinEffect, RolledBack, Strategy, WorkloadChange,
+    WorkloadState as State, head::Head,
+};
+use quorate_resolve::{Problems, difference::ChangedKeys};
+
+pub use self::changes::with_rollback;
+use self::{
+    advice::Advice,
+    changes::Changes,
+    readers::Readers,
+    reading::{About, Reading},
+};
+use super::{MAX_TEXT_BYTES, PinnedSources, Told, since, with_next_step};
+use crate::{
+    decide::{
+        ApplyOutcome, Desired,
+        facts::{Progress, RolloutInputs, rollout_of},
+    },
+    status::{
+        ConditionSet, DeliveryInputs, Findings, MAX_MESSAGE_BYTES, count, grounds,
+        health::{self, Troubles},
+        truncated, whole_seconds,
+    },
+    store::{HeadSnapshot, SourceSnapshot},
+};
+
+/// What a config's layers and sources have now.
+pub struct Written {
+    /// Their files, or why pods cannot get any.
+    pub content: Result<Desired, Problems>,
+    /// The hash of the inputs, which also identifies a change without files.
+    pub inputs: String,
+    /// The sources.
+    pub sources: SourceSnapshot,
+}
+
+impl Written {
+    fn hash(&self) -> Option<&String> {
+        Some(&self.content.as_ref().ok()?.hash)
+    }
+
+    fn is(&self, hash: &str, inputs: Option<&String>) -> bool {
+        (self.content.as_ref()).is_ok_and(|content| content.is_known_as(hash, inputs))
+    }
+
+    /// A pinned config goes on without the decision of its other clusters.
+    fn is_unknown(&self) -> bool {
+        self.content
+            .as_ref()
+            .is_err_and(|problems| problems.0.is_empty())
+    }
+}
+
+/// What a run knows of a sidecar's config.
+pub struct Facts<'a> {
+    /// The config, as the run has read it.
+    pub config: &'a DistributedConfig,
+    /// The conditions that follow from the decision.
+    pub conditions: &'a ConditionSet,
+    /// The result of the decision.
+    pub outcome: &'a ApplyOutcome,
+    /// The progress of a rollout or a bake time.
+    pub progress: Option<&'a Progress>,
+    /// What was found of the sources.
+    pub findings: &'a Findings,
+    /// What they have.
+    pub written: &'a Written,
+    /// The revisions.
+    pub snapshot: &'a HeadSnapshot,
+    /// The pods, the gates and the time.
+    pub inputs: &'a RolloutInputs,
+    /// Outputs and restarts.
+    pub delivery: &'a DeliveryInputs,
+    /// The account of the run before.
+    pub previous: Option<&'a Account>,
+}
+
+impl Facts<'_> {
+    /// The revision that [`Self::tell`] needs compared with what was written, if that is new.
+    #[must_use]
+    pub fn revision_to_compare(&self) -> Option<i64> {
+        Changes::continued(self).base_of_new_change()
+    }
+
+    /// Builds the account. `changed` is the result of that comparison, as far as it is known.
+    #[must_use]
+    pub fn tell(&self, changed: ChangedKeys) -> Told {
+        let mut changes = Changes::continued(self);
+        let pin = self.pin(changes.has_written());
+        changes.record(changed);
+        let readers = Readers::of(self);
+        let troubles = self.head().map(|head| Troubles::of(head, self.inputs));
+        let reading = Reading::of(self, &readers, troubles.as_ref(), pin.as_deref());
+        let (change, history) = changes.settle(&reading, pin.as_deref());
+        let (state, subject) = (reading.state, change.as_ref());
+        let (summary, outcome) = words(&reading, subject, self.head().is_some());
+        let account = Account {
+            summary: summary.to_owned(),
+            serving: readers.serving(&reading),
+            cause: (reading.cause.as_deref()).map(|cause| truncated(cause, MAX_TEXT_BYTES)),
+            next: (reading.advice.as_ref()).map(|advice| advice.next_step(self.config, subject)),
+            judged: self.judged(subject).filter(|_| state == State::Stable),
+            progress: self.progress(),
+            retry_at: self.retry_at().filter(|_| state == State::TakenBack),
+            desired: count(readers.len()),
+            pods: readers.groups(&reading),
+            notes: self.notes(&reading, &readers, &history),
+            actions: advice::actions(self, &reading),
+            observed_commands: Account::commands_in(self.config.annotations()),
+            change: change.clone(),
+            // Most configs are at rest, and the operator holds the status of each.
+            history: if history == change.as_slice() {
+                Vec::new()
+            } else {
+                history
+            },
+            pin,
+            ..Account::new(
+                state,
+                since(self.previous, (state, subject), self.inputs.now),
+            )
+        };
+        // A list of problems is longer than the cause of an account may be.
+        let cause =
+            (reading.cause.as_deref()).map(|cause| truncated(cause, MAX_MESSAGE_BYTES * 3 / 4));
+        let progress = account
+            .progress
+            .clone()
+            .filter(|_| reading.about == About::Tried);
+        let details: Vec<_> = [progress, cause].into_iter().flatten().collect();
+        let outcome = match (details.join("; "), &account.judged) {
+            (details, _) if !details.is_empty() => format!("{outcome}: {details}"),
+            (_, Some(judged)) => format!("{outcome}; {judged}"),
+            (_, None) => outcome,
+        };
+        Told {
+            message: with_next_step(outcome, account.next.as_deref()),
+            account,
+        }
+    }
+
+    fn head(&self) -> Option<&Head> {
+        self.snapshot.head()
+    }
+
+    fn rollback(&self) -> Option<&RolledBack> {
+        self.head()?.rollout_state.rolled_back.as_ref()
+    }
+
+    fn is_baking(&self) -> bool {
+        self.snapshot.baking_since().is_some() && self.config.spec.pin.is_none()
+    }
+
+    /// Whether the published files are what was written.
+    fn is_published(&self) -> bool {
+        (self.head()).is_some_and(|head| self.written.is(&head.hash, head.inputs.as_ref()))
+    }
+
+    /// The revision in which pods have had what was written, before it was taken back.
+    fn withdrawn_revision(&self) -> Option<i64> {
+        let written = self.written;
+        let rejected =
+            (self.rollback()).filter(|last| written.is(&last.hash, last.inputs.as_ref()));
+        let last_change = self
+            .snapshot
+            .log
+            .iter()
+            .rfind(|(_, entry)| entry.restored.is_none());
+        let undone =
+            last_change.filter(|(_, entry)| written.is(&entry.hash, entry.inputs.as_ref()));
+        (rejected.map(|last| last.revision)).or(undone.map(|(revision, _)| *revision))
+    }
+
+    fn pin(&self, is_listed: bool) -> Option<Box<PinEffect>> {
+        self.config.spec.pin.as_ref()?;
+        if self.written.is_unknown() {
+            return self.previous?.pin.clone();
+        }
+        let sources = PinnedSources {
+            digest: self.written.hash().unwrap_or(&self.written.inputs),
+            predate_pin: is_listed || self.withdrawn_revision().is_some(),
+            are_published: self.is_published(),
+        };
+        sources.effect(self.config, self.previous)
+    }
+
+    fn progress(&self) -> Option<String> {
+        // The run that publishes has the progress of the candidate.
+        let progress = self
+            .progress
+            .filter(|_| matches!(self.outcome, ApplyOutcome::NoOp(_)));
+        let message = progress.map(|progress| truncated(&progress.message, MAX_TEXT_BYTES));
+        match self.snapshot.active_rollout() {
+            Some(_) => message,
+            None => self
+                .is_baking()
+                .then(|| message.unwrap_or_else(|| "baking".into())),
+        }
+    }
+
+    fn retry_at(&self) -> Option<Time> {
+        let due = self
+            .head()?
+            .rollout_state
+            .rejected(&self.rollback()?.hash)?
+            .retry_at?;
+        (due > self.inputs.now && self.config.spec.pin.is_none()).then(|| Time(whole_seconds(due)))
+    }
+
+    fn judged(&self, change: Option<&WorkloadChange>) -> Option<String> {
+        let is_return = change.is_some_and(|change| change.outcome == ChangeOutcome::Reverted);
+        let (head, rollout) = (
+            self.head().filter(|_| !is_return)?,
+            rollout_of(&self.config.spec),
+        );
+        health::untried(&rollout, head, self.inputs)
+            .or_else(|| grounds::line(self.config, head, self.inputs))
+    }
+
+    /// Whether a vote, a canary or a gate has judged the published revision.
+    fn was_tried(&self, head: &Head) -> bool {
+        let rollout = rollout_of(&self.config.spec);
+        (rollout.strategy != Strategy::Immediate || !rollout.gates.is_empty())
+            && health::untried(&rollout, head, self.inputs).is_none()
+    }
+
+    fn notes(
+        &self,
+        reading: &Reading,
+        readers: &Readers<'_>,
+        changes: &[WorkloadChange],
+    ) -> Vec<String> {
+        let spec = &self.config.spec;
+        let is_lacking = |last: &&WorkloadChange| {
+            reading.about != About::Written
+                && !self.is_published()
+                && changes::revision_of(last).is_none()
+        };
+        let lacking = changes.first().filter(is_lacking).map(|last| {
+            let problems = self.written.content.as_ref().err();
+            let reason = problems.map(|problems| format!(": {problems}"));
+            format!(
+                "the pods lack {}{}",
+                last.subject(),
+                reason.unwrap_or_default()
+            )
+        });
+        let is_ungated =
+            reading.advice == Some(Advice::Undo) && rollout_of(spec).health_gate().is_none();
+        let is_about_pin = matches!(
+            reading.advice,
+            Some(Advice::Unpin | Advice::CorrectAndUnpin)
+        );
+        let all = [
+            lacking,
+            (spec.pin.is_some() && !is_about_pin).then(|| {
+                let unpin = advice::command(self.config, "unpin");
+                format!("a pin keeps later changes from the pods until {unpin}")
+            }),
+            (spec.suspend && reading.advice != Some(Advice::Unsuspend))
+                .then(|| "`spec.suspend` keeps later changes from the pods".to_owned()),
+            is_ungated.then(|| {
+                "the config has no health gate; with spec.selector, rollout.bakeTime and a \
+                 podsReady gate, such a change is taken back by itself"
+                    .to_owned()
+            }),
+            readers.strangers(),
+        ];
+        all.iter()
+            .flatten()
+            .map(|note| truncated(note, MAX_TEXT_BYTES))
+            .collect()
+    }
+}
+
+/// The note of a rollback's event, which comes before its account.
+#[must_use]
+pub fn taken_back(
+    config: &DistributedConfig,
+    head: &Head,
+    account: Option<&Account>,
+    rollback: &RolledBack,
+) -> String {
+    let mut all = account.into_iter().flat_map(Account::changes);
+    let change = all.find(|change| changes::revision_of(change) == Some(rollback.revision));
+    let next = Advice::after(head, rollback).next_step(config, change);
+    let outcome = format!("{} was taken back: {}", subject(change), rollback.reason);
+    with_next_step(outcome, Some(&next))
+}
+
+fn subject(change: Option<&WorkloadChange>) -> String {
+    change.map_or_else(|| "a change".to_owned(), WorkloadChange::subject)
+}
+
+/// The state in a few words, and as a clause.
+fn words(
+    reading: &Reading,
+    change: Option<&WorkloadChange>,
+    has_files: bool,
+) -> (&'static str, String) {
+    let alone = |summary, clause: &str| (summary, clause.to_owned());
+    let about = |summary, predicate: &str| (summary, format!("{} {predicate}", subject(change)));
+    match (reading.state, reading.about) {
+        _ if !has_files => alone("without files", "there are no files yet"),
+        (State::Stable, _) => alone("up to date", "the files are up to date"),
+        (State::TakenBack, _) => about("change taken back", "was taken back"),
+        (State::Held, About::Published) => about("change held", "is not delivered"),
+        (State::Held, _) => about("change held", "is held back from the pods"),
+        (State::Failing, About::Pods) => alone("failing", "pods are failing"),
+        (State::Failing, About::Rejected) => {
+            about("failing", "was taken back, but pods still fail")
+        }
+        (State::Failing, _) if change.is_none() => {
+            alone("failing", "the files do not work in all pods")
+        }
+        (State::Failing, _) => about("failing", "does not work in all pods"),
+        (State::Trying, About::Tried) => about("trying a change", "is being tried"),
+        (_, About::Tried) => about("rollout paused", "is paused"),
+        (_, About::Written) => about("change waiting", "is waiting"),
+        _ => alone("reaching the pods", "the files have yet to reach all pods"),
+    }
+}

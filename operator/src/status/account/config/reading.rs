@@ -1,0 +1,261 @@
+//! Reads the state of a config, and its cause, from the decision of a run.
+
+use quorate_crds::{PinEffect, RestartState, WorkloadState as State, head::Head};
+use quorate_resolve::change::way_past_denial;
+
+use super::{Facts, advice::Advice, readers::Readers};
+use crate::{
+    Reason,
+    decide::{ApplyOutcome, BlockReason, facts::Stay, verdict::good},
+    status::health::Troubles,
+};
+
+/// What a state is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum About {
+    /// What the sources have, and the pods lack.
+    Written,
+    /// The change in a canary step, a vote or its bake time.
+    Tried,
+    /// The change that was taken back.
+    Rejected,
+    /// The change that all pods are meant to have.
+    Published,
+    /// The pods, whatever their files.
+    Pods,
+}
+
+/// The state of a config, before it is put into words.
+#[derive(Clone, Debug)]
+pub(super) struct Reading {
+    pub state: State,
+    pub about: About,
+    pub cause: Option<String>,
+    pub advice: Option<Advice>,
+}
+
+impl Reading {
+    fn new(state: State, about: About, cause: &str, advice: impl Into<Option<Advice>>) -> Self {
+        Self {
+            state,
+            about,
+            cause: (!cause.is_empty()).then(|| cause.to_owned()),
+            advice: advice.into(),
+        }
+    }
+
+    pub fn of(
+        facts: &Facts<'_>,
+        readers: &Readers<'_>,
+        troubles: Option<&Troubles>,
+        pin: Option<&PinEffect>,
+    ) -> Self {
+        let (conditions, cause) = (facts.conditions, &facts.conditions.message);
+        let Some((head, troubles)) = facts.head().zip(troubles) else {
+            return undelivered(facts);
+        };
+        let pods = Pods {
+            facts,
+            head,
+            readers,
+            troubles,
+        };
+        let failing = |about, advice| Self::new(State::Failing, about, cause, advice);
+        match conditions.reason {
+            Reason::RolledBack => pods.after_rollback(),
+            Reason::RestartFailed => failing(About::Rejected, Advice::DeleteLeftovers),
+            Reason::Rejected => failing(About::Published, Advice::Correct),
+            Reason::PodsUnready => failing(About::Pods, Advice::GrantAccess),
+            Reason::PodsFailing => match facts.outcome {
+                ApplyOutcome::Blocked(BlockReason::Kept(kept)) => {
+                    let advice = match kept.stay {
+                        Stay::Quorum => Advice::MindQuorum,
+                        Stay::OldContentFails => Advice::FindOutage,
+                        _ => Advice::DecideOnUndo,
+                    };
+                    failing(About::Published, advice)
+                }
+                _ => pods
+                    .unwell()
+                    .unwrap_or_else(|| failing(About::Pods, pods.inspection())),
+            },
+            Reason::RolloutPaused => Self::new(State::Waiting, About::Tried, "", Advice::Resume),
+            Reason::RolloutStarved => {
+                Self::new(State::Trying, About::Tried, cause, Advice::LetRolloutsEnd)
+            }
+            Reason::RolloutProgressing if facts.snapshot.is_active() => {
+                let advice = match facts.progress {
+                    Some(progress) if progress.is_held => Some(pods.inspection()),
+                    Some(progress) if progress.total == 0 && !facts.is_baking() => {
+                        Some(Advice::StartPods)
+                    }
+                    _ => None,
+                };
+                Self::new(State::Trying, About::Tried, "", advice)
+            }
+            Reason::Published | Reason::Pinned | Reason::Suspended => {
+                match (withheld(facts, pin), pods.unwell()) {
+                    (Some(withheld), _) if !pods.fail_with_change() => pods.add_to(withheld),
+                    (_, Some(unwell)) => unwell,
+                    _ => pods.delivery(),
+                }
+            }
+            // A correction that is held must not hide the change that has broken the pods.
+            _ => match pods.unwell().filter(|_| pods.fail_with_change()) {
+                Some(unwell) => unwell.and(cause),
+                None => undelivered(facts),
+            },
+        }
+    }
+
+    fn and(mut self, clause: &str) -> Self {
+        let clauses: Vec<_> = self.cause.as_deref().into_iter().chain([clause]).collect();
+        self.cause = Some(clauses.join("; "));
+        self
+    }
+}
+
+/// What was written cannot become the files of any pod.
+fn undelivered(facts: &Facts<'_>) -> Reading {
+    let (conditions, findings) = (facts.conditions, facts.findings);
+    // The next step has that advice.
+    let cause = conditions
+        .message
+        .replace(&way_past_denial(facts.config), "");
+    let passes_by_itself = findings.awaits_other_config || findings.recheck_after.is_some();
+    let advice = match conditions.reason {
+        Reason::Invalid(_) if findings.denied.is_some() => Advice::Allow,
+        Reason::Invalid(_) if conditions.stalled => Advice::Correct,
+        Reason::Invalid(_) if !passes_by_itself => Advice::Create,
+        Reason::Suspended => Advice::Unsuspend,
+        Reason::PinnedRevisionGone => Advice::Unpin,
+        Reason::RolloutInvalid => Advice::CorrectRollout,
+        _ if conditions.stalled => Advice::FreeName,
+        _ => return Reading::new(State::Waiting, About::Written, &cause, None),
+    };
+    Reading::new(State::Held, About::Written, &cause, advice)
+}
+
+/// A person keeps what was written from the pods.
+fn withheld(facts: &Facts<'_>, pin: Option<&PinEffect>) -> Option<Reading> {
+    if facts.is_published() || facts.written.is_unknown() {
+        return None;
+    }
+    if facts.config.spec.suspend {
+        return Some(undelivered(facts));
+    }
+    let PinEffect {
+        revision,
+        holds_change,
+        ..
+    } = pin?;
+    let cause = format!("the config is pinned to revision {revision}");
+    Some(if *holds_change {
+        let cause = format!("{cause}, and this change was written after that");
+        Reading::new(State::Held, About::Written, &cause, Advice::Unpin)
+    } else {
+        Reading::new(
+            State::TakenBack,
+            About::Written,
+            &cause,
+            Advice::CorrectAndUnpin,
+        )
+    })
+}
+
+/// The pods of a config that has files.
+struct Pods<'a> {
+    facts: &'a Facts<'a>,
+    head: &'a Head,
+    readers: &'a Readers<'a>,
+    troubles: &'a Troubles,
+}
+
+impl Pods<'_> {
+    fn inspection(&self) -> Advice {
+        Advice::Inspect(self.readers.most_troubled().map(|pod| pod.name.clone()))
+    }
+
+    fn fail_with_change(&self) -> bool {
+        let are_down = matches!(
+            self.troubles.gravest(),
+            Some((Reason::PodsCrashing | Reason::PodsUnready, _))
+        );
+        are_down && self.head.rollout_state.blamed.is_some() && self.head.restored.is_none()
+    }
+
+    /// Adds the pods' troubles to a state that is about something else.
+    fn add_to(&self, reading: Reading) -> Reading {
+        match self.troubles.gravest() {
+            Some((_, how)) => reading.and(&how),
+            None => reading,
+        }
+    }
+
+    fn after_rollback(&self) -> Reading {
+        let advice = (self.facts.rollback()).map(|rollback| Advice::after(self.head, rollback));
+        Reading::new(
+            State::TakenBack,
+            About::Rejected,
+            &self.facts.conditions.message,
+            advice,
+        )
+    }
+
+    fn unwell(&self) -> Option<Reading> {
+        let (reason, how) = self.troubles.gravest()?;
+        let has_way_back = good::before_last_change(self.head, &self.facts.snapshot.log).is_some();
+        let (about, advice) = match reason {
+            Reason::FellBack => (About::Published, Advice::CorrectOrRetry),
+            Reason::ReloadFailing => (About::Published, Advice::MendHook),
+            Reason::RestartNeeded if self.troubles.has_started => {
+                (About::Published, Advice::Restart)
+            }
+            Reason::RestartNeeded => (About::Published, Advice::RestartOne),
+            _ if self.fail_with_change() && has_way_back => (About::Published, Advice::Undo),
+            _ => (About::Pods, self.inspection()),
+        };
+        Some(Reading::new(State::Failing, about, &how, advice))
+    }
+
+    /// How far the published files have come, by sidecars, outputs and restarts.
+    fn delivery(&self) -> Reading {
+        let facts = self.facts;
+        // Released plugins wait without end for RollingOut, and for Waiting while no pod is ready.
+        let has_no_ready_pod = self.readers.ready() == 0 && self.readers.len() > 0;
+        let on_its_way = if has_no_ready_pod {
+            State::Trying
+        } else {
+            State::Waiting
+        };
+        let all = facts.delivery.conditions(facts.config, self.head.revision);
+        let open = (all.into_iter().flatten()).find(|(reason, _)| *reason != Reason::Delivered);
+        let mut restarts = facts.delivery.delivery.restarts.iter();
+        let awaits_person = restarts.any(|restart| restart.state == RestartState::Paused);
+        let has_older_pins = facts.delivery.delivery.restarts.is_empty()
+            && (facts.inputs.staying_pinned()).any(|pinned| !pinned.has(self.head));
+        let (state, cause, advice) = match (open, self.readers.first_stuck()) {
+            (Some((Reason::RestartFailed, cause)), _) => {
+                (State::Failing, cause, Some(self.inspection()))
+            }
+            (Some((Reason::OutputPending | Reason::Restarting, cause)), _) => (
+                on_its_way,
+                cause,
+                awaits_person.then_some(Advice::ReplacePods),
+            ),
+            (Some((_, cause)), _) => (State::Held, cause, Some(Advice::ClearObstacle)),
+            (None, Some((pod, cause))) => (
+                on_its_way,
+                cause,
+                Some(Advice::ReadSidecarLog(pod.name.clone())),
+            ),
+            (None, None) if self.readers.are_up_to_date() => (State::Stable, String::new(), None),
+            (None, None) => (
+                on_its_way,
+                String::new(),
+                has_older_pins.then_some(Advice::RaisePins),
+            ),
+        };
+        Reading::new(state, About::Published, &cause, advice)
+    }
+}

@@ -1,0 +1,119 @@
+//! Reading a failed change of a sidecar's config, and going back from it.
+
+use super::*;
+
+fn set(env: &TestEnv<'_>, mode: &str) {
+    env.map("prod", "mode", mode);
+}
+
+fn rotate(env: &TestEnv<'_>, password: &str) {
+    env.apply(&format!(
+        "{{apiVersion: v1, kind: Secret, metadata: {{name: db}}, stringData: {{password: {password}}}}}"
+    ));
+}
+
+fn start(env: &TestEnv<'_>, more: &str) {
+    set(env, "first");
+    rotate(env, "hunter1");
+    let layers = "[{name: prod, configMapRef: {name: prod}}, {name: login, secretRef: {name: db}}]";
+    let rules = r#"{rules: [{rule: "self.mode != 'invalid'"}]}"#;
+    env.apply(&env.config(
+        "web",
+        &format!("{{layers: {layers}, validation: {rules}, {more}}}"),
+    ));
+    settle(env).ok();
+}
+
+fn settle(env: &TestEnv<'_>) -> Ran {
+    plugin(env, "watch web --timeout 2m")
+}
+
+fn published(env: &TestEnv<'_>) -> String {
+    kubectl(
+        env,
+        "get secret web.quorate -o go-template={{.data.app|base64decode}}",
+    )
+    .ok()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undo_is_exact_and_its_pin_fails_a_later_deploy() {
+    let fixture = shared().await;
+    let env = namespace(&fixture.cluster);
+    start(&env, "files: [{path: app, format: Yaml}]");
+    rotate(&env, "hunter2");
+    settle(&env).ok();
+    plugin(&env, "undo web --wait").ok();
+    settle(&env).says(0, "was taken back");
+    plugin(&env, "unpin web --wait").ok();
+    // The pods lack an invalid change, so there is nothing to take back.
+    set(&env, "invalid");
+    settle(&env).says(3, "/mode in layer prod (configmap/prod)");
+    plugin(&env, "status web").says(0, "+mode: invalid");
+    plugin(&env, "undo web").says(0, "has reached no pod");
+    set(&env, "mistake");
+    settle(&env).ok();
+    plugin(&env, "undo web --wait").ok();
+    assert_eq!(published(&env), "mode: first\npassword: hunter2\n");
+    plugin(&env, "diff web --to rejected").says(0, "+mode: mistake");
+    plugin(&env, "status web --exit-code").ok();
+
+    set(&env, "corrected");
+    settle(&env).says(3, "kubectl quorate unpin web");
+    plugin(&env, "status web --exit-code").says(3, "kubectl quorate unpin web");
+    plugin(&env, "unpin web").ok();
+    settle(&env).ok();
+    assert_eq!(published(&env), "mode: corrected\npassword: hunter2\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rejected_candidate_can_be_read_without_its_secrets() {
+    let fixture = shared().await;
+    let env = namespace(&fixture.cluster);
+    let files = r#"files: [{path: app, template: "mode {{ mode }}\nlogin {{ password }}\n"}]"#;
+    start(
+        &env,
+        &format!("{files}, selector: {{matchLabels: {{app: web}}}}, rollout: {{strategy: Quorum}}"),
+    );
+    rotate(&env, "hunter2");
+    let is_proposed =
+        |revision: i64| move |config: &Value| config["status"]["candidate"]["revision"] == revision;
+    env.until("web", "a vote", is_proposed(2)).await;
+    set(&env, "mistake");
+    env.until("web", "another vote", is_proposed(3)).await;
+    plugin(&env, "abort web --wait").ok();
+    for (line, part) in [
+        ("status web", "/mode in layer prod (configmap/prod)"),
+        ("status web -o wide", "+mode mistake"),
+        ("status web -o json", "+mode mistake"),
+        ("diff web --to rejected", "+mode mistake"),
+        ("diff web --to 3", "+mode mistake"),
+        ("explain web", "\"first\""),
+        ("history web", "taken back"),
+    ] {
+        let ran = plugin(&env, line);
+        ran.says(0, part);
+        assert!(!format!("{ran:?}").contains("hunter"), "{ran:?}");
+    }
+    plugin(&env, "diff web --to candidate").says(2, "no rollout is in progress");
+    let public = kubectl(&env, "get dcfg,events -o json").ok();
+    assert!(
+        public.contains("/mode") && !public.contains("mistake"),
+        "{public}"
+    );
+    grant(&env, "user=viewer", "get").await;
+    let viewed = plugin(&env, "status web --as viewer");
+    viewed.says(0, "/mode in layer prod");
+    assert!(!viewed.out.contains("mistake"), "{viewed:?}");
+
+    // The rejected candidate is all that keeps this password.
+    set(&env, "invalid");
+    env.reason("web", "ValidationFailed").await;
+    rotate(&env, "hunter3");
+    assert!(env.get("secret", "web.quorate-next").is_object());
+    let erasure = plugin(&env, "erase secret/db");
+    assert!(
+        env.get("secret", "web.quorate-next").is_null(),
+        "{erasure:?}"
+    );
+}
