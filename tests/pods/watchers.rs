@@ -19,10 +19,15 @@ use quorate_harness::{
     programs::http_get,
     shared::Shared,
     test_env::condition,
-    wait::wait_for,
+    wait::{DEADLINE, wait_for},
 };
 use serde_json::{Value, json};
-use tokio::sync::Mutex;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    sync::Mutex,
+    time::timeout,
+};
 
 /// How often each file contains its value, so that truncated and mixed content is detected.
 const COPIES: usize = 1000;
@@ -396,10 +401,63 @@ async fn nginx_reloads_only_on_the_injected_signal() {
     test_app.close();
 }
 
-/// Waits until nginx serves a value. It must serve some value at any time.
+/// An application that reads its value once, and answers a POST when the body has arrived.
+const WSGI: &str = r#"
+import json
+VALUE = json.load(open("/etc/quorate/web/app.json"))["value"]
+def application(request, respond):
+    print(request["REQUEST_METHOD"], flush=True)
+    request["wsgi.input"].read()
+    respond("200 OK", [])
+    return [VALUE.encode()]
+"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gunicorn_keeps_a_request_through_a_reload() {
+    let Some(cluster) = cluster().await else {
+        return;
+    };
+    let test_app = TestApp::new(&cluster, "prefork");
+    test_app.apply(&json!({
+        "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "code"},
+        "data": {"held.py": WSGI},
+    }));
+    let pod = test_app.start("web", &[("notify-signal", "HUP:gunicorn")], |spec| {
+        spec["shareProcessNamespace"] = json!(true);
+        spec["containers"] = json!([{
+            "name": "app", "image": image_of("gunicorn"),
+            "command": ["/usr/bin/gunicorn", "--bind=0.0.0.0:8080", "--chdir=/code",
+                "--timeout=600", "--graceful-timeout=600", "held"],
+            "volumeMounts": [{"name": "code", "mountPath": "/code"},
+                {"name": "tmp", "mountPath": "/tmp"}],
+        }]);
+        spec["volumes"] = json!([
+            {"name": "code", "configMap": {"name": "code"}},
+            {"name": "tmp", "emptyDir": {"medium": "Memory"}},
+        ]);
+    });
+    let pod = pod.await;
+    serves(&pod, 1).await;
+    let address = (pod["status"]["podIP"].as_str().unwrap(), 8080);
+    let mut held = TcpStream::connect(address).await.unwrap();
+    let request = b"POST / HTTP/1.0\r\ncontent-length: 1\r\n\r\n";
+    held.write_all(request).await.unwrap();
+    test_app.until_logged("web", "app", "POST").await;
+
+    test_app.set("2");
+    // The only old worker is busy, so this request hangs until there is a new one.
+    timeout(DEADLINE, serves(&pod, 2)).await.unwrap();
+    held.write_all(b".").await.unwrap();
+    let mut answer = String::new();
+    held.read_to_string(&mut answer).await.unwrap();
+    assert!(answer.ends_with("\r\n\r\n1"), "{answer:?}");
+    test_app.close();
+}
+
+/// Waits until a pod serves a value. It must serve some value at any time.
 async fn serves(pod: &Value, value: usize) {
     let address = format!("{}:8080", pod["status"]["podIP"].as_str().unwrap());
-    wait_for(&format!("nginx to serve {value}"), || async {
+    wait_for(&format!("the pod to serve {value}"), || async {
         let (status, body) = http_get(&address, "/")
             .await
             .map_err(|error| error.to_string())?;

@@ -15,11 +15,10 @@ pub(crate) mod trial;
 pub use post::post;
 pub use program::{exec, output_file};
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{collections::BTreeSet, path::Path};
 
 use futures::future::BoxFuture;
 use rustix::process::{Pid, kill_process};
-use tokio::task::spawn_blocking;
 
 use crate::{files::atomic_writer::FileSet, options::SignalTo};
 
@@ -58,34 +57,23 @@ pub enum HookError {
 pub type Check =
     Box<dyn Fn(&HookPayload<'_>) -> BoxFuture<'static, Result<(), HookError>> + Send + Sync>;
 
-/// Sends a signal to every process with the program's name.
+/// Sends a signal to the processes with the program's name, except for the workers and wrappers
+/// that do not handle it.
 ///
 /// # Errors
 /// When there is no such process, or none may be signalled.
 pub async fn signal(to: SignalTo) -> Result<(), HookError> {
-    let signalled = spawn_blocking(move || signal_processes(&to)).await;
-    signalled
-        .unwrap_or_else(|_| Err("the search for the program failed".into()))
-        .map_err(HookError::Unavailable)
+    let recipients = handlers::recipients(&to).await;
+    let recipients =
+        recipients.map_err(|error| HookError::Unavailable(format!("/proc: {error}")))?;
+    signal_processes(&to, recipients).map_err(HookError::Unavailable)
 }
 
-fn processes_named(program: &str) -> Result<Vec<Pid>, String> {
-    let pids = fs::read_dir("/proc")
-        .map_err(|error| format!("/proc: {error}"))?
-        .filter_map(|entry| {
-            let entry = entry.ok()?;
-            let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
-            let name = fs::read_to_string(entry.path().join("comm")).ok()?;
-            (name.trim_end() == program).then_some(pid)
-        });
-    Ok(pids.collect())
-}
-
-fn signal_processes(to: &SignalTo) -> Result<(), String> {
+fn signal_processes(to: &SignalTo, recipients: Vec<Pid>) -> Result<(), String> {
     let (mut signalled, mut denied) = (0, None);
     // A process that may not be signalled, such as nginx's master run by root, does not stop the
     // others' signals.
-    for pid in processes_named(&to.program)? {
+    for pid in recipients {
         match kill_process(pid, to.signal) {
             Ok(()) => signalled += 1,
             Err(error) => denied = Some(error),

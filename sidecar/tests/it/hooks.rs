@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeSet,
     fs,
+    io::Read,
     net::SocketAddr,
     os::unix::fs::PermissionsExt,
     path::Path,
@@ -358,6 +359,48 @@ async fn a_signal_reaches_every_process_of_the_name() {
         .unwrap_err()
         .to_string();
     assert!(reason.contains("shareProcessNamespace"), "{reason}");
+}
+
+/// Each argument is a process, and the child of the one before. The last one waits for the end of
+/// its input. Then each prints its argument, unless a signal has ended it.
+const FAMILY: &str = r#"#!/bin/sh
+role=$1; shift
+[ $role = handles ] && trap 'role=reloaded' USR1
+case $1 in
+  '') echo; read -r line ;;
+  other-name) shift; sh -c '"$@"; :' sh "$0" "$@" ;;
+  *) "$0" "$@" ;;
+esac
+echo $role
+"#;
+
+#[tokio::test]
+async fn a_signal_spares_workers_and_wrappers() {
+    let directory = tempfile::tempdir().unwrap();
+    let name = format!("qf-{}", std::process::id());
+    let program = directory.path().join(&name);
+    program::write(&program, FAMILY);
+    for (roles, survivors) in [
+        ("handles worker grandchild", "reloaded worker grandchild"),
+        ("handles other-name worker", "reloaded worker"),
+        ("handles handles worker", "reloaded reloaded worker"),
+        ("wrapper handles worker", "wrapper reloaded worker"),
+        // The negative control: the signal ends a process that has no handler.
+        ("alone", ""),
+    ] {
+        let mut first = Command::new(&program)
+            .args(roles.split(' '))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        first.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        let sent = hooks::signal(format!("USR1:{name}").parse().unwrap()).await;
+        let output = String::from_utf8(first.wait_with_output().unwrap().stdout).unwrap();
+        sent.unwrap();
+        let printed: Vec<_> = output.lines().rev().collect();
+        assert_eq!(printed.join(" "), survivors);
+    }
 }
 
 #[tokio::test]
