@@ -26,8 +26,13 @@ pub fn with_flags(command: Command) -> Command {
 }
 
 /// Lets the deprecated flag set its successor, unless it is a variable and the successor is a flag.
+/// Notes whether either is set.
 pub fn with_values(mut options: Options, matches: &ArgMatches) -> Options {
     let source = matches.value_source(SECONDS);
+    options.has_hook_timeout = [source, matches.value_source("hook_timeout")]
+        .into_iter()
+        .flatten()
+        .any(|source| source != ValueSource::DefaultValue);
     if source > Some(ValueSource::DefaultValue) {
         let warning = "warning: --hook-seconds and its variable are deprecated: use --hook-timeout";
         let _ = writeln!(stderr(), "{warning}");
@@ -62,10 +67,16 @@ mod tests {
             let command = with_flags(Options::command());
             let matches = command.try_get_matches_from(line.split_whitespace()).ok()?;
             let options = with_values(Options::from_arg_matches(&matches).ok()?, &matches);
-            Some(options.hook_timeout.as_secs())
+            Some((
+                options.check_timeout().as_secs(),
+                options.reload_timeout().as_secs(),
+            ))
         };
-        assert_eq!(read("--hook-seconds=30"), Some(30));
-        assert_eq!(read("--hook-timeout=20s"), Some(20));
+        assert_eq!(read("--hook-seconds=30"), Some((30, 30)));
+        assert_eq!(read("--hook-timeout=20s"), Some((20, 20)));
+        assert_eq!(read(""), Some((10, 120)));
+        assert_eq!(read("--hook-timeout=5m"), Some((45, 300)));
+        assert_eq!(read("--hook-timeout=61m"), None);
         assert_eq!(read("--hook-seconds=46"), None);
     }
 }

@@ -146,9 +146,14 @@ pub struct Options {
     #[arg(long, env = "QUORATE_NOTIFY_INTERVAL", default_value = "0s")]
     pub notify_interval: Span,
 
-    /// Time limit of each check and reload hook, from 1s to 45s.
+    /// Time limit of each check and reload hook, from 1s to 1h. A check gets at most 45s. Without
+    /// this option, a reload hook gets 2m.
     #[arg(long, env = "QUORATE_HOOK_TIMEOUT", default_value = "10s", value_parser = hook_timeout)]
     pub hook_timeout: Duration,
+
+    /// Whether the user has set that limit.
+    #[arg(skip)]
+    pub has_hook_timeout: bool,
 
     /// Name of this pod. The pod reports its state as a ConfigReplica only if both its name and its
     /// uid are set.
@@ -190,6 +195,27 @@ pub struct Options {
 }
 
 impl Options {
+    /// The checks of one head must end well before /livez reports a stuck watch loop.
+    const LONGEST_CHECK: Duration = Duration::from_secs(45);
+    /// The time limit of a reload, unless the user sets one.
+    pub(crate) const DEFAULT_RELOAD: Duration = Duration::from_secs(120);
+    /// The highest limit that the user can set.
+    pub(crate) const LONGEST_RELOAD: Duration = Duration::from_secs(3600);
+
+    /// The time limit of a check, of a gate command, and of connecting to a hook.
+    pub(crate) fn check_timeout(&self) -> Duration {
+        self.hook_timeout.min(Self::LONGEST_CHECK)
+    }
+
+    /// The time limit of a reload.
+    pub(crate) const fn reload_timeout(&self) -> Duration {
+        if self.has_hook_timeout {
+            self.hook_timeout
+        } else {
+            Self::DEFAULT_RELOAD
+        }
+    }
+
     /// Parses the arguments and environment of this process. An empty variable counts as unset,
     /// since pod templates leave variables out that way. Exits on invalid options and for --help.
     #[must_use]
@@ -327,11 +353,10 @@ fn container(text: &str) -> Result<String, String> {
 
 fn hook_timeout(text: &str) -> Result<Duration, String> {
     let timeout = text.parse::<Span>().map_err(|error| error.to_string())?;
-    // The checks of one head must end well before /livez reports a stuck watch loop.
-    if (1..=45).contains(&timeout.seconds()) {
+    if (1..=Options::LONGEST_RELOAD.as_secs()).contains(&timeout.seconds()) {
         Ok(timeout.into())
     } else {
-        Err("it must be 1s to 45s".into())
+        Err("it must be 1s to 1h".into())
     }
 }
 

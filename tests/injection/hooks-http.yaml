@@ -8,7 +8,7 @@ metadata:
     quorate.io/config: web
     quorate.io/check-http: http://checker.shop.svc:8080/check?strict=1
     quorate.io/notify-http: http://[::1]:8080/-/reload
-    quorate.io/hook-timeout: 45s
+    quorate.io/hook-timeout: 2m30s
 spec:
   containers:
   - {name: web, image: nginx}
@@ -19,4 +19,4 @@ spec:
 - op: add
   path: /spec/initContainers/0/env/-
   value: {name: QUORATE_NOTIFY_HTTP, value: "http://[::1]:8080/-/reload"}
-- {op: add, path: /spec/initContainers/0/env/-, value: {name: QUORATE_HOOK_TIMEOUT, value: "45s"}}
+- {op: add, path: /spec/initContainers/0/env/-, value: {name: QUORATE_HOOK_TIMEOUT, value: "2m30s"}}

@@ -23,7 +23,7 @@ metadata:
     quorate.io/notify-delay: "5"
     quorate.io/notify-interval: 500ms
     quorate.io/containers: web,wbe
-    quorate.io/hook-timeout: 46s
+    quorate.io/hook-timeout: 61m
     quorate.io/api: 0.0.0.0:8082
     quorate.io/check-http: ftp://example.com
     quorate.io/notify-http: http://a b
@@ -54,7 +54,7 @@ rejected:
 - 'quorate.io/notify-exec must be a program below /tools, where quorate.io/tools-volume is mounted, and its arguments'
 - 'quorate.io/notify-delay must be a duration such as 5s or 1m30s'
 - 'quorate.io/notify-interval must be a duration such as 5s or 1m30s'
-- 'quorate.io/hook-timeout must be 1s to 45s'
+- 'quorate.io/hook-timeout must be 1s to 1h, such as 90s or 5m'
 - 'quorate.io/notify-signal must be a signal and a program such as HUP:nginx, one on each line'
 - 'quorate.io/check-exec needs quorate.io/tools-volume: the image of the sidecar has no programs, so name a volume of the pod with yours, such as an image volume'
 - 'quorate.io/user must be a UID other than 0, or empty to leave it to the platform'

@@ -23,5 +23,5 @@
 "notify-delay" in variables.annotations && !variables.annotations["notify-delay"].matches("^([0-9]{1,4}[hms]){1,3}$") ? "quorate.io/notify-delay must be a duration such as 5s or 1m30s" : '',
 "notify-interval" in variables.annotations && !variables.annotations["notify-interval"].matches("^([0-9]{1,4}[hms]){1,3}$") ? "quorate.io/notify-interval must be a duration such as 5s or 1m30s" : '',
 "notify-failure" in variables.annotations && !variables.annotations["notify-failure"].matches("^(reject|retry)$") ? "quorate.io/notify-failure must be reject or retry" : '',
-"hook-timeout" in variables.annotations && !variables.annotations["hook-timeout"].matches("^([1-9]|[123][0-9]|4[0-5])s$") ? "quorate.io/hook-timeout must be 1s to 45s" : '']
+"hook-timeout" in variables.annotations && !variables.annotations["hook-timeout"].matches("^(([1-9][0-9]{0,2}|[12][0-9]{3}|3[0-5][0-9]{2}|3600)s|([1-9]|[1-5][0-9])m([1-5]?[0-9]s)?|60m|1h)$") ? "quorate.io/hook-timeout must be 1s to 1h, such as 90s or 5m" : '']
 {{- end }}

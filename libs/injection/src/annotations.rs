@@ -82,9 +82,12 @@ const TABLE: &[Row] = &[
     read(&["quorate.io/check-credentials", "quorate.io/notify-credentials"], "none",
         "A volume of the pod with the [credentials](hooks.md#https-and-credentials) of \
          `check-http` or `notify-http`"),
-    passed(&["quorate.io/hook-timeout"], "`10s`",
-        "The time limit of each check and hook, from `1s` to `45s`")
-        .form("^([1-9]|[123][0-9]|4[0-5])s$", "must be 1s to 45s"),
+    passed(&["quorate.io/hook-timeout"], "`10s`, and `2m` for reloads",
+        "The [time limit](hooks.md#slow-reloads) of each check and hook, from `1s` to `1h`. \
+         A check gets at most `45s`")
+        .form("^(([1-9][0-9]{0,2}|[12][0-9]{3}|3[0-5][0-9]{2}|3600)s|\
+               ([1-9]|[1-5][0-9])m([1-5]?[0-9]s)?|60m|1h)$",
+            "must be 1s to 1h, such as 90s or 5m"),
     read(&["quorate.io/revision.CONFIG"], "none",
         "[Pins the pod](workloads.md#pinned-revisions) to this revision of the config"),
     passed(&["quorate.io/api"], "none",

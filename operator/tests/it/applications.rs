@@ -76,6 +76,16 @@ async fn hooks_that_are_due_or_broken_are_shown() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_canary_names_the_reload_that_it_waits_for() {
+    let (shop, _operator) = running(json!({"strategy": "Canary"})).await;
+    shop.set(2).await;
+    report(&shop, 1, "Staged", ("reloadingRevision", json!(2))).await;
+    pass(60).await;
+    shop.shows("Ready", "waiting for a (still reloading)");
+    assert_eq!(shop.published(), "r1 x: 1");
+}
+
+#[tokio::test(start_paused = true)]
 async fn quick_changes_starve_a_canary_visibly() {
     let (shop, _operator) = running(json!({"strategy": "Canary"})).await;
     for x in 2..=7 {

@@ -26,7 +26,8 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// The way to the companion, which all configs share.
 pub struct Companion {
     socket: PathBuf,
-    time_limit: Duration,
+    check_timeout: Duration,
+    reload_timeout: Duration,
     configs: Vec<String>,
     directory: PathBuf,
     volumes: Vec<Volume>,
@@ -43,7 +44,8 @@ impl Companion {
         let (namespace, pod) = (&options.namespace, &options.pod_name);
         Some(Self {
             socket: options.companion.clone()?,
-            time_limit: options.hook_timeout,
+            check_timeout: options.check_timeout(),
+            reload_timeout: options.reload_timeout(),
             configs: options.config.clone(),
             directory: options.directory.clone(),
             volumes: options.volumes.all(),
@@ -103,7 +105,8 @@ impl Companion {
     ) -> Result<(), HookError> {
         use HookError::{NoAnswer, Rejected, Unavailable};
         let says = |how: &str| format!("{what} {how}, see `{}`", self.log);
-        let limit = self.time_limit + PATIENCE;
+        let time_limit = hook.map_or(self.check_timeout, |_| self.reload_timeout);
+        let limit = time_limit + PATIENCE;
         let _turn = timeout(limit, self.turn.lock())
             .await
             .map_err(|_| Unavailable(says("waits for other commands")))?;
@@ -126,7 +129,7 @@ impl Companion {
             config: payload.map_or("", |of| of.config).to_owned(),
             revision: payload.map_or(0, |of| of.revision),
             sets,
-            time_limit: self.time_limit,
+            time_limit,
         };
         let exchange = async {
             send(&mut stream, &request).await?;
@@ -140,7 +143,10 @@ impl Companion {
                 Ok(Reply::Exited(0)) => return Ok(()),
                 Ok(Reply::Exited(code)) => Rejected(says(&format!("exited with {code}"))),
                 Ok(Reply::Crashed) | Err(_) => NoAnswer(says("crashed")),
-                Ok(Reply::TimedOut) => NoAnswer(says("needs more than quorate.io/hook-timeout")),
+                Ok(Reply::TimedOut) => NoAnswer(says(&format!(
+                    "did not end within {} s (quorate.io/hook-timeout)",
+                    time_limit.as_secs()
+                ))),
                 Ok(Reply::OutOfMemory) => NoAnswer(says("needs more than quorate.io/check-memory")),
                 Ok(Reply::NotRun) => Unavailable(says("cannot be run")),
             },

@@ -15,12 +15,15 @@ use tokio::{
 };
 
 use super::{Reply, Request, process, receive, send, view};
-use crate::hooks::{
-    self, program,
-    reload_hook::{Action, ReloadHooks},
+use crate::{
+    hooks::{
+        self, program,
+        reload_hook::{Action, ReloadHooks},
+    },
+    options::Options,
 };
 
-/// The longest time for a request to arrive, and for its commands.
+/// The longest time for a request to arrive.
 const MAX_TIME: Duration = Duration::from_secs(45);
 
 #[derive(Debug, clap::Args)]
@@ -142,7 +145,7 @@ impl Server {
             view::point(&self.view, &self.files, config, set)
                 .with_context(|| format!("the files of {config} cannot be linked"))?;
         }
-        let deadline = Instant::now() + request.time_limit.min(MAX_TIME);
+        let deadline = Instant::now() + request.time_limit.min(Options::LONGEST_RELOAD);
         let is_check = request.hook.is_none() && !request.is_gate;
         let staged = is_check.then(|| self.view.join(&request.config));
         for line in commands.lines() {

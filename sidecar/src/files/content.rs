@@ -432,7 +432,7 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         }
         if let Some(uri) = &options.check_http {
             let credentials = options.check_credentials.as_deref();
-            hooks::post(uri, credentials, &payload, options.hook_timeout).await?;
+            hooks::post(uri, credentials, &payload, options.check_timeout()).await?;
         }
         Ok(())
     }

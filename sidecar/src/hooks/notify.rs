@@ -4,16 +4,19 @@
 //! it was last called for is saved on disk. If the sidecar ends before the call, the call follows
 //! the next start. Changes that come during a call cause one more call afterwards. A failed call is
 //! repeated, with the newest set, until it succeeds. The outcomes decide the trial of the set.
+//!
+//! A hook has one call at a time. A call that takes too long is reported, but has no outcome, because
+//! the files may be what makes the application hang.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, future::pending, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use quorate_client::Backoff;
 use quorate_telemetry::Category;
 use tokio::{
-    sync::{Mutex, watch},
+    sync::{Mutex, MutexGuard, watch},
     task::spawn_blocking,
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 use crate::{
@@ -24,6 +27,7 @@ use crate::{
     },
     hooks::{
         self, Check, HookError, HookPayload,
+        post::TimeLimits,
         reload_hook::{Action, ReloadHook},
         trial::{Outcome, Phase},
     },
@@ -36,6 +40,9 @@ const NOTIFIED: &str = "..notified";
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 /// A hook that gives no answer for this long is broken.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(30);
+/// Closing a request does not end its reload, so it stays open for at least this long, unless other
+/// files wait.
+const REQUEST_LOST_AFTER: Duration = Duration::from_secs(600);
 
 /// A reload hook with its rate limit, which all configs share.
 pub struct LimitedHook {
@@ -111,14 +118,16 @@ impl LimitedHook {
             .is_none_or(|hook| !matches!(hook.action, Action::Signal(_)))
     }
 
-    /// Waits until the hook may be called. The mutex is fair, so no config starves.
-    async fn turn(&self, interval: Duration) {
+    /// Waits until the hook may be called. The result keeps other configs from calling it, which a
+    /// signal does not need. The mutex is fair, so no config starves.
+    async fn turn(&self, interval: Duration) -> Option<MutexGuard<'_, Instant>> {
         if matches!(self.hook, Hook::Subscribers) {
-            return;
+            return None;
         }
         let mut next_call = self.next_call.lock().await;
         wait_until(*next_call).await;
         *next_call = Instant::now() + interval;
+        self.answers(false).then_some(next_call)
     }
 }
 
@@ -232,14 +241,57 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
         });
     }
 
+    /// Reports the error of a hook for which the trial still waits.
+    fn record_overdue(&self, backlog: &Backlog, error: String) {
+        if self.shared.options.notify_failure == NotifyFailure::Reject {
+            self.shared.reloads.send_modify(|reloads| {
+                reloads.of(&self.config).errors.insert(backlog.hook, error);
+            });
+        }
+    }
+
+    /// Runs beside a call, and reports when that is overdue. Returns only if the call is a request
+    /// that has to make way for other files, which may be the remedy.
+    async fn supervise(&self, limited: &LimitedHook, backlog: &Backlog) -> HookError {
+        let (began, limit) = (Instant::now(), self.shared.options.reload_timeout());
+        let patience = limit.max(Options::DEFAULT_RELOAD);
+        let is_request = match limited.written().map(|hook| &hook.action) {
+            // A program is killed at its limit.
+            Some(Action::Exec(_) | Action::Signal(_)) => return pending().await,
+            Some(Action::Http(_)) => true,
+            None => !matches!(limited.hook, Hook::Subscribers),
+        };
+        let due = if is_request {
+            limit.max(UNREACHABLE_AFTER)
+        } else {
+            patience
+        };
+        sleep(due).await;
+        let error = format!(
+            "the reload has not answered within {} s: raise quorate.io/hook-timeout if it needs \
+             longer",
+            due.as_secs()
+        );
+        tracing::warn!(config = self.config, "{error}");
+        self.record_overdue(backlog, error.clone());
+        wait_until(began + patience).await;
+        let mut active = backlog.active.clone();
+        if is_request && active.changed().await.is_ok() {
+            return HookError::NoAnswer(error);
+        }
+        pending().await
+    }
+
     /// Calls a hook until it succeeds. Returns `None` when the sidecar ends.
     async fn deliver(&self, limited: &LimitedHook, backlog: &mut Backlog) -> Option<()> {
         let new_backoff = || Backoff::new(BACKOFF.0, BACKOFF.1, &self.shared.seed(&self.config));
         let (mut backoff, mut active) = (new_backoff(), self.active.clone());
         let switches = || self.shared.reloads.borrow().switches;
         let mut silent_since = None;
+        // The hash of the files whose reload ran for long, and gave no answer.
+        let mut hung_on = None;
         loop {
-            limited
+            let turn = limited
                 .turn(self.shared.options.notify_interval.into())
                 .await;
             // The companion does not wait itself, because that would hold up its checks.
@@ -248,7 +300,13 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
             }
             self.catch_up(limited, backlog);
             let (began, switches_before) = (Instant::now(), switches());
-            let Err(error) = self.call(&limited.hook, backlog).await else {
+            let result = tokio::select! {
+                biased;
+                result = self.call(&limited.hook, backlog) => result,
+                error = self.supervise(limited, backlog) => Err(error),
+            };
+            drop(turn);
+            let Err(error) = result else {
                 // If the files went back and forth meanwhile, the application may have read either.
                 let is_same = active.borrow().as_ref() == Some(&backlog.newest);
                 if is_same && matches!(backlog.active.has_changed(), Ok(true)) {
@@ -270,8 +328,16 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
                     self.record(backlog, Outcome::Refused(reason), error);
                 }
             } else {
+                if matches!(error, HookError::NoAnswer(_))
+                    && began.elapsed() >= self.shared.options.check_timeout()
+                {
+                    hung_on = Some(backlog.newest.hash.clone());
+                }
                 let silence = silent_since.get_or_insert(began).elapsed();
                 match UNREACHABLE_AFTER.saturating_sub(silence) {
+                    Duration::ZERO if hung_on.as_ref() == Some(&backlog.newest.hash) => {
+                        self.record_overdue(backlog, error.to_string());
+                    }
                     Duration::ZERO => {
                         self.record(backlog, Outcome::Unreachable, Some(error.to_string()));
                     }
@@ -288,7 +354,7 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
     }
 
     async fn call(&self, hook: &Hook, backlog: &Backlog) -> Result<(), HookError> {
-        let (options, limit) = (&self.shared.options, self.shared.options.hook_timeout);
+        let (options, limit) = (&self.shared.options, self.shared.options.reload_timeout());
         let payload = HookPayload {
             config: &self.config,
             namespace: &options.namespace,
@@ -318,7 +384,13 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
             }
         };
         match action {
-            Action::Http(uri) => hooks::post::reload(uri, credentials, &payload, limit).await,
+            Action::Http(uri) => {
+                let limits = TimeLimits {
+                    connection: options.check_timeout(),
+                    answer: limit.max(REQUEST_LOST_AFTER),
+                };
+                hooks::post::reload(uri, credentials, &payload, limits).await
+            }
             Action::Signal(to) => hooks::signal(to.clone()).await,
             Action::Exec(command) => hooks::exec(command, &payload, limit).await,
         }

@@ -24,6 +24,13 @@ struct Connection {
     authorization: Option<HeaderValue>,
 }
 
+/// How long after the start of a call its connection and its answer are due.
+#[derive(Clone, Copy)]
+pub struct TimeLimits {
+    pub connection: Duration,
+    pub answer: Duration,
+}
+
 /// Posts the payload as JSON to an address, which must answer 2xx. `credentials` is a folder.
 ///
 /// # Errors
@@ -34,7 +41,11 @@ pub async fn post(
     payload: &HookPayload<'_>,
     time_limit: Duration,
 ) -> Result<(), HookError> {
-    let status = status(uri, credentials, payload, time_limit).await?;
+    let limits = TimeLimits {
+        connection: time_limit,
+        answer: time_limit,
+    };
+    let status = status(uri, credentials, payload, limits).await?;
     verdict(uri, status)
 }
 
@@ -43,12 +54,13 @@ pub async fn reload(
     uri: &Uri,
     credentials: Option<&Path>,
     payload: &HookPayload<'_>,
-    time_limit: Duration,
+    limits: TimeLimits,
 ) -> Result<(), HookError> {
-    let status = status(uri, credentials, payload, time_limit).await?;
+    let status = status(uri, credentials, payload, limits).await?;
     verdict(uri, status).map_err(|error| match status.as_u16() {
-        // 408 and 504 are time-outs, and 502 is a proxy's connection error.
-        403 | 408 | 429 | 502..=504 => HookError::Unavailable(error.to_string()),
+        408 | 504 => HookError::NoAnswer(error.to_string()),
+        // 502 is a proxy's connection error.
+        403 | 429 | 502 | 503 => HookError::Unavailable(error.to_string()),
         _ => error,
     })
 }
@@ -70,13 +82,13 @@ async fn status(
     address: &Uri,
     credentials: Option<&Path>,
     payload: &HookPayload<'_>,
-    time_limit: Duration,
+    limits: TimeLimits,
 ) -> Result<StatusCode, HookError> {
     let uri = without_query(address);
-    let (deadline, seconds) = (Instant::now() + time_limit, time_limit.as_secs());
+    let (began, seconds) = (Instant::now(), limits.connection.as_secs());
     let unreachable =
         |why: &dyn Display| HookError::Unavailable(format!("{uri} cannot be reached: {why:#}"));
-    let connection = timeout_at(deadline, connect(address, credentials))
+    let connection = timeout_at(began + limits.connection, connect(address, credentials))
         .await
         .map_err(|_| unreachable(&format!("no connection within {seconds} s")))?
         .map_err(|error| unreachable(&error))?;
@@ -84,9 +96,17 @@ async fn status(
     let is_denied = |status| {
         status == StatusCode::UNAUTHORIZED || has_credentials && status == StatusCode::FORBIDDEN
     };
-    let answer = timeout_at(deadline, exchange(connection, address, payload))
-        .await
-        .map_err(|_| HookError::NoAnswer(format!("{uri} did not answer within {seconds} s")))?;
+    let seconds = limits.answer.as_secs();
+    let answer = timeout_at(
+        began + limits.answer,
+        exchange(connection, address, payload),
+    )
+    .await
+    .map_err(|_| {
+        HookError::NoAnswer(format!(
+            "{uri} did not answer within {seconds} s (quorate.io/hook-timeout)"
+        ))
+    })?;
     match answer {
         // A wrong password must not roll a revision back.
         Ok(status) if is_denied(status) => Err(HookError::Unavailable(format!(

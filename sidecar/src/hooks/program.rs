@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::{io::AsyncReadExt, net::unix::pipe, process::Command, time::timeout};
 
 use super::{HookError, HookPayload};
@@ -71,7 +72,7 @@ pub async fn check(
     let (mut reader, streams) = output_pipe()
         .map_err(|error| HookError::Unavailable(format!("no pipe for the check: {error}")))?;
     let mut output = Vec::new();
-    let mut running = Box::pin(run(line, payload, options.hook_timeout, streams));
+    let mut running = Box::pin(run(line, payload, options.check_timeout(), streams));
     let result = tokio::select! {
         result = &mut running => result,
         () = read_end(&mut reader, &mut output) => running.await,
@@ -128,13 +129,21 @@ async fn run(
     let mut child = command(words, payload.config, payload.revision, payload.staged)
         .stdout(out)
         .stderr(errors)
+        .process_group(0)
         .spawn()
         .map_err(|error| not_started(program, &error))?;
+    let group = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
     let status = timeout(time_limit, child.wait())
         .await
         .map_err(|_| {
+            // What a script has started must not run on beside the next call.
+            if let Some(group) = group {
+                let _ = kill_process_group(group, Signal::KILL);
+            }
             let seconds = time_limit.as_secs();
-            HookError::NoAnswer(format!("{program} did not end within {seconds} s"))
+            HookError::NoAnswer(format!(
+                "{program} did not end within {seconds} s (quorate.io/hook-timeout)"
+            ))
         })?
         .map_err(|error| {
             HookError::NoAnswer(format!("how {program} ended is not known: {error}"))

@@ -12,7 +12,7 @@ pub enum Outcome {
     Done,
     /// It answered with a failure.
     Refused(String),
-    /// It has given no answer for long.
+    /// It could not be reached for long, and no reload seems to run.
     Unreachable,
 }
 

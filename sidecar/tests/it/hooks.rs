@@ -550,3 +550,36 @@ async fn only_some_statuses_refuse_a_reload() {
         assert_eq!(calls_after(status).await, ("Rejected 2".to_owned(), 1));
     }
 }
+
+#[tokio::test]
+async fn a_request_stays_open_beyond_its_time_limit() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let hook = format!("--notify-http=http://{}/", listener.local_addr().unwrap());
+    // No call could succeed if the limit ended it.
+    let slow = Router::new().route("/", post(|| sleep(Duration::from_millis(1500))));
+    tokio::spawn(async move { axum::serve(listener, slow).await });
+    let pod = Pod::web(&Server::default(), &[&hook, "--hook-timeout=1s"]);
+    for revision in [1, 2] {
+        pod.server.publish(&content(revision));
+        pod.wait_for_report(&format!("Applied {revision}")).await;
+    }
+    assert_eq!(pod.server.replica().unwrap().spec.reload_error, None);
+}
+
+#[tokio::test]
+async fn a_program_that_times_out_leaves_no_child_running() {
+    let directory = tempfile::tempdir().unwrap();
+    let hook = directory.path().join("hook");
+    program::write(&hook, "#!/bin/sh\nsleep 60 &\necho $! >>$0.pids\nwait\n");
+    let arguments = ["--notify-exec", hook.to_str().unwrap(), "--hook-timeout=1s"];
+    let mut sidecar = Sidecar::start(directory.path(), &arguments).await;
+    sidecar.show(1, "one").await;
+    let notified = directory.path().join("web/..notified");
+    wait_until("the first set is saved", || notified.exists()).await;
+    sidecar.show(2, "two").await;
+    let pids = || fs::read_to_string(hook.with_extension("pids")).unwrap_or_default();
+    wait_until("the call", || pids().contains('\n')).await;
+    // A zombie has no program.
+    let child = format!("/proc/{}/exe", pids().lines().next().unwrap());
+    wait_until("the child's end", || !Path::new(&child).exists()).await;
+}

@@ -73,7 +73,7 @@ impl Pod {
         pod
     }
 
-    /// Each call of a hook takes 100 ms.
+    /// Each call of a hook takes 100 ms, or as many seconds as the text begins with.
     async fn restart(&mut self, arguments: &[&str]) {
         self.tasks.shutdown().await;
         let arguments = [&["--config=db", "--pod-name=p", "--pod-uid=p"], arguments].concat();
@@ -91,9 +91,10 @@ impl Pod {
                 .push(LimitedHook::function(Box::new(move |_| {
                     let (text, calls) = (text_in(&directory), read.lock().unwrap().len());
                     let answer = rules.lock().unwrap()[hook](&text, calls);
+                    let seconds = text.split(' ').next().unwrap().parse::<u64>();
                     read.lock().unwrap().push(text);
-                    Box::pin(async {
-                        pass(100).await;
+                    Box::pin(async move {
+                        pass(seconds.map_or(100, |seconds| seconds * 1000)).await;
                         answer
                     })
                 })));
@@ -315,4 +316,61 @@ async fn another_config_can_supply_what_was_missing() {
     assert_eq!(pod.after(5).await, "Rejected 2, runs 1, one");
     pod.publish("db", 2, "+certificate");
     assert_eq!(pod.after(5).await, "Applied 2, runs 2, site+certificate");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_reload_is_awaited() {
+    for (arguments, seconds, is_overdue) in [
+        (&[][..], 100, false),
+        (&[], 200, true),
+        (&["--hook-timeout=5m"], 200, false),
+        (&["--hook-timeout=5s"], 100, true),
+    ] {
+        let pod = Pod::start(&[STRICT], arguments).await;
+        pod.propose(&seconds.to_string());
+        let during = pod.after(seconds - 1).await;
+        assert!(during.starts_with("Staged 2, runs 1"), "{during}");
+        assert_eq!(during.contains("quorate.io/hook-timeout"), is_overdue);
+        assert_eq!(pod.after(3).await, format!("Applied 2, runs 2, {seconds}"));
+        assert_eq!(pod.read().len(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn changes_of_all_configs_wait_for_a_running_reload() {
+    let pod = Pod::start(&[STRICT], &[]).await;
+    pod.publish("web", 2, "60 s");
+    pass(1000).await;
+    pod.publish("web", 3, "three");
+    pod.publish("db", 2, "+db");
+    assert_eq!(pod.after(58).await, "Staged 3, runs 1, reloads 3, three+db");
+    assert_eq!(pod.read(), ["60 s"]);
+    assert_eq!(pod.after(3).await, "Applied 3, runs 3, three+db");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hanging_reload_makes_way_for_a_correction() {
+    let pod = Pod::start(&[STRICT], &[]).await;
+    pod.publish("web", 2, "99999 s");
+    assert!(pod.after(300).await.starts_with("Staged 2, runs 1"));
+    pod.publish("web", 3, "three");
+    assert_eq!(pod.after(2).await, "Applied 3, runs 3, three");
+    assert_eq!(pod.read(), ["99999 s", "three"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reload_that_times_out_never_counts() {
+    let rule: Rule = |_, calls| match calls {
+        0 => Err(HookError::NoAnswer("cut off".into())),
+        _ => unreachable(),
+    };
+    for (text, state) in [("15 s", "Staged 2"), ("at once", "Applied 2")] {
+        let pod = Pod::start(&[rule], &[]).await;
+        pod.publish("web", 2, text);
+        let later = pod.after(300).await;
+        assert!(
+            later.starts_with(state) && later.contains("error down"),
+            "{later}"
+        );
+    }
 }

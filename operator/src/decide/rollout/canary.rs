@@ -322,7 +322,15 @@ impl RunningStep<'_> {
     /// Waits until all canary pods applied the candidate.
     fn wait_for_pods(&self, mut progress: Progress) -> Evaluation {
         let (counts, ignored) = (self.counts(), self.tally.silent);
-        let waiting = name_list(self.tally.waiting.iter().map(|pod| pod.name.as_str()));
+        let describe = |pod: &&Pod| match self.inputs.replicas.get(&pod.uid) {
+            Some(report) if report.reload.revision.is_some() => {
+                let why = report.reload.error.as_deref().unwrap_or("still reloading");
+                format!("{} ({why})", pod.name)
+            }
+            _ => pod.name.clone(),
+        };
+        let waiting: Vec<_> = self.tally.waiting.iter().map(describe).collect();
+        let waiting = name_list(waiting.iter().map(String::as_str));
         if self.is_late() {
             let within = self.rollout.progress_deadline();
             let waiting_for = if waiting.is_empty() {

@@ -185,7 +185,12 @@ pub fn options(directory: &Path, arguments: &[&str]) -> Options {
         "--namespace=shop",
         &directory,
     ];
-    Options::parse_from([&fixed[..], arguments].concat())
+    Options {
+        has_hook_timeout: arguments
+            .iter()
+            .any(|one| one.starts_with("--hook-timeout")),
+        ..Options::parse_from([&fixed[..], arguments].concat())
+    }
 }
 
 /// A running sidecar and its directory, which outlives it.
