@@ -105,6 +105,7 @@ pub struct ConfigReplicaSpec {
     pub reload_error: Option<String>,
 
     /// What the sidecar can do that older ones cannot. gzip: it reads compressed files.
+    /// subscriber: a program has accepted the pod's files through the local API, or is being asked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 63)), extend("x-kubernetes-list-type" = "atomic"))]
     pub features: Vec<String>,
@@ -140,9 +141,23 @@ pub enum Refuser {
     ReloadHook,
 }
 
+impl ConfigReplicaSpec {
+    /// Whether `features` has [`ConfigReplica::SUBSCRIBER`].
+    #[must_use]
+    pub fn has_subscriber(&self) -> bool {
+        self.features
+            .iter()
+            .any(|name| name == ConfigReplica::SUBSCRIBER)
+    }
+}
+
 impl ConfigReplica {
     /// The item of `spec.features` by which a sidecar says that it reads compressed files.
     pub const GZIP: &str = "gzip";
+
+    /// The item by which it says that a program has accepted the pod's files through the local API,
+    /// or that the pod waits for that answer.
+    pub const SUBSCRIBER: &str = "subscriber";
 
     /// Returns the name of a pod's ConfigReplica. An admission policy computes the same name, so
     /// that no pod can take that of another.

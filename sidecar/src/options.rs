@@ -80,8 +80,8 @@ pub struct Options {
     #[arg(long, env = "QUORATE_CHECK_EXEC")]
     pub check_exec: Option<String>,
 
-    /// Print what --check-exec wrote when it last rejected this config, and exit. The output is not
-    /// logged, as it may hold secrets.
+    /// Print what --check-exec or a subscriber wrote when it last rejected this config, and exit.
+    /// The output is not logged, as it may hold secrets.
     #[arg(long, value_name = "CONFIG", value_parser = config_name)]
     pub check_output: Option<String>,
 

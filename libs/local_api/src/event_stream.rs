@@ -23,7 +23,7 @@ use crate::{
     extract::{JsonBody, PathParams, QueryParams},
     long_requests::Kept,
     operation::Route,
-    subscribers::{Subscription, Verdict},
+    subscribers::{Refusal, Subscription, Verdict},
 };
 
 /// The media type of server-sent events.
@@ -67,7 +67,7 @@ pub struct Answer {
     #[schemars(length(max = MAX_TEXT))]
     hash: String,
     /// Why it refuses the content; absent if it has taken it. The text appears in logs and in the
-    /// config's status, so keep secrets out.
+    /// pod's report, unless the pod has had files from a Secret. Keep other secrets out.
     #[schemars(length(max = MAX_TEXT))]
     refusal: Option<String>,
 }
@@ -141,7 +141,7 @@ async fn answer<B: Backend>(
     }
     require_config(&*api.pod, &config)?;
     let one_line = |reason: String| reason.replace(char::is_control, " ");
-    let refusal = refusal.map(|reason| format!("the program refused: {}", one_line(reason)));
+    let refusal = refusal.map(|reason| Refusal::Said(one_line(reason)));
     let subscribers = api.pod.events().subscribers();
     let is_connected = subscribers.answer(&config, &id, Verdict { hash, refusal });
     done_if(is_connected, &config)

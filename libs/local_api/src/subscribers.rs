@@ -5,7 +5,7 @@
 //! last subscriber leaves without a verdict on new content, that is a refusal until the next one
 //! joins.
 
-use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, fmt, future::pending, sync::Arc, time::Duration};
 
 use tokio::{
     sync::watch,
@@ -15,13 +15,31 @@ use tokio::{
 /// How long a verdict waits for the next subscriber, after the last one has left.
 pub const GRACE: Duration = Duration::from_secs(30);
 
+/// Why content was refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// The subscriber gave this text, which may quote the files.
+    Said(String),
+    /// The last subscriber left without a verdict.
+    Ended,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Said(text) => write!(f, "the program refused: {text}"),
+            Self::Ended => f.write_str("the program ended before it had taken the files"),
+        }
+    }
+}
+
 /// What a subscriber made of some content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
     /// The hash of the content.
     pub hash: String,
     /// Why it was refused, if it was.
-    pub refusal: Option<String>,
+    pub refusal: Option<Refusal>,
 }
 
 #[derive(Default)]
@@ -30,6 +48,8 @@ struct Config {
     active: Option<String>,
     /// The hash of the first content, or of the last one that passed.
     settled: Option<String>,
+    /// The hash of the last content that a subscriber accepted while the pod had it.
+    accepted: Option<String>,
     /// The last verdict of each subscriber.
     connected: BTreeMap<String, Option<Verdict>>,
     /// Until when a subscriber is expected to return.
@@ -43,8 +63,20 @@ impl Config {
         !self.connected.is_empty() || self.expected_until > Some(Instant::now())
     }
 
+    fn is_accepted(&self) -> bool {
+        self.accepted.is_some() && self.accepted == self.active
+    }
+
+    /// Keeps an acceptance of the active content beyond the end of its subscriber.
+    fn note_acceptance(&mut self) {
+        let mut given = self.connected.values().flatten();
+        if given.any(|one| one.refusal.is_none() && Some(&one.hash) == self.active.as_ref()) {
+            self.accepted.clone_from(&self.active);
+        }
+    }
+
     /// Returns the result for the active content, or `None` while a verdict is due.
-    fn result(&self) -> Option<Result<(), String>> {
+    fn result(&self) -> Option<Result<(), Refusal>> {
         let is_current = |verdict: &&Verdict| Some(&verdict.hash) == self.active.as_ref();
         let given = || self.connected.values().flatten().filter(is_current);
         let mut all = given().chain(self.left_behind.iter().filter(is_current));
@@ -68,7 +100,7 @@ impl Config {
             _ if !self.connected.is_empty() => None,
             (_, active) => active.clone().map(|hash| Verdict {
                 hash,
-                refusal: Some("the program ended before it had taken the files".to_owned()),
+                refusal: Some(Refusal::Ended),
             }),
         };
         if let Some(refusal) = refusal.filter(|one| Some(&one.hash) != self.settled.as_ref()) {
@@ -104,6 +136,21 @@ impl Subscribers {
         self.0.borrow().get(config).is_some_and(Config::is_followed)
     }
 
+    /// Returns whether a subscriber has accepted the content that the pod has.
+    #[must_use]
+    pub fn is_accepted(&self, config: &str) -> bool {
+        self.0.borrow().get(config).is_some_and(Config::is_accepted)
+    }
+
+    /// Waits until a subscriber has accepted other content than that with the hash `known`, and
+    /// returns its hash.
+    pub async fn next_accepted(&self, config: &str, known: Option<String>) -> Option<String> {
+        let accepted = |all: &BTreeMap<String, Config>| all.get(config)?.accepted.clone();
+        let mut changes = self.0.subscribe();
+        let changed = changes.wait_for(|all| accepted(all) != known).await;
+        changed.ok().and_then(|all| accepted(&all))
+    }
+
     /// Expects the subscribers of an earlier process to return.
     pub fn expect(&self, config: &str) {
         self.change(config, |own| {
@@ -124,7 +171,7 @@ impl Subscribers {
     ///
     /// # Errors
     /// The reason of one that has refused it.
-    pub async fn verdict(&self, config: &str) -> Result<(), String> {
+    pub async fn verdict(&self, config: &str) -> Result<(), Refusal> {
         let mut changes = self.0.subscribe();
         loop {
             let (mut result, mut until) = (Some(Ok(())), None);
@@ -194,8 +241,11 @@ impl Subscribers {
 
     fn change<T: Default>(&self, config: &str, change: impl FnOnce(&mut Config) -> T) -> T {
         let mut result = T::default();
-        self.0
-            .send_modify(|all| result = change(all.entry(config.to_owned()).or_default()));
+        self.0.send_modify(|all| {
+            let own = all.entry(config.to_owned()).or_default();
+            result = change(own);
+            own.note_acceptance();
+        });
         result
     }
 }
@@ -219,11 +269,14 @@ mod tests {
     }
 
     fn say(all: &Subscribers, id: &str, hash: &str, refusal: Option<&str>) {
-        let (hash, refusal) = (hash.to_owned(), refusal.map(str::to_owned));
+        let (hash, refusal) = (
+            hash.to_owned(),
+            refusal.map(|text| Refusal::Said(text.into())),
+        );
         assert!(all.answer("web", id, Verdict { hash, refusal }));
     }
 
-    fn now(all: &Subscribers) -> Option<Result<(), String>> {
+    fn now(all: &Subscribers) -> Option<Result<(), Refusal>> {
         all.verdict("web").now_or_never()
     }
 
@@ -242,7 +295,7 @@ mod tests {
     async fn one_refusal_counts_for_its_content_only() {
         let (all, _joined) = after_a_change(["a", "b"]);
         say(&all, "a", "new", Some("no"));
-        assert_eq!(now(&all), Some(Err("no".into())));
+        assert_eq!(now(&all), Some(Err(Refusal::Said("no".into()))));
         all.switched("web", "old");
         assert_eq!(now(&all), None);
     }
@@ -251,7 +304,7 @@ mod tests {
     async fn a_crash_refuses_until_another_one_joins() {
         let (all, joined) = after_a_change(["a"]);
         drop(joined);
-        assert!(now(&all).unwrap().unwrap_err().contains("program ended"));
+        assert_eq!(now(&all), Some(Err(Refusal::Ended)));
         all.switched("web", "old");
         let began = Instant::now();
         assert_eq!(all.verdict("web").await, Ok(()));

@@ -26,6 +26,7 @@ pub(super) fn add(
         return;
     };
     let state = &head.rollout_state;
+    pod.health.is_told |= report.is_some_and(|report| report.reload.has_subscriber);
     if let Some((readers, report)) = pod.health.readers.as_ref().zip(report) {
         let history = History {
             config: &config.name_any(),

@@ -348,6 +348,7 @@ pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
             revision: spec.reloading_revision,
             error: spec.reload_error,
             refused_by,
+            has_subscriber: object.spec.has_subscriber(),
         },
         created_at: object
             .creation_timestamp()

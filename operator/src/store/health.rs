@@ -73,7 +73,7 @@ pub struct PodHealth {
     pub initialized_at: Option<i64>,
     /// Whether it was injected for this config.
     pub has_sidecar: bool,
-    /// Whether a reload hook or a declared watch tells the application of new files.
+    /// Whether a reload hook, the local API or a declared watch tells the application of new files.
     pub is_told: bool,
     /// What the gate behind the last rollback has said of the pod since.
     pub recheck: Option<Recheck>,
@@ -191,6 +191,8 @@ pub struct Reader {
     pub started_at: i64,
     /// Whether there was a run before.
     pub has_restarted: bool,
+    /// Whether new files reach it while it runs, which a `subPath` of its own prevents.
+    pub sees_changes: bool,
 }
 
 /// Whether a pod is meant to end.

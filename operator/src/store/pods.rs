@@ -65,6 +65,8 @@ pub struct Reload {
     pub error: Option<String>,
     /// What has refused the files, if the pod rejects them.
     pub refused_by: Option<Refuser>,
+    /// Whether a program takes the files through the local API, which counts as a reload hook.
+    pub has_subscriber: bool,
 }
 
 impl ReplicaReport {

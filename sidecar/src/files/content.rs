@@ -574,6 +574,7 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         // Under one lock, so that no outcome is taken for that of another set.
         self.shared.reloads.send_modify(|reloads| {
             reloads.switched(&self.config);
+            reloads.has_shown_secrets |= set.files.iter().any(|file| file.secret);
             self.active_sender.send_replace(Some(set));
         });
         self.share(|_| {});

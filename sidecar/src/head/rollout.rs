@@ -283,6 +283,7 @@ pub fn with_reloads<D: Disk + Send + Sync + 'static>(
         if let Some(reason) = files.refusal(content) {
             let rejection = rejection(files, content, reason);
             (report.state, report.message) = (rejection.state, rejection.message);
+            report.refused_by = rejection.refused_by;
         } else if report.delivery.reloading.is_some() || !files.is_active(content) {
             report.state = ReplicaState::Staged;
         }
@@ -299,5 +300,10 @@ fn rejection<D: Disk + Send + Sync + 'static>(
         Some(_) => Refuser::ReloadHook,
         None => Refuser::Check,
     };
-    ReplicaReport::refusal(content.clone(), judge, reason)
+    let report = ReplicaReport::refusal(content.clone(), judge, reason);
+    // Only the words differ, because an older operator would not count another `Refuser`.
+    if judge == Refuser::ReloadHook && files.is_refused_by_subscriber(content) {
+        return report.with_message(&format!("rejected through the local API: {reason}"));
+    }
+    report
 }

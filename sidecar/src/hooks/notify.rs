@@ -109,9 +109,24 @@ impl LimitedHook {
         }
     }
 
+    /// Whether the hook stands for the programs that follow a config through the local API.
+    pub(crate) const fn is_subscribers(&self) -> bool {
+        matches!(self.hook, Hook::Subscribers)
+    }
+
+    /// Words a refusal as a `reloadError`. That reaches the config's status and events, so it never
+    /// has a program's text, which only the refusal of a subscriber can contain.
+    pub(crate) fn as_error(&self, refusal: &str) -> String {
+        if self.is_subscribers() {
+            "the program refuses its files through the local API, see the sidecar's log".to_owned()
+        } else {
+            refusal.to_owned()
+        }
+    }
+
     /// Whether the hook says what the application made of the files, which a signal does not.
     pub(crate) fn answers(&self, has_subscribers: bool) -> bool {
-        if matches!(self.hook, Hook::Subscribers) {
+        if self.is_subscribers() {
             return has_subscribers;
         }
         self.written()
@@ -121,7 +136,7 @@ impl LimitedHook {
     /// Waits until the hook may be called. The result keeps other configs from calling it, which a
     /// signal does not need. The mutex is fair, so no config starves.
     async fn turn(&self, interval: Duration) -> Option<MutexGuard<'_, Instant>> {
-        if matches!(self.hook, Hook::Subscribers) {
+        if self.is_subscribers() {
             return None;
         }
         let mut next_call = self.next_call.lock().await;
@@ -259,7 +274,7 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
             // A program is killed at its limit.
             Some(Action::Exec(_) | Action::Signal(_)) => return pending().await,
             Some(Action::Http(_)) => true,
-            None => !matches!(limited.hook, Hook::Subscribers),
+            None => !limited.is_subscribers(),
         };
         let due = if is_request {
             limit.max(UNREACHABLE_AFTER)
@@ -324,7 +339,7 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
                     // During a trial, it is still open whether the hook is to blame.
                     let is_broken = self.phase().is_none()
                         && !self.shared.reloads.borrow().others_are_tried(config);
-                    let error = is_broken.then(|| reason.clone());
+                    let error = is_broken.then(|| limited.as_error(&reason));
                     self.record(backlog, Outcome::Refused(reason), error);
                 }
             } else {
@@ -368,8 +383,7 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
             Hook::Own(hook) => &hook.action,
             Hook::Function(function) => return function(&payload).await,
             Hook::Subscribers => {
-                let verdict = self.shared.events.subscribers().verdict(&self.config);
-                return verdict.await.map_err(HookError::Rejected);
+                return hooks::subscribers::verdict(&self.shared, &self.config).await;
             }
             Hook::OfCompanion(hook, index) => {
                 let missing = || HookError::Unavailable("--companion is missing".into());

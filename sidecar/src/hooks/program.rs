@@ -56,7 +56,7 @@ pub async fn exec(
     run(command, payload, time_limit, [Stdio::null(), Stdio::null()]).await
 }
 
-/// The file with the output of the last check that rejected a config.
+/// The file with the output of the last check or subscriber that rejected a config.
 #[must_use]
 pub fn output_file(directory: &Path, config: &str) -> PathBuf {
     directory.join(format!(".check-output.{config}"))
@@ -82,19 +82,28 @@ pub async fn check(
     };
     // A process that the check has left behind may keep the pipe open.
     let _ = timeout(Duration::from_secs(1), read_end(&mut reader, &mut output)).await;
-    let (config, namespace, pod) = (payload.config, payload.namespace, &options.pod_name);
+    Err(HookError::Rejected(keep_output(
+        reason,
+        &output,
+        payload.config,
+        options,
+    )))
+}
+
+/// Saves output in the pod. Returns the reason, with the way to read that output.
+pub fn keep_output(reason: &str, output: &[u8], config: &str, options: &Options) -> String {
+    let (namespace, pod) = (&options.namespace, &options.pod_name);
     let file = output_file(&options.directory, config);
-    if output.is_empty() || save(&file, &output).is_err() {
-        return result;
-    }
-    Err(HookError::Rejected(if pod.is_empty() {
+    if output.is_empty() || save(&file, output).is_err() {
+        reason.to_owned()
+    } else if pod.is_empty() {
         format!("{reason}, see {}", file.display())
     } else {
         format!(
             "{reason}, see `kubectl exec -n {namespace} {pod} -c quorate-sidecar -- \
              /quorate-sidecar --check-output {config}`"
         )
-    }))
+    }
 }
 
 fn output_pipe() -> io::Result<(pipe::Receiver, [Stdio; 2])> {

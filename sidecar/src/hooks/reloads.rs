@@ -10,6 +10,8 @@ pub struct Reloads {
     configs: BTreeMap<String, ConfigReloads>,
     /// How often files were switched. A refusal across a switch may be about either set.
     pub switches: u64,
+    /// Whether the application could ever read a value of a Secret in the files of any config.
+    pub has_shown_secrets: bool,
 }
 
 /// The reloads of one config. Hooks are known by their index.

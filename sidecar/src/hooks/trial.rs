@@ -45,7 +45,8 @@ pub enum Step {
     /// The trial begins again without this hook, which is broken if there is an error.
     Dismiss(usize, Option<String>),
     Accept,
-    Reject(String),
+    /// This hook has refused the new files twice, for this reason.
+    Reject(usize, String),
 }
 
 impl Trial {
@@ -74,7 +75,7 @@ impl Trial {
             },
             Phase::Second(hook) => match outcome(hook) {
                 None => Step::Wait,
-                Some(Outcome::Refused(reason)) => Step::Reject(reason),
+                Some(Outcome::Refused(reason)) => Step::Reject(hook, reason),
                 Some(Outcome::Done | Outcome::Unreachable) => Step::Dismiss(hook, None),
             },
         }

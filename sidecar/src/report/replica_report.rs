@@ -41,6 +41,8 @@ pub struct Delivery {
     pub reloading: Option<i64>,
     /// The error of a broken reload hook.
     pub error: Option<String>,
+    /// Whether a program has accepted them through the local API, or the pod waits for its answer.
+    pub has_subscriber: bool,
 }
 
 /// Shortens a text to what a `ConfigReplica` may hold.
@@ -80,6 +82,7 @@ impl ReplicaReport {
                 applied_at: None,
                 reloading: None,
                 error: None,
+                has_subscriber: false,
             },
         }
     }
@@ -114,6 +117,7 @@ impl ReplicaReport {
                 applied_at: spec.applied_at.as_ref().map(|time| time.0),
                 reloading: spec.reloading_revision,
                 error: spec.reload_error.clone(),
+                has_subscriber: spec.has_subscriber(),
             },
         }
     }
@@ -166,6 +170,7 @@ impl ReplicaReport {
             != (old.running_revision, old.state, &old.message)
             || self.delivery.reloading != old.delivery.reloading
             || self.delivery.error.as_deref().and_then(shortened) != old.delivery.error
+            || self.delivery.has_subscriber != old.delivery.has_subscriber
             || content(self) != content(&old)
             || (is_vote && uid(self) != uid(&old))
     }
@@ -202,6 +207,10 @@ impl ReplicaReport {
         since: MicroTime,
     ) -> ConfigReplicaSpec {
         let content = self.content.as_ref();
+        let mut features = vec![ConfigReplica::GZIP.into()];
+        if self.delivery.has_subscriber {
+            features.push(ConfigReplica::SUBSCRIBER.into());
+        }
         ConfigReplicaSpec {
             config: pod.config.to_owned(),
             pod: pod.name.to_owned(),
@@ -221,7 +230,7 @@ impl ReplicaReport {
             applied_at: self.delivery.applied_at.map(MicroTime),
             reloading_revision: self.delivery.reloading,
             reload_error: self.delivery.error.as_deref().and_then(shortened),
-            features: vec![ConfigReplica::GZIP.into()],
+            features,
         }
     }
 }

@@ -1,9 +1,11 @@
 //! A program that follows its config through the local API decides what the pod reports.
 
-use std::time::Duration;
+use std::{fs, time::Duration};
 
 use axum::body::Body;
+use quorate_crds::{ConfigReplicaSpec, Refuser, head::Head};
 use quorate_local_api::subscribers::GRACE;
+use quorate_sidecar::hooks::output_file;
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -29,6 +31,10 @@ impl Subject {
         pod.wait_for_report("Applied 1").await;
         let local = LocalApi::of(pod.shared.clone()).await;
         Self { server, pod, local }
+    }
+
+    fn spec(&self) -> ConfigReplicaSpec {
+        self.server.replica().unwrap().spec
     }
 
     async fn subscribe(&self) -> http::Response<Body> {
@@ -79,11 +85,12 @@ async fn a_subscribers_refusal_is_a_rejection() {
     subject.answer(1, None).await;
     subject.answer(2, Some("no\nport")).await;
     subject.pod.wait_for_report("Rejected 2").await;
-    let message = subject.server.replica().unwrap().spec.message.unwrap();
-    assert!(
-        message.ends_with("the program refused: no port"),
-        "{message}"
+    let spec = subject.spec();
+    assert_eq!(
+        spec.message.unwrap(),
+        "rejected through the local API: the program refused: no port"
     );
+    assert_eq!(spec.refused_by, Some(Refuser::ReloadHook));
     assert_eq!(subject.pod.text(), "1");
 }
 
@@ -116,4 +123,84 @@ async fn a_restarted_sidecar_waits_for_subscribers() {
         "Staged, runs 1"
     );
     assert_eq!(subject.state_after_a_change(GRACE).await, "Applied, runs 2");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_report_says_that_a_subscriber_has_the_files() {
+    let subject = Subject::start().await;
+    subject.state_after_a_change(GRACE).await;
+    let stream = subject.subscribe().await;
+    sleep(GRACE).await;
+    assert!(!subject.spec().has_subscriber(), "it has not answered");
+    subject.answer(2, None).await;
+    drop(stream);
+    sleep(2 * GRACE).await;
+    assert!(subject.spec().has_subscriber());
+    subject.server.publish(&content(3));
+    subject.pod.wait_for_report("Applied 3").await;
+    assert!(!subject.spec().has_subscriber(), "it has left");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_subscriber_is_named_and_awaited() {
+    let subject = Subject::start().await;
+    let _stream = subject.subscribe().await;
+    assert_eq!(
+        subject.state_after_a_change(5 * GRACE).await,
+        "Staged, runs 1"
+    );
+    assert!(subject.spec().has_subscriber());
+    assert!(
+        subject
+            .spec()
+            .reload_error
+            .unwrap()
+            .contains("hook-timeout")
+    );
+    subject.answer(2, None).await;
+    subject.pod.wait_for_report("Applied 2").await;
+    assert_eq!(subject.spec().reload_error, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reload_error_has_no_text_of_the_program() {
+    let subject = Subject::start().await;
+    let _stream = subject.subscribe().await;
+    subject.server.publish(&content(2));
+    // The first error comes from the trial, and the second from a call after it.
+    for revisions in [&[2, 1][..], &[2]] {
+        for revision in revisions {
+            subject.answer(*revision, Some("hunter2")).await;
+        }
+        sleep(GRACE).await;
+        let error = subject.spec().reload_error.unwrap();
+        assert!(!error.contains("hunter2"), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_stays_in_a_pod_that_has_had_a_secret() {
+    for is_secret in [true, false] {
+        let mut subject = Subject::start().await;
+        let mut earlier = content(2);
+        earlier.bundle.files.get_mut("f").unwrap().secret = is_secret;
+        let earlier = Head::next(None, 2, earlier.bundle, earlier.decided_at);
+        for head in [earlier, content(3)] {
+            subject.server.publish(&head);
+            let report = format!("Applied {}", head.revision);
+            subject.pod.wait_for_report(&report).await;
+        }
+        subject.pod = subject.pod.restart();
+        subject.local = LocalApi::of(subject.pod.shared.clone()).await;
+        let _stream = subject.subscribe().await;
+        subject.server.publish(&content(4));
+        for (revision, refusal) in [(4, Some("hunter2")), (3, None), (4, Some("hunter2"))] {
+            subject.answer(revision, refusal).await;
+        }
+        subject.pod.wait_for_report("Rejected 4").await;
+        let message = subject.spec().message.unwrap();
+        assert_eq!(message.contains("hunter2"), !is_secret, "{message}");
+        let kept = fs::read_to_string(output_file(subject.pod.directory.path(), "web"));
+        assert_eq!(kept.ok().as_deref(), is_secret.then_some("hunter2\n"));
+    }
 }

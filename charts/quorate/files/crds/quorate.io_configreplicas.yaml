@@ -70,7 +70,9 @@ spec:
                 minLength: 1
                 type: string
               features:
-                description: 'What the sidecar can do that older ones cannot. gzip: it reads compressed files.'
+                description: |-
+                  What the sidecar can do that older ones cannot. gzip: it reads compressed files.
+                  subscriber: a program has accepted the pod's files through the local API, or is being asked.
                 items:
                   maxLength: 63
                   type: string

@@ -32,6 +32,7 @@ impl History<'_> {
             return Vec::new();
         }
         let own = readers.all.iter().filter(|of| of.config == self.config);
+        let own = own.filter(|of| !(of.sees_changes && report.reload.has_subscriber));
         own.filter(|reader| {
             self.has_switched(reader, report) && !self.has_switched_back(reader, report)
         })
@@ -133,6 +134,7 @@ mod tests {
             container: config.into(),
             started_at: start,
             has_restarted: canary == Some(true),
+            sees_changes: true,
         };
         let readers = Readers {
             workload: String::new(),

@@ -54,16 +54,15 @@ pub(in crate::observe) fn read(
             continue;
         };
         let has_hook = has_hook(annotations, config);
-        let needs_restart = |mount: &Mount| {
-            volumes.split(',').any(|name| name.trim() == mount.name)
-                && !(has_hook && mount.sub_path == "files")
-        };
-        let containers = spec.containers.iter().chain(&spec.init_containers);
-        let readers = containers.filter(|container| {
-            !container.name.starts_with(INJECTED)
-                && container.volume_mounts.iter().any(needs_restart)
-        });
-        all.extend(readers.filter_map(|container| reader(config, container, status)));
+        let is_replaced = |mount: &&Mount| volumes.split(',').any(|name| name.trim() == mount.name);
+        for container in spec.containers.iter().chain(&spec.init_containers) {
+            let mounts = || container.volume_mounts.iter().filter(is_replaced);
+            let sees_changes = mounts().all(|mount| mount.sub_path == "files");
+            let needs_restart = mounts().next().is_some() && !(has_hook && sees_changes);
+            if needs_restart && !container.name.starts_with(INJECTED) {
+                all.extend(reader(config, container, status, sees_changes));
+            }
+        }
     }
     (!all.is_empty()).then(|| {
         Box::new(Readers {
@@ -84,7 +83,12 @@ pub(in crate::observe) fn is_told(metadata: &ObjectMeta, config: &str) -> bool {
 }
 
 /// An init container that has finished counts too: it may have copied the files.
-fn reader(config: &str, container: &Container, status: &PodStatus) -> Option<Reader> {
+fn reader(
+    config: &str,
+    container: &Container,
+    status: &PodStatus,
+    sees_changes: bool,
+) -> Option<Reader> {
     let mut all = status
         .container_statuses
         .iter()
@@ -100,6 +104,7 @@ fn reader(config: &str, container: &Container, status: &PodStatus) -> Option<Rea
         container: container.name.clone(),
         started_at: second(started_at.as_ref())?,
         has_restarted: own.restart_count > 0,
+        sees_changes,
     })
 }
 

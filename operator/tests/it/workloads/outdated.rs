@@ -73,6 +73,28 @@ async fn old_content_is_named_until_a_restart() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_subscriber_counts_as_a_reload_hook() {
+    for (features, sub_path, is_tried) in [
+        (json!(["gzip", "subscriber"]), "files", true),
+        (json!(["gzip", "subscriber"]), "files/f", false),
+        (json!(["gzip"]), "files", false),
+    ] {
+        let (shop, mount) = (Shop::new(), json!({"name": "conf", "subPath": sub_path}));
+        start(&shop, &replaced().0, &mount, ago(60));
+        let _operator = shop.operator().await;
+        shop.report("a", 1, "Applied").await;
+        switch(&shop).await;
+        shop.api.edit(&format!("{REPLICAS}/web.a"), |report| {
+            report["spec"]["features"] = features;
+        });
+        pass(60).await;
+        shop.shows("PodsHealthy", if is_tried { "absent" } else { NAMED });
+        let conditions = shop.status("web")["conditions"].to_string();
+        assert_eq!(conditions.contains("untried"), !is_tried, "{conditions}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn pods_that_learn_of_changes_are_not_named() {
     let (hook, file) = (
         "quorate.io/notify-signal",

@@ -12,6 +12,7 @@ use super::{CheckResult, ContentError, ContentManager, is_same, unwritten};
 use crate::{
     files::{atomic_writer::FileSet, disk::Disk},
     hooks::{
+        notify::LimitedHook,
         reloads::ConfigReloads,
         trial::{Phase, Step, Trial},
     },
@@ -37,6 +38,9 @@ pub struct Record {
     pub is_counted: bool,
     /// The content that the application refused, with the reason.
     pub refused: Vec<(ContentRef, String)>,
+    /// The content among that which a subscriber refused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub by_subscriber: Vec<ContentRef>,
 }
 
 fn content_of(set: &FileSet) -> ContentRef {
@@ -86,6 +90,8 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             }
             Step::Dismiss(hook, error) => {
                 trial.judges.remove(&hook);
+                let error = error.zip(self.shared.reload_hooks.get(hook));
+                let error = error.map(|(refusal, of)| of.as_error(&refusal));
                 let before = mem::replace(&mut trial.phase, Phase::First);
                 self.share(|own| own.errors.extend(error.map(|error| (hook, error))));
                 if matches!(before, Phase::Control(_)) {
@@ -97,14 +103,24 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
                 self.share(|own| own.accepted += 1);
                 self.save_record().await;
             }
-            Step::Reject(reason) => {
+            Step::Reject(hook, reason) => {
                 self.fall_back(old).await?;
                 tracing::warn!(
                     config = self.config,
                     revision = new.set.revision,
-                    "rejected by a reload hook; the previous files are back: {reason}"
+                    "rejected by the application; the previous files are back: {reason}"
                 );
-                self.record.refused.push((content_of(&new.set), reason));
+                let Record {
+                    refused,
+                    by_subscriber,
+                    ..
+                } = &mut self.record;
+                by_subscriber.retain(|one| refused.iter().any(|(other, _)| one == other));
+                let hook = self.shared.reload_hooks.get(hook);
+                if hook.is_some_and(LimitedHook::is_subscribers) {
+                    by_subscriber.push(content_of(&new.set));
+                }
+                refused.push((content_of(&new.set), reason));
                 self.save_record().await;
                 return Ok(true);
             }
@@ -118,12 +134,19 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         refused.find_map(|(other, reason)| is_same(other, content).then_some(reason.as_str()))
     }
 
+    /// Whether the application's refusal of this content came through the local API.
+    pub(crate) fn is_refused_by_subscriber(&self, content: &ContentRef) -> bool {
+        let mut refused = self.record.by_subscriber.iter();
+        refused.any(|other| is_same(other, content))
+    }
+
     /// The revision that the application runs, and how the active set has fared.
     pub(crate) fn delivery(&self) -> (Option<i64>, Delivery) {
         let active = self.active.as_ref().map(|set| set.revision);
         let fallback = self.record.fallback.as_ref();
         let fallback = fallback.filter(|_| self.trial.is_some() && !self.record.is_counted);
         let first_error = |own: &ConfigReloads| own.errors.values().next().cloned();
+        let subscribers = self.shared.events.subscribers();
         let delivery = Delivery {
             applied_at: self.applied_at,
             reloading: fallback.and(active),
@@ -132,6 +155,8 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
                 .borrow()
                 .get(&self.config)
                 .and_then(first_error),
+            has_subscriber: subscribers.is_accepted(&self.config)
+                || fallback.is_some() && subscribers.is_followed(&self.config),
         };
         (fallback.map(|old| old.set.revision).or(active), delivery)
     }
