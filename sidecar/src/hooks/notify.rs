@@ -5,8 +5,8 @@
 //! the next start. Changes that come during a call cause one more call afterwards. A failed call is
 //! repeated, with the newest set, until it succeeds. The outcomes decide the trial of the set.
 //!
-//! A hook has one call at a time. A call that takes too long is reported, but has no outcome, because
-//! the files may be what makes the application hang.
+//! A hook has one call at a time. A call that takes too long is reported, but has no outcome,
+//! because the files may be what makes the application hang.
 
 use std::{collections::BTreeSet, future::pending, sync::Arc, time::Duration};
 
@@ -352,6 +352,8 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
                 match UNREACHABLE_AFTER.saturating_sub(silence) {
                     Duration::ZERO if hung_on.as_ref() == Some(&backlog.newest.hash) => {
                         self.record_overdue(backlog, error.to_string());
+                        // The companion must be free when the check of a correction is repeated.
+                        delay = delay.max(UNREACHABLE_AFTER);
                     }
                     Duration::ZERO => {
                         self.record(backlog, Outcome::Unreachable, Some(error.to_string()));
