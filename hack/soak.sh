@@ -46,6 +46,7 @@ soak UPGRADE_FROM=oldest quorate-tests helm_upgrade::
 soak SKEW_BASE=ed73273 quorate-tests skew::
 soak SKEW_BASE=a844831 quorate-tests skew::
 soak SKEW_BASE=6f9c403 quorate-tests skew::
+soak SKEW_BASE=e63575d quorate-tests skew::
 soak PAGES_OF=releases quorate-tour readme::
 soak REQUESTS=5000 quorate-sim-api-server cluster::
 make simulate SEEDS=10000 || failed+=("make simulate SEEDS=10000")

@@ -5,6 +5,8 @@ closed    has a release that failed its gate, so that its new pod gets no traffi
 held      has a ConfigMap that breaks a rule
 gated     has a change that passed its gate
 retried   has a change that was taken back, and waits for its second try
+
+The first two have so many replicas that their strategies are lowered. Those of e63575d have two.
 """
 
 import json
@@ -12,7 +14,8 @@ import sys
 from pathlib import Path
 
 import facts
-from cluster import Programs, get, kubectl, until
+import histories
+from cluster import Programs, expect, get, kubectl, until
 from facts import Json
 from gate import PORT, Application
 from record_workloads import stored_workloads
@@ -24,6 +27,7 @@ from workloads import (
     PAUSE,
     install,
     manifest,
+    reference,
     running,
     set_mode,
     statuses,
@@ -33,6 +37,11 @@ from workloads import (
 
 # The halted releases, with their images.
 HALTED = {"halted": BAD, "closed": ERRORS}
+# Both defaults of the first are lowered. The second has a limit of its own, which must stay.
+SPECS: dict[str, Json] = {
+    "halted": {"replicas": 8},
+    "closed": {"replicas": 5, "strategy": {"rollingUpdate": {"maxUnavailable": 0}}},
+}
 FORBIDDEN = "forbidden"
 BAKE_TIME = "10s"
 # These stand for ADDRESSES in the recording, since each process has its own.
@@ -57,6 +66,7 @@ def objects_of(name: str) -> list[Json]:
     *sources, workload = manifest(name)
     # A halt waits for half of this, which has to outlast the age of a replay.
     workload["spec"]["progressDeadlineSeconds"] = 3600
+    workload["spec"] |= SPECS.get(name, {})
     if name == "halted":
         annotations = {"quorate.io/protect": "releases", "quorate.io/bake-time": BAKE_TIME}
         workload["metadata"]["annotations"] = annotations
@@ -76,6 +86,11 @@ def reason(status: Json, condition: str) -> str:
     """Returns the reason of a condition, or nothing without that condition."""
     reasons = {one["type"]: one["reason"] for one in status.get("conditions", [])}
     return str(reasons.get(condition, ""))
+
+
+def lowered(workload: Json) -> str:
+    """Returns what Quorate notes as lowered in a Deployment's strategy."""
+    return str(workload["metadata"]["annotations"].get("quorate.io/lowered", ""))
 
 
 def stopped() -> set[str]:
@@ -105,11 +120,15 @@ def change() -> None:
     until_phase(["gated"], "Published", 2)
     until_modes("gated", "two")
     until("the verdicts", lambda: stopped() == {*HALTED, "held"}, PAUSE)
-    for name in HALTED:
-        until_modes(name, "one", "one", "not ready")
+    until_modes("halted", *["one"] * 7, "not ready", "not ready")
+    until_modes("closed", *["one"] * 5, "not ready")
+    notes = [lowered(get(reference(name))) for name in HALTED]
+    expect("the lowered fields", notes, ["maxSurge=1%,maxUnavailable=13%", "maxSurge=1%"])
     set_mode("retried", BAD)
     until_phase(["retried"], "RolledBack", 3)
     until_modes("retried", "one")
+    lengths = [len(one) for one in histories.of_objects(get("dcfg")["items"]).values()]
+    expect("the lengths of the histories", lengths, [2] * len(JUDGED))
 
 
 def main(build: Path, file: Path) -> None:

@@ -7,8 +7,16 @@ from pathlib import Path
 
 from cluster import Programs, expect, get, kubectl, until
 from facts import Json
-from record_verdicts import HALTED, STORED_ADDRESSES, answer_gates, stopped, with_addresses
-from replay_workloads import load, read, restarts
+from record_verdicts import (
+    HALTED,
+    SPECS,
+    STORED_ADDRESSES,
+    answer_gates,
+    lowered,
+    stopped,
+    with_addresses,
+)
+from replay_workloads import keep_the_histories, load, read, restarts
 from workloads import (
     ADDRESSES,
     ERRORS,
@@ -16,6 +24,7 @@ from workloads import (
     PAUSE,
     Kubelet,
     reference,
+    replicas,
     running,
     set_mode,
     until_modes,
@@ -25,6 +34,7 @@ from workloads import (
 READS = tuple(
     f"{command} {reference(name)}" for command in ("status", "history") for name in JUDGED
 )
+DEFAULT_STRATEGY = {"maxSurge": "25%", "maxUnavailable": "25%"}
 
 
 def keep_the_verdicts(before: dict[str, Json], kubelet: Kubelet) -> None:
@@ -44,7 +54,21 @@ def replace_pods() -> None:
     until("the successor", lambda: get("pods", "--selector=quorate.io/halted")["items"], PAUSE)
     kubectl("delete", "pods", "--selector=app=held")
     until_modes("held", "one")
-    until_modes("closed", "one", "one", "not ready")
+    until_modes("closed", *["one"] * replicas("closed"), "not ready")
+
+
+def expect_strategies(before: dict[str, Json], *, restored: bool) -> None:
+    """The strategies that the release has lowered are as stored, or as in their manifests."""
+    for old in before.values():
+        if old["kind"] != "Deployment" or not lowered(old):
+            continue
+        name = old["metadata"]["name"]
+        own = DEFAULT_STRATEGY | SPECS[name].get("strategy", {}).get("rollingUpdate", {})
+        stored, found = (
+            (one["spec"]["strategy"]["rollingUpdate"], lowered(one))
+            for one in (old, get(reference(name)))
+        )
+        expect(f"the strategy of {name}", found, (own, "") if restored else stored)
 
 
 def change_all() -> None:
@@ -71,7 +95,10 @@ def main(build: Path, file: Path, age: timedelta) -> None:
         with running(programs) as kubelet:
             keep_the_verdicts(objects, kubelet)
             replace_pods()
+            expect_strategies(objects, restored=False)
             change_all()
+            expect_strategies(objects, restored=True)
+            keep_the_histories(objects)
     print(json.dumps(found))
 
 

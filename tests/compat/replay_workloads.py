@@ -9,8 +9,9 @@ import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+import histories
 import outputs
-from cluster import Programs, expect, kubectl, until
+from cluster import Programs, expect, get, kubectl, until
 from facts import Facts, Json
 from record_workloads import stored_workloads
 from replay import expect_all_fields, put
@@ -121,6 +122,11 @@ def change_the_sources() -> None:
     until_modes("rejected-db", "three")
 
 
+def keep_the_histories(before: dict[str, Json]) -> None:
+    """The accounts still list the stored changes, if the release had accounts."""
+    expect("the lost changes", histories.lost(before.values(), get("dcfg")["items"]), [])
+
+
 def load(text: str, age: timedelta) -> tuple[dict[str, Json], timedelta]:
     """Stores a recording and installs the chart. Returns the objects, and how far times moved."""
     shift = time_since(text) - age
@@ -145,6 +151,7 @@ def main(build: Path, file: Path, age: timedelta) -> None:
             end_the_bakes(objects, kubelet)
             keep_the_content(kubelet)
             change_the_sources()
+            keep_the_histories(objects)
     print(json.dumps(found))
 
 

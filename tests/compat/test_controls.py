@@ -7,6 +7,7 @@ from pathlib import Path
 
 import client_go
 import client_python
+import histories
 import names
 import outputs
 import rust
@@ -15,7 +16,7 @@ import schemas
 import sources
 import yaml
 from compat import ROOT, help_of
-from facts import breaks, outputs_among, verdict
+from facts import Json, breaks, outputs_among, verdict
 
 SCHEMA = """
 required: [a]
@@ -290,3 +291,23 @@ class Controls(unittest.TestCase):
     def test_only_outputs_can_be_corrected(self):
         output = "output `import` spec: is gone"
         self.assertEqual(outputs_among([output, "crd Config spec: is gone"]), {output})
+
+    def test_histories_keep_their_changes(self) -> None:
+        def configs(*changes: Json) -> list[Json]:
+            return [{"metadata": {"name": "web"}, "status": {"account": {"history": changes}}}]
+
+        def is_lost(old: Json, *now: Json) -> bool:
+            return bool(histories.lost(configs(old), configs(*now)))
+
+        trying: Json = {"time": "noon", "by": "helm", "outcome": "Trying"}
+        halted = trying | {"outcome": "Halted", "cause": "crashes"}
+        passed = halted | {"outcome": "Passed"}
+        self.assertFalse(is_lost(trying, halted))
+        self.assertFalse(is_lost(halted, trying | {"time": "night"}, halted))
+        self.assertFalse(is_lost(halted, passed | {"earlierOutcomes": ["Halted"]}))
+        self.assertTrue(is_lost(halted))
+        self.assertTrue(is_lost(halted, passed))
+        self.assertTrue(is_lost(halted, halted, halted))
+        self.assertTrue(is_lost(halted, halted | {"by": "kubectl"}))
+        self.assertTrue(is_lost(halted, trying | {"outcome": "Halted"}))
+        self.assertTrue(histories.lost(configs(halted), []))

@@ -8,6 +8,7 @@ import threading
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
+from functools import cache
 from pathlib import Path
 
 from cluster import NAMESPACE, Programs, get, kubectl, own_address, until
@@ -41,9 +42,10 @@ VERSIONED = {"calm": "StatefulSet", "hurt": "StatefulSet", "released": "Deployme
 KIND_OF = WORKLOADS | JUDGED | VERSIONED
 
 
+@cache
 def replicas(name: str) -> int:
-    """Returns the number of a workload's pods. There is one node."""
-    return 1 if KIND_OF[name] == "DaemonSet" else 2
+    """Returns the number of a workload's pods, which depends on the release. There is one node."""
+    return 1 if KIND_OF[name] == "DaemonSet" else int(get(reference(name))["spec"]["replicas"])
 
 
 def manifest(name: str) -> list[Json]:
@@ -68,7 +70,7 @@ def manifest(name: str) -> list[Json]:
         "template": {"metadata": {"labels": labels}, "spec": pod},
     }
     if kind != "DaemonSet":
-        spec["replicas"] = replicas(name)
+        spec["replicas"] = 2
     source = {"apiVersion": "v1", "metadata": {"name": name}}
     metadata = {"name": name, "annotations": {"quorate.io/protect": "true"}}
     return [
