@@ -60,14 +60,6 @@ export function Ago({ time }) {
 export const Badge = ({ tone = "plain", children }) =>
   html`<span class="badge ${tone}">${children}</span>`;
 
-export function Phase({ status: { phase, outcome } }) {
-  const isHeld = ["Paused", "Suspended", "Pinned"].includes(phase) && outcome !== "Failed";
-  const tone = isHeld ? "warn" : { Ready: "good", InProgress: "busy", Failed: "bad" }[outcome];
-  return html`
-    <span class="badge phase ${tone}">${phase === "RolledBack" ? "Rolled back" : phase}</span>
-  `;
-}
-
 /** Draws amounts by their tone. The same numbers must stand beside it as text. */
 export function Bar({ parts, total }) {
   const part = ([tone, amount]) =>
@@ -158,8 +150,12 @@ export function Table({ label, columns, rows, id, size = 50 }) {
   `;
 }
 
-/** The page of one kind: a live table with a filter. `columnsFor` chooses columns by the items. */
-export function ListPage({ kind, lead, columns, columnsFor, summary, order, keywords }) {
+export const TableCard = ({ title, columns, rows }) =>
+  rows?.length > 0 &&
+  html`<${Card} title=${title}><${Table} label=${title} columns=${columns} rows=${rows} /><//>`;
+
+/** The page of one kind: a live table with a filter. */
+export function ListPage({ kind, lead, columns, summary, order, keywords }) {
   const { data, problems } = useLive(kind);
   const [filter, setFilter] = useState("");
   const id = (item) => `${item.namespace}/${item.name}`;
@@ -167,7 +163,7 @@ export function ListPage({ kind, lead, columns, columnsFor, summary, order, keyw
   if (order) rows.sort((a, b) => order(a) - order(b));
   const none = data ? `There are no ${filter && "such "}${kind}.` : "Loading…";
   const body = rows.length
-    ? html`<${Table} label=${kind} columns=${columns ?? columnsFor(data.items)} rows=${rows} id=${id} />`
+    ? html`<${Table} label=${kind} columns=${columns} rows=${rows} id=${id} />`
     : !problems.length && html`<${Empty}>${none}<//>`;
   return html`
     <header class="title">

@@ -10,8 +10,16 @@ import { simple } from "./shop.js";
 
 const MARKUP = "<img src=x onerror=alert(1)>";
 const shop = await Namespace.create();
-await simple(shop, "web", { [MARKUP]: MARKUP }, { rollout: { strategy: "Quorum" } });
+// The vote lacks its pods, so there is a rollout to pause.
+const rules = { rollout: { strategy: "Quorum", quorum: 2 } };
+await simple(shop, "web", { x: 1 }, rules);
 await shop.until("web", (status) => status.revision === 1);
+await shop.nodes(1);
+await shop.pods("web", 1);
+await simple(shop, "web", { x: 2 }, rules);
+await shop.until("web", (status) => status.candidate);
+await simple(shop, "marked", { [MARKUP]: MARKUP });
+await shop.until("marked", (status) => status.revision === 1);
 const { url } = await shop.dashboard();
 const page = await open(url);
 after(() => browser.close());
@@ -33,15 +41,17 @@ async function firstDocument(...args) {
 
 const config = `/api/configs/${shop.name}/web`;
 const { offers } = await firstDocument(config);
-const pause = `${config}/actions?${new URLSearchParams(offers[0].request)}`;
+const query = new URLSearchParams(offers.find(({ request }) => request.action === "pause").request);
+const pause = `${config}/actions?${query}`;
 
 test("another local user gets nothing without the token", async () => {
   const lists = ["session", "ping", "configs", "locks", "counters", "queues"].map(
     (name) => `/api/${name}`,
   );
+  const parts = ["values", "diff?from=1&to=1", "evidence", `preview?${query}`];
   const ofAnotherRun = bearer((await shop.dashboard()).url);
   for (const headers of [{}, { authorization: "Bearer " }, ofAnotherRun]) {
-    for (const path of [...lists, config, `${config}/values`, `${config}/diff?from=1&to=1`]) {
+    for (const path of [...lists, config, ...parts.map((part) => `${config}/${part}`)]) {
       assert.deepEqual([await status(path, { headers }), await status(path)], [401, 200], path);
     }
     assert.equal(await status(pause, { method: "POST", headers }), 401);
@@ -69,7 +79,7 @@ test("a path leaves neither its namespace nor its kind", async () => {
 });
 
 test("markup in objects stays text, and the CSP blocks what gets past", async () => {
-  await go(page, `configs/${shop.name}/web/values`);
+  await go(page, `configs/${shop.name}/marked/values`);
   await shows(page, /<img src=x .*: "<img src=x /);
   assert.equal(await page.locator("main img").count(), 0);
   assert.deepEqual(page.errors, []);
@@ -132,6 +142,7 @@ test("the same request succeeds for the user", async () => {
     200,
   );
   assert(await isPaused());
+  await shop.call("DELETE", "DistributedConfig", "web");
 });
 
 test("the shipped libraries are those of the lock file, and all is formatted", () => {

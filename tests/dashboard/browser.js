@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
+import { test } from "node:test";
 import { DEADLINE, eventually } from "./cluster.js";
 
 // Only `require` searches NODE_PATH, the machine's cache.
@@ -74,5 +75,15 @@ export async function audit(page) {
 /** The words of a sidecar's rollout, and hashes. kubectl's own `--to-revision` is none of them. */
 export const SIDECAR_WORDS = /published|candidate|applied|(?<!--to-)revision|sha256|[\da-f]{12}/i;
 
-/** Selects what a workload's account says under this label. */
+/** Selects what an account says under this label. */
 export const fact = (label) => `.facts dt:text-is("${label}") + dd`;
+
+let hasFailed = false;
+/** A test that is skipped after a failure, since it would only wait for its deadline. */
+export const chapter = (name, run) =>
+  test(name, async (context) => {
+    if (hasFailed) return context.skip();
+    hasFailed = true;
+    await run();
+    hasFailed = false;
+  });

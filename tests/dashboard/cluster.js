@@ -15,6 +15,8 @@ import { promisify } from "node:util";
 const { KUBECTL, PLUGIN } = process.env;
 /** The time limit for any step on a busy machine, as in tests/harness. */
 export const DEADLINE = 60_000;
+export const LAST_WORDS = "panic: connection pool exhausted";
+const CONTAINERS = ["app", "quorate-check"];
 const GROUPS = [
   [/^(Distributed|ConfigReplica)/, "quorate.io/v1alpha1"],
   [/^(Deployment|ReplicaSet)$/, "apps/v1"],
@@ -158,16 +160,54 @@ export class Namespace {
       metadata: { labels: { app }, ownerReferences: [owner] },
       spec: {
         nodeName: `worker-${(index % this.nodeCount) + 1}`,
-        containers: [{ name: "app", image: "none" }],
+        containers: CONTAINERS.map((name) => ({ name, image: "none" })),
       },
     });
     return pod.metadata;
   }
 
-  /** Creates pods with sidecars, which reject a pool of size 0. */
+  /** Reports a pod as kubelet would: ready, or after the second crash of its application. */
+  async report(pod, ready) {
+    const now = new Date().toISOString().replace(/\.\d+/, "");
+    const running = { restartCount: 0, state: { running: { startedAt: now } } };
+    const crashed = {
+      restartCount: 2,
+      state: { waiting: { reason: "CrashLoopBackOff" } },
+      lastState: {
+        terminated: { exitCode: 2, startedAt: now, finishedAt: now, message: LAST_WORDS },
+      },
+    };
+    const container = ({ name }) => {
+      const isWell = ready || name !== "app";
+      return { name, image: "none", imageID: "", ready: isWell, ...(isWell ? running : crashed) };
+    };
+    const { spec } = await this.call("GET", "Pod", pod);
+    const status = {
+      phase: "Running",
+      conditions: [{ type: "Ready", status: ready ? "True" : "False", lastTransitionTime: now }],
+      containerStatuses: spec.containers.map(container),
+    };
+    const path = `${pod}/status?force=true&fieldManager=kubelet`;
+    return this.call("PATCH", "Pod", path, { metadata: { name: pod }, status });
+  }
+
+  /** The log that the companion of a pod would have after a rejection. */
+  async checkLog(pod) {
+    const { metadata } = await this.call("GET", "Pod", pod);
+    const { app } = metadata.labels;
+    const { change } = (await this.config(app)).status.account;
+    const lines = [
+      `--- check of ${app}, revision ${change?.to?.revision}`,
+      "<pool>: size must be positive",
+    ];
+    return lines.map((line) => `${new Date().toISOString()} ${line}\n`).join("");
+  }
+
+  /** Creates ready pods with sidecars, which reject a pool of size 0. */
   async pods(app, count) {
     for (let index = 0; index < count; index++) {
       const { name, uid } = await this.pod(app, index);
+      await this.report(name, true);
       mkdirSync(`${folder}/${uid}`);
       const options = [`--config=${app}`, `--directory=${folder}/${uid}`, "--check-exec=check"];
       start([`${dirname(PLUGIN)}/quorate-sidecar`, "--listen=127.0.0.1:0", ...options], {
@@ -225,7 +265,7 @@ export class Namespace {
     return Object.assign(link, { kubeconfig: kubeconfigFor(server) });
   }
 
-  /** Returns a kubeconfig whose user sees each config as `edit` leaves it. */
+  /** Returns a kubeconfig whose user sees each config as `edit` leaves it, and can read logs. */
   async editingLink(edit) {
     const editAll = (key, value) => {
       if (value?.kind === "DistributedConfig" && value.spec) edit(value);
@@ -233,6 +273,9 @@ export class Namespace {
     };
     const server = await serve(async (request, response) => {
       const { method, url: path, headers } = request;
+      const logged = path.match(/\/pods\/([^/]+)\/log\b/)?.[1];
+      const isOfCheck = path.includes("container=quorate-check");
+      if (logged) return response.end(isOfCheck ? await this.checkLog(logged) : "");
       const options = { socketPath, method, path, headers, signal: undefined };
       const upstream = await send(options, await text(request));
       upstream.socket?.unref();

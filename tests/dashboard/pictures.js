@@ -16,22 +16,28 @@ async function take(name, route, text, { colorScheme = "light", click, ...size }
   await page.setViewportSize({ ...WIDE, ...size });
   await go(page, route);
   await shows(page, text);
-  if (click) await page.getByRole("button", { name: click }).click();
+  if (click) {
+    await page.getByRole("button", { name: click }).click();
+    await page.locator("dialog .file").waitFor();
+  }
   await page.screenshot({ path: `../../docs/dashboard/${name}.png` });
 }
 
 const checkout = "configs/shop/checkout";
-await take("configs", "configs", /Rolled back.*baking/, { height: 660 });
-await take("trying", "configs/shop/api", /left.*History/, { height: 400 });
+await take("configs", "configs", /taken back.*Trying/, { height: 680 });
+await take("trying", "configs/shop/api", /left.*Changes/, { height: 400 });
 await take("halted", "configs/shop/web", /exhausted.*leak/, { height: 746 });
-await take("rolled-back", "configs/shop/search", /eu-west-1c.*rejected/, { colorScheme: "dark" });
+await take("taken-back", "configs/shop/search", /positive.*size: 0/, {
+  height: 972,
+  colorScheme: "dark",
+});
 await take("values", "configs/shop/payments/values", /redacted/, { height: 720 });
 await take("history", `${checkout}/history`, /oneClick/, { height: 670 });
 await take("pods", `${checkout}/pods`, /eu-west-1c/, {});
 await take("locks", "locks", /orders-1/, { height: 500 });
 await take("counters", "counters", /342/, { height: 420 });
 await take("queues", "queues", /3 of 50/, { height: 420 });
-await take("rollout", checkout, /left to bake.*eu-west-1c.*Passed/, { height: 850 });
+await take("rollout", checkout, /left to bake.*oneClick.*eu-west-1c.*Passed/, { height: 1335 });
 await take("narrow", checkout, /left to bake/, { width: 390, height: 950, colorScheme: "dark" });
-await take("confirm", checkout, /left to bake/, { height: 460, click: "Abort" });
+await take("confirm", checkout, /left to bake/, { height: 840, click: "Abort" });
 await browser.close();

@@ -4,9 +4,8 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { SIDECAR_WORDS, audit, browser, fact, go, open, shows } from "./browser.js";
-import { Namespace, eventually } from "./cluster.js";
+import { LAST_WORDS, Namespace, eventually } from "./cluster.js";
 
-const LAST_WORDS = "panic: connection pool exhausted";
 const shop = await Namespace.create();
 const page = await open((await shop.dashboard()).url);
 after(() => browser.close());
@@ -32,27 +31,6 @@ function deploy(name, mode) {
   return shop.apply("Deployment", name, { metadata: { annotations }, spec });
 }
 
-/** Reports a pod as kubelet would: ready, or after its second crash. */
-function report(pod, ready) {
-  const now = new Date().toISOString().replace(/\.\d+/, "");
-  const running = { restartCount: 0, state: { running: { startedAt: now } } };
-  const crashed = {
-    restartCount: 2,
-    state: { waiting: { reason: "CrashLoopBackOff" } },
-    lastState: {
-      terminated: { exitCode: 2, startedAt: now, finishedAt: now, message: LAST_WORDS },
-    },
-  };
-  const container = { name: "app", image: "none", imageID: "", ready };
-  const status = {
-    phase: "Running",
-    conditions: [{ type: "Ready", status: ready ? "True" : "False", lastTransitionTime: now }],
-    containerStatuses: [{ ...container, ...(ready ? running : crashed) }],
-  };
-  const path = `${pod}/status?force=true&fieldManager=kubelet`;
-  return shop.call("PATCH", "Pod", path, { metadata: { name: pod }, status });
-}
-
 /** Waits for a pod of which nothing was reported yet, and returns its name. */
 const newPod = (app) =>
   eventually(async () => {
@@ -65,16 +43,17 @@ async function running(name) {
   await configure(name, "16");
   await deploy(name, "ok");
   const pod = await newPod(name);
-  await report(pod, true);
+  await shop.report(pod, true);
   await go(page, `configs/${shop.name}/deployment-${name}`);
   await shows(page, new RegExp(`${name}$`), "h1");
   await shows(page, /./, ".title .phase.good");
   return pod;
 }
 
-async function act(button) {
+async function act(button, difference) {
   await page.getByRole("button", { name: button, exact: true }).click();
   await shows(page, new RegExp(`^${button} `), "dialog");
+  await shows(page, difference, ".preview");
   assert.doesNotMatch(await page.locator("dialog").innerText(), SIDECAR_WORDS);
   await page.locator("dialog .primary").click();
   await page.getByRole("button", { name: "Dismiss" }).click();
@@ -84,7 +63,7 @@ test("a halted release shows its difference and its log, also after the rollback
   const old = await running("web");
   await deploy("web", "leak");
   const canary = await newPod("web");
-  await report(canary, false);
+  await shop.report(canary, false);
   await state(/halted/);
   await shows(page, /^variable MODE .* by Helm$/, fact("Change"));
   await shows(page, new RegExp(`${canary} crashed`), fact("Cause"));
@@ -98,19 +77,19 @@ test("a halted release shows its difference and its log, also after the rollback
   await shows(page, new RegExp(`${canary} crashed`), fact("Why it failed"));
   await page.reload();
   await shows(page, evidence, ".file");
-  await shows(page, /Rolled back the failed change .* Halted/, "[aria-label=History]");
+  await shows(page, /Rolled back the failed change .* Halted/, "[aria-label=Changes]");
 });
 
 test("a change of a ConfigMap bakes, and buttons take it back and try it again", async () => {
   await running("api");
   await configure("api", "0");
-  await report(await newPod("api"), true);
+  await shop.report(await newPod("api"), true);
   await shows(page, /^\d+m.* of 5m left$/, fact("Bake time"));
   await shows(page, /POOL_SIZE changed .*-16 .*\+0/, ".file");
-  await act("Undo");
+  await act("Undo", /POOL_SIZE changed .*-0 .*\+16/);
   await state(/taken back/);
   await shows(page, /POOL_SIZE changed .*-16 .*\+0/, ".file");
-  await act("Retry");
+  await act("Retry", /POOL_SIZE changed .*-16 .*\+0/);
   await state(/Trying/);
   assert.deepEqual(page.errors, []);
 });

@@ -2,8 +2,8 @@
 // chapters of one story.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
-import { audit, browser, go, open, shows, violations } from "./browser.js";
+import { after } from "node:test";
+import { audit, browser, chapter, fact, go, open, shows, violations } from "./browser.js";
 import { Namespace, eventually } from "./cluster.js";
 import { PASSWORD, checkout, simple } from "./shop.js";
 
@@ -18,29 +18,20 @@ after(() => browser.close());
 
 const BUTTONS = "[aria-label=Actions] button";
 const click = (name, within = page) => within.getByRole("button", { name, exact: true }).click();
-const phase = (pattern) => shows(page, pattern, ".title .phase");
+const state = (pattern) => shows(page, pattern, ".title .phase");
 
-async function act(button, effect) {
+async function act(button, effect, difference) {
   await click(button);
   await shows(page, effect, "dialog");
+  await shows(page, difference, ".preview");
   await page.locator("dialog .primary").click();
   await click("Dismiss");
 }
 
-/** Skips the rest after a failure, since each test would wait for its deadline. */
-let hasFailed = false;
-const chapter = (name, run) =>
-  test(name, async (context) => {
-    if (hasFailed) return context.skip();
-    hasFailed = true;
-    await run();
-    hasFailed = false;
-  });
-
 chapter("the list is live, and has failures first", async () => {
-  await shows(page, /checkout \S+ Published 1 4\/4/);
+  await shows(page, /checkout Config in \S+ Up to date 4\/4/);
   await simple(shop, "wrong", null, { layers: [{ name: "a", configMapRef: { name: "missing" } }] });
-  await shows(page, /wrong \S+ Failed none .*missing.* checkout/);
+  await shows(page, /wrong Config in \S+ Without files .*missing.* checkout/);
   await audit(page);
   await page.getByRole("searchbox").fill("wro");
   await shows(page, /^wrong$/, "tbody a");
@@ -71,7 +62,7 @@ chapter("a canary that a pod rejects turns back", async () => {
   await change({ pool: { size: 0 } });
   await shows(
     page,
-    /Revision 2 was rolled back.*1 rejected 3 applied.*rejected revision 2 .*pre-publish check/,
+    /Change taken back.*- size: 16 \+ size: 0 .*1 rejected 3 applied.*rejected revision 2 .*pre-publish check/,
   );
   assert.equal(await page.locator(".dots .rejected[title*='exit status: 1']").count(), 1);
   await audit(page);
@@ -96,20 +87,30 @@ chapter("a canary bakes, and a failing gate turns it back", async () => {
   await go(page, route);
   await change({ pool: { size: 32 } });
   await shows(page, /33% of pods bake 10m \d+m.* left to bake/, "[aria-current=step]");
+  await state(/^Trying a change$/);
+  await shows(
+    page,
+    /^\/app\/pool\/size in layer production \(configmap\/checkout\)/,
+    fact("Change"),
+  );
+  await shows(page, /step 2 of 4/i, fact("Progress"));
+  await shows(page, /- size: 16 \+ size: 32/, ".file");
+  await shows(page, /^Promote Pause Abort$/, BUTTONS);
   await shows(page, /2 canary 2 applied.*Passed 0.004 max 0.01/);
   await audit(page);
   metrics["job:http_errors:ratio5m"] = 0.07;
-  await shows(page, /Revision 3 was rolled back.* 4 applied .*Failed .* 0.07 max 0.01/);
+  await shows(page, /Change taken back .*gate errors.* 4 applied .*Failed .* 0.07 max 0.01/);
   await shows(page, /^\d 33% of pods bake 10m Failed here$/, "ol li.bad");
   metrics["job:http_errors:ratio5m"] = 0.004;
-  await act("Retry", /revision 3 is rolled out again/);
-  await shows(page, /Candidate 4 .*left to bake/);
+  await act("Retry", /revision 3 is rolled out again/, /- size: 16 \+ size: 32/);
+  await shows(page, /4 is the candidate .*left to bake/);
 });
 
 chapter("the keyboard cancels and confirms", async () => {
   await page.locator("main").focus();
   for (const key of ["Tab", "Tab", "Enter"]) await page.keyboard.press(key);
   await shows(page, /^Cancel$/, ":focus");
+  await shows(page, /^No file changes/, ".preview");
   await audit(page);
   await page.keyboard.press("Escape");
   await page.locator("dialog").waitFor({ state: "detached" });
@@ -118,9 +119,11 @@ chapter("the keyboard cancels and confirms", async () => {
   await page.keyboard.press("Enter");
   await shows(page, /^Cancel$/, ":focus");
   for (const key of ["Tab", "Enter"]) await page.keyboard.press(key);
-  await phase(/Paused/);
-  await act("Resume", /Rollouts continue/);
-  await phase(/Progressing/);
+  await state(/^Rollout paused$/);
+  await shows(page, /kubectl quorate resume checkout/, fact("Next"));
+  await shows(page, /^Resume Promote Abort$/, BUTTONS);
+  await act("Resume", /Rollouts continue/, /- size: 16 \+ size: 32/);
+  await state(/Trying a change/);
 });
 
 chapter("buttons follow the user's rights", async () => {
@@ -133,7 +136,7 @@ chapter("buttons follow the user's rights", async () => {
     await shop.grant(user, ...verbs);
     await page.goto(`${(await shop.dashboard(`--as=${user}`)).url}`);
     await go(page, route);
-    await shows(page, /Progressing.*cannot list resource "pods"/);
+    await shows(page, /Trying a change.*cannot list resource "pods"/);
     await shows(page, buttons, BUTTONS);
   }
   // The token is still stored.
@@ -144,30 +147,36 @@ chapter("a confirmation does not pass to another candidate", async () => {
   await click("Promote");
   await shows(page, /Revision 4/, "dialog");
   await change({ pool: { size: 48 } });
-  await shows(page, /Candidate 5/);
+  await shows(page, /5 is the candidate/);
   await click("Promote", page.locator("dialog"));
   await shows(page, /has changed meanwhile/, "dialog");
   assert(!(await shop.config("checkout")).metadata.annotations["quorate.io/promote"]);
   await click("Cancel");
-  await act("Abort", /Revision 5.* aborted/);
-  await phase(/Rolled back/);
+  await act("Abort", /Revision 5.* aborted/, /- size: 48 \+ size: 16/);
+  await state(/Change taken back/);
 });
 
 chapter("history has diffs and authors, and rolls back", async () => {
   await shop.apply("Secret", "checkout-db", { stringData: { password: `${PASSWORD}-2` } });
-  await shows(page, /Candidate 6/);
+  await shows(page, /6 is the candidate/);
   const response = page.waitForResponse(/diff/);
   await go(page, `${route}/history`);
   await shows(page, /- size: 16 \+ size: 48 .*db.env changed values from a Secret are not shown/);
   assert(!(await (await response).text()).includes(PASSWORD));
-  await act("Promote", /Revision 6.* remaining steps are skipped/);
+  const preview = page.waitForResponse(/preview/);
+  await act(
+    "Promote",
+    /Revision 6.* remaining steps are skipped/,
+    /\+ size: 48 .*db.env changed values from a Secret/,
+  );
+  assert(!(await (await preview).text()).includes(PASSWORD));
   await shows(page, /Revision 6 current .*Revision 1 .*helm \(.*size: 48/);
   await audit(page);
   await page.getByRole("button", { name: /^Revision 1 / }).click();
-  await act("Roll back to 1", /Pinned to revision 1/);
-  await shows(page, /Pinned.*restores revision 1/);
-  await act("Unpin", /No longer pinned/);
-  await phase(/Progressing/);
+  await act("Roll back to 1", /Pinned to revision 1/, /- size: 48 \+ size: 16/);
+  await shows(page, /Change taken back.*restores revision 1/);
+  await act("Unpin", /No longer pinned/, /- size: 16 \+ size: 48/);
+  await state(/Trying a change/);
 });
 
 chapter("a vote can only be overruled by force", async () => {
@@ -178,8 +187,8 @@ chapter("a vote can only be overruled by force", async () => {
   await go(page, `configs/${shop.name}/voted`);
   await shows(page, /1 of 1 accepted, 2 needed.*1 staged/);
   await shows(page, /^Force promote Pause Abort$/, BUTTONS);
-  await act("Force promote", /regardless of votes/);
-  await shows(page, /Published revision 2/);
+  await act("Force promote", /regardless of votes/, /-x: 1 \+x: 2/);
+  await shows(page, /Revision 2 is published/);
   await shop.call("DELETE", "DistributedConfig", "voted");
   await shows(page, /does not exist/);
 });

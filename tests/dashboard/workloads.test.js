@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { SAMPLES, keepLog, stage, stagedDashboard } from "./accounts.js";
-import { SIDECAR_WORDS, audit, browser, fact, go, open, shows } from "./browser.js";
+import { SIDECAR_WORDS, audit, browser, fact, go, open, shows, violations } from "./browser.js";
 import { Namespace, eventually } from "./cluster.js";
 import { simple } from "./shop.js";
 
@@ -167,6 +167,36 @@ test("the verdict from before a command is not shown as its answer", async () =>
   assert.equal(await amount(fact("Next")), 0);
 });
 
+test("a workload links to the configs that its sidecars read", async () => {
+  await simple(shop, "flags", { size: 1 });
+  const configs = [
+    { name: "flags", state: "Stable", message: "up to date; it has no health gate" },
+    { name: "gone", message: "it does not exist" },
+  ];
+  await stage(shop, "reader", { ...SAMPLES.stable, configs });
+  await visit("reader");
+  await shows(
+    page,
+    /^flags · Up to date; it has no health gate gone · It does not exist$/,
+    fact("Configs"),
+  );
+  assert.deepEqual(await violations(page), []);
+  await page.getByRole("link", { name: "flags" }).click();
+  await shows(page, /^\S+ \/ flags Up to date/);
+  // A config is well without pods.
+  assert.equal(await amount(".phase.good"), 1);
+  await shop.call("DELETE", "DistributedConfig", "flags");
+});
+
+test("pods without names are only counted, and a pin is named", async () => {
+  const pods = [{ ...SAMPLES.stable.pods[0], count: 3, names: [] }];
+  const pin = { revision: 1, holdsChange: true };
+  await stage(shop, "nameless", { ...SAMPLES.stable, pods, pin });
+  await visit("nameless");
+  await says(".sides li", "3 pods: ready");
+  await says(fact("Pin"), "revision 1, which keeps a later change from the pods");
+});
+
 test("markup in an account stays text", async () => {
   const markup = (place) => `<img src=x onerror=alert(1) alt=${place}>`;
   const { halted } = SAMPLES;
@@ -174,13 +204,15 @@ test("markup in an account stays text", async () => {
     ...halted.change,
     by: markup("by"),
     fields: [markup("field")],
-    sources: [{ name: markup("source"), keys: [markup("key")] }],
+    sources: [{ name: markup("source"), layer: markup("layer"), keys: [markup("key")] }],
     cause: markup("history"),
   };
   const account = {
     ...halted,
     ...Object.fromEntries(["summary", "serving", "cause"].map((key) => [key, markup(key)])),
     next: `run \`${markup("command")}\``,
+    progress: markup("progress"),
+    configs: [{ name: markup("config"), message: markup("message") }],
     notes: [markup("note")],
     pods: [{ ...halted.pods[0], state: markup("state"), names: [markup("pod")] }],
     change,
@@ -194,7 +226,8 @@ test("markup in an account stays text", async () => {
   await shows(page, /<img/, ".log");
   const whole = await page.locator("main").innerText();
   const places = "by field source key history summary serving cause command note state pod gate";
-  for (const place of `${places} log live`.split(" ")) assert(whole.includes(markup(place)), place);
+  for (const place of `${places} log live layer progress config message`.split(" "))
+    assert(whole.includes(markup(place)), place);
   assert.equal(await amount("main img"), 0);
   await go(page, "configs");
   await page.getByRole("searchbox").fill("hostile");
@@ -226,7 +259,7 @@ test("the list puts what needs a person first", async () => {
   await simple(mixed, "e", null, { layers: [{ name: "a", configMapRef: { name: "missing" } }] });
   await simple(mixed, "g", { size: 1 });
   await page.goto(`${(await stagedDashboard(mixed)).url}`);
-  await shows(page, /^f h d e c b a g$/, "tbody a");
+  await shows(page, /^f h d c e b a g$/, "tbody a");
   await shows(page, /^Need attention 5 In progress 1 Ready 2 Workloads 6$/, ".stats");
   await audit(page);
   await page.getByRole("searchbox").fill("halted");

@@ -1,35 +1,36 @@
 // Buttons and their confirmation. The plugin decides which are offered, and words their effect.
 
-import { call } from "../api.js";
+import { call, useFetched } from "../api.js";
 import { Badge, Icon, Problems, html, sentence } from "../ui.js";
 import { useLayoutEffect, useRef, useState } from "../vendor/hooks.js";
+import { File } from "./history.js";
 
+/** Few are primary, since the account's next step is seldom a command of the plugin. */
 const ACTIONS = {
   resume: { label: "Resume", look: "primary" },
-  promote: { label: "Promote" },
-  forcePromote: { label: "Force promote", look: "danger" },
-  retry: { label: "Retry", look: "primary" },
-  unpin: { label: "Unpin", look: "primary" },
-  pause: { label: "Pause" },
-  abort: { label: "Abort", look: "danger" },
-  rollback: { label: "Roll back", look: "danger" },
-};
-/** None is primary, since the account's next step is seldom a command of the plugin. */
-export const WORKLOAD_ACTIONS = {
   retry: { label: "Retry", question: "Retry the change of" },
   allow: { label: "Allow", question: "Allow the change of" },
   unpin: { label: "Unpin" },
-  forcePromote: { label: "Let through", question: "Let through the change of", look: "danger" },
+  promote: { label: "Promote" },
+  forcePromote: { label: "Force promote", look: "danger" },
+  pause: { label: "Pause" },
   undo: { label: "Undo", question: "Undo the change of", look: "danger" },
+  abort: { label: "Abort", look: "danger" },
+  rollback: { label: "Roll back", look: "danger" },
+};
+export const WORKLOAD_ACTIONS = {
+  ...ACTIONS,
+  forcePromote: { label: "Let through", question: "Let through the change of", look: "danger" },
   abort: { label: "Halt", question: "Halt the release of", look: "danger" },
 };
 /** Actions that give way to a milder one. */
-const MILDER = { forcePromote: "promote", rollback: "abort" };
+const MILDER = { forcePromote: "promote" };
 
 export function Buttons({ offers, rights, confirm, actions = ACTIONS }) {
   if (!rights.patch) return html`<${Badge}>Read-only<//>`;
   const has = (action) => offers.some(({ request }) => request.action === action);
-  const isShown = ({ request: { action, to } }) => action in actions && !to && !has(MILDER[action]);
+  // A rollback has its button beside its revision.
+  const isShown = ({ request: { action } }) => action !== "rollback" && !has(MILDER[action]);
   const place = ({ request }) => Object.keys(actions).indexOf(request.action);
   const shown = offers.filter(isShown).sort((one, other) => place(one) - place(other));
   const button = (offer) => {
@@ -68,12 +69,11 @@ function Dialog({ path, title, actions, offer: { request, effect }, onEnd }) {
   const [{ isSent, error }, setState] = useState({});
   useLayoutEffect(() => dialog.current.showModal(), []);
   const { label, question = label, look = "" } = actions[request.action];
+  const query = new URLSearchParams(request);
   async function send() {
     if (isSent) return;
     setState({ isSent: true });
-    const { data, error } = await call(`${path}/actions?${new URLSearchParams(request)}`, {
-      method: "POST",
-    });
+    const { data, error } = await call(`${path}/actions?${query}`, { method: "POST" });
     if (data) dialog.current?.close(data.effect);
     else setState({ error });
   }
@@ -90,8 +90,9 @@ function Dialog({ path, title, actions, offer: { request, effect }, onEnd }) {
       <div class="stack">
         <h2 id="question">${question} ${title}?</h2>
         <p id="effect">${sentence(effect)}.</p>
+        <${Preview} path="${path}/preview?${query}" />
         <${Problems} problems=${[error]} />
-        <div class="row">
+        <div class="row answers">
           <button autofocus disabled=${isSent} onClick=${() => dialog.current.close()}>
             Cancel
           </button>
@@ -99,5 +100,19 @@ function Dialog({ path, title, actions, offer: { request, effect }, onEnd }) {
         </div>
       </div>
     </dialog>
+  `;
+}
+
+/** What an action would change. A user may have the right to act, and none to read the files. */
+function Preview({ path }) {
+  const { data, error } = useFetched(path);
+  if (!data?.files.length) {
+    const missing = error ? `the difference is not shown: ${error}` : "loading the difference…";
+    return html`<p class="preview muted">${sentence(data ? "no file changes." : missing)}</p>`;
+  }
+  return html`
+    <div class="preview" role="group" aria-label="What changes in the files" tabindex="0">
+      <div class="stack">${data.files.map((file) => html`<${File} ...${file} />`)}</div>
+    </div>
   `;
 }

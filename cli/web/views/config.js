@@ -1,7 +1,8 @@
-// The page of one config: the account of its workload, or else its tabs.
+// The page of one config: that of its workload, or else its tabs.
 
 import { useLive } from "../api.js";
-import { Empty, Phase, Problems, html } from "../ui.js";
+import { Empty, Problems, html } from "../ui.js";
+import { State } from "./account.js";
 import { Buttons, useConfirmation } from "./actions.js";
 import { History } from "./history.js";
 import { Pods } from "./pods.js";
@@ -13,7 +14,8 @@ const TABS = { rollout: Rollout, pods: Pods, values: Values, history: History };
 
 export function Config(route) {
   const live = useLive(route.path);
-  return html`<${live.data?.status?.account ? Workload : Tabs} ...${route} ...${live} />`;
+  const { workload, account } = live.data?.status ?? {};
+  return html`<${workload && account ? Workload : Tabs} ...${route} ...${live} />`;
 }
 
 function Tabs({ path, namespace, name, tab, data, problems }) {
@@ -23,6 +25,14 @@ function Tabs({ path, namespace, name, tab, data, problems }) {
   const link = (to) => html`
     <a href="#/${path}/${to}" class="kind" aria-current=${to === current && "page"}>${to}</a>
   `;
+  const tabs =
+    status &&
+    html`
+      <div class="tabs">
+        <nav aria-label="Views">${Object.keys(TABS).map(link)}</nav>
+        <small>${revisionsOf(data)}</small>
+      </div>
+    `;
   const body = status
     ? html`<${TABS[current]} ...${data} path=${path} confirm=${confirm} />`
     : !problems.length && html`<${Empty}>${data ? "This config does not exist." : "Loading…"}<//>`;
@@ -34,13 +44,20 @@ function Tabs({ path, namespace, name, tab, data, problems }) {
           ${name}
         </h1>
         <span role="status">
-          ${status && html`<${Phase} status=${status} />`}
+          ${status && html`<${State} status=${status} />`}
         </span>
       </div>
       ${status && html`<${Buttons} ...${data} confirm=${confirm} />`}
     </header>
-    ${status && html`<nav class="tabs" aria-label="Views">${Object.keys(TABS).map(link)}</nav>`}
+    ${tabs}
     <${Problems} problems=${problems} />
     ${body}${dialog}
   `;
+}
+
+function revisionsOf({ status: { revision, candidate }, history }) {
+  const published = `${revision ? `Revision ${revision}` : "Nothing"} is published`;
+  if (candidate) return `${published}, and ${candidate.revision} is the candidate`;
+  const restored = history.find((entry) => entry.revision === revision)?.restored;
+  return restored ? `${published}, with the files of ${restored}` : published;
 }

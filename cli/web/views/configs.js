@@ -1,89 +1,67 @@
 // The list of configs and protected workloads.
 
-import { Bar, ListPage, Phase, Stat, html, number, sentence } from "../ui.js";
+import { Bar, ListPage, Stat, html, number, sentence } from "../ui.js";
 import {
   AWAITS_COMMAND,
   State,
+  conditionOf,
+  isKnown,
   lacksPods,
   readyPods,
   stateOf,
   subjectOf,
   toneOf,
-} from "./workload.js";
+} from "./account.js";
 
-const CONFIG = {
-  Config: ({ namespace, name }) => html`
-    <a href="#/configs/${namespace}/${name}">${name}</a>
-    <small>${namespace}</small>
-  `,
-  Phase: (status) => html`<${Phase} status=${status} />`,
-  Revision: ({ revision = "none", candidate }) => [
-    revision,
-    candidate && html`<b class="busy"> → ${candidate.revision}</b>`,
-  ],
-  Applied: ({ pods, candidate }) => {
-    if (!pods?.desired) return html`<span class="muted">no pods</span>`;
-    const busy = candidate?.strategy === "Canary" ? candidate.accepted : 0;
-    const parts = { good: pods.applied, busy, bad: pods.rejected, warn: pods.stale };
-    return html`
-      <span class="meter">
-        <${Bar} parts=${parts} total=${pods.desired} />
-        ${pods.summary}
-      </span>
-    `;
-  },
-  Message: ({ candidate, ready, message, unmet }) => {
-    const text = ready === "True" && unmet ? unmet.join("; ") : message;
-    return html`<p class="muted message clamp">${sentence(candidate?.message ?? text)}</p>`;
-  },
-};
+function podsOfConfig(status) {
+  const { pods, candidate } = status;
+  if (!pods?.desired) return html`<span class="muted">no pods</span>`;
+  const busy = candidate?.strategy === "Canary" ? candidate.accepted : 0;
+  // Pods may be crashing on the files that they have applied.
+  const tone = toneOf(status) === "good" ? "good" : "neutral";
+  const parts = { [tone]: pods.applied, busy, bad: pods.rejected, warn: pods.stale };
+  return html`
+    <span class="meter">
+      <${Bar} parts=${parts} total=${pods.desired} />
+      ${pods.summary} applied
+    </span>
+  `;
+}
 
-const isKnown = ({ account }) => account && account.state !== "Unknown";
+function podsOfWorkload(status) {
+  if (!isKnown(status)) return null;
+  const [ready, { desired }] = [readyPods(status.account), status.account];
+  if (!ready && !desired) return html`<span class="muted">no pods</span>`;
+  const tone = toneOf(status);
+  const parts = {
+    [tone === "good" ? "good" : "neutral"]: ready,
+    bad: tone === "bad" ? desired - ready : 0,
+  };
+  return html`
+    <span class="meter">
+      <${Bar} parts=${parts} total=${Math.max(ready, desired)} />
+      ${ready > desired ? ready : `${ready}/${desired}`} ready
+    </span>
+  `;
+}
 
-const WORKLOAD = {
+const columns = {
   Name: ({ namespace, name, workload }) => html`
-    <a href="#/configs/${namespace}/${name}">${workload.name}</a>
-    <small>${`${workload.kind} in ${namespace}`}</small>
+    <a href="#/configs/${namespace}/${name}">${workload?.name ?? name}</a>
+    <small>${`${workload?.kind ?? "Config"} in ${namespace}`}</small>
   `,
   State: (status) => html`<p class="brief"><${State} status=${status} /></p>`,
-  Pods: (status) => {
-    if (!isKnown(status)) return null;
-    const [ready, { desired }] = [readyPods(status.account), status.account];
-    if (!ready && !desired) return html`<span class="muted">no pods</span>`;
-    const tone = toneOf(status);
-    const parts = {
-      [tone === "good" ? "good" : "neutral"]: ready,
-      bad: tone === "bad" ? desired - ready : 0,
-    };
-    return html`
-      <span class="meter">
-        <${Bar} parts=${parts} total=${Math.max(ready, desired)} />
-        ${ready > desired ? ready : `${ready}/${desired}`} ready
-      </span>
-    `;
-  },
+  Pods: (status) => (status.workload ? podsOfWorkload : podsOfConfig)(status),
   Message: (status) => {
     const note = (text) => html`<p class="muted message clamp">${sentence(text)}</p>`;
-    if (!isKnown(status)) return note(status.message);
+    if (!isKnown(status)) return note(conditionOf(status));
     const { account, awaitsCommand } = status;
     return html`
       <p class="message clamp">${subjectOf(account.change)}</p>
-      ${note(awaitsCommand ? AWAITS_COMMAND : account.cause)}
+      ${note(awaitsCommand ? AWAITS_COMMAND : (account.cause ?? account.progress))}
     `;
   },
 };
-
-/** A list with workloads has only the columns that both kinds of rows can fill. */
-function columnsFor(items) {
-  if (!items.some((item) => item.account)) return CONFIG;
-  const either = (ofWorkload, ofConfig) => (item) => (item.account ? ofWorkload : ofConfig)(item);
-  return {
-    Name: either(WORKLOAD.Name, CONFIG.Config),
-    State: either(WORKLOAD.State, CONFIG.Phase),
-    Pods: either(WORKLOAD.Pods, CONFIG.Applied),
-    Message: either(WORKLOAD.Message, CONFIG.Message),
-  };
-}
 
 const OUTCOMES = {
   bad: "Failed",
@@ -92,14 +70,14 @@ const OUTCOMES = {
   good: "Ready",
   plain: "Ready",
 };
-const outcomeOf = (item) => (item.account ? OUTCOMES[toneOf(item)] : item.outcome);
+const outcomeOf = (item) => OUTCOMES[toneOf(item)];
 
 function summary(items) {
   const having = (outcome) => items.filter((item) => outcomeOf(item) === outcome).length;
   const pods = (field) => number(items.reduce((sum, { pods }) => sum + (pods?.[field] ?? 0), 0));
   const stat = (label, outcome, tone) =>
     html`<${Stat} label=${label} tone=${having(outcome) ? tone : ""}>${having(outcome)}<//>`;
-  const workloads = items.filter((item) => item.account);
+  const workloads = items.filter((item) => item.workload);
   const applied = html`
     <${Stat} label="Pods applied">
       ${pods("applied")}
@@ -118,18 +96,18 @@ function summary(items) {
 
 /** Failures that the service suffers from come first, and then those that were stopped in time. */
 function order(item) {
-  if (!item.account) return { Failed: 1, InProgress: 3, Ready: 4 }[item.outcome];
-  const tone = toneOf(item);
-  if (tone === "bad" && (item.account.state === "Failing" || lacksPods(item.account))) return 0;
+  const [{ account, workload }, tone] = [item, toneOf(item)];
+  const suffers = account && (account.state === "Failing" || (workload && lacksPods(account)));
+  if (tone === "bad" && suffers) return 0;
   return { bad: 1, warn: 2, busy: 3, good: 4, plain: 4 }[tone];
 }
 
-const keywords = (item) => (item.account ? `${item.workload.name} ${stateOf(item)}` : item.phase);
+const keywords = (item) => `${item.workload?.name ?? ""} ${stateOf(item)}`;
 
 export const Configs = () => html`
   <${ListPage}
     kind="configs"
     lead="Workloads and configs that need a person come first."
-    ...${{ columnsFor, summary, order, keywords }}
+    ...${{ columns, summary, order, keywords }}
   />
 `;

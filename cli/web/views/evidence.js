@@ -1,4 +1,4 @@
-// What a change of a protected workload has changed, and the log of a pod that failed with it.
+// What a change has changed, and the log of a pod or the output of a check that failed with it.
 
 import { useFetched } from "../api.js";
 import { Card, Problems, html } from "../ui.js";
@@ -21,7 +21,7 @@ function useEvidence(path, version, hasFailed) {
   return result;
 }
 
-export function Evidence({ path, version, hasFailed, title }) {
+export function Evidence({ path, version, hasFailed, title, logTitle }) {
   const { data, error } = useEvidence(path, version, hasFailed);
   const { fields = [], files = [], pod, containers = [], notes = [] } = data ?? {};
   const compared = fields.filter((field) => field.values);
@@ -34,7 +34,7 @@ export function Evidence({ path, version, hasFailed, title }) {
     parts.length > 0 && html`<${Card} title=${title}><div class="body stack">${parts}</div><//>`;
   return html`
     <${Problems} problems=${[error, ...notes]} />
-    ${card("The end of the log", logs)}
+    ${card(logTitle, logs)}
     ${card(title, difference)}
   `;
 }

@@ -1,4 +1,4 @@
-// A rollout: its steps, gates and pods.
+// The first tab of a config: its account, steps, gates and pods.
 
 import {
   Ago,
@@ -6,106 +6,42 @@ import {
   Bar,
   Card,
   Icon,
-  Notice,
-  Stat,
-  Table,
+  TableCard,
   count,
   duration,
   html,
   secondsSince,
   sentence,
-  shortHash,
   useClock,
 } from "../ui.js";
-import { Evidence } from "./evidence.js";
+import { Account, ChangeEvidence, Changes } from "./account.js";
 import { PodMap } from "./pods.js";
 
-export function Rollout({ path, status, rollout, pods, history }) {
-  const isTakenBack = status.workload && status.phase === "RolledBack";
-  const { candidate, pods: counts } = status;
-  const [last] = history;
-  const author = last?.changedBy?.split(" (")[0];
+export function Rollout({ path, status, rollout, pods, history, changes }) {
   const gates = rollout.gates.map((gate) => ({
     ...gate,
     check: status.gates?.find(({ name }) => name === gate.name),
   }));
-  const table = (title, columns, rows) =>
-    rows?.length > 0 &&
-    html`
-      <${Card} title=${title}><${Table} label=${title} columns=${columns} rows=${rows} /><//>
-    `;
-  const rejected = html`
-    <${Evidence}
-      path="${path}/rejected"
-      version=${status.rolledBack?.revision}
-      hasFailed
-      title="The rejected change"
-    />
-  `;
+  const table = (title, columns, rows) => html`<${TableCard} ...${{ title, columns, rows }} />`;
   return html`
-    <${Attention} ...${status} />
-    ${isTakenBack && status.rolledBack && rejected}
-    <dl class="stats">
-      <${Stat}
-        label="Published revision"
-        note=${html`<code>${shortHash(status.hash)}</code>`}
-      >
-        ${status.revision ?? "None"}
-      <//>
-      <${Stat}
-        label="Candidate"
-        tone=${candidate ? "busy" : "plain"}
-        note=${html`<code>${shortHash(candidate?.hash)}</code>`}
-      >
-        ${candidate?.revision ?? "None"}
-      <//>
-      <${Stat} label="Pods applied" note="the published revision">
-        ${counts?.applied ?? 0}
-        <span> / ${counts?.desired ?? 0}</span>
-      <//>
-      <${Stat} label="Last published" note=${author && `by ${author}`}>
-        ${last ? html`<${Ago} time=${last.time} />` : "Never"}
-      <//>
-    </dl>
-    ${!isTakenBack && html`<${Steps} rollout=${rollout} history=${history} status=${status} />`}
+    <${Account} status=${status} />
+    <${Steps} rollout=${rollout} history=${history} status=${status} />
+    <${ChangeEvidence} path=${path} status=${status} />
     <${PodMap} pods=${pods} />
-    <${Grounds} ...${status} />
     ${table("Gates", GATES, gates)}
     ${table("Outputs", OUTPUTS, status.outputs)}
     ${table("Restarts", RESTARTS, status.restarts)}
     ${table("Live sources", LIVE_SOURCES, Object.entries(status.liveSources ?? {}))}
-    ${table("Conditions", CONDITIONS, status.conditions)}
+    <${Changes} changes=${changes} status=${status} />
+    ${table("Conditions", CONDITIONS, conditionsOf(status))}
   `;
 }
 
-function Attention(status) {
-  const { outcome, phase, ready, message, unmet, rolledBack, pinned, suspended, paused } = status;
-  const failure =
-    phase === "RolledBack" && rolledBack && !status.workload
-      ? html`
-          <strong>
-            ${`Revision ${rolledBack.revision} was rolled back `}
-            <${Ago} time=${rolledBack.at} />
-          </strong>
-          <p>${sentence(rolledBack.reason)}</p>
-        `
-      : sentence(ready === "True" && unmet ? unmet.join("; ") : message);
-  const holds = [
-    pinned && `Pinned to revision ${pinned}: changes of the sources are not published.`,
-    suspended && "Suspended by `spec.suspend`: changes are not published.",
-    paused && "Rollouts are paused until somebody resumes them.",
-  ];
-  return [
-    outcome === "Failed" && html`<${Notice} tone="bad">${failure}<//>`,
-    holds.map((text) => text && html`<${Notice}>${sentence(text)}<//>`),
-  ];
-}
+/** An account says all that these conditions do. */
+const SUMMARIES = ["Ready", "Reconciling", "Stalled", "SourcesPublished"];
 
-/** What has judged the last change, as the message of a config that is ready says. */
-function Grounds({ ready, message }) {
-  if (ready !== "True" || !message?.includes("judged by")) return null;
-  return html`<p class="muted message">${sentence(message)}</p>`;
-}
+const conditionsOf = ({ account, conditions }) =>
+  conditions.filter(({ type }) => !account || !SUMMARIES.includes(type));
 
 function canaryStage({ pause, pods, among, bakeTime }) {
   if (pause) return { title: "Pause", note: "until a person resumes", pause };
@@ -179,13 +115,9 @@ function Steps({ rollout, history, status: { candidate, phase, rolledBack } }) {
       </li>
     `;
   };
-  const waiting =
-    candidate?.message ?? (current ? "the published revision bakes" : "no rollout is in progress");
+  const aside = !current && html`<p class="muted">No rollout is in progress</p>`;
   return html`
-    <${Card}
-      title="${rollout.strategy} rollout"
-      aside=${html`<p class="muted">${sentence(waiting)}</p>`}
-    >
+    <${Card} title="${rollout.strategy} rollout" aside=${aside}>
       <ol class="body steps">
         ${stages.map(step)}
       </ol>

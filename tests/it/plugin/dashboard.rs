@@ -41,3 +41,8 @@ async fn the_dashboard_serves_only_its_user() {
 async fn the_dashboard_shows_each_state_of_a_workload() {
     run("workloads.test.js").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_dashboard_shows_each_state_of_a_config() {
+    run("configs.test.js").await;
+}

@@ -18,6 +18,7 @@ const FILES: &[(&str, &str)] = files![
     "api.js",
     "app.js",
     "ui.js",
+    "views/account.js",
     "views/actions.js",
     "views/config.js",
     "views/configs.js",
