@@ -37,7 +37,7 @@ spec:
       jsonPath: .status.phase
       name: Phase
       type: string
-    - description: The state of the workload that it protects.
+    - description: Whether the pods have what was written.
       jsonPath: .status.account.state
       name: State
       type: string
@@ -1476,8 +1476,8 @@ spec:
             properties:
               account:
                 description: |-
-                  With spec.workload: what is happening to that workload, and what has become of its last
-                  changes.
+                  What is happening to the config, or to the workload that it protects, and what has become of
+                  the last changes.
                 properties:
                   actions:
                     description: The commands of the plugin that have an effect in this state.
@@ -1569,7 +1569,7 @@ spec:
                             format: int64
                             type: integer
                           template:
-                            description: A digest of the pod template.
+                            description: A digest of the pod template, or of a config's layers and sources.
                             maxLength: 32768
                             type: string
                         required:
@@ -1577,7 +1577,7 @@ spec:
                         type: object
                       outcome:
                         description: |-
-                          How far it has come, or how it has ended. First: protection began with it. Untried: it was
+                          How far it has come, or how it has ended. First: the record began with it. Untried: it was
                           rolled out without a trial. Promoted: a person let it through. Reverted: it went back from a
                           failed change. Replaced: another change came before its verdict.
                         enum:
@@ -1597,7 +1597,7 @@ spec:
                       sources:
                         description: The ConfigMaps and Secrets that it changed.
                         items:
-                          description: A ConfigMap or Secret that has changed.
+                          description: A ConfigMap, a Secret or a config's own spec that has changed.
                           properties:
                             keys:
                               description: The keys that were added, changed or removed, at most eight.
@@ -1607,6 +1607,10 @@ spec:
                               maxItems: 256
                               type: array
                               x-kubernetes-list-type: atomic
+                            layer:
+                              description: The layer that reads it.
+                              maxLength: 32768
+                              type: string
                             name:
                               description: Its kind and name, such as configmap/web.
                               maxLength: 32768
@@ -1623,7 +1627,9 @@ spec:
                         pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                         type: string
                       to:
-                        description: What the workload has with it. It is absent until the change is on its way to the pods.
+                        description: |-
+                          What the workload has with it. It is absent until the change is on its way to the pods. That
+                          of a config lacks only its revision until then.
                         properties:
                           hash:
                             description: The hash of the content.
@@ -1638,24 +1644,79 @@ spec:
                             format: int64
                             type: integer
                           template:
-                            description: A digest of the pod template.
+                            description: A digest of the pod template, or of a config's layers and sources.
                             maxLength: 32768
                             type: string
                         required:
                         - template
                         type: object
+                      witness:
+                        description: A pod with a sidecar that has failed with it.
+                        properties:
+                          pod:
+                            description: Its name.
+                            maxLength: 32768
+                            type: string
+                          refusedBy:
+                            description: What has refused a pod's new files.
+                            enum:
+                            - Check
+                            - ReloadHook
+                            type: string
+                        required:
+                        - pod
+                        type: object
                     required:
                     - outcome
                     - time
                     type: object
+                  configs:
+                    description: The configs that the sidecars of a protected workload read.
+                    items:
+                      description: A config that the sidecars of a protected workload read.
+                      properties:
+                        message:
+                          description: |-
+                            That state in words, with the change and the next step if it needs a person. It also says if
+                            the config has no health gate.
+                          maxLength: 32768
+                          type: string
+                        name:
+                          description: Its name.
+                          maxLength: 32768
+                          type: string
+                        state:
+                          description: The state of a config or a protected workload.
+                          enum:
+                          - Stable
+                          - Waiting
+                          - Trying
+                          - RollingOut
+                          - Halted
+                          - TakenBack
+                          - Held
+                          - Failing
+                          - SecretsDiffer
+                          - Unprotected
+                          - Unknown
+                          type: string
+                      required:
+                      - message
+                      - name
+                      type: object
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-type: atomic
                   desired:
-                    description: How many pods the workload wants.
+                    description: How many pods the workload wants, or how many read the config.
                     format: int32
                     type: integer
                   history:
-                    description: The last ten changes, newest first.
+                    description: |-
+                      The last ten changes of a workload, newest first. A config has its current changes and its
+                      last five failures here, and nothing if that would only repeat `change`.
                     items:
-                      description: One change of a workload's pod template, of its sources, or of both.
+                      description: One change of a config's sources, or of a workload's pod template and sources.
                       properties:
                         by:
                           description: The tool that made it, by metadata.managedFields.
@@ -1710,7 +1771,7 @@ spec:
                               format: int64
                               type: integer
                             template:
-                              description: A digest of the pod template.
+                              description: A digest of the pod template, or of a config's layers and sources.
                               maxLength: 32768
                               type: string
                           required:
@@ -1718,7 +1779,7 @@ spec:
                           type: object
                         outcome:
                           description: |-
-                            How far it has come, or how it has ended. First: protection began with it. Untried: it was
+                            How far it has come, or how it has ended. First: the record began with it. Untried: it was
                             rolled out without a trial. Promoted: a person let it through. Reverted: it went back from a
                             failed change. Replaced: another change came before its verdict.
                           enum:
@@ -1738,7 +1799,7 @@ spec:
                         sources:
                           description: The ConfigMaps and Secrets that it changed.
                           items:
-                            description: A ConfigMap or Secret that has changed.
+                            description: A ConfigMap, a Secret or a config's own spec that has changed.
                             properties:
                               keys:
                                 description: The keys that were added, changed or removed, at most eight.
@@ -1748,6 +1809,10 @@ spec:
                                 maxItems: 256
                                 type: array
                                 x-kubernetes-list-type: atomic
+                              layer:
+                                description: The layer that reads it.
+                                maxLength: 32768
+                                type: string
                               name:
                                 description: Its kind and name, such as configmap/web.
                                 maxLength: 32768
@@ -1764,7 +1829,9 @@ spec:
                           pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                           type: string
                         to:
-                          description: What the workload has with it. It is absent until the change is on its way to the pods.
+                          description: |-
+                            What the workload has with it. It is absent until the change is on its way to the pods. That
+                            of a config lacks only its revision until then.
                           properties:
                             hash:
                               description: The hash of the content.
@@ -1779,11 +1846,27 @@ spec:
                               format: int64
                               type: integer
                             template:
-                              description: A digest of the pod template.
+                              description: A digest of the pod template, or of a config's layers and sources.
                               maxLength: 32768
                               type: string
                           required:
                           - template
+                          type: object
+                        witness:
+                          description: A pod with a sidecar that has failed with it.
+                          properties:
+                            pod:
+                              description: Its name.
+                              maxLength: 32768
+                              type: string
+                            refusedBy:
+                              description: What has refused a pod's new files.
+                              enum:
+                              - Check
+                              - ReloadHook
+                              type: string
+                          required:
+                          - pod
                           type: object
                       required:
                       - outcome
@@ -1812,6 +1895,24 @@ spec:
                     description: A digest of the commands in the config's annotations that the operator has acted on.
                     maxLength: 32768
                     type: string
+                  pin:
+                    description: What spec.pin keeps from the pods.
+                    properties:
+                      holdsChange:
+                        description: Whether the pods lack a change that was written after the pin.
+                        type: boolean
+                      revision:
+                        description: The pinned revision.
+                        format: int64
+                        type: integer
+                      sources:
+                        description: A digest of what the sources had when the pin was set, if that is known.
+                        maxLength: 32768
+                        type: string
+                    required:
+                    - holdsChange
+                    - revision
+                    type: object
                   pods:
                     description: The pods, grouped by their version and their state. Those in trouble come first.
                     items:
@@ -1822,7 +1923,7 @@ spec:
                           format: int32
                           type: integer
                         names:
-                          description: The names of the first three.
+                          description: The names of the first three. A config names none while all its pods are alike and ready.
                           items:
                             maxLength: 32768
                             type: string
@@ -1852,6 +1953,10 @@ spec:
                     maxItems: 256
                     type: array
                     x-kubernetes-list-type: atomic
+                  progress:
+                    description: How far a config's change has come with its steps, its votes or its bake time.
+                    maxLength: 32768
+                    type: string
                   retryAt:
                     description: When a change that was taken back is tried again by itself.
                     format: date-time

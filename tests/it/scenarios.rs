@@ -143,7 +143,10 @@ async fn a_config_is_published_validated_and_pinned() {
     .unwrap();
     env.file("web/nginx.conf", "listen 0.0.0.0:8443;\n").await;
     let message = env.reason("web", "Pinned").await;
-    assert!(message.contains("pinned to revision 1"), "{message}");
+    assert!(
+        message.contains("pinned the config to revision 1"),
+        "{message}"
+    );
     let config = env.get("dcfg", "web");
     let revisions: Vec<i64> = config["status"]["history"]
         .as_array()

@@ -141,9 +141,17 @@ pub fn check_undo(config: &DistributedConfig) -> Result<()> {
     Subject::protected(config).map_or(Ok(()), |protected| protected.check_undo())
 }
 
-/// The effect of a command on a protected workload, or else `of_config`.
+/// The effect of a command in the words of the account, or else `of_config`.
 pub fn effect(config: &DistributedConfig, action: Action, of_config: String) -> String {
-    Subject::protected(config).map_or(of_config, |protected| protected.effect(action))
+    match (Subject::of(config), action) {
+        (Some(subject), _) if subject.workload.is_some() => subject.effect(action),
+        (Some(subject), Action::Allow) => format!("{} is allowed", subject.subject()),
+        (Some(subject), Action::Undo) => format!(
+            "{} is taken back, if there are good files to go back to",
+            subject.subject()
+        ),
+        _ => of_config,
+    }
 }
 
 /// Words an error for a protected workload anew, and keeps its exit code.

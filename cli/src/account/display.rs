@@ -4,12 +4,12 @@
 //! and that a pipe, which may be the log of a build, gets no value of a variable or a source.
 
 use jiff::Timestamp;
-use quorate_crds::{Account, DistributedConfig, WorkloadState};
+use quorate_crds::{Account, CandidateStatus, DistributedConfig, WorkloadState};
 
 use super::{Subject, evidence::Evidence, freshness, screen::Screen, sentence};
 use crate::{
     cluster::Cluster,
-    commands::status::StatusView,
+    commands::status::{StatusView, describe_rollout},
     exit::{Exit, Result},
     format::printable,
     observed::Awaited,
@@ -60,7 +60,7 @@ impl<'a> AccountDisplay<'a> {
         }
         let is_new = self.shown.as_ref().is_none_or(|before| {
             let is_other_state = before.awaited != screen.awaited
-                || votes(&before.status) != votes(&status)
+                || counts(before) != counts(&screen)
                 || is_other_state(&before.subject.account, &screen.subject.account);
             if self.printer.output.is_text() {
                 is_other_state
@@ -102,15 +102,11 @@ impl<'a> AccountDisplay<'a> {
     }
 }
 
-/// Each step and each vote of a config gets a line.
-fn votes(status: &StatusView) -> Option<(i64, Option<i32>, i32, i32)> {
-    let candidate = status.candidate.as_ref()?;
-    Some((
-        candidate.revision,
-        candidate.step,
-        candidate.accepted,
-        candidate.rejected,
-    ))
+/// Each step and vote of a config gets a line, and so does each pod that takes its files.
+fn counts(screen: &Screen) -> Option<impl PartialEq + use<>> {
+    let candidate = screen.status.candidate.as_ref();
+    let votes = candidate.map(|vote| (vote.revision, vote.step, vote.accepted, vote.rejected));
+    (screen.subject.workload.is_none()).then(|| (votes, screen.subject.account.serving.clone()))
 }
 
 /// Pods that come and go, and the time, are no change of state.
@@ -135,9 +131,21 @@ pub(super) fn line(screen: &Screen, status: &StatusView) -> String {
     let message = match (&status.subject, status.message.trim_end_matches('.')) {
         (_, "") => "the operator has yet to read the config".to_owned(),
         (Some(_), message) => message.to_owned(),
-        (None, message) => [&[message.to_owned()], &status.unmet[..]]
-            .concat()
-            .join("; "),
+        (None, message) => {
+            let votes = status.candidate.iter().map(|candidate| {
+                let CandidateStatus {
+                    accepted, total, ..
+                } = candidate;
+                format!(
+                    "{}: {accepted} of {total} accepted",
+                    describe_rollout(candidate)
+                )
+            });
+            let parts = votes
+                .chain([message.to_owned()])
+                .chain(status.unmet.clone());
+            parts.collect::<Vec<_>>().join("; ")
+        }
     };
     format!("{word}: {message}. {}", sentence(&account.serving))
 }

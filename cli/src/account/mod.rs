@@ -76,7 +76,7 @@ impl Subject {
             summary: status.phase().to_owned(),
             serving: status.pods.as_ref().map_or_else(
                 || "nothing is known of its pods".to_owned(),
-                |pods| format!("pods with the published revision: {}", pods.summary),
+                |pods| format!("{} applied", pods.summary),
             ),
             cause: Some(status.message.clone()).filter(|message| !message.is_empty()),
             progress: status

@@ -149,10 +149,10 @@ impl Screen {
         ]
     }
 
-    /// A pause that no rollout shows.
+    /// A pause that no account shows.
     fn pause(&self) -> Option<String> {
         match self.status.paused {
-            PauseState::Active if self.status.candidate.is_none() => Some(format!(
+            PauseState::Active if self.status.subject.is_none() => Some(format!(
                 "rollouts are paused until {}",
                 self.subject.command("resume")
             )),

@@ -603,7 +603,7 @@ mod tests {
 
     #[test]
     fn values_are_shown_only_if_pods_read_them() {
-        let assert_hidden = |sources: Result<Sources>, reason: &str| {
+        let assert_published = |sources: Result<Sources>, reason: &str| {
             let explanation =
                 explain(&config(), Ok(Some(head())), sources, "/server/port", false).unwrap();
             assert!(
@@ -619,18 +619,18 @@ mod tests {
                     explanation.keys[0].layer.as_deref(),
                     &explanation.keys[0].value
                 ),
-                (Some("region"), &None)
+                (Some("region"), &Some(8443.into()))
             );
         };
-        assert_hidden(
+        assert_published(
             Ok(sources("9")),
             "the current layers differ from revision 7",
         );
-        assert_hidden(
+        assert_published(
             Err(CliError::new("get Secret shop/web-db: forbidden (403)")),
             "forbidden (403)",
         );
-        assert_hidden(Ok(Sources::default()), "the current layers do not resolve");
+        assert_published(Ok(Sources::default()), "the current layers do not resolve");
     }
 
     #[test]

@@ -469,8 +469,8 @@ async fn missing_permissions_are_reported() {
     let head_reader = env.kubeconfig_of("head-reader");
     let output = env.run_as(&head_reader, "explain web /server/port").await;
     assert_eq!(output.code, 0, "{output:?}");
-    assert_contains(&output.out, &["/server/port           region   base"]);
-    assert_contains(&output.err, &["values are not shown", "forbidden"]);
+    assert_contains(&output.out, &["/server/port   8443    region   base"]);
+    assert_contains(&output.err, &["the values in the pods' files", "forbidden"]);
 }
 
 #[tokio::test]
@@ -578,7 +578,7 @@ async fn a_pause_without_effect_fails() {
     env.kubectl("annotate distributedconfig web quorate.io/paused=true");
     assert_contains(
         &env.run("status web").await.out,
-        &["Paused:   without effect: with strategy Immediate"],
+        &["the pause has no effect"],
     );
     let json: Value = serde_json::from_str(&env.run("status web -o json").await.out).unwrap();
     assert_eq!(json["paused"], false);
@@ -672,7 +672,7 @@ async fn watch_waits_for_sources_and_pods() {
     assert_eq!(env.run("watch web").await.code, 0);
     env.kubectl("label configmap web-eu changed=yes");
     let (child, mut lines) = env.follow("watch web");
-    read_until(&mut lines, "0 to go").await;
+    read_until(&mut lines, "has yet to see the last change of ConfigMap").await;
     observe(1).await;
     read_until(&mut lines, "1 to go").await;
     env.set_phase("RolledBack", false).await;

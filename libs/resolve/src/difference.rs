@@ -163,7 +163,7 @@ mod tests {
     use super::*;
     use crate::{Keys, resolve};
 
-    const LOGIN: &str = "login: {token-1234: hunter2}";
+    const LOGIN: &str = "login: {token1234: hunter2}";
 
     fn shop(file: &Value, prod: &str, login: &str) -> (DistributedConfig, Sources, Bundle) {
         let config = json!({"metadata": {"name": "web", "namespace": "shop"}, "spec": {

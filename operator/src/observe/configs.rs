@@ -110,3 +110,22 @@ fn keep_newest_entry(entries: &mut Option<Vec<ManagedFieldsEntry>>) {
         }]
     });
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_account_is_free_unless_it_outweighs_its_config() {
+        let cost = |notes: usize| {
+            let status = json!({"account": {"notes": vec!["note"; notes]}});
+            let config =
+                json!({"metadata": {}, "spec": {"files": vec!["file"; 100]}, "status": status});
+            charge(&Raw::new(&config.to_string()).unwrap())
+        };
+        assert_eq!(cost(50), cost(1));
+        assert!(cost(5000) > 10 * cost(1));
+    }
+}

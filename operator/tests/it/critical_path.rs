@@ -58,7 +58,13 @@ async fn the_head_is_the_first_call_of_a_change() {
     });
     assert_eq!(
         calls(&shop, shop.set(2)).await,
-        ["put web.quorate", "post secrets", "post events", "put web"]
+        [
+            "put web.quorate",
+            "post secrets",
+            "get web.quorate-r1",
+            "post events",
+            "put web"
+        ]
     );
     assert_eq!(bodies.lock()[0]["metadata"]["managedFields"], json!([{}]));
     assert_eq!(bodies.lock()[3]["spec"], json!(null));

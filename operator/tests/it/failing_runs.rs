@@ -53,7 +53,8 @@ async fn a_failing_run_is_reported_within_ten_seconds() {
 
         shop.api.inject_faults(|_| None);
         pass(60).await;
-        shop.shows("Ready", "True Published: revision 2");
+        shop.shows("Ready", "True Published");
+        assert_eq!(shop.status("web")["revision"], 2);
         assert_eq!(shop.status("web")["observedGeneration"], 2);
     }
 }

@@ -170,11 +170,9 @@ async fn configs_beyond_the_budget_wait_for_room() {
 
         server.remove(&format!("{}/a", configs("t0")));
         for key in ["t0/b", "t0/user"] {
-            assert!(
-                reason(&server, key, "Published")
-                    .await
-                    .contains("revision 2")
-            );
+            reason(&server, key, "Published").await;
+            let path = key.replace("t0", &configs("t0"));
+            assert_eq!(server.get(&path).unwrap()["status"]["revision"], 2);
         }
     })
     .await;

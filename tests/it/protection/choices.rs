@@ -116,8 +116,10 @@ async fn undo_rejects_one_change_and_a_pin_says_what_it_keeps_away() {
 
     plugin(&env, "rollback statefulset/web --to=5");
     env.reason("statefulset-web", "Pinned").await;
+    plugin(&env, "status statefulset/web --exit-code");
     set_password(&env, "third");
     until_verdict(&env, ("statefulset", "web"), Some("Pinned")).await;
+    aftermath::plugin(&env, "watch statefulset/web", 3, "kubectl quorate unpin");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,7 +9,8 @@ use crate::{
 };
 
 /// Each state with the exit code of `status --exit-code`.
-const STATES: [(&str, u8); 17] = [
+const STATES: [(&str, u8); 18] = [
+    ("baking", 4),
     ("behind-a-pin", 3),
     ("canary-step", 4),
     ("changed-back", 0),

@@ -263,6 +263,15 @@ pub async fn preview(cluster: &Cluster, name: &str, request: &Confirmed) -> Resu
     let (from, to) = match request.action {
         Allow | Retry | Unpin => return written::difference(cluster, &config).await,
         Resume | Promote | ForcePromote if has_candidate => (current, Some(Side::Candidate)),
+        // No pod has the files of a vote.
+        Abort
+            if state
+                .rollout
+                .as_ref()
+                .is_some_and(|active| active.mode.step().is_none()) =>
+        {
+            (None, None)
+        }
         Abort if has_candidate => (Some(Side::Candidate), current),
         ForcePromote if is_workload => (good, current),
         Abort if !is_workload => (current, good),

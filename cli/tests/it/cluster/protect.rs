@@ -318,9 +318,9 @@ async fn commands_take_a_workload_for_its_config() {
     env.patch_status(json!({"liveSources": {"secret/tls": "it is renewed"}}))
         .await;
     for (command, code, part) in [
-        ("status", 0, "Workload: Deployment front"),
+        ("status", 0, "Deployment by-workload/front: Published"),
         ("status", 0, "secret/tls    it is renewed"),
-        ("watch", 0, "Published revision 3"),
+        ("watch", 0, "Ready: it is Published"),
         ("history", 0, "current"),
         ("diff", 0, "+port: 8443"),
         ("explain", 2, "by-workload/web has no value"),
@@ -434,11 +434,11 @@ async fn watch_waits_for_the_config_and_the_workload() {
     };
     observe("Published", true).await;
     env.kubectl("set image deployment/front app=next");
-    let (mut child, _lines) = env.follow("watch deploy/front");
+    let (mut child, mut lines) = env.follow("watch deploy/front");
     let mut notes = child.stderr.take().unwrap();
     line_with(&mut notes, "waiting for the operator to create").await;
     env.protect().await;
-    line_with(&mut notes, "to read Deployment awaited/front").await;
+    super::read_until(&mut lines, "the last change of Deployment awaited/front").await;
     observe("RolledBack", false).await;
     assert_eq!(code(child).await, 3);
     observe("Published", true).await;

@@ -27,17 +27,19 @@ pub fn name_list<'a>(names: impl Iterator<Item = &'a str>) -> String {
     }
 }
 
-/// Lists the reasons of at most three pods, and the number of others.
+/// Lists the reasons of at most three pods, and the number of others. Pods with the same reason
+/// share it.
 #[must_use]
 pub fn rejection_reasons<'a>(rejections: impl Iterator<Item = &'a ReplicaReport>) -> String {
     let rejections: Vec<&ReplicaReport> = rejections.collect();
-    let reasons = rejections.iter().take(3).map(|replica| {
-        format!(
-            "{}: {}",
-            replica.pod,
-            replica.message.as_deref().unwrap_or("no reason given")
-        )
-    });
+    let first = rejections.get(..3).unwrap_or(&rejections);
+    let reasons = first
+        .chunk_by(|one, next| one.message == next.message)
+        .map(|alike| {
+            let reason = alike.iter().find_map(|report| report.message.as_deref());
+            let pods = name_list(alike.iter().map(|report| report.pod.as_str()));
+            format!("{pods}: {}", reason.unwrap_or("no reason given"))
+        });
     let reasons = reasons.collect::<Vec<_>>().join("; ");
     if rejections.len() > 3 {
         format!("{reasons}; and {} more", rejections.len() - 3)

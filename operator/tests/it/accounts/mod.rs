@@ -96,6 +96,25 @@ async fn a_rejected_change_stays_readable_and_keeps_its_outcome() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_undone_change_does_not_keep_the_cause_of_an_earlier_hold() {
+    let story = Story::new(positive()).await;
+    story.size(0).await;
+    story.set(json!({"validation": null})).await;
+    story.follow().await;
+    story.pin(1).await;
+    assert_eq!(outcomes(&story), ["held, taken back"]);
+    assert!(
+        story
+            .account()
+            .change
+            .unwrap()
+            .cause
+            .unwrap()
+            .contains("pinned")
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_waiting_change_erases_no_failure() {
     let mut spec = canary();
     spec["rollout"]["onChange"] = json!("Finish");
@@ -148,10 +167,12 @@ async fn an_upgrade_compares_nothing_for_a_config_at_rest() {
     let mut story = Story::new(json!({})).await;
     story.size(30).await;
     story.follow().await;
-    let reads = story.shop.api.calls("get web.quorate-r1");
-    assert!(reads > 0, "a change is compared");
+    let reads = |story: &Story| story.shop.api.calls("get web.quorate-r");
+    let before = reads(&story);
+    story.restart().await;
+    let of_any_start = reads(&story) - before;
     upgrade(&mut story).await;
-    assert_eq!(story.shop.api.calls("get web.quorate-r1"), reads);
+    assert_eq!(reads(&story), before + 2 * of_any_start);
     assert_eq!(
         (story.account().state, story.account().change),
         (State::Stable, None)

@@ -103,7 +103,7 @@ async fn a_change_is_voted_down() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_canary_is_paused_and_crashes() {
+async fn a_canary_is_paused() {
     let mut spec = canary();
     spec["rollout"]["steps"][0]["selector"] = json!({"matchLabels": {"canary": "yes"}});
     let story = Story::new(spec).await;
@@ -114,12 +114,20 @@ async fn a_canary_is_paused_and_crashes() {
             pod["metadata"]["labels"]["canary"] = json!("yes");
         });
     story.size(0).await;
-    let canary = story.try_it().await;
+    story.try_it().await;
     is_in_file(&story, "canary-step", Trying, &[Promote, Undo]);
     story.shop.command(names::PAUSED, "true").await;
     is_in_file(&story, "paused", Waiting, &[Promote, Undo]);
-    story.shop.command(names::PAUSED, "false").await;
-    story.crash(&[canary]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_crashes_within_the_bake_time() {
+    let gates = json!([{"name": "ready", "podsReady": {}}]);
+    let story = Story::new(json!({"rollout": {"bakeTime": "3h", "gates": gates}})).await;
+    story.size(0).await;
+    story.follow().await;
+    is_in_file(&story, "baking", Trying, &[Promote, Undo]);
+    story.crash(&ALL[..1]).await;
     story.follow().await;
     is_in_file(&story, "taken-back", TakenBack, &[Retry]);
 }

@@ -120,7 +120,7 @@ impl Story {
     }
 
     /// The canary pod takes the candidate.
-    pub async fn try_it(&self) -> &'static str {
+    pub async fn try_it(&self) {
         let active = self.shop.head().rollout_state.rollout.unwrap();
         let canary = ALL
             .into_iter()
@@ -128,7 +128,6 @@ impl Story {
             .unwrap();
         self.report(canary, active.proposal.revision, "Applied");
         pass(6).await;
-        canary
     }
 
     pub async fn crash(&self, pods: &[&str]) {

@@ -125,7 +125,9 @@ impl Advice {
             Self::CorrectAndUnpin => format!(
                 "correct {sources}, and then run {unpin}; until then, no change reaches the pods"
             ),
-            Self::Unpin => format!("run {unpin} when the pods are to get what the sources have"),
+            Self::Unpin => format!(
+                "check that the sources no longer have what the pin was for, and run {unpin}"
+            ),
             Self::Unsuspend => format!("remove `spec.suspend` from dcfg/{name}"),
             Self::Resume => format!("run {} when it is to go on", command(config, "resume")),
             Self::Allow => format!(

@@ -183,8 +183,9 @@ impl<'a> Changes<'a> {
                 }
                 _ => change.outcome,
             };
-            // The first cause stands, whatever a later pin adds.
-            let is_explained = change.cause.is_some() && (outcome == change.outcome || is_undone);
+            // The cause of a failure stands when a pin follows it.
+            let is_explained = change.cause.is_some()
+                && (outcome == change.outcome || change.outcome == Outcome::Failed);
             let cause = own.and_then(|own| own.cause.as_ref());
             conclude(
                 change,

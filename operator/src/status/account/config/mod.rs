@@ -266,6 +266,9 @@ impl Facts<'_> {
             reading.advice,
             Some(Advice::Unpin | Advice::CorrectAndUnpin)
         );
+        let is_paused_at_rest = self.inputs.control.paused
+            && rollout_of(spec).strategy != Strategy::Immediate
+            && self.snapshot.active_rollout().is_none();
         let all = [
             lacking,
             (spec.pin.is_some() && !is_about_pin).then(|| {
@@ -274,6 +277,12 @@ impl Facts<'_> {
             }),
             (spec.suspend && reading.advice != Some(Advice::Unsuspend))
                 .then(|| "`spec.suspend` keeps later changes from the pods".to_owned()),
+            is_paused_at_rest.then(|| {
+                format!(
+                    "rollouts are paused until {}",
+                    advice::command(self.config, "resume")
+                )
+            }),
             is_ungated.then(|| {
                 "the config has no health gate; with spec.selector, rollout.bakeTime and a \
                  podsReady gate, such a change is taken back by itself"
@@ -330,7 +339,7 @@ fn words(
         }
         (State::Failing, _) => about("failing", "does not work in all pods"),
         (State::Trying, About::Tried) => about("trying a change", "is being tried"),
-        (_, About::Tried) => about("rollout paused", "is paused"),
+        (_, About::Tried) => about("rollout paused", "waits for a person"),
         (_, About::Written) => about("change waiting", "is waiting"),
         _ => alone("reaching the pods", "the files have yet to reach all pods"),
     }

@@ -149,7 +149,7 @@ fn withheld(facts: &Facts<'_>, pin: Option<&PinEffect>) -> Option<Reading> {
         holds_change,
         ..
     } = pin?;
-    let cause = format!("the config is pinned to revision {revision}");
+    let cause = format!("a user has pinned the config to revision {revision}");
     Some(if *holds_change {
         let cause = format!("{cause}, and this change was written after that");
         Reading::new(State::Held, About::Written, &cause, Advice::Unpin)
