@@ -108,9 +108,7 @@ async fn of_config(
     ) {
         let is_meant = |failed: &FailedPod| change.to.as_ref().is_some_and(|to| had(failed, to));
         content.add_log(cluster, config, is_meant).await;
-        if content.containers.is_empty() {
-            pod_log::add(cluster, config, &mut content).await;
-        }
+        pod_log::add(cluster, config, &mut content).await;
     }
     content
 }

@@ -43,7 +43,8 @@ struct Failure<'a> {
     taken_back_at: Option<Timestamp>,
 }
 
-/// Adds the log for the change that the account is about, or a note on why it is missing.
+/// Adds the log for the change that the account is about, or a note on why it is missing. It
+/// replaces a stored one, which the operator may have read just after the container's restart.
 pub async fn add(cluster: &Cluster, config: &DistributedConfig, to: &mut RejectedChange) {
     let subject = Subject::of(config);
     let Some(failure) = subject.as_ref().and_then(Failure::of) else {
@@ -54,6 +55,7 @@ pub async fn add(cluster: &Cluster, config: &DistributedConfig, to: &mut Rejecte
     match Box::pin(read).await {
         Ok(containers) if containers.is_empty() => {}
         Ok(containers) => (to.pod, to.containers) = (Some(pod.clone()), containers),
+        Err(_) if !to.containers.is_empty() => {}
         Err(error) => to
             .notes
             .push(format!("the log of {pod} is not shown: {error}")),
@@ -120,17 +122,26 @@ impl<'a> Failure<'a> {
                 .and_then(|end| end.finished_at.as_ref());
             end.is_some_and(|end| end.0 < self.written_at)
         });
+        if let Some(waiting) = status
+            .state
+            .as_mut()
+            .and_then(|state| state.waiting.as_mut())
+            && waiting.reason.as_deref() == Some("CrashLoopBackOff")
+        {
+            waiting.message = None;
+        }
         status
     }
 
     /// A crash shows at the end of a log. A container that goes on has complained at the change.
+    /// Older lines may have a password that no revision keeps, which could not be found.
     fn params(&self, status: &ContainerStatus) -> LogParams {
         let has_crashed = crash(status).is_some();
         LogParams {
             container: Some(status.name.clone()),
             previous: has_restarted(status),
             tail_lines: has_crashed.then_some(MAX_LINES),
-            since_time: (!has_crashed).then_some(self.written_at),
+            since_time: Some(self.written_at),
             limit_bytes: Some(MAX_BYTES),
             timestamps: true,
             ..LogParams::default()
@@ -151,7 +162,8 @@ impl<'a> Failure<'a> {
         if status.name == COMPANION {
             return self.output(&lines.map(|(_, text)| text).collect::<Vec<_>>());
         }
-        let end = self.taken_back_at.filter(|_| crash(status).is_none());
+        let crashed_run = crash(status).and_then(|crash| crash.started_at.as_ref());
+        let end = (self.taken_back_at).filter(|end| crashed_run.is_none_or(|start| start.0 > *end));
         let in_time =
             lines.filter(|(time, _)| end.is_none_or(|end| time.duration_since(end) < ROUNDING));
         in_time.map(|(_, text)| text).collect()
@@ -218,17 +230,27 @@ async fn redacted(
 mod tests {
     use super::*;
 
-    fn excerpt(container: &str, lines: &[(i64, &str)]) -> String {
-        let at = |second| Timestamp::from_second(second).unwrap();
-        let failure = Failure {
-            witness: &Witness {
-                pod: "web-1".into(),
-                refused_by: None,
-            },
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(second).unwrap()
+    }
+
+    fn witness() -> Witness {
+        Witness {
+            pod: "web-1".into(),
+            refused_by: None,
+        }
+    }
+
+    fn failure(witness: &Witness) -> Failure<'_> {
+        Failure {
+            witness,
             run: "web, revision 2".into(),
             written_at: at(0),
             taken_back_at: Some(at(10)),
-        };
+        }
+    }
+
+    fn excerpt(container: &str, lines: &[(i64, &str)]) -> String {
         let status = ContainerStatus {
             name: container.into(),
             ..ContainerStatus::default()
@@ -237,7 +259,7 @@ mod tests {
             .iter()
             .map(|(second, text)| format!("{} {text}\n", at(*second)))
             .collect();
-        failure.excerpt(&status, &log.concat())
+        failure(&witness()).excerpt(&status, &log.concat())
     }
 
     #[test]
@@ -245,6 +267,16 @@ mod tests {
         assert_eq!(
             excerpt("app", &[(1, "no pool"), (10, "still none"), (11, "well")]),
             "no pool\nstill none\n"
+        );
+    }
+
+    #[test]
+    fn the_log_of_a_crash_begins_at_the_change() {
+        let crashed = serde_json::json!({"name": "app", "state": {"terminated": {"exitCode": 2}}});
+        let params = failure(&witness()).params(&serde_json::from_value(crashed).unwrap());
+        assert_eq!(
+            (params.since_time, params.tail_lines),
+            (Some(at(0)), Some(MAX_LINES))
         );
     }
 

@@ -32,11 +32,7 @@ pub async fn show(cluster: &Cluster, printer: Printer, config: DistributedConfig
     if !printer.output.is_text() {
         let mut detail = read_detail(cluster, &config, false).await;
         detail.status.outcome = outcome;
-        if let Some(rejected) = detail
-            .rejected_change
-            .as_mut()
-            .filter(|rejected| rejected.pod.is_none())
-        {
+        if let Some(rejected) = detail.rejected_change.as_mut() {
             Box::pin(pod_log::add(cluster, &config, rejected)).await;
         }
         printer.print(&detail, |style| {

@@ -6,6 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{AsyncReadExt, future::join_all};
+use jiff::Timestamp;
 use k8s_openapi::{
     ByteString,
     api::core::v1::{ContainerStatus, Pod, Secret},
@@ -84,7 +85,17 @@ pub(super) async fn keep(
     let Some(pod) = worst else {
         return;
     };
+    let account =
+        (operator.store.account(&Key::of(&**config))).filter(|_| config.spec.workload.is_none());
+    let mut changes = account.iter().flat_map(|account| account.changes());
+    let change = changes.find(|change| {
+        change
+            .to
+            .as_ref()
+            .is_some_and(|to| to.hash.as_ref() == Some(hash))
+    });
     let keeper = Keeper {
+        written_at: change.map(|change| change.time.0),
         client: operator.client.clone(),
         config: Arc::clone(config),
         sources: sources.clone(),
@@ -106,6 +117,8 @@ struct Keeper {
     sources: Sources,
     /// The kept revisions, which have the earlier values of Secrets.
     revisions: Vec<i64>,
+    /// When a config's change was written. Older lines may have a password that no revision keeps.
+    written_at: Option<Timestamp>,
     /// The digest of a protected workload's pod template.
     template: Option<String>,
 }
@@ -171,10 +184,10 @@ impl Keeper {
     ) -> FailedContainer {
         let has_restarted = has_restarted(status);
         let read = async {
-            let log = read_log(pods, pod, &status.name, has_restarted).await?;
+            let log = read_log(pods, pod, &status.name, has_restarted, self.written_at).await?;
             if log.is_empty() && crash(status).is_some() {
                 // The container may have started again since its status was read.
-                return read_log(pods, pod, &status.name, !has_restarted).await;
+                return read_log(pods, pod, &status.name, !has_restarted, self.written_at).await;
             }
             Ok(log)
         };
@@ -213,10 +226,12 @@ async fn read_log(
     pod: &str,
     container: &str,
     previous: bool,
+    since_time: Option<Timestamp>,
 ) -> kube::Result<Vec<u8>> {
     let params = LogParams {
         container: Some(container.to_owned()),
         previous,
+        since_time,
         tail_lines: Some(MAX_LINES),
         limit_bytes: Some(MAX_READ_BYTES.into()),
         ..LogParams::default()
@@ -309,6 +324,7 @@ mod tests {
         let mut sources = Sources::default();
         sources.keys.insert(secret, Some(keys.into()));
         let keeper = Keeper {
+            written_at: None,
             client: Client::new(service, "shop"),
             template: None,
             config: Arc::new(serde_json::from_value(config).unwrap()),
