@@ -241,8 +241,12 @@ fn fingerprint(config: &DistributedConfig, patch: &Value) -> String {
                 .map(|candidate| candidate.revision),
         )
     });
+    // Unpinning delivers whatever the sources have, and the dialog has shown one version of them.
+    let unpins = patch.pointer("/spec/pin").is_some_and(Value::is_null);
+    let status = config.status.as_ref().filter(|_| unpins);
+    let sources = status.map(|status| (config.metadata.generation, &status.observed_sources));
     hex(&Sha256::digest(
-        json!([config.metadata.uid, revisions, patch]).to_string(),
+        json!([config.metadata.uid, revisions, sources, patch]).to_string(),
     ))
 }
 
