@@ -118,7 +118,7 @@ chapter("Undo takes back the last change, and pins", async () => {
 chapter("a change behind the pin is held until Unpin", async () => {
   await resize(30);
   await reaches("Change held", "warn", ["Unpin"]);
-  await shows(page, /pinned to revision 1/, fact("Cause"));
+  await shows(page, /pinned the config to revision 1/, fact("Cause"));
   await shows(page, /kubectl quorate unpin orders/, fact("Next"));
   await ask("Unpin");
   await confirm(difference(20, 30));

@@ -236,7 +236,11 @@ impl<'a> CrashTest<'a> {
                 println!("{}: {note}", self.env.namespace);
             }
             // Omits the pod's name, because it varies which pod rejects first.
-            let revision: Vec<&str> = note.split([' ', ':']).take(2).collect();
+            let words = note.split([' ', ':', '(', ')']);
+            let revision: Vec<&str> = words
+                .skip_while(|word| *word != "revision")
+                .take(2)
+                .collect();
             let step = note
                 .split("step ")
                 .nth(1)

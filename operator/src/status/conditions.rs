@@ -61,7 +61,7 @@ pub fn conditions(
         (ApplyOutcome::NoOp(NoOpReason::Pinned(_)), _) => ready(Reason::Pinned),
         (ApplyOutcome::NoOp(NoOpReason::Suspended), _) => ConditionSet {
             ready: Some(head.is_some()),
-            message: "the config has `spec.suspend`".into(),
+            message: "the config is suspended".into(),
             ..ready(Reason::Suspended)
         },
         (ApplyOutcome::Blocked(reason), _) => blocked(reason),

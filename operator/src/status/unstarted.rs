@@ -18,13 +18,22 @@ pub fn with_start_command(
         Reason::Suspended | Reason::PinnedRevisionGone
     );
     if is_held && snapshot.head().is_none() {
-        let Key { namespace, name } = Key::of(config);
-        conditions.message += &format!(
-            ", so pods cannot start: restore the history from a backup, or publish the content of \
-             the layers with `kubectl quorate start {name} -n {namespace}`"
-        );
+        conditions.message += ", so pods cannot start";
+        // The account of a sidecar's config has that advice as its next step.
+        if config.spec.workload.is_some() {
+            conditions.message += &format!(": {}", way_to_start(config));
+        }
     }
     conditions
+}
+
+/// The next step for such a config.
+pub(super) fn way_to_start(config: &DistributedConfig) -> String {
+    let Key { namespace, name } = Key::of(config);
+    format!(
+        "restore the history from a backup, or publish the content of the layers with \
+         `kubectl quorate start {name} -n {namespace}`"
+    )
 }
 
 /// Takes `Ready` from a config while these pods, each with its remedy, cannot read it.

@@ -91,7 +91,7 @@ async fn jsonpath_prints_what_kubectl_prints() {
         "a {.name} b{.nope}{.nope.x[3]}{$.name}{@.name}{ ['name'] }{.na\\me}",
         "{.revisions[0]}|{.revisions[0].marks}|{.revisions[0].marks.*}|{.revisions[*].revision}",
         "{.revisions[-1].revision}|{.revisions[-2:].revision}|{.revisions[:2].revision}|{.revisions[::2].revision}",
-        "{.revisions[2,0].revision}|{.revisions[*]['revision', 'hash']}|{..revision}|{.revisions[1:1]}",
+        "{.revisions[2,0].revision}|{.revisions[*]['revision', 'hash']}|{..changedBy}|{.revisions[1:1]}",
         r#"{range .revisions[*]}{.revision}{"\t"}{range .marks[*]}[{@}]{end}{'\n'}{end}{"}\""}"#,
         "{.revisions[?(@.revision>1)].revision}|{.revisions[?(@.revision <= 2)].revision}|{.revisions[?(@.revision!=2)].revision}",
         r#"{.revisions[0].marks[?(@=="current")]}|{.revisions[?(@.hash=='a)b')]}|{.revisions[?(@.nope)]}|{.revisions[?(@.hash)].revision}"#,

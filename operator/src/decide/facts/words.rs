@@ -33,8 +33,17 @@ pub fn name_list<'a>(names: impl Iterator<Item = &'a str>) -> String {
 pub fn rejection_reasons<'a>(rejections: impl Iterator<Item = &'a ReplicaReport>) -> String {
     let rejections: Vec<&ReplicaReport> = rejections.collect();
     let first = rejections.get(..3).unwrap_or(&rejections);
+    // A message may name the log of its own pod.
+    let nameless = |report: &ReplicaReport| {
+        Some(
+            report
+                .message
+                .as_ref()?
+                .replace(&format!(" {} ", report.pod), ""),
+        )
+    };
     let reasons = first
-        .chunk_by(|one, next| one.message == next.message)
+        .chunk_by(|one, next| one.message == next.message || nameless(one) == nameless(next))
         .map(|alike| {
             let reason = alike.iter().find_map(|report| report.message.as_deref());
             let pods = name_list(alike.iter().map(|report| report.pod.as_str()));

@@ -290,6 +290,12 @@ pub fn without_verdict(
     let reading = Reading::new(state, About::Pods);
     let pods = inputs.map(|inputs| pods::groups(inputs, |_| PodVersion::New));
     let pods = pods.unwrap_or_default();
+    // A run that fails at its end has left an account in between, which nobody has seen.
+    let shown = config
+        .status
+        .as_ref()
+        .and_then(|status| status.account.as_deref());
+    let shown = shown.filter(|shown| shown.state == state);
     let mut account = Account {
         serving: desired.map_or_else(
             || "nothing is known of its pods".to_owned(),
@@ -304,7 +310,7 @@ pub fn without_verdict(
             .filter(|_| config.spec.pin.is_some())
             .and_then(|known| known.pin.clone()),
         history: previous.map(Account::changes).unwrap_or_default().to_vec(),
-        ..Account::new(state, since(previous, (state, None), now))
+        ..Account::new(state, since(shown.or(previous), (state, None), now))
     };
     let (summary, mut outcome) = words(&account, None, &reading);
     if config.spec.workload.is_none() {

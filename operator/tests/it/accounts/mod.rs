@@ -127,6 +127,41 @@ async fn a_waiting_change_erases_no_failure() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_rotation_does_not_get_the_blame_for_the_edit_before_it() {
+    let baking =
+        json!({"rollout": {"bakeTime": "3h", "gates": [{"name": "ready", "podsReady": {}}]}});
+    for (spec, crashing, is_named) in [
+        (json!({}), &ALL[..], true),
+        (baking, &[], true),
+        (json!({}), &[], false),
+    ] {
+        let story = Story::new(spec).await;
+        story.size(0).await;
+        story.follow().await;
+        story.crash(crashing).await;
+        story.rotate("hunter3").await;
+        let subject = subject(&story);
+        assert!(subject.contains("secret/db"), "{subject}");
+        assert_eq!(subject.contains(SIZE), is_named, "{subject}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failure_does_not_end_before_a_new_pod_is_ready() {
+    let story = Story::new(json!({})).await;
+    story.size(0).await;
+    story.follow().await;
+    story.crash(&ALL).await;
+    story.replace_pods(false).await;
+    let account = story.account();
+    assert_eq!(account.state, State::Failing);
+    let cause = account.cause.unwrap();
+    assert!(cause.contains("no pod has become ready"), "{cause}");
+    story.replace_pods(true).await;
+    assert_eq!(story.account().state, State::Stable);
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_the_last_failures_are_kept() {
     let story = Story::new(positive()).await;
     for size in -9..4 {

@@ -139,6 +139,28 @@ impl Story {
         pass(40).await;
     }
 
+    /// One pod, which has just started, takes the place of all others.
+    pub async fn replace_pods(&self, is_ready: bool) {
+        let now = format!("{:.0}", ago(0));
+        let status = if is_ready { "True" } else { "False" };
+        let conditions = ["Ready", "ContainersReady"]
+            .map(|type_| json!({"type": type_, "status": status, "lastTransitionTime": now}));
+        let pod = json!({"apiVersion": "v1", "kind": "Pod", "spec": {"containers": [{"name": "app"}]},
+            "metadata": {"name": "new", "uid": "new", "namespace": "shop", "labels": {"app": "web"},
+                "creationTimestamp": now, "annotations": {"quorate.io/watches-files": "true"}},
+            "status": {"phase": "Running", "startTime": now, "conditions": conditions, "containerStatuses": [
+                {"name": "app", "ready": is_ready, "restartCount": 0, "state": {"running": {"startedAt": now}}}]}});
+        self.shop.api.put(PODS, pod);
+        self.report("new", self.shop.head().revision, "Applied");
+        pass(1).await;
+        let old = ALL.map(|pod| format!("{PODS}/{pod}"));
+        for path in old.iter().filter(|path| self.shop.api.get(path).is_some()) {
+            self.shop.api.remove(path);
+        }
+        // The operator lists the pods at intervals.
+        pass(40).await;
+    }
+
     fn set_container(&self, pod: &str, is_ready: bool, state: &Value) {
         let (status, since) = if is_ready {
             ("True", 3600)

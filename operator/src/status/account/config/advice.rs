@@ -12,7 +12,7 @@ use super::{
 use crate::{
     Key,
     decide::{facts::words::name_list, verdict::good},
-    status::health::DELIVERY,
+    status::{health::DELIVERY, unstarted::way_to_start},
 };
 
 /// The kind of the next step.
@@ -40,6 +40,8 @@ pub(super) enum Advice {
     Unpin,
     /// `spec.suspend` holds it.
     Unsuspend,
+    /// A pin or `spec.suspend` holds a config that has no files.
+    Start,
     /// Its rollout is paused.
     Resume,
     /// No pod can try it.
@@ -121,6 +123,7 @@ impl Advice {
                 "find out what has delayed the pods, since the change may not be the cause, and \
                  then run {retry}"
             ),
+            Self::Start => way_to_start(config),
             Self::FinishUndo => format!("undo it in {sources} too, or bring it back with {retry}"),
             Self::CorrectAndUnpin => format!(
                 "correct {sources}, and then run {unpin}; until then, no change reaches the pods"

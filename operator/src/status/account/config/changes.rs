@@ -72,7 +72,19 @@ impl<'a> Changes<'a> {
         let is_open = facts.is_baking() || head.rollout_state.blamed.is_some();
         let is_news = shown != Some(head.revision) || is_open && self.all.is_empty();
         let (before, _) = facts.snapshot.log.range(..head.revision).next_back()?;
-        (is_news && !is_listed && head.restored.is_none()).then_some(*before)
+        (is_news && !is_listed && head.restored.is_none())
+            .then(|| self.base_of_unproven_change().unwrap_or(*before))
+    }
+
+    /// A change on top of one that has failed or is baking includes that one. Otherwise a rotated
+    /// password would get the blame for the edit before it.
+    fn base_of_unproven_change(&self) -> Option<i64> {
+        let (facts, last) = (self.facts, self.all.first()?);
+        let is_unproven =
+            last.outcome == Outcome::Failed || last.outcome == Outcome::Trying && facts.is_baking();
+        let base = last.from.as_ref()?.revision?;
+        let is_return = Some(&facts.snapshot.log.get(&base)?.hash) == facts.written.hash();
+        (is_unproven && !is_return && facts.is_published()).then_some(base)
     }
 
     /// Adds what the sources have, if that is new.
@@ -83,6 +95,7 @@ impl<'a> Changes<'a> {
                 last.outcome,
                 Outcome::Waiting | Outcome::Held | Outcome::TakenBack
             ) || revision_of(last) > facts.snapshot.published()
+                || self.base_of_unproven_change().is_some()
         });
         let mut new = match (self.base_of_new_change(), self.all.first()) {
             (Some(base), _) => WorkloadChange {

@@ -19,8 +19,8 @@ use crate::{
 /// The limit for the name of a key, in bytes.
 const MAX_KEY_BYTES: usize = 120;
 
-/// `lacking` is the change before, if the pods do not have it, so that it may be a part of this
-/// one.
+/// `lacking` is the change before, if the compared revision does not have it, so that it may be a
+/// part of this one.
 pub(super) fn describe(
     facts: &Facts<'_>,
     mut changed: ChangedKeys,

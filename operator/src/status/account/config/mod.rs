@@ -108,7 +108,7 @@ impl Facts<'_> {
         let reading = Reading::of(self, &readers, troubles.as_ref(), pin.as_deref());
         let (change, history) = changes.settle(&reading, pin.as_deref());
         let (state, subject) = (reading.state, change.as_ref());
-        let (summary, outcome) = words(&reading, subject, self.head().is_some());
+        let (summary, outcome) = words(self, &reading, subject);
         let account = Account {
             summary: summary.to_owned(),
             serving: readers.serving(&reading),
@@ -308,8 +308,18 @@ pub fn taken_back(
     let mut all = account.into_iter().flat_map(Account::changes);
     let change = all.find(|change| changes::revision_of(change) == Some(rollback.revision));
     let next = Advice::after(head, rollback).next_step(config, change);
-    let outcome = format!("{} was taken back: {}", subject(change), rollback.reason);
+    let outcome = format!(
+        "{} {}: {}",
+        subject(change),
+        was_taken_back(rollback),
+        rollback.reason
+    );
     with_next_step(outcome, Some(&next))
+}
+
+/// The number tells the tries of one change apart.
+fn was_taken_back(rollback: &RolledBack) -> String {
+    format!("was taken back (revision {})", rollback.revision)
 }
 
 fn subject(change: Option<&WorkloadChange>) -> String {
@@ -318,15 +328,18 @@ fn subject(change: Option<&WorkloadChange>) -> String {
 
 /// The state in a few words, and as a clause.
 fn words(
+    facts: &Facts<'_>,
     reading: &Reading,
     change: Option<&WorkloadChange>,
-    has_files: bool,
 ) -> (&'static str, String) {
     let alone = |summary, clause: &str| (summary, clause.to_owned());
     let about = |summary, predicate: &str| (summary, format!("{} {predicate}", subject(change)));
     match (reading.state, reading.about) {
-        _ if !has_files => alone("without files", "there are no files yet"),
+        _ if facts.head().is_none() => alone("without files", "there are no files yet"),
         (State::Stable, _) => alone("up to date", "the files are up to date"),
+        (State::TakenBack, About::Rejected) if let Some(rollback) = facts.rollback() => {
+            about("change taken back", &was_taken_back(rollback))
+        }
         (State::TakenBack, _) => about("change taken back", "was taken back"),
         (State::Held, About::Published) => about("change held", "is not delivered"),
         (State::Held, _) => about("change held", "is held back from the pods"),

@@ -97,7 +97,7 @@ impl Reading {
                 match (withheld(facts, pin), pods.unwell()) {
                     (Some(withheld), _) if !pods.fail_with_change() => pods.add_to(withheld),
                     (_, Some(unwell)) => unwell,
-                    _ => pods.delivery(),
+                    _ => pods.still_down().unwrap_or_else(|| pods.delivery()),
                 }
             }
             // A correction that is held must not hide the change that has broken the pods.
@@ -127,6 +127,7 @@ fn undelivered(facts: &Facts<'_>) -> Reading {
         Reason::Invalid(_) if findings.denied.is_some() => Advice::Allow,
         Reason::Invalid(_) if conditions.stalled => Advice::Correct,
         Reason::Invalid(_) if !passes_by_itself => Advice::Create,
+        Reason::Suspended | Reason::PinnedRevisionGone if facts.head().is_none() => Advice::Start,
         Reason::Suspended => Advice::Unsuspend,
         Reason::PinnedRevisionGone => Advice::Unpin,
         Reason::RolloutInvalid => Advice::CorrectRollout,
@@ -218,12 +219,23 @@ impl Pods<'_> {
         Some(Reading::new(State::Failing, about, &how, advice))
     }
 
+    /// New pods get time to start, but a failure does not end before one of them is ready.
+    fn still_down(&self) -> Option<Reading> {
+        let has_failed = self.facts.previous?.state == State::Failing;
+        let cause = "no pod has become ready since the last failure";
+        (has_failed && self.has_no_ready_pod())
+            .then(|| Reading::new(State::Failing, About::Pods, cause, self.inspection()))
+    }
+
+    fn has_no_ready_pod(&self) -> bool {
+        self.readers.ready() == 0 && self.readers.len() > 0
+    }
+
     /// How far the published files have come, by sidecars, outputs and restarts.
     fn delivery(&self) -> Reading {
         let facts = self.facts;
         // Released plugins wait without end for RollingOut, and for Waiting while no pod is ready.
-        let has_no_ready_pod = self.readers.ready() == 0 && self.readers.len() > 0;
-        let on_its_way = if has_no_ready_pod {
+        let on_its_way = if self.has_no_ready_pod() {
             State::Trying
         } else {
             State::Waiting
