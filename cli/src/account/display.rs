@@ -5,6 +5,7 @@
 
 use jiff::Timestamp;
 use quorate_crds::{Account, CandidateStatus, DistributedConfig, WorkloadState};
+use tokio::time::Instant;
 
 use super::{Subject, evidence::Evidence, freshness, screen::Screen, sentence};
 use crate::{
@@ -23,6 +24,8 @@ pub struct AccountDisplay<'a> {
     printer: Printer,
     sources: Awaited,
     shown: Option<Screen>,
+    /// An outdated state, which is shown at this time unless the operator has answered.
+    overdue: Option<(Instant, Screen)>,
     /// The height of the display on the terminal.
     lines: usize,
 }
@@ -34,6 +37,7 @@ impl<'a> AccountDisplay<'a> {
             printer,
             sources: Awaited::default(),
             shown: None,
+            overdue: None,
             lines: 0,
         }
     }
@@ -45,41 +49,25 @@ impl<'a> AccountDisplay<'a> {
         exit: Option<Exit>,
     ) -> Result<Option<Exit>> {
         let mut screen = Screen::of(config);
-        let (status, state) = (screen.status.clone(), screen.subject.account.state);
+        let state = screen.subject.account.state;
         let is_verdict = exit.is_some() || state == WorkloadState::Stable || state.needs_person();
         if is_verdict {
             screen.awaited = freshness::awaited(self.cluster, config, &mut self.sources).await?;
         }
         let exit = exit.filter(|_| screen.awaited.is_none());
-        // What is on the screen stays true until the operator answers.
+        let due = self.overdue.take().map(|(due, _)| due);
+        // The operator mostly answers at once, so a short wait leaves the screen as it is.
         if screen.awaited.is_some() && (self.shown.is_some() || !self.printer.output.is_text()) {
+            let due = due.unwrap_or_else(|| Instant::now() + freshness::PATIENCE);
+            self.overdue = Some((due, screen));
+            self.refresh()?;
             return Ok(None);
         }
         if exit == Some(Exit::Failed) && self.is_live() {
             screen.evidence = Evidence::read(self.cluster, config).await;
         }
-        let is_new = self.shown.as_ref().is_none_or(|before| {
-            let is_other_state = before.awaited != screen.awaited
-                || counts(before) != counts(&screen)
-                || is_other_state(&before.subject.account, &screen.subject.account);
-            if self.printer.output.is_text() {
-                is_other_state
-            } else {
-                before.status != status
-            }
-        });
-        if is_new && !self.is_live() {
-            let line = |_| {
-                format!(
-                    "{:.0} {}\n",
-                    Timestamp::now(),
-                    printable(&line(&screen, &status))
-                )
-            };
-            self.printer.print_item(&status, line)?;
-        }
-        let remark = remark(&screen.subject, &status, exit, self.printer);
-        self.shown = Some(screen);
+        let remark = remark(&screen.subject, &screen.status, exit, self.printer);
+        self.replace(screen)?;
         self.refresh()?;
         if let Some(remark) = remark {
             note(&printable(&remark));
@@ -87,12 +75,45 @@ impl<'a> AccountDisplay<'a> {
         Ok(exit)
     }
 
+    /// Makes this the shown state, and writes it to a pipe if it is new.
+    fn replace(&mut self, screen: Screen) -> Result<()> {
+        if self.is_new(&screen) && !self.is_live() {
+            match &screen.awaited {
+                // A program would take the outdated status for the result.
+                Some(awaited) if !self.printer.output.is_text() => note(&printable(awaited)),
+                _ => self.printer.print_item(&screen.status, |_| {
+                    let line = printable(&line(&screen, &screen.status));
+                    format!("{:.0} {line}\n", Timestamp::now())
+                })?,
+            }
+        }
+        self.shown = Some(screen);
+        Ok(())
+    }
+
+    fn is_new(&self, screen: &Screen) -> bool {
+        let Some(before) = &self.shown else {
+            return true;
+        };
+        if before.awaited.is_some() || screen.awaited.is_some() {
+            before.awaited != screen.awaited
+        } else if self.printer.output.is_text() {
+            counts(before) != counts(screen)
+                || is_other_state(&before.subject.account, &screen.subject.account)
+        } else {
+            before.status != screen.status
+        }
+    }
+
     fn is_live(&self) -> bool {
         self.printer.output.is_text() && self.printer.style.live
     }
 
-    /// Redraws the display, since the time left has changed.
+    /// Shows what time alone changes: the time left, and that the operator's answer is overdue.
     pub fn refresh(&mut self) -> Result<()> {
+        if let Some((_, screen)) = self.overdue.take_if(|(due, _)| *due <= Instant::now()) {
+            self.replace(screen)?;
+        }
         if let Some(screen) = self.shown.as_ref().filter(|_| self.is_live()) {
             let text = screen.text(self.printer.style, Timestamp::now());
             write_stdout(&self.printer.style.redraw(&text, self.lines))?;

@@ -18,8 +18,8 @@ use crate::{
     protection::{self, Support},
 };
 
-/// How long `status` waits for the operator.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// How long the operator has to answer before its account is called outdated.
+pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 
 /// The time between two looks.
 const INTERVAL: Duration = Duration::from_millis(200);

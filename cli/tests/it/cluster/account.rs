@@ -49,3 +49,28 @@ async fn status_is_not_green_over_pods_that_the_operator_has_not_seen_fail() {
             .await;
     }
 }
+
+#[tokio::test]
+async fn watch_says_what_it_waits_for_after_its_first_line() {
+    let env = TestEnv::start("overdue").await;
+    env.set_candidate("Canary", 1).await;
+    env.patch_status(json!({"observedSources": {"ConfigMap overdue/web-eu": "1"}}))
+        .await;
+    let (text, mut lines) = env.follow("watch web");
+    let (mut json, mut items) = env.follow("watch web -o json");
+    read_until(&mut lines, "1 of 10 accepted").await;
+    read_until(&mut items, "InProgress").await;
+
+    env.set_phase("Published", true).await;
+    let reason = "has yet to see the last change of ConfigMap overdue/web-eu";
+    read_until(&mut lines, reason).await;
+    protect::line_with(json.stderr.as_mut().unwrap(), reason).await;
+
+    env.set_phase("RolledBack", false).await;
+    env.patch_status(json!({"observedSources": null})).await;
+    // The outdated success has reached neither output.
+    for output in [&mut lines, &mut items] {
+        assert_contains(&output.next_line().await.unwrap().unwrap(), &["Failed"]);
+    }
+    assert_eq!([code(text).await, code(json).await], [3, 3]);
+}

@@ -86,7 +86,7 @@ impl TestEnv {
 }
 
 /// Reads a stream until a line contains this text.
-async fn line_with(stream: impl tokio::io::AsyncRead + Unpin, part: &str) -> String {
+pub(super) async fn line_with(stream: impl tokio::io::AsyncRead + Unpin, part: &str) -> String {
     let mut lines = BufReader::new(stream).lines();
     let found = async {
         loop {
