@@ -74,6 +74,14 @@ pub struct FileDiff {
     pub binary: Option<String>,
 }
 
+impl FileDiff {
+    /// Whether a value from a Secret may differ. Without a masked form, any change counts.
+    pub(super) fn may_change_a_secret(&self) -> bool {
+        let is_unexplained = self.change == FileChange::Changed && self.diff.is_none();
+        self.hidden_change || self.secret && is_unexplained
+    }
+}
+
 /// The kind of change of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]

@@ -9,13 +9,15 @@ use serde_json::json;
 
 use crate::{
     account::{self, Subject},
+    cluster::Cluster,
     commands::{
+        diff::{self, FileDiff},
         rollout_control::{abort, report},
         watch::{ConfigTarget, Goal},
     },
     exit::{CliError, Exit, Result},
     intent::Intent,
-    options::{FollowArgs, RollbackArgs, UndoArgs},
+    options::{FollowArgs, RollbackArgs, Side, UndoArgs},
     patch::{PatchPlan, set_annotation},
     pending,
     printer::{ActionResult, note},
@@ -28,11 +30,36 @@ use crate::{
 pub async fn rollback(target: ConfigTarget<'_>, options: &RollbackArgs) -> Result {
     let ConfigTarget { cluster, name, .. } = target;
     let seen = cluster.config(name).await?;
-    let (config, change) = pin_intent(&seen, options.to)?.apply(cluster, name).await?;
+    let revision = target_revision(&seen, options.to)?;
+    let (config, change) = pin_intent(&seen, Some(revision))?
+        .apply(cluster, name)
+        .await?;
+    if change.changed && may_restore_a_secret(cluster, &seen, revision).await == Some(true) {
+        note(&format!(
+            "warning: revision {revision} may bring back earlier values of a Secret; if those were \
+             revoked, correct the {} and run `kubectl quorate unpin {name} -n {}`",
+            inputs(config.spec.workload.is_some()),
+            cluster.namespace
+        ));
+    }
     if config.spec.suspend {
         note("spec.suspend is true: nothing is published until it is removed");
     }
     report(target, change, Goal::Finished, options.follow).await
+}
+
+/// Compares a revision with the one that was published. Returns `None` if they cannot be read,
+/// since going back needs no right to read Secrets.
+async fn may_restore_a_secret(
+    cluster: &Cluster,
+    seen: &DistributedConfig,
+    revision: i64,
+) -> Option<bool> {
+    let [from, to] = [seen.status.as_ref()?.revision?, revision].map(Side::Revision);
+    let difference = Box::pin(diff::between(cluster, seen, from, to))
+        .await
+        .ok()?;
+    Some(difference.files.iter().any(FileDiff::may_change_a_secret))
 }
 
 pub(super) fn pin_intent(seen: &DistributedConfig, to: Option<i64>) -> Result<Intent> {

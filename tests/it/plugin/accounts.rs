@@ -43,7 +43,7 @@ async fn undo_is_exact_and_its_pin_fails_a_later_deploy() {
     start(&env, "files: [{path: app, format: Yaml}]");
     rotate(&env, "hunter2");
     settle(&env).ok();
-    plugin(&env, "undo web --wait").ok();
+    plugin(&env, "undo web --wait").says(0, "earlier values of a Secret");
     settle(&env).says(0, "was taken back");
     plugin(&env, "unpin web --wait").ok();
     // The pods lack an invalid change, so there is nothing to take back.
@@ -53,7 +53,9 @@ async fn undo_is_exact_and_its_pin_fails_a_later_deploy() {
     plugin(&env, "undo web").says(0, "has reached no pod");
     set(&env, "mistake");
     settle(&env).ok();
-    plugin(&env, "undo web --wait").ok();
+    let undone = plugin(&env, "undo web --wait");
+    assert!(!undone.err.contains("of a Secret"), "{undone:?}");
+    undone.ok();
     assert_eq!(published(&env), "mode: first\npassword: hunter2\n");
     plugin(&env, "diff web --to rejected").says(0, "+mode: mistake");
     plugin(&env, "status web --exit-code").ok();
