@@ -69,6 +69,18 @@ impl Part {
         Self { keep, ..self }
     }
 
+    /// The columns of a line without `-o wide`. A command stays whole, so that it can be pasted.
+    fn room(&self) -> usize {
+        match self.keep {
+            Keep::All => usize::MAX,
+            Keep::Start | Keep::End => COLUMNS - self.label.map_or(0, |_| INDENT),
+        }
+    }
+
+    fn is_too_wide(&self) -> bool {
+        (self.lines.iter()).any(|(line, _)| line.chars().count() > self.room())
+    }
+
     fn text(&self, style: Style) -> String {
         let mut text = String::new();
         for (index, (line, tone)) in self.lines.iter().enumerate() {
@@ -80,13 +92,10 @@ impl Part {
                 Some(_) => " ".repeat(INDENT),
                 None => String::new(),
             };
-            let room = COLUMNS - self.label.map_or(0, |_| INDENT);
-            // A command stays whole, so that it can be pasted.
-            let is_whole = style.wide || self.keep == Keep::All;
-            let line = if is_whole {
+            let line = if style.wide {
                 line.clone()
             } else {
-                cut(line, room)
+                cut(line, self.room())
             };
             let line = tone.map_or_else(|| line.clone(), |tone| style.paint(tone, &line));
             text += (label + &line).trim_end();
@@ -99,9 +108,10 @@ impl Part {
 /// Joins the parts. If they need more than a screen, the longest ones give way.
 pub fn fit(style: Style, mut parts: Vec<Part>) -> String {
     let height = |parts: &[Part]| parts.iter().map(|part| part.lines.len()).sum::<usize>();
-    if !style.wide && height(&parts) > LINES {
+    let is_too_large = height(&parts) > LINES || parts.iter().any(Part::is_too_wide);
+    if is_too_large && !style.wide {
         let hint = (
-            "Some lines are left out; -o wide shows them.".to_owned(),
+            "Some text is left out; -o wide shows it.".to_owned(),
             Some(Tone::Faint),
         );
         parts.push(Part::plain([hint]).keeping(Keep::All));
@@ -169,4 +179,25 @@ pub fn wrap(text: &str, columns: usize) -> Vec<String> {
         }
     }
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_that_is_cut_points_to_the_whole_text() {
+        for (length, wide, is_cut) in [
+            (COLUMNS, false, false),
+            (COLUMNS + 1, false, true),
+            (COLUMNS + 1, true, false),
+        ] {
+            let style = Style {
+                wide,
+                ..Style::default()
+            };
+            let text = fit(style, vec![Part::plain([("x".repeat(length), None)])]);
+            assert_eq!([text.contains('…'), text.contains("-o wide")], [is_cut; 2]);
+        }
+    }
 }

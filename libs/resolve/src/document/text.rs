@@ -223,7 +223,7 @@ impl Text<'_> {
         let copy = if reason.contains("KeyRef") {
             ""
         } else {
-            "; a file's configMapKeyRef or secretKeyRef copies a key without parsing it"
+            "; correct it, or copy it unparsed with a file's configMapKeyRef or secretKeyRef"
         };
         let problem = invalid(format!(
             "key {:?} of {} is not usable as {} at line {} column {}: {reason}{other}{copy}",
