@@ -181,7 +181,7 @@ impl<'a> Failure<'a> {
         let Some(first) = lines.iter().rposition(begins) else {
             return String::new();
         };
-        // Standard output may reach the log after the line that ends its command.
+        // With an older companion, output may reach the log after the line that ends its command.
         let end = lines[first].trim_end();
         let own = lines[first + 1..]
             .iter()

@@ -15,7 +15,9 @@ const INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs a command, and ends the processes that it leaves behind. Its output goes to the log.
 pub async fn run(mut command: Command, deadline: Instant, memory: u64) -> io::Result<Reply> {
-    let mut child = command.process_group(0).spawn()?;
+    // A container's log keeps the order of lines only within one stream, and the output must follow
+    // the heading that names its revision.
+    let mut child = command.stdout(io::stderr()).process_group(0).spawn()?;
     let group = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
     let group = group.ok_or(io::ErrorKind::NotFound)?;
     // At the limit itself, the kernel would kill the whole container, which makes the pod unready.

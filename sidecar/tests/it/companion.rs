@@ -30,7 +30,6 @@ pub fn companion(home: &Path, files: &Path, argument: &str) -> Child {
         ])
         .arg(files)
         .current_dir(home)
-        .stdout(log.try_clone().unwrap())
         .stderr(log)
         .kill_on_drop(true)
         .spawn()
@@ -83,10 +82,11 @@ async fn commands_see_new_files_at_their_real_path() {
             )
         );
         assert_eq!(pod.text(), "one");
+        // The output follows its heading in one stream.
+        let log = fs::read_to_string(home.path().join("log")).unwrap();
         assert!(
-            fs::read_to_string(home.path().join("log"))
-                .unwrap()
-                .contains("bad password")
+            log.contains("of web, revision 2\nbad password\n--- "),
+            "{log}"
         );
         assert_eq!(verdict(&pod, 3, "three").await, "");
     }
