@@ -33,6 +33,7 @@ pub mod printer;
 mod protection;
 pub mod resolver;
 pub mod revision_store;
+mod shared;
 pub mod sources;
 #[cfg(test)]
 mod testing;
@@ -113,7 +114,7 @@ pub async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) 
     };
     match &options.command {
         Command::Status(options) => status::run(cluster, printer, options).await,
-        Command::Watch(options) => watch::run(of_config(&options.name), options.limit).await,
+        Command::Watch(options) => watch::run(of_config(&options.name), options).await,
         Command::Explain(options) => explain::run(cluster, printer, options).await,
         Command::History(options) => history::run(cluster, printer, &options.name).await,
         Command::Diff(options) => match &options.name {

@@ -7,15 +7,15 @@ use kube::{Api, ResourceExt, api::ListParams};
 use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, names};
 use quorate_resolve::{
-    Keys, SourceKind, SourceRef, Sources,
+    Keys, SourceKind, SourceRef, Sources, config_reference,
     files_from::{Labelled, selections},
-    required,
+    merged_configs, required,
 };
 
 use crate::{
     cluster::{Cluster, call, list_readable},
     exit::CliError,
-    revision_store,
+    revision_store, shared,
 };
 
 /// Reads all objects that a config depends on.
@@ -39,10 +39,22 @@ pub async fn complete(
         let missing = required(config, &sources);
         if missing.is_empty() {
             select(cluster, config, &mut sources).await?;
+            Box::pin(shared::read(cluster, config, &mut sources)).await?;
             return Ok(sources);
         }
         for reference in missing {
-            fetch(cluster, &reference, &mut sources).await?;
+            let is_read = reference.kind != SourceKind::DistributedConfig
+                || merged_configs(config, &sources).into_iter().any(|user| {
+                    (user.spec.config_refs())
+                        .any(|target| config_reference(user, target) == reference)
+                });
+            match fetch(cluster, &reference, &mut sources).await {
+                // A config behind a published file could only show a cycle.
+                Err(error) if !is_read && error.code() == Some(403) => {
+                    sources.configs.insert(reference, None);
+                }
+                result => result?,
+            }
         }
     }
 }

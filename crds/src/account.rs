@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::{Refuser, head::hex, names};
+use crate::{ConfigUsers, Refuser, UsedFile, head::hex, names};
 
 /// What is happening to a config or a protected workload.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -58,6 +58,13 @@ pub struct Account {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub configs: Vec<ReadConfig>,
+    /// The configs that use this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub users: Option<Box<ConfigUsers>>,
+    /// The files of other configs that this one reads.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub uses: Vec<UsedFile>,
     /// When a change that was taken back is tried again by itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_at: Option<Time>,
@@ -103,6 +110,8 @@ impl Account {
             progress: None,
             pin: None,
             configs: Vec::new(),
+            users: None,
+            uses: Vec::new(),
             retry_at: None,
             desired: 0,
             pods: Vec::new(),

@@ -44,6 +44,7 @@ pub type Object = Map<String, Value>;
     validation = Rule::new("!has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.steps) && !has(self.spec.rollout.onChange) && self.spec.rollout.strategy != 'Quorum'").message("the workload's own strategy replaces its pods, so spec.workload allows no steps, pauses, onChange or Quorum: use bakeTime and gates").field_path(".spec.rollout"),
     validation = Rule::new("has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.gates) || self.spec.rollout.strategy == 'Canary' || has(self.spec.rollout.bakeTime)").message("gates require strategy Canary, or a bakeTime in which they are checked").field_path(".spec.rollout"),
     validation = Rule::new("!has(self.spec.compression) || !has(self.spec.agreement)").message("spec.compression cannot be combined with spec.agreement: clusters exchange at most 1 MiB"),
+    validation = Rule::new("!(has(self.spec.layers) && self.spec.layers.exists(l, has(l.independent) && l.independent) || has(self.spec.filesFrom) && self.spec.filesFrom.exists(f, has(f.independent) && f.independent)) || !has(self.spec.agreement) && (!has(self.spec.layers) || self.spec.layers.all(l, !has(l.configRef) || has(l.configRef.file)))").message("a config with an independent source stores what its sources had, so it cannot have spec.agreement, and each configRef needs a file"),
     validation = Rule::new("has(self.spec.selector) || has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.strategy) || self.spec.rollout.strategy == 'Immediate'").message("Quorum and Canary need spec.selector, which selects the pods that vote").field_path(".spec.rollout.strategy")
 )]
 #[serde(rename_all = "camelCase")]
@@ -55,8 +56,8 @@ pub struct DistributedConfigSpec {
     #[schemars(length(min = 1, max = 64), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub layers: Vec<Layer>,
 
-    /// The files that pods read, rendered from the merged value. A config that only other configs
-    /// use needs none.
+    /// The files that pods read, rendered from the merged value. Other configs can read them
+    /// too, by configRef.file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 128), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["path"]))]
     pub files: Vec<File>,
@@ -150,6 +151,18 @@ impl DistributedConfigSpec {
         !self.files.is_empty() || !self.files_from.is_empty()
     }
 
+    /// Whether a layer or an item of `filesFrom` is independent.
+    #[must_use]
+    pub fn has_independent_source(&self) -> bool {
+        self.layers.iter().any(|layer| layer.independent)
+            || self.files_from.iter().any(|item| item.independent)
+    }
+
+    /// The references of its layers to other configs.
+    pub fn config_refs(&self) -> impl Iterator<Item = &ConfigRef> {
+        (self.layers.iter()).filter_map(|layer| layer.config_ref.as_ref())
+    }
+
     /// Whether a change that looks like an accident waits for a person.
     #[must_use]
     pub fn holds_accidents(&self) -> bool {
@@ -194,6 +207,7 @@ const fn ten() -> i32 {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("[has(self.inline), has(self.configMapRef), has(self.secretRef), has(self.configRef)].filter(x, x).size() == 1").message("a layer has exactly one of inline, configMapRef, secretRef, configRef"))]
 #[x_kube(validation = Rule::new("!has(self.at) || self.at == '' || self.at.startsWith('/')").message("at must be a JSON pointer such as /server/tls"))]
+#[x_kube(validation = Rule::new("!has(self.independent) || !self.independent || !has(self.inline)").message("an inline layer changes with the spec, and cannot be independent: move its values to a ConfigMap or a Secret"))]
 pub struct Layer {
     /// The layer's name in messages and provenance; unique in the config.
     #[schemars(
@@ -249,9 +263,15 @@ pub struct Layer {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<ObjectRef>,
 
-    /// Another DistributedConfig, whose merged and validated value becomes the layer.
+    /// Another DistributedConfig, one of whose published files becomes the layer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config_ref: Option<ConfigRef>,
+
+    /// Whether this source suits any content of the others, as a rotating password does. Its new
+    /// values then reach the pods while other changes are invalid, held, taken back or behind a
+    /// pin.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub independent: bool,
 }
 
 /// A ConfigMap or Secret of the same namespace.
@@ -287,12 +307,19 @@ pub struct ConfigRef {
     #[schemars(length(min = 1, max = 63), regex(pattern = crate::names::NAME_PATTERN))]
     pub namespace: Option<String>,
 
+    /// The path of a YAML or JSON file that the other config renders from its values. It is read as
+    /// published, so that config's rules, rollbacks and pin apply. Without a file, its layers are
+    /// merged anew, even while it holds them back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 1024))]
+    pub file: Option<String>,
+
     /// Whether the other config may be missing; the layer is then empty.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
 
-    /// Whether changes wait until the other config has published the same layers, and they have
-    /// passed its bake time. By default, they are taken at once, even if its pods reject them.
+    /// Whether a change must first pass its trial in the other config. With a file, this config's
+    /// own changes go on meanwhile. Without one, they wait too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wait_for_rollout: bool,
 }

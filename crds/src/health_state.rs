@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{RolledBack, RolloutState, StartUp, compat, pod_id};
+use crate::{DistributedConfigSpec, RolledBack, RolloutState, StartUp, compat, head::Head, pod_id};
 
 /// How long a canary pod keeps a candidate after the operator has confirmed it, in seconds.
 pub const CONFIRMATION_SECONDS: i64 = 120;
@@ -56,6 +56,84 @@ pub struct HealthState {
     /// How many do so now, which the next change is compared with.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_standbys: Option<usize>,
+    /// Since when the pods have had changes that the published one followed before any had passed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unproven_since: Option<Timestamp>,
+    /// The trial that the published revision has yet to pass.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub open_trial: Option<OpenTrial>,
+    /// What stays away from the pods of a config with an independent source, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rejected_parts: Vec<RejectedParts>,
+    /// The pin that such a config has carried out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pin: Option<Box<AppliedPin>>,
+}
+
+/// A trial for which other configs may wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpenTrial {
+    /// The revision on trial.
+    pub revision: i64,
+    /// The last revision that has passed, which those configs read meanwhile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub passed: Option<i64>,
+}
+
+/// The inputs that a rollback is blamed on. No content that has all of them goes to the pods.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RejectedParts {
+    /// Salted digests: one for each independent source, or one for all other inputs.
+    pub parts: BTreeSet<String>,
+    /// The rollback.
+    pub rollback: RolledBack,
+}
+
+/// A pin whose revision was restored. Later revisions differ from it only in independent sources.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct AppliedPin {
+    /// The pinned revision.
+    pub revision: i64,
+    /// The revision that has restored it.
+    pub restored_as: i64,
+    /// The hash of the content that it has replaced, until `undone` accounts for that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced: Option<String>,
+    /// The digests of the independent values that it has taken back.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub undone: BTreeSet<String>,
+}
+
+impl Head {
+    /// The last revision that has passed its trial. One without a trial passes on publication.
+    #[must_use]
+    pub fn last_passed(&self) -> Option<i64> {
+        let state = &self.rollout_state;
+        match state.health.open_trial {
+            Some(trial) if trial.revision == self.revision => trial.passed,
+            // An older operator has begun this bake time.
+            _ if state.baking_since.is_some() => self.last_good,
+            _ => Some(self.revision),
+        }
+    }
+
+    /// The pin of this spec, if independent sources may go on beside its content.
+    #[must_use]
+    pub fn applied_pin(&self, spec: &DistributedConfigSpec) -> Option<&AppliedPin> {
+        let (pin, applied) = (
+            spec.pin.as_ref()?,
+            self.rollout_state.health.pin.as_deref()?,
+        );
+        (applied.revision == pin.revision).then_some(applied)
+    }
+
+    /// Whether a pin has chosen this very content, so that nothing judges it.
+    #[must_use]
+    pub fn is_pinned(&self, spec: &DistributedConfigSpec) -> bool {
+        let applied = self.applied_pin(spec);
+        spec.pin.is_some() && applied.is_none_or(|pin| pin.restored_as == self.revision)
+    }
 }
 
 /// A change of one source that was rolled back.

@@ -14,6 +14,12 @@ pub const CANDIDATE_TYPE: &str = "quorate.io/candidate";
 /// immutable.
 pub const AGREED_TYPE: &str = "quorate.io/agreed";
 
+/// Type of the Secret with the inputs of some content, immutable. Only configs with an independent
+/// source have one, and pods cannot read it.
+pub const INPUTS_TYPE: &str = "quorate.io/inputs";
+/// Value of [`LABEL_KIND`] on that Secret.
+pub const KIND_INPUTS: &str = "inputs";
+
 /// Label on everything that is stored for a config: the config's name.
 pub const LABEL_CONFIG: &str = "quorate.io/config";
 /// Label on a message: the queue's name.
@@ -215,6 +221,20 @@ pub fn parse_revision_name(name: &str) -> Option<(&str, i64)> {
 pub fn agreed_content_name(config: &str, hash: &str) -> String {
     let digits = hash.rsplit(':').next().unwrap_or_default();
     format!("{config}.quorate-c{}", digits.get(..32).unwrap_or(digits))
+}
+
+/// The name of the Secret with the inputs of the content with this hash.
+#[must_use]
+pub fn inputs_name(config: &str, hash: &str) -> String {
+    let digits = hash.rsplit(':').next().unwrap_or_default();
+    format!("{config}.quorate-i{}", digits.get(..32).unwrap_or(digits))
+}
+
+/// The config whose inputs a Secret of this name would hold.
+#[must_use]
+pub fn parse_inputs_name(name: &str) -> Option<&str> {
+    let (config, digits) = name.rsplit_once(".quorate-i")?;
+    (digits.len() == 32 && digits.bytes().all(|digit| digit.is_ascii_hexdigit())).then_some(config)
 }
 
 /// The name of the Secret with an entry of a ClusterQuorum's log.

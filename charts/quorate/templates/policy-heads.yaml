@@ -44,7 +44,7 @@ spec:
   - name: isErasable
     expression: >-
       request.operation == 'DELETE' && request.?name.orValue('') != '' &&
-      oldObject.type in ['quorate.io/revision', 'quorate.io/candidate', 'quorate.io/version', 'quorate.io/failure']
+      oldObject.type in ['quorate.io/revision', 'quorate.io/candidate', 'quorate.io/version', 'quorate.io/failure', 'quorate.io/inputs']
   validations:
   # The past can be erased by name, with Quorate's own verb. Unchanged updates are allowed too: they
   # encrypt Secrets with a new key.

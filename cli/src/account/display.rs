@@ -99,6 +99,7 @@ impl<'a> AccountDisplay<'a> {
             before.awaited != screen.awaited
         } else if self.printer.output.is_text() {
             counts(before) != counts(screen)
+                || before.subject.account.users != screen.subject.account.users
                 || is_other_state(&before.subject.account, &screen.subject.account)
         } else {
             before.status != screen.status
@@ -168,7 +169,15 @@ pub(super) fn line(screen: &Screen, status: &StatusView) -> String {
             parts.collect::<Vec<_>>().join("; ")
         }
     };
-    format!("{word}: {message}. {}", sentence(&account.serving))
+    let users = account
+        .users
+        .as_ref()
+        .map(|users| format!(" Users: {}.", users.message));
+    format!(
+        "{word}: {message}. {}{}",
+        sentence(&account.serving),
+        users.unwrap_or_default()
+    )
 }
 
 /// The last line of a command that does not end well, for standard error.
@@ -179,8 +188,19 @@ fn remark(
     printer: Printer,
 ) -> Option<String> {
     let (title, account) = (subject.title(), &subject.account);
+    let rejecting = account.users.as_ref().filter(|users| users.rejected > 0);
+    let rejecting = rejecting.and_then(|users| users.names.first());
     match exit? {
         _ if printer.output.is_text() && printer.style.live => None,
+        Exit::Failed
+            if status.outcome == ConfigOutcome::Ready
+                && let Some(user) = rejecting =>
+        {
+            Some(format!(
+                "{title}: a user has rejected the published files; `kubectl quorate status {} -n {}` says why",
+                user.name, user.namespace
+            ))
+        }
         Exit::Failed if printer.output.is_text() && status.subject.is_some() => Some(format!(
             "{title}: {}; {} shows the details",
             account.summary,

@@ -140,6 +140,10 @@ impl Screen {
                     .chain(trial::grounds(style, account, now)),
             ),
             Part::prose("Gate", gates.map(|gate| trial::gate(gate, now))),
+            Part::prose(
+                "Users",
+                account.users.as_ref().map(|users| users.message.clone()),
+            ),
             Part::prose("Next", next).keeping(Keep::All),
             Part::prose("Config", configs),
             Part::prose("Note", notes),
@@ -274,7 +278,18 @@ fn next_step(account: &Account, reverted: Option<&WorkloadChange>) -> Option<Str
         }
         _ => Some("nothing; this goes on by itself"),
     };
-    account.next.clone().or(of_state.map(Into::into))
+    let rejecting = account.users.as_ref().filter(|users| users.rejected > 0);
+    let of_user = rejecting.and_then(|users| users.names.first()).map(|user| {
+        format!(
+            "see why with `kubectl quorate status {} -n {}`",
+            user.name, user.namespace
+        )
+    });
+    account
+        .next
+        .clone()
+        .or(of_user)
+        .or(of_state.map(Into::into))
 }
 
 /// The changed lines of each file. `-o wide` has the whole unified diff.

@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, Layer, head::Head, names};
 use quorate_resolve::{
-    Bundle, Merged, Provenance, SourceKind, SourceRef, Sources, difference::Origins, files_from,
-    masked::PLACEHOLDER, merge, public_values::PublicValues, redaction::MIN_SECRET_BYTES,
-    workload::copies,
+    Bundle, Merged, Provenance, SourceKind, SourceRef, Sources, config_reference,
+    difference::Origins, files_from, masked::PLACEHOLDER, merge, public_values::PublicValues,
+    redaction::MIN_SECRET_BYTES, workload::copies,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -421,11 +421,10 @@ fn source(config: &DistributedConfig, layer: &Layer) -> String {
     let from = match (&layer.config_map_ref, &layer.secret_ref, &layer.config_ref) {
         (Some(map), ..) => object(SourceKind::ConfigMap, map),
         (_, Some(secret), _) => object(SourceKind::Secret, secret),
-        (.., Some(target)) => reference(
-            SourceKind::DistributedConfig,
-            target.namespace.as_deref().unwrap_or(&own),
-            &target.name,
-        ),
+        (.., Some(target)) => {
+            let file = target.file.as_ref().map(|file| format!(" file {file}"));
+            config_reference(config, target).to_string() + &file.unwrap_or_default()
+        }
         _ => "inline".to_owned(),
     };
     layer

@@ -102,6 +102,7 @@ pub fn check(
 ) -> (LintReport, Vec<String>) {
     let manifests = Manifests::of(texts, namespace);
     let (sources, unread) = manifests.sources();
+    let sources = crate::shared::rendered(sources);
     let mut findings = manifests.findings.clone();
     findings.extend(unread);
     let mut linter = Linter {

@@ -119,7 +119,7 @@ pub(super) fn resolve_configs(
     problems: &[Diagnostic],
 ) -> Vec<ResolvedConfig> {
     let manifests = Manifests::of(texts, namespace);
-    let (sources, _) = manifests.sources();
+    let sources = crate::shared::rendered(manifests.sources().0);
     let resolve_one = |object: &Object| {
         let name = object.reference.to_string();
         let is_other = |problem: &Diagnostic| problem.object.as_ref().is_some_and(|it| *it != name);

@@ -13,9 +13,10 @@ use crate::{
     commands::{
         diff::{self, FileDiff},
         rollout_control::{abort, report},
-        watch::{ConfigTarget, Goal},
+        watch::{ConfigTarget, Goal, unreached_users},
     },
     exit::{CliError, Exit, Result},
+    format::printable,
     intent::Intent,
     options::{FollowArgs, RollbackArgs, Side, UndoArgs},
     patch::{PatchPlan, set_annotation},
@@ -28,8 +29,23 @@ use crate::{
 /// # Errors
 /// Fails when the revision is not in the history, or there is no earlier one to roll back to.
 pub async fn rollback(target: ConfigTarget<'_>, options: &RollbackArgs) -> Result {
+    let seen = target.cluster.config(target.name).await?;
+    warn_of_unreached_users(&seen);
+    pin(target, seen, options).await
+}
+
+fn warn_of_unreached_users(config: &DistributedConfig) {
+    if let Some(names) = unreached_users(config) {
+        note(&format!(
+            "warning: this does not reach {}, because a configRef without `file` reads the layers as \
+             they are written; correct the layers too",
+            printable(&names)
+        ));
+    }
+}
+
+async fn pin(target: ConfigTarget<'_>, seen: DistributedConfig, options: &RollbackArgs) -> Result {
     let ConfigTarget { cluster, name, .. } = target;
-    let seen = cluster.config(name).await?;
     let revision = target_revision(&seen, options.to)?;
     let (config, change) = pin_intent(&seen, Some(revision))?
         .apply(cluster, name)
@@ -74,8 +90,13 @@ pub(super) fn pin_intent(seen: &DistributedConfig, to: Option<i64>) -> Result<In
                     protected.command("unpin")
                 );
             }
+            let passing = if config.spec.has_independent_source() {
+                "only independent sources reach"
+            } else {
+                "no later change reaches"
+            };
             format!(
-                "pinned to revision {revision}; no later change reaches the pods until \
+                "pinned to revision {revision}; {passing} the pods until \
                  `kubectl quorate unpin {} -n {}` publishes the content of the {} again",
                 config.name_any(),
                 config.namespace().unwrap_or_default(),
@@ -99,6 +120,7 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
     if to.is_none() && Subject::of(&config).is_some() {
         (config, _) = account::freshness::settled(target.cluster, config).await?;
     }
+    warn_of_unreached_users(&config);
     let status = config.status.clone().unwrap_or_default();
     if to.is_none() {
         account::commands::check_undo(&config)?;
@@ -151,8 +173,9 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
             .await?;
         return report(target, change, Goal::Undone { revision }, follow).await;
     }
-    rollback(
+    pin(
         target,
+        config,
         &RollbackArgs {
             name: options.name.clone(),
             to,

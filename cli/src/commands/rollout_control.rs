@@ -98,6 +98,21 @@ pub(super) fn control_intent(seen: &DistributedConfig, action: ControlAction) ->
     if let Some(revision) = seen.status.as_ref().and_then(watch::baking_revision) {
         return bake_intent(seen, action, revision);
     }
+    // Other configs may wait for a revision that no pod has tried in its bake time.
+    let is_awaited = action == ControlAction::ForcePromote
+        && Subject::of(seen).is_some_and(|subject| {
+            subject.workload.is_none() && subject.offers(WorkloadAction::Promote)
+        });
+    let at_rest = seen
+        .status
+        .as_ref()
+        .filter(|status| status.candidate.is_none());
+    if let Some(revision) = at_rest
+        .and_then(|status| status.revision)
+        .filter(|_| is_awaited)
+    {
+        return bake_intent(seen, action, revision);
+    }
     let refusal = |error| account::commands::refusal(seen, "no change is being tried", error);
     let seen = candidate(seen).map_err(refusal)?;
     let described = seen.clone();

@@ -8,7 +8,7 @@ use kube::{
     runtime::watcher::{self, Event},
 };
 use quorate_client::{Raw, error_chain};
-use quorate_crds::{DistributedConfig, Phase, RestartState, RestartStatus};
+use quorate_crds::{ConfigUsers, DistributedConfig, Phase, RestartState, RestartStatus, UserState};
 
 use crate::{
     account::{Subject, display::AccountDisplay},
@@ -16,7 +16,7 @@ use crate::{
     exit::{CliError, Exit, Result},
     format::{count, printable},
     listing::is_rejection,
-    options::TimeoutArgs,
+    options::{TimeoutArgs, WatchArgs},
     outcome::ConfigOutcome,
     printer::{Printer, note},
 };
@@ -31,6 +31,8 @@ pub enum Goal {
     Finished,
     /// The rollout and its restarts end, and the applications work with the result.
     Delivered,
+    /// The same, and then for all configs that read its files.
+    Shared,
     /// The rollout of a revision is aborted.
     Aborted {
         /// The revision of the candidate.
@@ -81,6 +83,11 @@ impl Goal {
             Self::Finished | Self::Undone { .. } => finished,
             Self::Delivered if finished != Some(Exit::Ok) => finished,
             Self::Delivered => ConfigOutcome::after_restarts(config).map(ConfigOutcome::exit),
+            Self::Shared => match (Self::Delivered.reached(config), users(config)) {
+                (Some(Exit::Ok), Some(users)) if users.rejected > 0 => Some(Exit::Failed),
+                (Some(Exit::Ok), Some(users)) if users.waiting > 0 => None,
+                (own, _) => own,
+            },
             Self::Aborted { revision } if candidate == Some(revision) => None,
             Self::Aborted { revision } if baking == Some(revision) => finished,
             // The revision after it has restored earlier content.
@@ -120,6 +127,28 @@ impl Goal {
     }
 }
 
+fn users(config: &DistributedConfig) -> Option<&ConfigUsers> {
+    config.status.as_ref()?.account.as_ref()?.users.as_deref()
+}
+
+/// Names the users that follow neither a rollback nor a pin of this config, if it has any.
+#[must_use]
+pub fn unreached_users(config: &DistributedConfig) -> Option<String> {
+    let users = users(config).filter(|users| users.unreached > 0)?;
+    let named = users
+        .names
+        .iter()
+        .filter(|user| user.state == UserState::Unreached);
+    let mut names: Vec<_> = named
+        .map(|user| format!("{}/{}", user.namespace, user.name))
+        .collect();
+    let more = usize::try_from(users.unreached)
+        .ok()?
+        .saturating_sub(names.len());
+    names.extend((more > 0).then(|| format!("and {more} more")));
+    Some(names.join(", "))
+}
+
 /// The published revision, while it bakes.
 #[must_use]
 pub fn baking_revision(status: &quorate_crds::DistributedConfigStatus) -> Option<i64> {
@@ -141,10 +170,15 @@ pub struct ConfigTarget<'a> {
 ///
 /// # Errors
 /// Fails when the config does not exist or is deleted, or the API server rejects the request.
-pub async fn run(target: ConfigTarget<'_>, timeout: TimeoutArgs) -> Result {
+pub async fn run(target: ConfigTarget<'_>, options: &WatchArgs) -> Result {
     // Fails at once if the config does not exist; the watch would wait.
     target.cluster.config(target.name).await?;
-    follow(target, timeout, Goal::Delivered).await
+    let goal = if options.users {
+        Goal::Shared
+    } else {
+        Goal::Delivered
+    };
+    follow(target, options.limit, goal).await
 }
 
 /// Follows a config until the goal is reached, and prints the progress.
@@ -230,8 +264,11 @@ async fn until_reached(
         let Some(exit) = Box::pin(account.show(&config, goal.reached(&config))).await? else {
             continue;
         };
-        if (goal, exit) == (Goal::Delivered, Exit::Ok) {
-            for warning in [held_sources(&config), without_readers(&config)]
+        if matches!(goal, Goal::Delivered | Goal::Shared) && exit == Exit::Ok {
+            let unreached = unreached_users(&config).filter(|_| goal == Goal::Shared);
+            let unreached =
+                unreached.map(|names| format!("users without `file` were not awaited: {names}"));
+            for warning in [held_sources(&config), without_readers(&config), unreached]
                 .iter()
                 .flatten()
             {
@@ -265,6 +302,7 @@ fn without_readers(config: &DistributedConfig) -> Option<String> {
     let mut accounts = spec.access.iter().flat_map(|of| &of.service_accounts);
     let nobody = match &status.pods {
         None if accounts.next().is_some() => "no pod has reported that it reads this config".into(),
+        None if users(config).is_some() => return None,
         None => {
             return Some("no pod has reported that it reads this config. If pods with a sidecar should, name their service account in spec.access.serviceAccounts".into());
         }

@@ -275,6 +275,10 @@ pub struct WatchArgs {
     #[arg(value_parser = global::config_name)]
     pub name: String,
 
+    /// Also wait for all configs that read its files, and fail if one rejects the change.
+    #[arg(long)]
+    pub users: bool,
+
     /// The timeout.
     #[command(flatten)]
     pub limit: TimeoutArgs,

@@ -101,7 +101,7 @@ const paragraph = (text) => html`<p>${sentence(text)}</p>`;
 
 function Facts({ namespace, account, awaitsCommand, revertedChange, warnings }) {
   const { serving, since, summary, change, cause, next, judged, notes } = account;
-  const { progress, bake, retryAt, pin, configs } = account;
+  const { progress, bake, retryAt, pin, configs, users } = account;
   const ofReturn = revertedChange && {
     "Failed change": html`<${Change} change=${revertedChange} />`,
     "Why it failed": revertedChange.cause && paragraph(revertedChange.cause),
@@ -123,6 +123,7 @@ function Facts({ namespace, account, awaitsCommand, revertedChange, warnings }) 
     ...(awaitsCommand
       ? { "Before it": capitalized(summary), ...verdict }
       : { ...verdict, ...outlook }),
+    Users: users && html`<${Users} ...${users} />`,
     Configs: configs?.map((config) => html`<${ReadConfig} namespace=${namespace} ...${config} />`),
     Notes: notes?.map(paragraph),
     Warnings: warnings?.map(paragraph),
@@ -157,6 +158,25 @@ const Pin = ({ revision, holdsChange }) =>
 const ReadConfig = ({ namespace, name, message }) => html`
   <p><a href="#/configs/${namespace}/${name}">${name}</a>${" · "}${sentence(message)}</p>
 `;
+
+const USER_STATES = {
+  Rejected: "Rejected the published files",
+  Waiting: "Waiting",
+  Updated: "Up to date",
+  Unreached: "Without configRef.file, and beyond the reach of a rollback",
+};
+
+/** The configs that use this one, beginning with those that have rejected its files. */
+function Users({ names, ...counts }) {
+  const link = ({ namespace, name }, index) =>
+    html`${index > 0 && ", "}<a href="#/configs/${namespace}/${name}">${namespace}/${name}</a>`;
+  return Object.entries(USER_STATES).map(([state, label]) => {
+    const count = counts[state.toLowerCase()];
+    const named = names.filter((user) => user.state === state);
+    const more = count > named.length && ` and ${count - named.length} more`;
+    return count > 0 && html`<p key=${state}>${`${label}: ${count} · `}${named.map(link)}${more}</p>`;
+  });
+}
 
 function Retry({ time }) {
   const left = useClock(() => secondsUntil(time));

@@ -28,6 +28,11 @@ pub struct FilesFrom {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 511))]
     pub mode: Option<i32>,
+
+    /// Whether these files suit any content of the other sources, as a renewed certificate does.
+    /// They then reach the pods while other changes are invalid, held, taken back or behind a pin.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub independent: bool,
 }
 
 /// A ConfigMap or Secret of the same namespace, with all its keys.

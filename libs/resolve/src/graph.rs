@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use kube::ResourceExt;
-use quorate_crds::{ConfigRef, DistributedConfig, Layer};
+use quorate_crds::{ConfigRef, DistributedConfig};
 
 use crate::{
     files_from,
@@ -13,22 +13,41 @@ use crate::{
 
 /// Returns all objects that the root depends on, as far as the snapshot reaches. The target of a
 /// configRef is always included, since only its spec shows whether it is shared. What lies behind
-/// the target is included only if it is. The numbers of hops and configs are limited.
+/// the target is included only if it is. Behind a published file, only configs are included, which
+/// show cycles. The numbers of hops and configs are limited.
 #[must_use]
 pub fn references(root: &DistributedConfig, sources: &Sources) -> BTreeSet<SourceRef> {
+    let (mut found, merged) = walk(root, sources, |target| target.file.is_none());
+    found.extend(walk(root, sources, |_| true).0);
+    found.extend(merged.into_iter().flat_map(key_references));
+    found
+}
+
+/// The root, and the configs whose layers it merges through references without a file.
+#[must_use]
+pub fn merged_configs<'a>(
+    root: &'a DistributedConfig,
+    sources: &'a Sources,
+) -> Vec<&'a DistributedConfig> {
+    walk(root, sources, |target| target.file.is_none()).1
+}
+
+/// Returns the targets of the followed references, and the root with those that are shared.
+fn walk<'a>(
+    root: &'a DistributedConfig,
+    sources: &'a Sources,
+    follows: impl Fn(&&ConfigRef) -> bool,
+) -> (BTreeSet<SourceRef>, Vec<&'a DistributedConfig>) {
+    let mut entered = Vec::new();
     let root_reference = reference_to(root);
     let mut found = BTreeSet::new();
     let mut configs = 0;
     let mut queue = VecDeque::from([(root, 0)]);
     // Breadth first, so that every config is reached by its shortest chain.
     while let Some((config, hops)) = queue.pop_front() {
-        found.extend(key_references(config));
-        for target in config
-            .spec
-            .layers
-            .iter()
-            .filter_map(|layer| target_of(config, layer))
-        {
+        entered.push(config);
+        for target in config.spec.config_refs().filter(&follows) {
+            let target = config_reference(config, target);
             if target == root_reference
                 || hops >= MAX_HOPS
                 || configs > MAX_CONFIGS
@@ -45,7 +64,7 @@ pub fn references(root: &DistributedConfig, sources: &Sources) -> BTreeSet<Sourc
             }
         }
     }
-    found
+    (found, entered)
 }
 
 /// Returns those of [`references`] that the snapshot lacks. Fetch them, and ask again until none is
@@ -90,14 +109,8 @@ fn key_references(config: &DistributedConfig) -> impl Iterator<Item = SourceRef>
         .chain(files_from::named(config))
 }
 
-fn target_of(config: &DistributedConfig, layer: &Layer) -> Option<SourceRef> {
-    layer
-        .config_ref
-        .as_ref()
-        .map(|target| config_reference(config, target))
-}
-
 /// The reference that a configRef in `config` stands for.
+#[must_use]
 pub fn config_reference(config: &DistributedConfig, target: &ConfigRef) -> SourceRef {
     let own_namespace = config.namespace().unwrap_or_default();
     SourceRef::new(
@@ -117,6 +130,7 @@ pub fn reference_to(config: &DistributedConfig) -> SourceRef {
 }
 
 /// Whether `target` may be referenced from the consumer's namespace.
+#[must_use]
 pub fn is_shared_with(target: &DistributedConfig, consumer: &DistributedConfig) -> bool {
     let consumer = consumer.namespace().unwrap_or_default();
     target.namespace().unwrap_or_default() == consumer

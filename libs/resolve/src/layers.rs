@@ -12,6 +12,7 @@ use crate::{
     problem::{Location, Observer, Problem, ProblemKind, Problems, invalid, missing},
     provenance::Merged,
     rules, schema,
+    shared::SharedRef,
     sources::{SourceKind, SourceRef, Sources},
     tree::Tree,
     types::Overrides,
@@ -47,6 +48,7 @@ pub fn merge_observed(
         root,
         sources,
         merged_configs: BTreeMap::new(),
+        depths: BTreeMap::new(),
         chain: Vec::new(),
         open_layers: Vec::new(),
         observer,
@@ -97,6 +99,8 @@ struct Merger<'s> {
     sources: &'s Sources,
     /// Each config is merged once, however often it is referenced.
     merged_configs: BTreeMap<SourceRef, Result<Rc<Merged>, Vec<Problem>>>,
+    /// The hops below each config that is reached through a published file.
+    depths: BTreeMap<SourceRef, usize>,
     chain: Vec<SourceRef>,
     /// The name of the current layer of each config in the chain.
     open_layers: Vec<String>,
@@ -189,7 +193,12 @@ impl Merger<'_> {
                               config that this one refers to";
                 return Err(vec![invalid(reason).within(Location::Field("keys"))]);
             }
-            let Some(target) = self.referenced(config, target)? else {
+            let file = SharedRef::of(config, target);
+            let found = match &file {
+                Some(file) => self.published(config, file, target.optional, !tokens.is_empty())?,
+                None => self.referenced(config, target)?,
+            };
+            let Some(target) = found else {
                 merged.notes.absent.push(layer.name.clone());
                 return Ok(());
             };
@@ -197,6 +206,7 @@ impl Merger<'_> {
                 .take_tree(&target.tree, Place::at(&tokens))
                 .map_err(|error| vec![invalid(error.to_string()).pointer(at)])?;
             merged.hops = merged.hops.max(target.hops + 1);
+            merged.layers.extend(file.map(|_| layer.name.clone()));
             let names = target.layers.iter();
             merged
                 .layers
@@ -275,6 +285,72 @@ impl Merger<'_> {
         }
     }
 
+    /// The same for a file that the other config has published. Stored inputs have that file
+    /// without its config.
+    fn published(
+        &mut self,
+        consumer: &DistributedConfig,
+        reference: &SharedRef,
+        is_optional: bool,
+        is_placed: bool,
+    ) -> Result<Option<Rc<Merged>>, Vec<Problem>> {
+        self.reject_cycle(&reference.config)?;
+        let file = self.sources.shared.get(reference);
+        match self.sources.config(&reference.config) {
+            Some(owner) => require_consent(owner, consumer)?,
+            None if file.is_some() => {}
+            None if is_optional => return Ok(None),
+            None => return Err(vec![missing(&reference.config)]),
+        }
+        let hops = self.depth(&reference.config, self.chain.len())?;
+        let file = file
+            .cloned()
+            .unwrap_or_else(|| Err(reference.unpublished()));
+        let tree = file.and_then(|file| file.tree(reference, is_placed));
+        Ok(Some(Rc::new(Merged {
+            tree: tree.map_err(|problem| vec![problem])?,
+            layers: Vec::new(),
+            hops,
+            notes: Notes::default(),
+        })))
+    }
+
+    /// The hops below a config whose layers are not merged. The first `merged` configs of the chain
+    /// are. A cycle among the others is their own problem, and leaves their published files intact.
+    fn depth(&mut self, reference: &SourceRef, merged: usize) -> Result<usize, Vec<Problem>> {
+        if self.chain[merged..].contains(reference) {
+            return Ok(0);
+        }
+        self.reject_cycle(reference)?;
+        let (sources, hops) = (self.sources, self.chain.len());
+        if let Some(config) = sources.config(reference).filter(|_| hops <= MAX_HOPS)
+            && !self.depths.contains_key(reference)
+        {
+            let root = self.root;
+            let consents = |target: &SourceRef| {
+                let own = (*target == graph::reference_to(root)).then_some(root);
+                let owner = own.or(sources.config(target).map(AsRef::as_ref));
+                owner.is_none_or(|owner| graph::is_shared_with(owner, config))
+            };
+            let targets = config
+                .spec
+                .config_refs()
+                .map(|target| graph::config_reference(config, target));
+            self.chain.push(reference.clone());
+            let deepest = targets.filter(consents).try_fold(0, |deepest, target| {
+                self.depth(&target, merged)
+                    .map(|below| deepest.max(below + 1))
+            });
+            self.chain.pop();
+            self.depths.insert(reference.clone(), deepest?);
+        }
+        let below = self.depths.get(reference).copied().unwrap_or_default();
+        if hops + below > MAX_HOPS {
+            return Err(too_deep(hops + below));
+        }
+        Ok(below)
+    }
+
     fn reject_cycle(&self, reference: &SourceRef) -> Result<(), Vec<Problem>> {
         if let Some(start) = self.chain.iter().position(|link| link == reference) {
             let cycle: Vec<_> = self.chain[start..]
@@ -298,20 +374,8 @@ impl Merger<'_> {
         reference: &SourceRef,
         target: &DistributedConfig,
     ) -> Result<Rc<Merged>, Vec<Problem>> {
-        if !graph::is_shared_with(target, consumer) {
-            let namespace = consumer.namespace().unwrap_or_default();
-            let reason = format!(
-                "{reference} is not shared with namespace {namespace}: add the namespace to its \
-                 spec.sharedWith"
-            );
-            return Err(vec![Problem::new(ProblemKind::ReferenceDenied, reason)]);
-        }
+        require_consent(target, consumer)?;
         let hops = self.chain.len();
-        let too_deep = |hops: usize| {
-            let reason =
-                format!("the chain of configRefs has {hops} hops; at most {MAX_HOPS} are allowed");
-            vec![Problem::new(ProblemKind::ReferenceTooDeep, reason)]
-        };
         if hops > MAX_HOPS {
             return Err(too_deep(hops));
         }
@@ -332,6 +396,26 @@ impl Merger<'_> {
             None => Err(vec![missing(reference)]),
         }
     }
+}
+
+fn require_consent(
+    target: &DistributedConfig,
+    consumer: &DistributedConfig,
+) -> Result<(), Vec<Problem>> {
+    if graph::is_shared_with(target, consumer) {
+        return Ok(());
+    }
+    let reason = format!(
+        "{} is not shared with namespace {}: add the namespace to its spec.sharedWith",
+        graph::reference_to(target),
+        consumer.namespace().unwrap_or_default()
+    );
+    Err(vec![Problem::new(ProblemKind::ReferenceDenied, reason)])
+}
+
+fn too_deep(hops: usize) -> Vec<Problem> {
+    let reason = format!("the chain of configRefs has {hops} hops; at most {MAX_HOPS} are allowed");
+    vec![Problem::new(ProblemKind::ReferenceTooDeep, reason)]
 }
 
 /// Whether no earlier layer has values at this place. The layer then has the document that later

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Bundle, Provenance, Sources, Tree, Value, files::Renderer, pointer,
-    public_values::StoredValues, template::Templates,
+    public_values::StoredValues, shared::syntax_on_offer, template::Templates,
 };
 
 /// Stands for a value from a Secret. Every format writes it without escapes.
@@ -24,6 +24,9 @@ const MAX_MASKED_BYTES: usize = 128 << 10;
 pub struct MaskedFiles {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     masked: BTreeMap<String, String>,
+    /// The secret files that other configs may read, and that have no masked text.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    rendered: Vec<String>,
 }
 
 impl MaskedFiles {
@@ -37,6 +40,11 @@ impl MaskedFiles {
     #[must_use]
     pub fn get(&self, path: &str) -> Option<&str> {
         self.masked.get(path).map(String::as_str)
+    }
+
+    /// Whether a secret file was made from the merged value, and is no copy of a key.
+    pub(crate) fn is_rendered(&self, path: &String) -> bool {
+        self.masked.contains_key(path) || self.rendered.contains(path)
     }
 
     /// Returns what anybody may see of a file: all of it, or its masked text.
@@ -85,7 +93,15 @@ impl MaskedFiles {
                 masked.insert(file.path.clone(), text);
             }
         }
-        Self { masked }
+        let is_unmasked_secret = |path: &String| {
+            !masked.contains_key(path) && bundle.files.get(path).is_some_and(|real| real.secret)
+        };
+        let offered = (config.spec.files.iter()).filter(|file| syntax_on_offer(file).is_some());
+        let rendered = offered
+            .map(|file| file.path.clone())
+            .filter(is_unmasked_secret)
+            .collect();
+        Self { masked, rendered }
     }
 
     /// Encodes the files and the values as further fields of the provenance.

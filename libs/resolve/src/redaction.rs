@@ -42,6 +42,14 @@ impl Redaction {
         for keys in secrets.filter_map(|(_, keys)| keys.as_ref()) {
             keys.0.values().for_each(|value| self.hide_value(value));
         }
+        for file in sources
+            .shared
+            .values()
+            .flatten()
+            .filter(|file| file.is_secret)
+        {
+            self.hide_value(file.text.as_bytes());
+        }
     }
 
     /// Hides what the files of a revision have from Secrets.

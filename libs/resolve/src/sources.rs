@@ -5,7 +5,11 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use quorate_crds::{DistributedConfig, head::Bundle};
 
-use crate::files_from::Labelled;
+use crate::{
+    Problem,
+    files_from::Labelled,
+    shared::{SharedFile, SharedRef},
+};
 
 /// The kind of a referenced object.
 #[derive(
@@ -109,6 +113,8 @@ pub struct Sources {
     pub keys: BTreeMap<SourceRef, Option<Arc<Keys>>>,
     /// ConfigMaps with their labels. All that the config's selectors match must be among them.
     pub labelled: BTreeMap<SourceRef, Labelled>,
+    /// The files of other configs that layers read, or why they cannot be read.
+    pub shared: BTreeMap<SharedRef, Result<Arc<SharedFile>, Problem>>,
     /// The published files, which a selected ConfigMap keeps while it is held back.
     pub published: Option<Arc<Bundle>>,
     /// Files that another cluster has made. They are only validated, and no others are rendered.

@@ -9,9 +9,10 @@ use std::{
 
 use quorate_crds::{DistributedConfig, head::BundleFile};
 use quorate_resolve::{
-    Bundle, Keys, Location, Notes, Problems, SourceRef, Sources,
+    Bundle, Keys, Location, Notes, Problem, Problems, SourceRef, Sources,
     files_from::{Labelled, Labels, selections},
     references,
+    shared::{self, SharedFile, SharedRef},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
@@ -25,6 +26,7 @@ enum Source {
     Config(SourceRef),
     Keys(SourceRef, Vec<String>),
     Labelled(SourceRef, Labels, Result<Vec<String>, String>),
+    Shared(SharedRef, Result<SharedFile, Problem>),
     /// The published files, for the ConfigMaps that are held back.
     Kept,
     /// The files of another cluster.
@@ -68,6 +70,14 @@ impl Job {
             } else if let Some(Some(keys)) = sources.keys.get(&reference) {
                 write(&mut job, &Source::Keys(reference, names_of(keys)))?;
                 write_values(&mut job, keys)?;
+            }
+        }
+        let wanted = shared::wanted(config, sources);
+        for (reference, file) in &sources.shared {
+            // Stored inputs have a file without its config.
+            if wanted.contains(reference) || !sources.configs.contains_key(&reference.config) {
+                let file = file.as_deref().cloned().map_err(Problem::clone);
+                write(&mut job, &Source::Shared(reference.clone(), file))?;
             }
         }
         let selections = selections(config).unwrap_or_default();
@@ -128,6 +138,9 @@ impl Job {
                     sources
                         .labelled
                         .insert(reference, Labelled { labels, keys });
+                }
+                Source::Shared(reference, file) => {
+                    sources.shared.insert(reference, file.map(Arc::new));
                 }
                 Source::Kept => sources.published = Some(Arc::new(read_bundle(from)?)),
                 Source::Agreed => sources.agreed = Some(Arc::new(read_bundle(from)?)),

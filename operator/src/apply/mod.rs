@@ -20,7 +20,7 @@ use crate::{
         facts::{RolloutInputs, encode_voters},
         good_revisions, prunable_revisions,
     },
-    revisions,
+    revisions::{self, inputs::InputHistory},
     store::{HeadSnapshot, ObservedCandidate, ObservedHead, Store, Version},
 };
 
@@ -158,6 +158,7 @@ impl Applier<'_> {
         NextHead {
             spec: &self.config.spec,
             before,
+            is_lost: snapshot.head().is_none(),
             log: &snapshot.log,
             highest: snapshot.highest,
             inputs: self.inputs,
@@ -327,7 +328,7 @@ fn no_content_to_restore(
     }
 }
 
-/// Deletes the log entries beyond `spec.revisionHistoryLimit`.
+/// Deletes the log entries beyond `spec.revisionHistoryLimit`, and their stored inputs.
 pub async fn prune(
     operator: &Operator,
     config: &DistributedConfig,
@@ -346,5 +347,17 @@ pub async fn prune(
             return;
         }
         store.entry_deleted(&key, revision, &entry.uid);
+    }
+    if let Err(error) = Box::pin(
+        InputHistory {
+            client,
+            store,
+            config,
+        }
+        .prune(),
+    )
+    .await
+    {
+        tracing::warn!(config = %key, %error, "old inputs could not be deleted; retrying in the next run");
     }
 }

@@ -53,6 +53,8 @@ pub(super) async fn tell(
         inputs,
         delivery: &delivery_inputs(store, config, &run.snapshot),
         previous: previous.as_deref(),
+        users: &store.users(config),
+        is_awaited: store.is_awaited(config),
     };
     let changed = match facts.revision_to_compare() {
         Some(base) => Box::pin(changed_keys(operator, config, written, base)).await,

@@ -11,7 +11,7 @@ use crate::{
     Key, Operator, compat,
     decide::{
         Action, ApplyOutcome, Decision, DecisionInput, Desired, decide, facts::RolloutInputs,
-        rollout_of,
+        rollout::passed, rollout_of,
     },
     observe::{ReadError, logs, pods},
     store::{Assessment, HeadSnapshot, StepState, Store},
@@ -57,7 +57,20 @@ pub(super) async fn decide_run(
             desired,
             inputs: &inputs,
         };
-        let decision = decide(&context);
+        let mut decision = decide(&context);
+        // Any write of the head ends a trial that has passed, but only a waiting config is worth
+        // one.
+        if let Some(head) = snapshot.head()
+            && matches!(decision.action, Action::NoOp(_) | Action::Block(_))
+            && polling::has_awaited_trial(store, config, head)
+            && passed::passes(&config.spec, head, &inputs)
+        {
+            decision.action = if relisted {
+                Action::UpdateRollout(Box::new(head.rollout_state.clone()))
+            } else {
+                Action::Relist
+            };
+        }
         if let Some(progress) = &decision.progress
             && let Some(mut step_state) = pods::current_step(store, config, snapshot)
                 .or_else(|| store.step_state(&key))

@@ -1,10 +1,12 @@
 //! Holds back new content that looks like an accident, violates a transition rule, or comes from a
 //! config whose own rollout has not accepted it.
 
-use std::{iter, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use quorate_crds::{DistributedConfig, head::Head};
-use quorate_resolve::{Bundle, Notes, Problem, ProblemKind, Problems, change};
+use quorate_resolve::{
+    Bundle, Notes, Problem, ProblemKind, Problems, Sources, change, merged_configs, shared,
+};
 
 use super::{RunError, resolve::resolve};
 use crate::{
@@ -31,8 +33,25 @@ pub(super) struct Screening<'a> {
 impl Screening<'_> {
     /// Returns the desired content, or why there is none for now.
     pub async fn desired(
+        self,
+        snapshot: &HeadSnapshot,
+    ) -> Result<Result<Desired, Problems>, RunError> {
+        self.screen(snapshot, None).await
+    }
+
+    /// The same for sources that have some of the `published` values in the place of their own.
+    pub async fn partial(
+        self,
+        snapshot: &HeadSnapshot,
+        published: &Sources,
+    ) -> Result<Result<Desired, Problems>, RunError> {
+        self.screen(snapshot, Some(published)).await
+    }
+
+    async fn screen(
         mut self,
         snapshot: &HeadSnapshot,
+        stored: Option<&Sources>,
     ) -> Result<Result<Desired, Problems>, RunError> {
         let (store, config) = (&self.operator.store, self.config);
         let published = match &snapshot.observed {
@@ -48,12 +67,16 @@ impl Screening<'_> {
                 resolved = resolve(self.operator, config, &self.sources, None).await?;
             }
         }
+        self.findings.awaits_other_config = self.awaits_publication();
         let (desired, notes) = match resolved {
             Ok(resolved) => resolved,
             Err(problems) => return Ok(Err(problems)),
         };
         self.findings.warnings = notes.warnings.iter().map(ToString::to_string).collect();
-        let awaited = self.awaited_configs();
+        let mut awaited = self.awaited_configs();
+        if published.is_some() || !snapshot.log.is_empty() {
+            awaited.extend(self.untried_files(stored));
+        }
         self.findings.awaits_other_config = !awaited.is_empty();
         let mut declared = config.spec.files.iter();
         let lacks_sources = !notes.absent.is_empty()
@@ -61,13 +84,13 @@ impl Screening<'_> {
             || declared.any(|file| !desired.bundle.files.contains_key(&file.path));
         let is_change = config.spec.pin.is_none()
             && published.is_none_or(|published| is_new(&desired, &published.head));
-        if !is_change || !lacks_sources {
+        if stored.is_none() && (!is_change || !lacks_sources) {
             store.vanished_for(&Key::of(&**config), &[]);
         }
         let problems = match published {
             _ if !is_change => Vec::new(),
             Some(published) if awaited.is_empty() && (lacks_sources || self.may_deny(&notes)) => {
-                Box::pin(self.compare(published, &desired, &notes)).await?
+                Box::pin(self.compare(published, &desired, &notes, stored.is_some())).await?
             }
             _ => awaited,
         };
@@ -116,11 +139,17 @@ impl Screening<'_> {
         published: &PublishedHead,
         desired: &Desired,
         notes: &Notes,
+        is_partial: bool,
     ) -> Result<Vec<Problem>, RunError> {
         let (store, config, key) = (&self.operator.store, self.config, Key::of(&**self.config));
         let old = self.published_files(published).await?;
         let vanished = change::vanished(&config.spec, [&old, &desired.bundle], notes);
-        let wait = GRACE.saturating_sub(store.vanished_for(&key, &vanished));
+        // Only the whole change may leave a source out, so that one clock is enough.
+        let wait = if is_partial {
+            GRACE
+        } else {
+            GRACE.saturating_sub(store.vanished_for(&key, &vanished))
+        };
         if !vanished.is_empty() && !wait.is_zero() {
             self.findings.recheck_after = Some(wait);
             let reason = format!(
@@ -141,19 +170,53 @@ impl Screening<'_> {
         Ok(Vec::new())
     }
 
-    /// Returns a problem for each referenced config that must still publish its layers, and warns
-    /// of other ones whose pods have rejected theirs.
+    /// Whether a file is missing only because its config has yet to publish it, or to try it.
+    fn awaits_publication(&self) -> bool {
+        let content = &self.sources.content;
+        shared::wanted(self.config, content)
+            .iter()
+            .any(|reference| {
+                let file = content.shared.get(reference);
+                file.is_none_or(|file| {
+                    file.as_ref()
+                        .is_err_and(|problem| problem.kind == ProblemKind::SourceMissing)
+                })
+            })
+    }
+
+    /// Returns a problem for each awaited file of a first revision that has not passed, unless the
+    /// `stored` inputs show that the pods have it.
+    fn untried_files(&self, stored: Option<&Sources>) -> impl Iterator<Item = Problem> {
+        let untried = self
+            .sources
+            .content
+            .shared
+            .iter()
+            .filter(move |(reference, file)| {
+                let published = self.sources.publications.get(&reference.config);
+                reference.waits
+                    && published
+                        .is_some_and(|published| published.content.head.last_passed().is_none())
+                    && stored.is_none_or(|stored| stored.shared.get(reference) != Some(file))
+            });
+        untried.map(|(reference, _)| reference.untried())
+    }
+
+    /// Returns a problem for each merged config that must still publish its layers, and warns
+    /// of those that hold theirs back.
     fn awaited_configs(&mut self) -> Vec<Problem> {
-        let reached = || self.sources.content.configs.values().flatten();
+        let merged = merged_configs(self.config, &self.sources.content);
         let mut problems = Vec::new();
         // A config without files has no pods.
-        for target in reached().filter(|target| target.spec.has_files()) {
+        for target in merged
+            .iter()
+            .skip(1)
+            .filter(|target| target.spec.has_files())
+        {
             let key = Key::of(&**target);
-            let is_awaited = iter::once(self.config)
-                .chain(reached())
-                .any(|config| waits_for(config, &key));
+            let is_awaited = merged.iter().any(|config| waits_for(config, &key));
             let verdict = self.operator.store.verdict(&key);
-            if !is_awaited && verdict.rejected.is_none() {
+            if !is_awaited && verdict.rejected.is_none() && verdict.held.is_none() {
                 continue;
             }
             let inputs = Some(inputs_hash(target, &self.sources));
@@ -165,7 +228,12 @@ impl Screening<'_> {
             } else if !is_awaited && verdict.rejected == inputs {
                 self.findings.warnings.push(format!(
                     "the layers of DistributedConfig {key} were rolled back there, but this config has \
-                     them; correct them, and set `waitForRollout: true` in the configRef"
+                     them; correct them, and set `file` and `waitForRollout: true` in the configRef"
+                ));
+            } else if verdict.held == inputs {
+                self.findings.warnings.push(format!(
+                    "the layers of DistributedConfig {key} are held back there, but this config has \
+                     them; set `file` in the configRef to read only what is published"
                 ));
             }
         }
@@ -181,6 +249,7 @@ fn waits_for(config: &DistributedConfig, target: &Key) -> bool {
         .filter_map(|layer| layer.config_ref.as_ref());
     references.any(|to| {
         to.wait_for_rollout
+            && to.file.is_none()
             && to.name == target.name
             && to.namespace.as_ref().or(config.metadata.namespace.as_ref())
                 == Some(&target.namespace)
@@ -194,13 +263,23 @@ pub(super) fn is_new(desired: &Desired, head: &Head) -> bool {
         && !active.any(|active| desired.is_known_as(&active.proposal.hash, active.inputs.as_ref()))
 }
 
-/// Returns what has become of a config's layers, which gave this content.
-pub(super) fn verdict(snapshot: &HeadSnapshot, own: Option<&(String, Option<String>)>) -> Verdict {
-    let (ObservedHead::Owned(PublishedHead { head, .. }), Some((hash, inputs))) =
-        (&snapshot.observed, own)
-    else {
+/// Returns what has become of a config's layers, which gave this content or none.
+pub(super) fn verdict(
+    config: &DistributedConfig,
+    sources: &SourceSnapshot,
+    snapshot: &HeadSnapshot,
+    own: Option<&(String, Option<String>)>,
+) -> Verdict {
+    let Some((hash, inputs)) = own else {
+        return Verdict {
+            held: Some(inputs_hash(config, sources)),
+            ..Verdict::default()
+        };
+    };
+    let Some(head) = snapshot.head() else {
         return Verdict::default();
     };
+    let is_stopped = config.spec.pin.is_some() || config.spec.suspend;
     let is_published = head.hash == *hash || head.inputs == *inputs;
     let mut rolled_back = head.rollout_state.rolled_back.iter();
     let is_rejected = rolled_back.any(|entry| entry.hash == *hash || entry.inputs == *inputs);
@@ -209,6 +288,7 @@ pub(super) fn verdict(snapshot: &HeadSnapshot, own: Option<&(String, Option<Stri
         accepted: inputs
             .clone()
             .filter(|_| is_published && snapshot.baking_since().is_none()),
+        held: inputs.clone().filter(|_| is_stopped && !is_published),
         rejected: inputs.filter(|_| is_rejected && !is_published),
     }
 }

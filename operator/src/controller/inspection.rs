@@ -20,11 +20,11 @@ use super::{RunError, hold::is_new, run::Run};
 use crate::{
     Key, Operator,
     apply::ApplyError,
-    decide::{ApplyOutcome, Desired, NoOpReason, RestoreReason},
+    decide::{ApplyOutcome, Desired, NoOpReason, RestoreReason, facts::Extent},
     observe::ReadError,
     revisions,
     status::Findings,
-    store::{HeadSnapshot, ObservedHead},
+    store::{HeadSnapshot, ObservedHead, versioned},
 };
 
 /// The most bytes of files that are surveyed without a thread of their own.
@@ -73,7 +73,8 @@ impl Inspection<'_> {
         let Ok(new) = &desired else {
             return Ok(desired);
         };
-        if !self.sources.keys.is_empty() || !self.sources.configs.is_empty() {
+        let has_sources = !self.sources.keys.is_empty() || !self.sources.configs.is_empty();
+        if has_sources && new.extent == Extent::Whole {
             store.keep_view(&Key::of(config), snapshot, (&new.hash, &self.view));
         }
         if !self.has_copies() {
@@ -212,7 +213,7 @@ impl Inspection<'_> {
             let held: BTreeSet<_> = held
                 .map(|lacking| lacking.source.within(&namespace))
                 .collect();
-            let waiting = match run.outcome {
+            let mut waiting = match run.outcome {
                 _ if !held.is_empty() => held,
                 _ if is_published && content.is_some() => BTreeSet::new(),
                 // A selected ConfigMap waits alone.
@@ -222,6 +223,9 @@ impl Inspection<'_> {
                 _ if is_at_rest(run) => self.changed(head, &survey, content),
                 _ => BTreeSet::new(),
             };
+            if let Some(independence) = &run.findings.independence {
+                independence.correct(&mut waiting);
+            }
             let certificates = self.certificates(&survey, content).await?;
             Ok::<_, RunError>((waiting, certificates))
         };
@@ -286,18 +290,21 @@ impl Inspection<'_> {
             Some(view) => (view.versions().collect(), Vec::new()),
             None => (status.observed_sources, status.waiting_sources),
         };
-        let newer = self.view.versions().filter(|(name, version)| {
-            before.get(name) != Some(version) && !before.is_empty() || named.contains(name)
-        });
+        let newer = self
+            .view
+            .versions()
+            .filter(|(name, version)| before.get(name) != Some(version) && !before.is_empty());
         let newer: BTreeSet<String> = newer.map(|(name, _)| name).collect();
-        let all = self.sources.keys.keys().chain(self.sources.configs.keys());
-        let by_version = all.filter(|source| {
-            newer.contains(&source.to_string())
-                && !live.contains(*source)
-                && (has_lost_key || !copied.contains(source) || is_layer(source))
-        });
+        let by_version =
+            versioned(self.config, &self.sources)
+                .into_iter()
+                .filter(|(source, name)| {
+                    (newer.contains(name) || named.contains(&source.to_string()))
+                        && !live.contains(source)
+                        && (has_lost_key || !copied.contains(source) || is_layer(source))
+                });
         let mut changed = self.changed_copies(survey, content);
-        changed.extend(by_version.cloned());
+        changed.extend(by_version.map(|(source, _)| source));
         changed
     }
 
@@ -372,6 +379,7 @@ fn pem_files(sources: &Sources, source: &SourceRef) -> Bundle {
 /// Whether the newest content stays unpublished until a person acts.
 fn is_at_rest(run: &Run) -> bool {
     match &run.outcome {
+        _ if (run.findings.independence.as_ref()).is_some_and(|found| found.lacks_edit) => true,
         ApplyOutcome::Blocked(_)
         | ApplyOutcome::NoOp(NoOpReason::Pinned(_) | NoOpReason::Suspended) => true,
         ApplyOutcome::Published { restored, .. } if restored.is_some() => {

@@ -14,6 +14,7 @@ mod first_assessments;
 mod gate_trial;
 mod gates;
 mod hold;
+mod independent;
 mod inspection;
 pub mod leader;
 mod orphans;

@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
-use quorate_crds::{DistributedConfig, RestartState};
+use quorate_crds::{DistributedConfig, RestartState, head::Head};
 
 use super::{deliver::yielding, evaluate::PODS_AGE};
 use crate::{
     Key, Operator,
     decide::{
         facts::{Timeline, Times, rollout_of},
+        rollout::passed,
         verdict::{fallback, returns},
     },
     observe::pods,
@@ -33,6 +34,11 @@ pub(super) fn while_active(store: &Store, config: &DistributedConfig) -> Duratio
         return PODS_AGE;
     }
     PODS_AGE.min(Duration::from_secs(1) + for_pods(store.pod_changes(&Key::of(config)).0))
+}
+
+/// Whether another config waits for the published revision to pass.
+pub(super) fn has_awaited_trial(store: &Store, config: &DistributedConfig, head: &Head) -> bool {
+    passed::is_open(head) && !config.spec.suspend && store.is_awaited(config)
 }
 
 fn for_pods(count: usize) -> Duration {
@@ -104,6 +110,11 @@ pub(super) fn interval(
     let is_watched =
         timeline.is_observed() || follows_rollback || returns::is_open(head, times, now);
     let age = age(store, last_incident.max(changed_at));
+    if has_awaited_trial(store, config, head) {
+        return Some(
+            Duration::from_secs((age / 8).clamp(AFTER_NEWS.0, UNDER_WATCH)) + for_pods(pods),
+        );
+    }
     // The pods that are created with a config may come after its first list. If they may not read
     // it, no report tells of them.
     let is_new = head.previous_hash.is_none() && age < 2 * AFTER_NEWS.1;

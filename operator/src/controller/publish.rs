@@ -15,6 +15,7 @@ use super::{
     failure::Attempt,
     gate_trial,
     hold::{self, Screening},
+    independent::{Detour, Independent},
     inspection::Inspection,
     protected::Protected,
     run::Run,
@@ -108,13 +109,36 @@ pub(super) async fn publish(
         }
         (desired, _) => desired,
     };
+    let mut detour = findings
+        .upkeep
+        .take()
+        .map(|state| Detour::Step(Action::UpdateRollout(Box::new(state))));
+    let is_independent = config.spec.has_independent_source();
+    if let Some(sources) = for_account.as_ref().filter(|_| is_independent) {
+        attempt.step("reading and storing the inputs of independent sources");
+        let independent = Independent {
+            operator,
+            config,
+            sources,
+            is_complete: unknown.is_empty()
+                && observe::selected::denial(operator, config).is_none(),
+            snapshot: &snapshot,
+            written: &desired,
+            findings: &mut findings,
+        };
+        detour = Box::pin(independent.detour()).await?;
+    }
     attempt.step("listing pods and their reports");
-    let (decision, inputs) = match findings.upkeep.take() {
-        Some(state) => {
-            let inputs = observe::pods::rollout_inputs(store, config, &snapshot);
-            (Action::UpdateRollout(Box::new(state)).into(), inputs)
-        }
-        None => decide_run(operator, config, &mut snapshot, &desired).await?,
+    let chosen = match &detour {
+        Some(Detour::Content(content)) => content,
+        _ => &desired,
+    };
+    let (decision, inputs) = match &detour {
+        Some(Detour::Step(action)) => (
+            action.clone().into(),
+            observe::pods::rollout_inputs(store, config, &snapshot),
+        ),
+        _ => decide_run(operator, config, &mut snapshot, chosen).await?,
     };
     let publishes = matches!(
         decision.action,
@@ -132,7 +156,16 @@ pub(super) async fn publish(
         }
     };
     let rollout_end = rollout_end(&snapshot, &decision.action);
-    let has_successor = has_successor(&snapshot, &decision.action, &desired);
+    // Independent values follow older content at once, since its password may be revoked.
+    let is_restored = matches!(
+        decision.action,
+        Action::Restore {
+            reason: RestoreReason::Pinned | RestoreReason::Rejected(_),
+            ..
+        }
+    );
+    let has_successor = has_successor(&snapshot, &decision.action, &desired)
+        || is_independent && (is_restored || detour.is_some());
     let is_deferred = can_defer(config, &snapshot, &decision.action)
         && store.queue.has_burst(&Key::of(&**config).namespace);
     attempt.step("writing the config's Secrets");
@@ -140,7 +173,7 @@ pub(super) async fn publish(
         client,
         store,
         config,
-        desired: &desired,
+        desired: chosen,
         inputs: &inputs,
         defers_log: is_deferred,
     };
@@ -155,8 +188,11 @@ pub(super) async fn publish(
         ApplyOutcome::Published { .. } => !has_successor,
         ApplyOutcome::NoOp(_) | ApplyOutcome::Blocked(_) => true,
     };
-    if config.spec.has_files() {
-        store.set_verdict(&Key::of(&**config), hold::verdict(&snapshot, own.as_ref()));
+    if let Some(sources) = for_account.as_ref().filter(|_| config.spec.has_files()) {
+        store.set_verdict(
+            &Key::of(&**config),
+            hold::verdict(config, sources, &snapshot, own.as_ref()),
+        );
     }
     let run = is_over.then_some(Run {
         snapshot,

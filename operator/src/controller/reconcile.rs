@@ -192,6 +192,12 @@ async fn finish(
         run.progress.as_ref(),
         run.problems.as_ref(),
     );
+    if let Some((independence, written)) =
+        run.findings.independence.as_ref().zip(run.written.as_ref())
+        && config.spec.pin.is_none()
+    {
+        conditions = independence.conditions(conditions, written.content.as_ref().err());
+    }
     conditions = status::with_waiting_pods(conditions, &store.pods_without_files(&key));
     let (rollout, mut next_verdict) = (rollout_of(&config.spec), None);
     let inputs = pods::rollout_inputs(store, config, &run.snapshot);

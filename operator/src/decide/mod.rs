@@ -13,6 +13,8 @@
 //! For a protected workload, [`sources`] first says which content is desired, and admission asks it
 //! the same for each new version of the pod template. [`plan`] then brings it to the workload.
 //!
+//! For a config with an independent source, [`independent`] says which of its changes are desired.
+//!
 //! It runs after every change and every restart, and its result depends on its arguments alone.
 //! docs/design/architecture.md lists the modules below, whose imports run one way.
 //!
@@ -20,6 +22,7 @@
 
 pub mod delivery;
 pub mod facts;
+pub mod independent;
 mod next_head;
 pub mod plan;
 pub mod pods;
@@ -29,13 +32,13 @@ mod urgency;
 pub mod verdict;
 
 use quorate_crds::{
-    ActiveRollout, ContentRef, ContentStanding, HeadMetadata, OnChange, RollbackCause, RolledBack,
-    RolloutState, Strategy, head::Head,
+    ActiveRollout, AppliedPin, ContentRef, ContentStanding, DistributedConfigSpec, HeadMetadata,
+    OnChange, RollbackCause, RolledBack, RolloutState, Strategy, head::Head,
 };
 use quorate_resolve::{ProblemKind, Problems};
 
 use self::{
-    facts::Verdict,
+    facts::{Extent, Verdict},
     rollout::{RolloutOutcome, bake, records::Confirmation},
     verdict::{
         Case, archive, comparisons, fallback, good,
@@ -80,6 +83,9 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
     let active = published.and_then(|head| Some((head, head.head.rollout_state.rollout.as_ref()?)));
     if spec.suspend {
         return decide_suspended(active).into();
+    }
+    if let Some(pin) = published.and_then(|published| published.head.applied_pin(spec)) {
+        return decide_behind_pin(context, pin);
     }
     if let Some(problems) = refusal_to_protect(context).filter(|_| published.is_some()) {
         return Action::Block(BlockReason::Invalid(problems.clone())).into();
@@ -249,6 +255,37 @@ fn after_upkeep(
     }
 }
 
+/// Decides as without the pin, but only for independent values, and as if the history began with
+/// it.
+fn decide_behind_pin(context: &DecisionInput<'_>, pin: &AppliedPin) -> Decision {
+    let partial = context
+        .desired
+        .as_ref()
+        .ok()
+        .filter(|desired| desired.extent != Extent::Whole);
+    let decision = decide(&DecisionInput {
+        spec: &DistributedConfigSpec {
+            pin: None,
+            ..context.spec.clone()
+        },
+        log: &context.log.clone().split_off(&pin.restored_as),
+        desired: &partial.cloned().ok_or(Problems(Vec::new())),
+        ..context.clone()
+    });
+    let action = match decision.action {
+        Action::NoOp(NoOpReason::Current)
+        | Action::Block(BlockReason::Invalid(_) | BlockReason::RolloutInvalid(_)) => {
+            Action::NoOp(NoOpReason::Pinned(pin.revision))
+        }
+        action => action,
+    };
+    Decision {
+        action,
+        problems: None,
+        progress: decision.progress,
+    }
+}
+
 fn decide_pinned(revision: i64, published: Option<&PublishedHead>, log: &Log) -> Action {
     if published.is_some_and(|published| {
         published.head.revision == revision || published.head.restored == Some(revision)
@@ -346,6 +383,7 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
     }
     match case.rollout.strategy {
         Strategy::Immediate => Action::Publish(desired.clone()),
+        _ if desired.extent == Extent::Regained => Action::Publish(desired.clone()),
         // A candidate takes time, in which the pods must not stay on content that has failed.
         Strategy::Quorum | Strategy::Canary => {
             take_back().unwrap_or_else(|| propose(context, head, desired))
@@ -357,7 +395,14 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
 fn decide_rejected_content(case: &Case<'_>, desired: &Desired, rolled_back: &RolledBack) -> Action {
     let head = case.head;
     // A failed candidate does not end the observation of the revision before it.
-    if let Some(verdict) = case.verdict_of_health() {
+    // Independent values that were published since are judged as any change.
+    let has_newer_values = desired.extent != Extent::Whole && head.revision > rolled_back.revision;
+    let verdict = if has_newer_values {
+        case.verdict()
+    } else {
+        case.verdict_of_health()
+    };
+    if let Some(verdict) = verdict {
         return case.act_on(verdict);
     }
     if let Some(standing) = returns::due(case, rolled_back) {
@@ -574,7 +619,8 @@ fn reject_candidate(case: &Case<'_>, active: &ActiveRollout, verdict: Verdict) -
 
 /// Ends the rollout of a candidate that newer content, other rules or a pin replaced, or that is
 /// gone.
-fn supersede(head: &Head, active: &ActiveRollout) -> Action {
+#[must_use]
+pub fn supersede(head: &Head, active: &ActiveRollout) -> Action {
     let superseded = Some(active.proposal.revision);
     Action::UpdateRollout(Box::new(RolloutState {
         rollout: None,

@@ -7,8 +7,8 @@ use quorate_crds::{
 
 use super::{
     facts::{Action, RestoreReason, RolloutInputs, Verdict, rollout_of},
-    pods,
-    rollout::{bake, records},
+    independent, pods,
+    rollout::{bake, passed, records},
     verdict::{
         archive::archived_as,
         fallback, good,
@@ -29,6 +29,8 @@ pub struct NextHead<'a> {
     pub spec: &'a DistributedConfigSpec,
     /// The head before. If it was lost, the last log entry.
     pub before: Option<&'a Head>,
+    /// Whether the head was lost, or never existed.
+    pub is_lost: bool,
     /// The revision log.
     pub log: &'a Log,
     /// The highest known revision.
@@ -126,6 +128,10 @@ impl NextHead<'_> {
             head.report_window = report_window(spec, inputs.replicas.len());
         }
         records::update(&rollout_of(spec), before, &mut head, inputs);
+        let published = before.filter(|_| !self.is_lost);
+        independent::record(spec, action, published, &mut head, self.log);
+        head.rollout_state.health.open_trial =
+            passed::open_trial(spec, action, published, &head, self.log, inputs);
         head.freshness = spec.freshness.clone().unwrap_or_default();
         *head.template = HeadMetadata::of(spec);
         head.lamport = inputs.lamport(before.map_or(0, |before| before.lamport));
@@ -195,8 +201,8 @@ fn report_window(spec: &DistributedConfigSpec, pods: usize) -> u16 {
 
 /// The log entries beyond `spec.revisionHistoryLimit`, oldest first.
 ///
-/// The published, the pinned and the last good revision are never pruned, nor those that pods may
-/// need to start. Without a valid head nothing is.
+/// The published, the pinned, the last good and the last passed revision are never pruned, nor
+/// those that pods may need to start. Without a valid head nothing is.
 #[must_use]
 pub fn prunable_revisions(
     spec: &DistributedConfigSpec,
@@ -213,7 +219,7 @@ pub fn prunable_revisions(
     let pinned = spec.pin.as_ref().map(|pin| pin.revision);
     let unneeded = log.keys().copied().filter(|old| !needed.contains(old));
     let removable = unneeded.filter(|revision| {
-        revision != current && Some(*revision) != *last_good && Some(*revision) != pinned
+        revision != current && ![*last_good, pinned, head.last_passed()].contains(&Some(*revision))
     });
     // A published revision without an entry counts too, which makes room for it under a quota.
     let revisions = log.len() + usize::from(!log.contains_key(current));

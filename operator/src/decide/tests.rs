@@ -521,6 +521,7 @@ fn new_inputs_with_the_same_files_keep_the_revision() {
         let observed = owned(published.clone());
         let action = decision(&spec(None, false), &observed, &log(&[1]), Ok(desired));
         NextHead {
+            is_lost: false,
             spec: &spec(None, false),
             before: Some(&published),
             log: &log(&[1]),

@@ -38,6 +38,11 @@ pub(super) fn add(
         pod.health.outdated = history.outdated(readers, report);
     }
     add_well_at(pod, snapshot);
+    // A pod that has hung since a rollback is replaced, and says nothing about later content.
+    let is_victim = state.health.victims.iter().any(|all| all.has(&pod.uid));
+    let is_heard = state.baking_since.is_some() && (!is_victim || pod.health.crashes() > 0);
+    let unproven_since = state.health.unproven_since.filter(|_| is_heard);
+    pod.health.unproven_since = unproven_since.map(Timestamp::as_second);
     let tried = state.rollout.iter().map(|active| &active.proposal);
     let mut tried = tried.filter(|of| report.is_some_and(|own| own.has_files_of(of.revision)));
     let hash = tried.next().map_or(&head.hash, |candidate| &candidate.hash);

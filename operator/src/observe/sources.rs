@@ -5,16 +5,19 @@ use std::{collections::BTreeSet, sync::Arc};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, Client, ResourceExt};
-use quorate_crds::DistributedConfig;
-use quorate_resolve::{Keys, SourceKind, SourceRef, references, required};
+use quorate_crds::{DistributedConfig, head::Head, names};
+use quorate_resolve::{
+    Keys, SourceKind, SourceRef, required,
+    shared::{self, Publication},
+};
 
 use super::{ReadError, configs, selected};
 use crate::{
     Key, Operator,
     api::{ApiError, call, found},
     store::{
-        MAX_RUNS_OF_NAMESPACE, SourceChange, SourceContent, SourceSnapshot, SourceWrite,
-        is_same_spec, key_of,
+        MAX_RUNS_OF_NAMESPACE, Published, SourceChange, SourceContent, SourceSnapshot, SourceWrite,
+        is_same_spec, key_of, watched,
     },
 };
 
@@ -45,11 +48,12 @@ pub(super) async fn read_sources(
     let (mut sources, mut unknown_configs) = (SourceSnapshot::default(), BTreeSet::new());
     let limit = store.budget() / MAX_RUNS_OF_NAMESPACE;
     loop {
-        store.set_references(&key, references(config, &sources.content));
+        store.set_references(&key, watched(config, &sources.content));
         let mut needed = store.protections.sources(&key);
         needed.retain(|source| !sources.content.keys.contains_key(source));
         needed.extend(required(config, &sources.content));
         if needed.is_empty() {
+            Box::pin(read_shared(operator, config, consistency, &mut sources)).await?;
             let room = limit - sources.bytes;
             if let Some([members, before]) =
                 Box::pin(selected::read(operator, config, consistency, room)).await?
@@ -112,6 +116,42 @@ pub(super) async fn read_sources(
             return Err(ReadError::OverBudget(limit));
         }
     }
+}
+
+/// Adds the published files of other configs, whose consent the sources already show.
+async fn read_shared(
+    operator: &Operator,
+    config: &DistributedConfig,
+    consistency: Consistency,
+    sources: &mut SourceSnapshot,
+) -> Result<(), ReadError> {
+    let limit = operator.store.budget() / MAX_RUNS_OF_NAMESPACE;
+    let wanted = Vec::from_iter(shared::wanted(config, &sources.content));
+    // All files of one config come from one read.
+    for files in wanted.chunk_by(|one, next| one.config == next.config) {
+        let secret = files[0].secret();
+        let content = match (operator.store.content(&secret), consistency) {
+            ((_, Some(cached)), Consistency::Cached) => cached,
+            ((epoch, _), _) => {
+                let fetched = fetch(&operator.client, &secret).await;
+                let fetched = fetched.map_err(|error| ReadError::Source {
+                    source_ref: secret.clone(),
+                    error,
+                })?;
+                operator
+                    .store
+                    .cache_content(&secret, epoch, fetched.clone());
+                fetched
+            }
+        };
+        for file in files {
+            sources.add_shared(file.clone(), &content);
+        }
+        if sources.bytes > limit {
+            return Err(ReadError::OverBudget(limit));
+        }
+    }
+    Ok(())
 }
 
 /// Caches the ConfigMaps and Secrets that a config refers to, while the cache has room.
@@ -187,10 +227,58 @@ pub async fn fetch(client: &Client, source: &SourceRef) -> Result<SourceContent,
         }
         SourceKind::Secret => {
             let api: Api<Secret> = Api::namespaced(client.clone(), &source.namespace);
-            content(found(call(name, api.get(&source.name)).await)?, source)
+            let secret = found(call(name, api.get(&source.name)).await)?;
+            let published = match &secret {
+                Some(secret) => Box::pin(published(&api, secret)).await?,
+                None => None,
+            };
+            let content = content(secret, source);
+            SourceContent {
+                changed: published.as_deref().map_or(content.changed, change_behind),
+                published,
+                ..content
+            }
         }
         // Configs are in the state, not fetched here.
         SourceKind::DistributedConfig => SourceContent::default(),
+    })
+}
+
+/// Reads a config's published Secret, and the last revision that has passed if that is another.
+async fn published(
+    secrets: &Api<Secret>,
+    secret: &Secret,
+) -> Result<Option<Arc<Published>>, ApiError> {
+    let verified = |secret: &Secret, type_: &str| {
+        (secret.type_.as_deref() == Some(type_)).then(|| Head::from_secret(secret).ok())?
+    };
+    let config = secret.labels().get(names::LABEL_CONFIG);
+    let Some((config, head)) = config.zip(verified(secret, names::HEAD_TYPE)) else {
+        return Ok(None);
+    };
+    let mut earlier = None;
+    if let Some(revision) = Publication::earlier_revision(&head) {
+        let name = names::revision_name(config, revision);
+        let entry = found(call(|| format!("get Secret {name}"), secrets.get(&name)).await)?;
+        earlier = entry.and_then(|entry| Some(verified(&entry, names::REVISION_TYPE)?.bundle));
+    }
+    Ok(Some(Arc::new(Published {
+        content: Publication { head, earlier },
+        uid: secret.uid().unwrap_or_default(),
+        owner: secret
+            .owner_references()
+            .first()
+            .map(|owner| owner.uid.clone()),
+    })))
+}
+
+/// The operator writes a published Secret, so the author is that of its revision.
+fn change_behind(published: &Published) -> Option<SourceChange> {
+    let head = &published.content.head;
+    Some(SourceChange {
+        at: head.decided_at,
+        changed_by: head.changed_by.clone()?,
+        manager: String::new(),
     })
 }
 
@@ -206,5 +294,6 @@ where
         changed: SourceChange::of(&object, &source.kind.to_string()),
         write: SourceWrite::of(&object),
         binary_keys: None,
+        published: None,
     })
 }

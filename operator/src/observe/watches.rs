@@ -379,6 +379,14 @@ async fn secrets(operator: &Arc<Operator>, namespace: Option<&str>, on_first_lis
     let mut heads = HashSet::new();
     let handle = |event: Event<PartialObjectMeta<Secret>>| {
         sources.handle(&event);
+        match &event {
+            Event::Init => store.inputs.relisting(namespace),
+            Event::InitApply(secret) | Event::Apply(secret) => {
+                store.inputs.seen(&secret.metadata, None);
+            }
+            Event::Delete(secret) => store.inputs.forget(&Key::from(&secret.metadata)),
+            Event::InitDone => {}
+        }
         match event {
             Event::Init => heads.clear(),
             Event::InitApply(head) => {

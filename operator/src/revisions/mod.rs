@@ -5,6 +5,7 @@
 
 pub mod candidate;
 pub mod head;
+pub mod inputs;
 pub mod log;
 mod restored;
 

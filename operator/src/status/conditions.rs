@@ -193,7 +193,7 @@ fn progressing(snapshot: &HeadSnapshot, progress: Option<&Progress>) -> Conditio
 
 /// The conditions for invalid layers or files. A missing source may still appear; everything else
 /// requires a person.
-fn invalid(problems: &Problems) -> ConditionSet {
+pub(super) fn invalid(problems: &Problems) -> ConditionSet {
     let waits = problems
         .0
         .iter()

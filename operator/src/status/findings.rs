@@ -9,7 +9,7 @@ use quorate_crds::{
 };
 use quorate_resolve::workload::{Content, Live, MAX_SOURCES, Source};
 
-use super::LackingSource;
+use super::{Independence, LackingSource};
 use crate::store::{LastWrite, TemplateId};
 
 /// The findings of one reconcile.
@@ -23,6 +23,8 @@ pub struct Findings {
     pub recheck_after: Option<Duration>,
     /// Whether the change waits for the rollout of another config.
     pub awaits_other_config: bool,
+    /// What has become of its independent sources.
+    pub independence: Option<Box<Independence>>,
     /// The hash of a pinned workload's present sources.
     pub behind_pin: Option<String>,
     /// What the sources of a protected workload amount to.

@@ -10,6 +10,7 @@ mod findings;
 mod gates;
 mod grounds;
 mod health;
+mod independence;
 mod notices;
 mod pods;
 mod protection;
@@ -47,6 +48,7 @@ pub use events::{
 pub use findings::Findings;
 pub use gates::gate_status;
 pub use health::with_health;
+pub use independence::{Independence, ValueState};
 pub use notices::Notice;
 pub use protection::{
     on_workload, reference, refusal_event, with_leftovers, with_restart, workload_event,
@@ -178,7 +180,7 @@ pub fn new_status(
             status.superseded = *superseded;
             let baking_since = snapshot
                 .baking_since()
-                .filter(|_| config.spec.pin.is_none());
+                .filter(|_| !head.is_pinned(&config.spec));
             status.baking_since = baking_since.map(|since| Time(whole_seconds(since)));
             status.gates = gates::statuses(config, &old.gates, inputs.rollout);
             status.candidate = rollout

@@ -75,7 +75,7 @@ pub(super) fn pod_counts(
     }
     // Rejections that arrived during this run have yet to get their rollback.
     if head.last_good.is_some()
-        && config.spec.pin.is_none()
+        && !head.is_pinned(&config.spec)
         && !config.spec.suspend
         && rejections::verdict(&rollout_of(&config.spec), head, true, inputs).is_some()
     {

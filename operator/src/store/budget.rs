@@ -131,6 +131,7 @@ impl Store {
     pub fn withhold(&self, withheld: Withheld) {
         let (mut inner, key) = (self.lock(), Key::from(&withheld.identity));
         inner.set_references(&key, BTreeSet::new());
+        self.user_changed(&mut inner, &key, None);
         let entry = inner.entry(&key);
         (entry.config, entry.head) = (None, None);
         let is_known = entry.withheld.as_ref().is_some_and(|known| {

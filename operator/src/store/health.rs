@@ -79,6 +79,9 @@ pub struct PodHealth {
     pub recheck: Option<Recheck>,
     /// When the head says that the pod was healthy. Only the inputs of a reconcile have it.
     pub well_at: Option<i64>,
+    /// When it got the first of the changes that the published one has followed before any had
+    /// passed. Only those inputs have it.
+    pub unproven_since: Option<i64>,
     /// How pods with the same code have started on other content. Only those inputs have it.
     pub usual: Option<StartUp>,
 }

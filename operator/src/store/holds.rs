@@ -14,6 +14,8 @@ pub struct Verdict {
     pub accepted: Option<String>,
     /// The inputs that were rolled back.
     pub rejected: Option<String>,
+    /// The inputs that a rule, a pin or a suspension keeps from the pods.
+    pub held: Option<String>,
 }
 
 impl Store {
@@ -27,7 +29,7 @@ impl Store {
             .unwrap_or_default()
     }
 
-    /// Records a verdict. A new one triggers the configs that refer to this one.
+    /// Records a verdict. A new one triggers the configs that merge this one's layers.
     pub fn set_verdict(&self, key: &Key, verdict: Verdict) {
         let mut inner = self.lock();
         if let Some(entry) = inner
@@ -35,7 +37,14 @@ impl Store {
             .filter(|entry| entry.verdict != verdict)
         {
             entry.verdict = verdict;
-            let due = inner.referrers_of(key);
+            let mut due = inner.referrers_of(key);
+            due.retain(|user| {
+                let mut all = inner
+                    .config(user)
+                    .into_iter()
+                    .flat_map(|user| user.spec.config_refs());
+                all.any(|reference| reference.file.is_none())
+            });
             self.trigger(&mut inner, due);
         }
     }

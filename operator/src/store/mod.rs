@@ -20,17 +20,20 @@ mod failures;
 mod heads;
 pub mod health;
 mod holds;
+mod inputs;
 mod inspections;
 mod milestone;
 pub mod peers;
 mod pods;
 pub mod protections;
+mod published;
 mod replicas;
 mod rollout;
 mod selected;
 mod snapshot;
 mod sources;
 mod stand_down;
+mod users;
 mod versions;
 pub mod volume_pods;
 mod work_queue;
@@ -70,9 +73,11 @@ pub use budget::{DEFAULT_BUDGET_MIB, Withheld, WithheldReason};
 pub use delivery::{Checks, Delivery, OUTPUT_INTERVAL, OutputPass, SteadyClock};
 pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
 pub use holds::Verdict;
+pub use inputs::{InputSecrets, KnownInputs};
 pub use inspections::Surveys;
 pub use pods::{Pod, Reload, ReplicaReport};
 pub use protections::Protections;
+pub use published::{Published, versioned, watched};
 pub use quorate_crds::Refuser;
 pub use replicas::ReplicaListing;
 pub use rollout::{GateState, OldAnswers, StepState};
@@ -82,6 +87,7 @@ pub use snapshot::{
     PublishedHead, Version,
 };
 pub use sources::{SourceChange, SourceContent, SourceSnapshot, SourceWrite, Unfetched, Writer};
+pub use users::Family;
 pub use versions::{
     Batch, Deployer, Limit, ObservedWorkload, ShownVerdict, TemplateId, TemplateVersion, Wait,
 };
@@ -110,6 +116,8 @@ pub struct Store {
     pub gate_checks: NamespaceLimit<4>,
     /// What the files of revisions are like.
     pub surveys: Surveys,
+    /// The Secrets with the inputs of configs that have an independent source.
+    pub inputs: InputSecrets,
     /// The protected workloads.
     pub protections: Protections,
     /// How many times shorter the long windows of decisions are; 0 leaves them as they are.
@@ -132,6 +140,8 @@ struct Inner {
     listed: HashSet<Option<String>>,
     /// The configs that refer to each source.
     referrers: HashMap<SourceRef, BTreeSet<Key>>,
+    /// The configs whose layers name each config.
+    users: HashMap<Key, BTreeSet<Key>>,
     contents: HashMap<SourceRef, ContentSlot>,
     content_bytes: usize,
     budgets: Budgets,
@@ -212,10 +222,11 @@ impl Store {
     pub fn config_applied(&self, config: DistributedConfig) {
         let (key, config) = (Key::of(&config), compact(config));
         let mut inner = self.lock();
-        let entry = inner.entry(&key);
-        if entry.withheld.is_some() {
+        if inner.is_withheld(&key) {
             return;
         }
+        self.user_changed(&mut inner, &key, Some(&config));
+        let entry = inner.entry(&key);
         for due in self.protections.config_changed(&key, Some(&config)) {
             self.queue.add(due);
         }
@@ -280,6 +291,7 @@ impl Store {
         let mut inner = self.lock();
         self.queue.cancel(key);
         self.tell_readers(key);
+        self.user_changed(&mut inner, key, None);
         for rival in self.protections.config_changed(key, None) {
             self.queue.add(rival);
         }
@@ -352,12 +364,12 @@ impl Store {
     /// version would make the next write fail with a conflict.
     pub fn status_written(&self, config: DistributedConfig) {
         let mut inner = self.lock();
-        let entry = inner.entries.get_mut(&Key::of(&config));
-        if let Some(known) = entry.and_then(|entry| entry.config.as_mut())
-            && has_same_spec(known, &config)
-            && is_newer(&config, known)
+        let key = Key::of(&config);
+        if (inner.config(&key))
+            .is_some_and(|known| has_same_spec(known, &config) && is_newer(&config, known))
         {
-            *known = compact(config);
+            self.user_changed(&mut inner, &key, Some(&config));
+            inner.entry(&key).config = Some(compact(config));
         }
     }
 

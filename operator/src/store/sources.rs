@@ -10,11 +10,12 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use quorate_crds::{Cause, DistributedConfig, ObjectVersion, ProtectedWorkload, head::Bundle};
 use quorate_resolve::{
-    Keys, SourceKind, SourceRef, Sources, references,
+    Keys, SourceKind, SourceRef, Sources,
+    shared::SharedRef,
     workload::{Content, Found, Source, Use, copies},
 };
 
-use super::{Inner, LastWrite, Members, Store, Tool, config_ref, key_of};
+use super::{Inner, LastWrite, Members, Published, Store, Tool, config_ref, key_of, watched};
 use crate::Key;
 
 /// The limit for cached ConfigMaps and Secrets, in bytes. Beyond it, content is fetched again when
@@ -37,6 +38,8 @@ pub struct SourceSnapshot {
     pub controlled: BTreeSet<SourceRef>,
     /// The last write of each ConfigMap and Secret.
     pub writes: BTreeMap<SourceRef, SourceWrite>,
+    /// What each config has published whose files are read.
+    pub publications: BTreeMap<SourceRef, Arc<Published>>,
     /// The same with its tool, for selected ConfigMaps too.
     last_writes: BTreeMap<SourceRef, LastWrite>,
     /// The keys that ConfigMaps have in `binaryData`.
@@ -50,6 +53,21 @@ pub struct SourceSnapshot {
 }
 
 impl SourceSnapshot {
+    /// Adds a file of another config, from the content of its published Secret.
+    pub fn add_shared(&mut self, reference: SharedRef, secret: &SourceContent) {
+        self.versions.insert(reference.secret(), secret.version());
+        if let Some(Some(owner)) = self.content.configs.get(&reference.config)
+            && let Some(published) = &secret.published
+            && (published.owner.is_none() || published.owner == owner.metadata.uid)
+        {
+            let file = published.content.file(owner, &reference);
+            self.bytes += published.bytes();
+            self.publications
+                .insert(reference.config.clone(), Arc::clone(published));
+            self.content.shared.insert(reference, file);
+        }
+    }
+
     /// Adds the ConfigMaps that the config selects. Their version is a digest of all, so a view
     /// that lacks one of them, or has another version of it, proves nothing.
     pub fn add_selected(&mut self, members: &Members, before: &Members) {
@@ -194,6 +212,8 @@ pub struct SourceContent {
     pub write: Option<SourceWrite>,
     /// The keys of a ConfigMap's `binaryData`, if it has any.
     pub binary_keys: Option<Arc<[String]>>,
+    /// Its files, if it is the published Secret of a config.
+    pub published: Option<Arc<Published>>,
 }
 
 /// The last write of a ConfigMap or Secret.
@@ -248,12 +268,10 @@ fn last_write(object: &impl ResourceExt) -> Option<(Timestamp, &String)> {
 impl SourceContent {
     /// Adds the object to the snapshot of a run.
     pub fn add_to(&self, source: &SourceRef, snapshot: &mut SourceSnapshot) {
-        snapshot.bytes += self.bytes();
+        snapshot.bytes += self.key_bytes();
         let keys = self.keys.clone();
         snapshot.content.keys.insert(source.clone(), keys);
-        let version =
-            ObjectVersion::new(self.uid.as_deref(), None, self.resource_version.as_deref());
-        snapshot.versions.insert(source.clone(), version);
+        snapshot.versions.insert(source.clone(), self.version());
         snapshot
             .controlled
             .extend(self.has_controller.then(|| source.clone()));
@@ -265,8 +283,17 @@ impl SourceContent {
         }
     }
 
-    /// The size of its keys and their bytes.
+    fn version(&self) -> ObjectVersion {
+        ObjectVersion::new(self.uid.as_deref(), None, self.resource_version.as_deref())
+    }
+
+    /// What it takes of the cache.
     fn bytes(&self) -> usize {
+        self.key_bytes() + self.published.as_deref().map_or(0, Published::bytes)
+    }
+
+    /// The size of its keys and their bytes.
+    fn key_bytes(&self) -> usize {
         let keys = self.keys.iter().flat_map(|keys| &keys.0);
         keys.map(|(name, value)| KEY_OVERHEAD + name.len() + value.len())
             .sum()
@@ -371,7 +398,7 @@ impl Store {
     pub(crate) fn follow_references(&self, config: &DistributedConfig) -> BTreeSet<SourceRef> {
         let mut sources = Sources::default();
         loop {
-            let (all, known) = (references(config, &sources), sources.configs.len());
+            let (all, known) = (watched(config, &sources), sources.configs.len());
             for target in all
                 .iter()
                 .filter(|of| of.kind == SourceKind::DistributedConfig)
@@ -412,7 +439,6 @@ impl Store {
     /// Adds the cached sources to the snapshot, and returns the others.
     pub fn fill(&self, needed: &BTreeSet<SourceRef>, snapshot: &mut SourceSnapshot) -> Unfetched {
         let mut inner = self.lock();
-        let now = inner.tick();
         let mut unfetched = Unfetched::default();
         for source in needed {
             if source.kind == SourceKind::DistributedConfig {
@@ -425,25 +451,20 @@ impl Store {
                 }
                 continue;
             }
-            // The config of this run was deleted, so nothing would ever remove a cache entry.
-            if !inner.referrers.contains_key(source) {
-                unfetched.contents.push((source.clone(), now));
-                continue;
-            }
-            let content = inner
-                .contents
-                .entry(source.clone())
-                .or_insert_with(|| ContentSlot {
-                    epoch: now,
-                    ..ContentSlot::default()
-                });
-            content.last_use = now;
-            match &content.known {
-                Some(known) => known.add_to(source, snapshot),
-                None => unfetched.contents.push((source.clone(), content.epoch)),
+            match inner.content(source) {
+                (_, Some(known)) => known.add_to(source, snapshot),
+                (epoch, None) => unfetched.contents.push((source.clone(), epoch)),
             }
         }
         unfetched
+    }
+
+    /// The epoch to cache a ConfigMap or Secret under, and what is cached of it.
+    #[must_use]
+    pub fn content(&self, source: &SourceRef) -> (u64, Option<SourceContent>) {
+        let mut inner = self.lock();
+        let (epoch, known) = inner.content(source);
+        (epoch, known.cloned())
     }
 
     /// Returns all of these sources as unfetched, whatever is cached.
@@ -506,6 +527,23 @@ impl Store {
 }
 
 impl Inner {
+    fn content(&mut self, source: &SourceRef) -> (u64, Option<&SourceContent>) {
+        let now = self.tick();
+        // The config of this run was deleted, so nothing would ever remove a cache entry.
+        if !self.referrers.contains_key(source) {
+            return (now, None);
+        }
+        let slot = self
+            .contents
+            .entry(source.clone())
+            .or_insert_with(|| ContentSlot {
+                epoch: now,
+                ..ContentSlot::default()
+            });
+        slot.last_use = now;
+        (slot.epoch, slot.known.as_ref())
+    }
+
     pub(super) fn set_references(&mut self, key: &Key, references: BTreeSet<SourceRef>) {
         let old = std::mem::take(&mut self.entry(key).references);
         for source in old.difference(&references) {

@@ -120,7 +120,7 @@ impl Restarter<'_> {
         }
         let outcome = RestartOutcome::of(&restarts, &head.hash);
         let has_failed = matches!(outcome, RestartOutcome::Failed(_));
-        let is_rollback = head.restored.is_some() && config.spec.pin.is_none();
+        let is_rollback = head.restored.is_some() && !head.is_pinned(&config.spec);
         let checks = Box::pin(self.checks(&inputs, &restarts)).await?;
         let is_halted = self.is_rejected
             || checks != Checks::Passed

@@ -770,6 +770,7 @@ impl Simulation {
             action => {
                 let known = before.as_ref().map_or(0, |head| head.rollout_state.highest);
                 let next = NextHead {
+                    is_lost: false,
                     spec: &self.spec,
                     before: before.as_ref(),
                     log: &self

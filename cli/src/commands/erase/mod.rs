@@ -55,10 +55,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &EraseArgs) -> Re
     };
     let current = revision_store::get(cluster, name).await?;
     let configs = list_readable(&cluster.configs(), &ListParams::default()).await?;
-    let mut readers = Vec::new();
-    for config in &configs {
-        readers.extend(Box::pin(reader(cluster, config, &source)).await?);
-    }
+    let readers = Box::pin(readers(cluster, &configs, &source)).await?;
     let judge = Judge {
         secret: name,
         current: current.as_ref().map(Keys::from).unwrap_or_default(),
@@ -94,28 +91,45 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &EraseArgs) -> Re
     })
 }
 
-/// Returns a config whose layers or files read the Secret, with the files that it has now.
-async fn reader(
+/// Returns the configs that read the Secret, themselves or in the file of another, with the files
+/// that they would have now.
+async fn readers(
     cluster: &Cluster,
-    config: &DistributedConfig,
+    configs: &[DistributedConfig],
     secret: &SourceRef,
-) -> Result<Option<Reader>> {
-    if config.spec.workload.is_some() {
-        return Ok(None);
+) -> Result<Vec<Reader>> {
+    let mut all = Vec::new();
+    for config in configs
+        .iter()
+        .filter(|config| config.spec.workload.is_none())
+    {
+        let sources = sources::fetch_all(cluster, config)
+            .await
+            .inspect_err(|error| {
+                note(&printable(&format!(
+                    "only the sources that {} names itself are considered: {error}",
+                    config.name_any()
+                )));
+            });
+        all.push((config, references(config, &sources.unwrap_or_default())));
     }
-    let name = config.name_any();
-    let sources = match sources::fetch_all(cluster, config).await {
-        Ok(sources) => Some(sources),
-        Err(error) => {
-            note(&printable(&format!(
-                "only the sources that {name} names itself are considered: {error}"
-            )));
-            None
-        }
+    let direct = all.iter().filter(|(_, read)| read.contains(secret));
+    let direct: BTreeSet<_> = direct.map(|(config, _)| config.name_any()).collect();
+    let holds_it = |source: &SourceRef| {
+        source == secret
+            || source.kind == SourceKind::DistributedConfig
+                && source.namespace == secret.namespace
+                && direct.contains(&source.name)
     };
-    if !references(config, &sources.clone().unwrap_or_default()).contains(secret) {
-        return Ok(None);
+    let mut readers = Vec::new();
+    for (config, _) in all.iter().filter(|(_, read)| read.iter().any(holds_it)) {
+        readers.push(reader(cluster, config).await?);
     }
+    Ok(readers)
+}
+
+async fn reader(cluster: &Cluster, config: &DistributedConfig) -> Result<Reader> {
+    let name = config.name_any();
     if !config.spec.shared_with.is_empty() {
         note(&format!(
             "{name} shares its values, and the history of configs in other namespaces is not erased"
@@ -126,9 +140,20 @@ async fn reader(
     // The operator that has rendered the files may be of another version than the plugin.
     let files = match head {
         Some(head) if observed::gives(cluster, config, &head).await? => head.bundle,
-        _ => (sources.and_then(|sources| resolve(config, &sources).ok())).unwrap_or_default(),
+        _ => {
+            let sources = sources::fetch_all(cluster, config).await.ok();
+            (sources.and_then(|sources| resolve(config, &sources).ok())).unwrap_or_default()
+        }
     };
-    Ok(Some(Reader { name, files }))
+    let account = config
+        .status
+        .as_ref()
+        .and_then(|status| status.account.as_ref());
+    Ok(Reader {
+        name,
+        files,
+        has_users: account.is_some_and(|account| account.users.is_some()),
+    })
 }
 
 /// Lists what Quorate has stored, without keeping any content.

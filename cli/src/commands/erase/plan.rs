@@ -16,8 +16,9 @@ use quorate_crds::{
     names,
 };
 use quorate_resolve::{
-    Keys,
+    Keys, SourceKind, Sources,
     failure::{self, FailedPod},
+    inputs::StoredInputs,
     workload::{Source, copies},
 };
 use serde::Serialize;
@@ -60,6 +61,8 @@ enum Role {
     /// The candidate of this config, with its revision.
     Candidate(String, Option<i64>),
     Agreed,
+    /// The inputs of some content of this config.
+    Inputs(String),
     /// The log of a pod that failed under this config.
     Failure(String),
 }
@@ -75,6 +78,8 @@ pub struct Holder {
     is_stale: bool,
     /// Whether its content comes from the Secret at all.
     is_related: bool,
+    /// For a published Secret of a config with users, the last revision that has passed.
+    passed: Option<i64>,
 }
 
 impl Holder {
@@ -95,6 +100,7 @@ impl Holder {
             hash: None,
             is_stale: false,
             is_related: false,
+            passed: None,
         }
     }
 
@@ -106,8 +112,23 @@ impl Holder {
         match &self.role {
             Role::Record(suffix) | Role::Copy(suffix) => Some(Unit::Version(suffix.clone())),
             Role::Revision(config, revision) => Some(Unit::Revision(config.clone(), *revision)),
-            Role::Head(..) | Role::Candidate(..) | Role::Agreed | Role::Failure(_) => None,
+            Role::Head(..)
+            | Role::Candidate(..)
+            | Role::Agreed
+            | Role::Inputs(_)
+            | Role::Failure(_) => None,
         }
+    }
+
+    fn has_inputs_of(&self, content: &Self) -> bool {
+        let (
+            Role::Inputs(own),
+            Role::Revision(config, _) | Role::Head(config, _) | Role::Candidate(config, _),
+        ) = (&self.role, &content.role)
+        else {
+            return false;
+        };
+        own == config && self.hash == content.hash
     }
 
     /// The config of which this is a revision.
@@ -130,6 +151,7 @@ pub struct Reader {
     pub name: String,
     /// The files that its sources give now. There are none if they do not resolve.
     pub files: Bundle,
+    pub has_users: bool,
 }
 
 /// Tells earlier values from current ones.
@@ -160,6 +182,15 @@ impl Judge<'_> {
             names::HEAD_TYPE => Role::Head(config.clone(), revision()?),
             names::CANDIDATE_TYPE => Role::Candidate(config.clone(), revision()),
             names::AGREED_TYPE if secret.annotations().contains_key(names::HASH) => Role::Agreed,
+            names::INPUTS_TYPE => {
+                let inputs = StoredInputs::from_secret(secret);
+                return Some(Holder {
+                    hash: secret.annotations().get(names::HASH).cloned(),
+                    is_stale: inputs
+                        .is_none_or(|inputs| self.has_earlier_input(&config, &inputs.sources)),
+                    ..holder(Role::Inputs(config))
+                });
+            }
             failure::TYPE => {
                 let json = &secret.data.as_ref()?.get(failure::KEY)?.0;
                 let failed = serde_json::from_slice::<FailedPod>(json).ok();
@@ -171,7 +202,7 @@ impl Judge<'_> {
             _ => return None,
         };
         let reader = self.readers.iter().find(|reader| reader.name == config);
-        let Ok(Head { hash, bundle, .. }) = Head::from_secret(secret) else {
+        let Ok(head) = Head::from_secret(secret) else {
             // A damaged revision cannot be restored, and may hold any value.
             return Some(Holder {
                 is_stale: reader.is_some(),
@@ -182,9 +213,13 @@ impl Judge<'_> {
             is_secret: true,
             name: self.secret.to_owned(),
         };
+        let is_used =
+            matches!(role, Role::Head(..)) && reader.is_some_and(|reader| reader.has_users);
+        let (passed, Head { hash, bundle, .. }) = (head.last_passed().filter(|_| is_used), head);
         let copied = copies(&bundle).remove(&source);
         Some(Holder {
             hash: Some(hash),
+            passed,
             is_stale: match (reader, &copied) {
                 (Some(reader), _) => has_other_secret_file(&bundle, &reader.files),
                 (None, copied) => (copied.iter()).any(|keys| self.has_earlier_value(keys)),
@@ -192,6 +227,25 @@ impl Judge<'_> {
             is_related: reader.is_some() || copied.is_some(),
             ..holder(role)
         })
+    }
+
+    fn has_earlier_input(&self, config: &str, inputs: &Sources) -> bool {
+        let own = (inputs.keys.iter())
+            .filter(|(source, _)| source.kind == SourceKind::Secret && source.name == self.secret);
+        let is_reader = self.readers.iter().any(|reader| reader.name == config);
+        let mut shared = inputs.shared.iter().filter_map(|(reference, file)| {
+            let owner = self
+                .readers
+                .iter()
+                .find(|reader| reader.name == reference.config.name)?;
+            Some((file.as_ref().ok()?, owner.files.files.get(&reference.file)))
+        });
+        own.flat_map(|(_, keys)| keys)
+            .any(|keys| self.has_earlier_value(keys))
+            || is_reader
+                && shared.any(|(file, now)| {
+                    file.is_secret && now.is_none_or(|now| now.bytes != file.text.as_bytes())
+                })
     }
 
     fn has_earlier_value(&self, keys: &Keys) -> bool {
@@ -295,6 +349,10 @@ pub struct Erasure {
 
 /// Sorts the objects.
 pub fn plan(holders: &[Holder], users: &Users) -> Erasure {
+    let holders: &Vec<_> = &holders
+        .iter()
+        .map(|holder| by_its_inputs(holder, holders))
+        .collect();
     let stale = || holders.iter().filter(|holder| holder.is_stale);
     let stale_units: BTreeSet<_> = stale().filter_map(Holder::unit).collect();
     let (mut erased, mut kept) = (Vec::new(), Vec::new());
@@ -329,6 +387,15 @@ pub fn plan(holders: &[Holder], users: &Users) -> Erasure {
     }
 }
 
+/// Stored inputs tell exactly what some content has, also beside an edit that was taken back.
+fn by_its_inputs(holder: &Holder, holders: &[Holder]) -> Holder {
+    let inputs = holders.iter().find(|inputs| inputs.has_inputs_of(holder));
+    Holder {
+        is_stale: holder.is_stale && inputs.is_none_or(Holder::is_stale),
+        ..holder.clone()
+    }
+}
+
 /// A log may have a value in any encoding, so it stays only if its pod had no earlier one.
 fn may_quote_earlier_value(log: &Holder, config: &String, holders: &[Holder]) -> bool {
     let revisions = || (holders.iter()).filter(|holder| holder.config() == Some(config));
@@ -353,6 +420,25 @@ fn reasons_to_keep(holder: &Holder, holders: &[Holder], users: &Users) -> Vec<St
         }
         Role::Candidate(config, Some(revision)) if users.rejected.get(config) == Some(revision) => {
             return Vec::new();
+        }
+        Role::Inputs(_) => {
+            let contents = holders
+                .iter()
+                .filter(|content| holder.has_inputs_of(content));
+            let mut needed =
+                contents.filter(|content| !reasons_to_keep(content, holders, users).is_empty());
+            return Vec::from_iter(
+                needed
+                    .next()
+                    .map(|content| format!("it has the inputs of {}", content.object)),
+            );
+        }
+        Role::Revision(config, revision)
+            if holders
+                .iter()
+                .any(|head| head.config() == Some(config) && head.passed == Some(*revision)) =>
+        {
+            "configs with waitForRollout read it until a later revision has passed".to_owned()
         }
         Role::Candidate(..) => "a rollout proposes it".to_owned(),
         Role::Agreed => "a ClusterQuorum has it, so it needs a manual repair in each member".into(),
@@ -484,6 +570,7 @@ mod tests {
         let mut judge = judge("db", &["new"]);
         assert_eq!(outcome(&judge, &history, &Users::default()), ["", ""]);
         judge.readers.push(Reader {
+            has_users: false,
             name: "web".to_owned(),
             files: revision(3, "renamed.env", "password=new").bundle,
         });

@@ -32,8 +32,8 @@ use crate::{
     manifest::{files, objects::Manifests},
     options::DiffArgs,
     printer::{Printer, note},
-    resolver::resolve_change,
-    revision_store, sources,
+    resolver::{resolve, resolve_change},
+    revision_store, shared, sources,
 };
 
 #[derive(Serialize)]
@@ -86,6 +86,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &DiffArgs) -> Res
             .entry(reference.clone())
             .or_insert_with(|| Some(Arc::clone(config)));
     }
+    let changed = Box::pin(add_changed_files(cluster, &manifests, &live, &mut sources)).await?;
     let mut configs = Vec::new();
     for (reference, config) in &sources.configs {
         let Some(config) = config else { continue };
@@ -95,7 +96,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &DiffArgs) -> Res
         let is_affected = inputs
             .iter()
             .chain([reference])
-            .any(|input| manifests.find(input).is_some())
+            .any(|input| manifests.find(input).is_some() || changed.contains(input))
             || workload.is_some()
             || live.is_some_and(|live| workload::has_source(live, &manifests))
             || sources::selects_any(cluster, config, &sources).await?;
@@ -141,6 +142,38 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &DiffArgs) -> Res
     } else {
         Exit::Ok
     })
+}
+
+/// Adds the shared files that the manifests would change, and returns their configs. The users of a
+/// config that would hold the change back keep reading what is published.
+async fn add_changed_files(
+    cluster: &Cluster,
+    manifests: &Manifests,
+    live: &BTreeMap<SourceRef, Arc<DistributedConfig>>,
+    sources: &mut Sources,
+) -> Result<BTreeSet<SourceRef>> {
+    let mut changed = BTreeSet::new();
+    for (file, owner) in shared::in_order(sources) {
+        let live = live.get(&file.config).map(AsRef::as_ref);
+        let owner = as_applied(&owner, live);
+        let mut inputs = references(&owner, sources)
+            .into_iter()
+            .chain([file.config.clone()]);
+        if !inputs.any(|input| manifests.find(&input).is_some() || changed.contains(&input)) {
+            continue;
+        }
+        let cluster = Cluster {
+            namespace: file.config.namespace.clone(),
+            ..cluster.clone()
+        };
+        let effect = preview(&cluster, &owner, live, sources).await?.effect;
+        if matches!(effect, Effect::Published | Effect::RolledOut) && owner.spec.pin.is_none() {
+            let complete = sources::complete(&cluster, &owner, sources.clone()).await?;
+            changed.insert(file.config.clone());
+            shared::add(sources, file, &owner, resolve(&owner, &complete).as_ref());
+        }
+    }
+    Ok(changed)
 }
 
 /// Lists the configs of all namespaces or, without that right, of those in the manifests.

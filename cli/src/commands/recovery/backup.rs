@@ -10,7 +10,7 @@ use std::{
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, api::ObjectMeta};
 use quorate_crds::{head::Head, names};
-use quorate_resolve::cost;
+use quorate_resolve::{cost, inputs::StoredInputs};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -24,6 +24,8 @@ const MAX_MIB: u64 = 1024;
 pub struct History {
     pub head: Option<Secret>,
     pub entries: BTreeMap<i64, Secret>,
+    /// The stored inputs of a config with an independent source, by name.
+    pub inputs: BTreeMap<String, Secret>,
 }
 
 /// The histories of a backup, by namespace and name of their configs.
@@ -66,23 +68,33 @@ impl Backup {
         Ok(())
     }
 
-    /// Adds an object, or the items of a list. Everything but heads and log entries is skipped.
+    /// Adds an object, or the items of a list. Only heads, log entries and inputs count.
     fn add(&mut self, mut object: Value, namespace: &str) -> Result<(), String> {
         if let Some(Value::Array(items)) = object.get_mut("items").map(Value::take) {
             return (items.into_iter()).try_for_each(|item| self.add(item, namespace));
         }
         let is_head = object["type"] == names::HEAD_TYPE;
-        if !is_head && object["type"] != names::REVISION_TYPE {
+        let is_inputs = object["type"] == names::INPUTS_TYPE;
+        if !is_head && !is_inputs && object["type"] != names::REVISION_TYPE {
             return Ok(());
         }
         let what = format!("Secret {}", object["metadata"]["name"]);
         let secret: Secret =
             serde_json::from_value(object).map_err(|_| format!("{what} is malformed"))?;
+        let config = secret.labels().get(names::LABEL_CONFIG).cloned();
+        let config = config.unwrap_or_default();
+        let namespace = secret.namespace().unwrap_or_else(|| namespace.to_owned());
+        if is_inputs {
+            StoredInputs::from_secret(&secret).ok_or_else(|| {
+                format!("{what} is damaged, or of a newer version: remove it from the file")
+            })?;
+            let history = self.0.entry((namespace, config)).or_default();
+            history.inputs.insert(secret.name_any(), portable(secret));
+            return Ok(());
+        }
         let revision = Head::from_secret(&secret)
             .map_err(|error| format!("{what} is damaged ({error}): remove it from the file"))?
             .revision;
-        let config = secret.labels().get(names::LABEL_CONFIG).cloned();
-        let config = config.unwrap_or_default();
         let name = if is_head {
             names::head_name(&config)
         } else {
@@ -94,7 +106,6 @@ impl Backup {
                 names::LABEL_CONFIG
             ));
         }
-        let namespace = secret.namespace().unwrap_or_else(|| namespace.to_owned());
         let history = self.0.entry((namespace, config)).or_default();
         let secret = portable(secret);
         let first = if is_head {

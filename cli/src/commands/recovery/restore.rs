@@ -9,6 +9,7 @@ use kube::{
 };
 use quorate_client::found;
 use quorate_crds::names;
+use quorate_resolve::inputs::StoredInputs;
 use serde::Serialize;
 use serde_json::json;
 
@@ -86,6 +87,7 @@ fn is_same(a: &impl ResourceExt, b: &impl ResourceExt) -> bool {
     [names::CHAIN, names::DECIDED_AT]
         .iter()
         .all(|key| a.annotations().get(*key) == b.annotations().get(*key))
+        && StoredInputs::digest_in(a) == StoredInputs::digest_in(b)
 }
 
 struct Restorer<'a> {
@@ -97,8 +99,8 @@ struct Restorer<'a> {
 }
 
 impl Restorer<'_> {
-    /// The head comes first, so that an operator never works with a part of the log and no memory
-    /// of rejected content. A run that was interrupted can be repeated.
+    /// The head precedes the log, so that an operator never works with a part of the log and no
+    /// memory of rejected content. A run that was interrupted can be repeated.
     async fn restore(&self, history: &History) -> Result<String> {
         let Some(head) = &history.head else {
             return Err(CliError::new("the backup lacks its published Secret"));
@@ -127,7 +129,11 @@ impl Restorer<'_> {
                 "it has published changes that the backup lacks; --overwrite discards them",
             ));
         }
-        self.put(head).await?;
+        // The head's memory of rejected edits needs its inputs. Until the log is back, the operator
+        // may prune some of them, so they are put again below.
+        for secret in history.inputs.values().chain([head]) {
+            self.put(secret).await?;
+        }
         for entry in lost.into_iter().filter(|it| !is_head(it)) {
             self.delete(entry).await?;
         }
@@ -141,6 +147,9 @@ impl Restorer<'_> {
             let (name, params) = (head.name_any(), PatchParams::default());
             let touched = self.secrets.patch_metadata(&name, &params, &patch);
             call(&format!("annotate Secret {name}"), touched).await?;
+            for inputs in history.inputs.values() {
+                self.put(inputs).await?;
+            }
         }
         let revision = head.annotations().get(names::REVISION);
         Ok(format!(

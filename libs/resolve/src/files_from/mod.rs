@@ -133,7 +133,7 @@ fn add_named(
     problems
 }
 
-fn items(
+pub(crate) fn items(
     config: &DistributedConfig,
 ) -> impl Iterator<Item = (SourceRef, &FilesFrom, &WholeObjectRef)> {
     let namespace = config.namespace().unwrap_or_default();

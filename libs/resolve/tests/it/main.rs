@@ -21,6 +21,7 @@ mod layer_types;
 mod properties;
 mod readers;
 mod secret_leaks;
+mod sharing;
 mod support;
 mod templates;
 mod values;

@@ -38,7 +38,7 @@ impl Verdicts<'_> {
     pub fn concern(&self, restart: &RestartStatus) -> bool {
         let RestartInputs { head, spec, .. } = self.inputs;
         // Nothing holds back a rollback or a pin.
-        if head.restored.is_some() || spec.pin.is_some() {
+        if head.restored.is_some() || head.is_pinned(spec) {
             return false;
         }
         let any = |holds: fn(&Self, &ReplicaReport) -> bool| {

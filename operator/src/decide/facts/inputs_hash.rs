@@ -9,10 +9,10 @@
 //!
 //! [`Desired::is_known_as`]: super::Desired::is_known_as
 
-use std::{collections::BTreeMap, iter};
+use std::collections::BTreeMap;
 
 use quorate_crds::{DistributedConfig, DistributedConfigSpec, head::hex};
-use quorate_resolve::{SourceKind, SourceRef, files_from, references};
+use quorate_resolve::{SourceKind, SourceRef, files_from, merged_configs, shared::SharedRef};
 use serde::Serialize;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -36,20 +36,20 @@ struct Inputs {
     schemas: BTreeMap<String, Value>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     files_from: Vec<Value>,
+    /// The digest of each file of another config that is read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    shared: Vec<Option<String>>,
 }
 
 /// The hash of the layers, files and referenced keys that determine a config's files.
 #[must_use]
 pub fn inputs_hash(config: &DistributedConfig, snapshot: &SourceSnapshot) -> String {
-    let references = references(config, &snapshot.content);
-    let referenced = references
-        .iter()
-        .filter_map(|reference| snapshot.content.configs.get(reference)?.as_deref());
     let mut inputs = Inputs {
         layers: BTreeMap::new(),
         files: canonical(&config.spec.files),
         keys: BTreeMap::new(),
         schemas: BTreeMap::new(),
+        shared: Vec::new(),
         files_from: config.spec.files_from.iter().map(canonical).collect(),
     };
     for source in files_from::named(config) {
@@ -58,7 +58,7 @@ pub fn inputs_hash(config: &DistributedConfig, snapshot: &SourceSnapshot) -> Str
     for (source, key) in keys_of_files(config) {
         inputs.read(snapshot, &source, Some(key));
     }
-    for config in iter::once(config).chain(referenced) {
+    for config in merged_configs(config, &snapshot.content) {
         let layers = canonical(&config.spec.layers);
         inputs.layers.insert(Key::of(config).to_string(), layers);
         if config
@@ -72,6 +72,13 @@ pub fn inputs_hash(config: &DistributedConfig, snapshot: &SourceSnapshot) -> Str
                 .schemas
                 .insert(Key::of(config).to_string(), canonical(&schema));
         }
+        let files = config
+            .spec
+            .config_refs()
+            .filter_map(|target| SharedRef::of(config, target));
+        inputs
+            .shared
+            .extend(files.map(|file| shared_digest(snapshot, &file)));
         for (source, key) in keys_of_layers(config) {
             inputs.read(snapshot, &source, key);
         }
@@ -79,6 +86,19 @@ pub fn inputs_hash(config: &DistributedConfig, snapshot: &SourceSnapshot) -> Str
     // Strings and JSON values: serializing them cannot fail.
     let text = serde_json::to_vec(&inputs).unwrap_or_default();
     format!("{DEFINITION}:{}", hex(&Sha256::digest(text)))
+}
+
+/// The digest of another config's file. A secret one is salted with the uid of its Secret.
+#[must_use]
+pub fn shared_digest(snapshot: &SourceSnapshot, reference: &SharedRef) -> Option<String> {
+    let file = snapshot.content.shared.get(reference)?.as_ref().ok()?;
+    let salt = if file.is_secret {
+        &snapshot.publications.get(&reference.config)?.uid
+    } else {
+        ""
+    };
+    let salted = Sha256::new().chain_update(salt).chain_update(&file.text);
+    Some(hex(&salted.finalize()[..16]))
 }
 
 /// A short hash of the Secrets among a config's sources, salted with their uids.
@@ -91,6 +111,11 @@ pub fn secrets_hash(snapshot: &SourceSnapshot) -> String {
         for (key, bytes) in content.flat_map(|content| &content.0) {
             digest.update(Sha256::digest(key));
             digest.update(Sha256::digest(bytes));
+        }
+    }
+    for (reference, file) in &snapshot.content.shared {
+        if file.as_ref().is_ok_and(|file| file.is_secret) {
+            digest.update(shared_digest(snapshot, reference).unwrap_or_default());
         }
     }
     hex(&digest.finalize()[..8])

@@ -14,7 +14,7 @@ use quorate_crds::{DistributedConfigSpec, Rollout};
 
 pub use causes::Traits;
 pub use inputs::*;
-pub use inputs_hash::{inputs_hash, secrets_hash};
+pub use inputs_hash::{inputs_hash, secrets_hash, shared_digest};
 pub use times::{Arrival, Phase, Timeline, Times, Window};
 pub use types::*;
 

@@ -25,6 +25,20 @@ pub struct Desired {
     pub secrets: Option<String>,
     /// Whether it leaves out the rejected changes of other sources, whose rollback then stands.
     pub keeps_rollback: bool,
+    /// Which of the sources' changes it has.
+    pub extent: Extent,
+}
+
+/// Which of the sources' changes some content has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    /// All of them.
+    Whole,
+    /// Only some, which need not wait for the others.
+    Partial,
+    /// Only independent values that all pods had until a pin restored older ones. These need no
+    /// candidate, during which a revoked password would stay.
+    Regained,
 }
 
 impl Desired {
@@ -37,6 +51,7 @@ impl Desired {
             provenance: provenance_hash(&bundle),
             secrets: None,
             keeps_rollback: false,
+            extent: Extent::Whole,
             bundle,
         }
     }

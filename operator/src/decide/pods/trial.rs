@@ -176,6 +176,9 @@ impl<'a> Trial<'a> {
                 Baseline::Unhealthy if outage_end == Some(i64::MAX) && one.has_relapsed() => {
                     return Evidence::Shared;
                 }
+                Baseline::Unhealthy if let Some(how) = one.inherited_failure() => {
+                    return Evidence::Failed(how);
+                }
                 Baseline::Unhealthy if !is_steady => return Evidence::Excused,
                 Baseline::Unhealthy | Baseline::Unknown => return unproven,
             }

@@ -5,6 +5,7 @@
 
 pub mod bake;
 mod canary;
+pub mod passed;
 mod quorum;
 pub(super) mod records;
 mod selection;

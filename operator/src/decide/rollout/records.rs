@@ -29,12 +29,17 @@ pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs:
     if rollout.health_gate().is_none() {
         *health = HealthState {
             rejected: std::mem::take(&mut health.rejected),
+            rejected_parts: std::mem::take(&mut health.rejected_parts),
+            pin: health.pin.take(),
             ..HealthState::default()
         };
         return;
     }
     if is_new {
         health.fallbacks = None;
+        let interrupted = before.and_then(|before| before.rollout_state.baking_since);
+        let interrupted = interrupted.filter(|_| is_change && inputs.workload.is_none());
+        health.unproven_since = interrupted.map(|since| health.unproven_since.unwrap_or(since));
     }
     if is_change {
         (health.victims, health.withdrawn_at) = (None, None);

@@ -188,7 +188,7 @@ pub fn record_alternative(state: &mut RolloutState, now: Timestamp) {
 
 /// Records that the desired content is published. A rollback stands if its sources are left out.
 pub fn begin(state: &mut RolloutState, desired: &Desired) {
-    let standing = state.rolled_back.take().filter(|_| desired.keeps_rollback);
+    let standing = state.rolled_back.take_if(|_| desired.keeps_rollback);
     begin_with(state, &desired.hash);
     state.rolled_back = standing;
     if !desired.keeps_rollback {
@@ -202,9 +202,14 @@ fn release_sources(state: &mut RolloutState, is_meant: impl Fn(&RejectedSource) 
     }
 }
 
+fn release_parts(state: &mut RolloutState, revision: Option<i64>) {
+    (state.health.rejected_parts).retain(|rejected| Some(rejected.rollback.revision) != revision);
+}
+
 /// Records that content begins a rollout. Unless it has returned by itself, it begins anew.
 pub fn begin_with(state: &mut RolloutState, hash: &str) {
-    state.rolled_back = None;
+    let own = state.rolled_back.take().filter(|last| last.hash == hash);
+    release_parts(state, own.map(|last| last.revision));
     let all = &mut state.health.rejected;
     all.retain(|rejected| rejected.rollback.hash != hash || rejected.standing.has_returned());
 }
@@ -222,6 +227,7 @@ pub fn returned(
         return state;
     }
     let revision = state.rolled_back.as_ref().map(|rollback| rollback.revision);
+    release_parts(&mut state, revision);
     amend(&mut state, hash, |rejected| {
         let count = match standing {
             Standing::Excused => &mut rejected.excuses,

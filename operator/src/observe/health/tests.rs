@@ -101,6 +101,44 @@ fn only_crashes_within_the_window_are_blamed() {
 }
 
 #[test]
+fn a_second_change_does_not_excuse_the_first() {
+    let hung = |until| {
+        listed([
+            (990, status(true, 20)),
+            (999, status(false, 997)),
+            (until, status(false, 997)),
+        ])
+    };
+    let crashed = |start, end| {
+        let mut down = restarted(start, end, 2);
+        down["conditions"] = status(false, 997)["conditions"].take();
+        down
+    };
+    let after_crash = |next| healthy_then([(999, crashed(10, 997)), (1060, next)]);
+    for (case, mut pod, first_change, blamed) in [
+        ("stays down", hung(1060), Some(995), true),
+        ("may still recover", hung(1010), Some(995), false),
+        ("was down before both", hung(1060), Some(999), false),
+        ("had no change before", hung(1060), None, false),
+        (
+            "crashes again",
+            after_crash(crashed(1010, 1011)),
+            Some(995),
+            true,
+        ),
+        (
+            "has yet to restart",
+            after_crash(crashed(10, 997)),
+            Some(995),
+            false,
+        ),
+    ] {
+        pod.health.unproven_since = first_change;
+        assert_eq!(is_blamed(&pod), blamed, "{case}");
+    }
+}
+
+#[test]
 fn an_end_with_code_0_is_a_crash_only_without_work() {
     let liveness = json!({"containers": [{"name": "app", "livenessProbe": {}}]});
     let plain = json!({"containers": [{"name": "app"}]});

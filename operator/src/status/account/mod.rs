@@ -147,6 +147,8 @@ impl Facts<'_> {
             observed_commands: Account::commands_in(self.config.annotations()),
             progress: None,
             pin: self.pin(),
+            users: None,
+            uses: Vec::new(),
             configs: self.configs.iter().map(Neighbour::describe).collect(),
             history,
             change,

@@ -1,5 +1,7 @@
 //! What the owner of a sidecar's config is told.
 
+mod independent;
+mod sharing;
 mod states;
 mod story;
 

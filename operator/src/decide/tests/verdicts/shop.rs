@@ -331,6 +331,7 @@ impl Shop {
                 _ => None,
             };
             let next = NextHead {
+                is_lost: false,
                 spec: &self.spec,
                 before: Some(&self.head),
                 log: &self.log,

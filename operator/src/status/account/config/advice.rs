@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     Key,
-    decide::{facts::words::name_list, verdict::good},
+    decide::{facts::words::name_list, rollout::passed, verdict::good},
     status::{health::DELIVERY, unstarted::way_to_start},
 };
 
@@ -125,6 +125,9 @@ impl Advice {
             ),
             Self::Start => way_to_start(config),
             Self::FinishUndo => format!("undo it in {sources} too, or bring it back with {retry}"),
+            Self::CorrectAndUnpin if config.spec.has_independent_source() => format!(
+                "correct {sources}, and then run {unpin}; until then, only independent sources reach the pods"
+            ),
             Self::CorrectAndUnpin => format!(
                 "correct {sources}, and then run {unpin}; until then, no change reaches the pods"
             ),
@@ -193,7 +196,10 @@ pub(super) fn actions(facts: &Facts<'_>, reading: &Reading) -> Vec<WorkloadActio
     let all = [
         (WorkloadAction::Allow, facts.findings.denied.is_some()),
         (WorkloadAction::Retry, can_retry),
-        (WorkloadAction::Promote, is_tried),
+        (
+            WorkloadAction::Promote,
+            is_tried || facts.is_awaited && passed::is_open(head),
+        ),
         (WorkloadAction::Undo, is_tried || can_undo),
     ];
     let fitting = all.into_iter().filter(|(_, fits)| *fits);

@@ -42,8 +42,12 @@ impl<'a> Changes<'a> {
     pub fn has_written(&self) -> bool {
         let written = self.facts.written;
         let last = self.all.first().and_then(|last| last.to.as_ref());
+        // An edit that is stuck stays the same change while independent values pass it.
+        let stuck = self.facts.independence().filter(|found| found.lacks_edit);
+        let stuck = stuck.and_then(|found| found.edit.as_deref());
         last.is_some_and(|last| {
-            last.template == short_digest(&written.inputs)
+            last.template.starts_with(&short_digest(&written.inputs))
+                || stuck.is_some_and(|edit| last.template.ends_with(edit))
                 || last
                     .hash
                     .as_ref()
@@ -117,8 +121,9 @@ impl<'a> Changes<'a> {
             },
             (None, _) => return self.identify_newest(),
         };
+        let edit = facts.independence().and_then(|found| found.edit.as_deref());
         new.to = Some(WorkloadVersion {
-            template: short_digest(&facts.written.inputs),
+            template: short_digest(&facts.written.inputs) + edit.unwrap_or_default(),
             ..WorkloadVersion::default()
         });
         self.all.insert(0, new);

@@ -13,7 +13,7 @@ use super::Facts;
 use crate::{
     Key,
     status::{account::history::MAX_NAMES, truncated, whole_seconds},
-    store::{LastWrite, SourceChange, config_ref},
+    store::{LastWrite, SourceChange, config_ref, versioned},
 };
 
 /// The limit for the name of a key, in bytes.
@@ -37,7 +37,7 @@ pub(super) fn describe(
     };
     // Keys do not show the values of a Secret, a template, or a document that does not parse.
     let has_keys = changed.values().any(|keys| !keys.is_empty());
-    for source in all_sources(facts) {
+    for (source, _) in all_sources(facts) {
         let is_secret = source.kind == SourceKind::Secret;
         let is_named = changed.keys().any(|(named, _)| *named == source);
         let is_touched = rewritten.contains(&source) || is_secret && is_still_lacking(&source);
@@ -84,11 +84,10 @@ pub(super) fn describe(
     }
 }
 
-/// The config itself, and the objects that it names.
-fn all_sources(facts: &Facts<'_>) -> impl Iterator<Item = SourceRef> {
-    let content = &facts.written.sources.content;
-    let named = content.keys.keys().chain(content.configs.keys()).cloned();
-    named.chain([config_ref(&Key::of(facts.config))])
+/// The config itself and the objects that it reads, each with its name among the versions.
+fn all_sources(facts: &Facts<'_>) -> impl Iterator<Item = (SourceRef, String)> {
+    let named = versioned(facts.config, &facts.written.sources.content).into_iter();
+    named.chain([(config_ref(&Key::of(facts.config)), String::new())])
 }
 
 /// Those of them that were written since the last status.
@@ -98,21 +97,24 @@ fn rewritten(facts: &Facts<'_>) -> BTreeSet<SourceRef> {
     };
     let versions: BTreeMap<_, _> = facts.snapshot.view.versions().collect();
     let own = config_ref(&Key::of(facts.config));
-    let is_rewritten = |source: &SourceRef| {
+    let is_rewritten = |(source, name): &(SourceRef, String)| {
         if *source == own {
             return status.observed_generation != facts.config.metadata.generation;
         }
-        let name = source.to_string();
         // The status of an operator without accounts names what has waited since before it.
-        status.observed_sources.get(&name) != versions.get(&name)
-            || status.account.is_none() && status.waiting_sources.contains(&name)
+        status.observed_sources.get(name) != versions.get(name)
+            || status.account.is_none() && status.waiting_sources.contains(name)
     };
-    all_sources(facts).filter(is_rewritten).collect()
+    all_sources(facts)
+        .filter(is_rewritten)
+        .map(|(source, _)| source)
+        .collect()
 }
 
 fn last_write(facts: &Facts<'_>, source: &SourceRef) -> Option<LastWrite> {
     let sources = &facts.written.sources;
-    if source.kind != SourceKind::DistributedConfig {
+    // The author of another config's spec need not be that of its published file.
+    if source.kind != SourceKind::DistributedConfig || sources.publications.contains_key(source) {
         return sources.last_write(source);
     }
     let config: &DistributedConfig = match sources.content.configs.get(source) {

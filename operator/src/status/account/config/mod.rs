@@ -3,12 +3,16 @@
 //! 1. `changes` continues the list of changes, and `edit` names the keys and layers of a new one.
 //! 2. `reading` turns the decision of a run into a state, a cause and a kind of advice.
 //! 3. `readers` and `advice` put the rest into words.
+//! 4. `uses`, `users` and `secrets` tell of other configs, and of Secrets that wait.
 
 mod advice;
 mod changes;
 mod edit;
 mod readers;
 mod reading;
+mod secrets;
+mod users;
+mod uses;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
@@ -32,11 +36,11 @@ use crate::{
         facts::{Progress, RolloutInputs, rollout_of},
     },
     status::{
-        ConditionSet, DeliveryInputs, Findings, MAX_MESSAGE_BYTES, count, grounds,
+        ConditionSet, DeliveryInputs, Findings, Independence, MAX_MESSAGE_BYTES, count, grounds,
         health::{self, Troubles},
         truncated, whole_seconds,
     },
-    store::{HeadSnapshot, SourceSnapshot},
+    store::{Family, HeadSnapshot, SourceSnapshot},
 };
 
 /// What a config's layers and sources have now.
@@ -88,6 +92,10 @@ pub struct Facts<'a> {
     pub delivery: &'a DeliveryInputs,
     /// The account of the run before.
     pub previous: Option<&'a Account>,
+    /// The configs that use this one.
+    pub users: &'a Family,
+    /// Whether one of them waits for its trials.
+    pub is_awaited: bool,
 }
 
 impl Facts<'_> {
@@ -130,6 +138,8 @@ impl Facts<'_> {
                 history
             },
             pin,
+            users: users::count(self).map(Box::new),
+            uses: uses::files(self, &reading, &readers),
             ..Account::new(
                 state,
                 since(self.previous, (state, subject), self.inputs.now),
@@ -159,11 +169,21 @@ impl Facts<'_> {
     }
 
     fn rollback(&self) -> Option<&RolledBack> {
-        self.head()?.rollout_state.rolled_back.as_ref()
+        let standing = self
+            .independence()
+            .and_then(|found| found.rollback.as_ref());
+        standing.or(self.head()?.rollout_state.rolled_back.as_ref())
+    }
+
+    fn independence(&self) -> Option<&Independence> {
+        self.findings.independence.as_deref()
     }
 
     fn is_baking(&self) -> bool {
-        self.snapshot.baking_since().is_some() && self.config.spec.pin.is_none()
+        self.snapshot.baking_since().is_some()
+            && self
+                .head()
+                .is_some_and(|head| !head.is_pinned(&self.config.spec))
     }
 
     /// Whether the published files are what was written.
@@ -191,8 +211,12 @@ impl Facts<'_> {
         if self.written.is_unknown() {
             return self.previous?.pin.clone();
         }
+        let stuck = self.independence().and_then(Independence::behind_pin);
         let sources = PinnedSources {
-            digest: self.written.hash().unwrap_or(&self.written.inputs),
+            digest: stuck
+                .as_ref()
+                .or(self.written.hash())
+                .unwrap_or(&self.written.inputs),
             predate_pin: is_listed || self.withdrawn_revision().is_some(),
             are_published: self.is_published(),
         };
@@ -249,6 +273,9 @@ impl Facts<'_> {
         let is_lacking = |last: &&WorkloadChange| {
             reading.about != About::Written
                 && !self.is_published()
+                && !self
+                    .independence()
+                    .is_some_and(Independence::lacks_only_values)
                 && changes::revision_of(last).is_none()
         };
         let lacking = changes.first().filter(is_lacking).map(|last| {
@@ -289,10 +316,18 @@ impl Facts<'_> {
                     .to_owned()
             }),
             readers.strangers(),
+            secrets::waiting(self, reading, changes.first()),
+            uses::awaited(self),
+            users::trial(self),
         ];
-        all.iter()
+        let shown = self.rollback().filter(|_| reading.about == About::Rejected);
+        let of_values = self
+            .independence()
+            .map(|found| found.notes(shown.map(|last| last.revision)));
+        all.into_iter()
             .flatten()
-            .map(|note| truncated(note, MAX_TEXT_BYTES))
+            .chain(of_values.into_iter().flatten())
+            .map(|note| truncated(&note, MAX_TEXT_BYTES))
             .collect()
     }
 }

@@ -162,6 +162,12 @@ impl<'a> Readers<'a> {
     pub fn serving(&self, reading: &Reading) -> String {
         let (hash, files) = match (reading.about, reading.state) {
             _ if self.published().is_none() => return "pods that read it cannot start".to_owned(),
+            _ if self.all.is_empty()
+                && !self.facts.users.is_empty()
+                && !self.facts.config.spec.selects_pods() =>
+            {
+                return "only other configs read it".to_owned();
+            }
             _ if self.all.is_empty() => {
                 return "no pod reports that it reads this config".to_owned();
             }

@@ -1,0 +1,105 @@
+//! The files that a config reads from others: as they are published, or as manifests would give
+//! them.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use quorate_crds::{DistributedConfig, names};
+use quorate_resolve::{
+    Bundle, Problem, Problems, SourceRef, Sources,
+    limits::MAX_HOPS,
+    shared::{Publication, SharedRef, wanted},
+};
+
+use crate::{cluster::Cluster, exit::Result, resolver::resolve, revision_store};
+
+/// Adds the published files that `sources` lacks, with the user's own permissions.
+///
+/// # Errors
+/// Fails when the Secret of such a file cannot be read.
+pub async fn read(
+    cluster: &Cluster,
+    config: &DistributedConfig,
+    sources: &mut Sources,
+) -> Result<()> {
+    for reference in wanted(config, sources) {
+        if sources.shared.contains_key(&reference) {
+            continue;
+        }
+        let cluster = &Cluster {
+            namespace: reference.config.namespace.clone(),
+            ..cluster.clone()
+        };
+        let Some(secret) = revision_store::get(cluster, &reference.secret().name).await? else {
+            continue;
+        };
+        // The config among the sources may be a manifest, which owns nothing.
+        let owner = cluster.config(&reference.config.name).await?;
+        let head = revision_store::verify(cluster, &owner, &secret, names::HEAD_TYPE)?;
+        let earlier = match Publication::earlier_revision(&head).filter(|_| reference.waits) {
+            Some(passed) => revision_store::revision(cluster, &owner, passed).await?,
+            None => None,
+        };
+        let published = Publication {
+            head,
+            earlier: earlier.map(|entry| entry.bundle),
+        };
+        let file = published.file(&owner, &reference);
+        sources.shared.insert(reference, file);
+    }
+    Ok(())
+}
+
+/// Adds the files that the configs among the sources read from each other, as if all had passed.
+#[must_use]
+pub fn rendered(mut sources: Sources) -> Sources {
+    let mut bundles = BTreeMap::new();
+    for (reference, owner) in in_order(&sources) {
+        let files = bundles.entry(reference.config.clone());
+        let files = files.or_insert_with(|| resolve(&owner, &sources));
+        add(&mut sources, reference, &owner, files.as_ref());
+    }
+    sources
+}
+
+/// Adds a file as its config renders it.
+pub fn add(
+    sources: &mut Sources,
+    reference: SharedRef,
+    owner: &DistributedConfig,
+    files: std::result::Result<&Bundle, &Problems>,
+) {
+    let file = match files.map_err(|problems| problems.0.first()) {
+        Ok(files) => reference.pick(owner, files),
+        Err(Some(first)) => Err(Problem::new(
+            first.kind,
+            format!("{} cannot be rendered: {first}", reference.config),
+        )),
+        Err(None) => Err(reference.unpublished()),
+    };
+    sources.shared.insert(reference, file);
+}
+
+/// The files that configs read, each with its owner, and after those that this owner reads.
+#[must_use]
+pub fn in_order(sources: &Sources) -> Vec<(SharedRef, Arc<DistributedConfig>)> {
+    let configs = sources.configs.iter();
+    let needs: BTreeMap<_, _> = configs
+        .filter_map(|(name, config)| Some((name, wanted(config.as_ref()?, sources))))
+        .collect();
+    let mut depths = BTreeMap::<&SourceRef, usize>::new();
+    for _ in 0..=MAX_HOPS {
+        for (name, files) in &needs {
+            let below = files
+                .iter()
+                .filter_map(|file| depths.get(&file.config))
+                .max();
+            depths.insert(name, below.map_or(0, |depth| depth + 1));
+        }
+    }
+    let mut all: Vec<_> = needs.values().flatten().collect();
+    all.sort_by_key(|file| (depths.get(&file.config), *file));
+    all.dedup();
+    let with_owner =
+        |file: &SharedRef| Some((file.clone(), sources.configs.get(&file.config)?.clone()?));
+    all.into_iter().filter_map(with_owner).collect()
+}

@@ -1,0 +1,403 @@
+//! Lets the changes of independent sources go on while others cannot.
+//!
+//! 1. Compares the sources with the stored inputs of the published content.
+//! 2. If all changes can go to the pods, stores their inputs.
+//! 3. Otherwise renders each choice of [`decide::independent`], and checks it like any change. The
+//!    first that passes is desired.
+//! 4. If none does, the content of the last rollback is desired, so that it can return.
+//!
+//! Guarantees that partial content is published only after its inputs are stored. Without them, the
+//! rejected edit would look new.
+
+use std::{sync::Arc, time::Duration};
+
+use kube::ResourceExt;
+use quorate_crds::{
+    DistributedConfig, RolloutControl,
+    head::{Head, hex},
+};
+use quorate_resolve::{
+    Problem, ProblemKind, Problems,
+    inputs::{Input, Parts, StoredInputs},
+};
+
+use super::{
+    RunError, compression,
+    hold::{Screening, is_new},
+    inspection::Inspection,
+};
+use crate::{
+    Operator,
+    apply::ApplyError,
+    decide::{
+        self, Action, Desired, RestoreReason,
+        facts::Extent,
+        independent::{Choice, Comparison, carry_over},
+    },
+    observe::ReadError,
+    revisions::inputs::{InputHistory, InputsError},
+    status::{Findings, Independence, ValueState},
+    store::{HeadSnapshot, KnownInputs, SourceSnapshot},
+};
+
+/// When inputs are stored again after a failure that may pass.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// What a run does in the place of what the sources ask for.
+pub(super) enum Detour {
+    /// It takes this step first.
+    Step(Action),
+    /// It decides with this content.
+    Content(Result<Desired, Problems>),
+}
+
+/// One run of a config with an independent source.
+pub(super) struct Independent<'a> {
+    pub operator: &'a Operator,
+    pub config: &'a Arc<DistributedConfig>,
+    pub sources: &'a SourceSnapshot,
+    /// Whether the operator could read all sources.
+    pub is_complete: bool,
+    pub snapshot: &'a HeadSnapshot,
+    /// The content of all sources, or why there is none.
+    pub written: &'a Result<Desired, Problems>,
+    pub findings: &'a mut Findings,
+}
+
+impl Independent<'_> {
+    fn history(&self) -> InputHistory<'_> {
+        InputHistory {
+            client: &self.operator.client,
+            store: &self.operator.store,
+            config: self.config,
+        }
+    }
+
+    async fn known(&self, hash: Option<&String>) -> Result<Option<Arc<KnownInputs>>, RunError> {
+        match hash {
+            Some(hash) => Ok(self.history().known(hash).await.map_err(ReadError::Head)?),
+            None => Ok(None),
+        }
+    }
+
+    fn report(&mut self) -> &mut Independence {
+        self.findings.independence.get_or_insert_default()
+    }
+
+    fn recheck(&mut self, after: Option<Duration>) {
+        self.findings.recheck_after = self.findings.recheck_after.into_iter().chain(after).min();
+    }
+
+    /// Returns `None` if the run goes on as for any config.
+    pub async fn detour(mut self) -> Result<Option<Detour>, RunError> {
+        let (spec, head) = (&self.config.spec, self.snapshot.head());
+        let awaits_pin = spec.pin.as_ref().is_some_and(|pin| {
+            head.is_none_or(|head| {
+                let has_content =
+                    head.revision == pin.revision || head.restored == Some(pin.revision);
+                head.applied_pin(spec).is_none()
+                    && (!has_content || head.rollout_state.rollout.is_some())
+            })
+        });
+        if spec.suspend || awaits_pin {
+            return Ok(None);
+        }
+        let published = self.known(head.map(|head| &head.hash)).await?;
+        let Some((head, published)) = head.zip(published) else {
+            let own = self
+                .known(self.written.as_ref().ok().map(|content| &content.hash))
+                .await?;
+            let salt = own
+                .map(|own| own.salt.clone())
+                .or_else(new_salt)
+                .ok_or(RunError::Bug)?;
+            return Ok(self.store_all(&salt).await);
+        };
+        let comparison = Comparison {
+            head,
+            published: &published.parts,
+            written: &Parts::of(self.config, &self.sources.content, &published.salt),
+            is_pinned: spec.pin.is_some(),
+        };
+        if let Some(upkeep) = self.remember(&comparison).await? {
+            return Ok(Some(Detour::Step(upkeep)));
+        }
+        let is_rejected = comparison.rejection(&comparison.written.all()).is_some();
+        let is_published = self.is_written(head);
+        if is_published || self.written.is_ok() && !is_rejected && !comparison.is_pinned {
+            self.report().edit = Some(comparison.written.edit.clone());
+            let stray = self
+                .stray_candidate(&comparison)
+                .await?
+                .filter(|_| comparison.is_pinned);
+            return Ok(self.store_all(&published.salt).await.or(stray));
+        }
+        *self.report() = Independence::of(&comparison, Input::all(self.config));
+        if let Some(detour) = Box::pin(self.first_choice(&comparison)).await? {
+            return Ok(Some(detour));
+        }
+        match self.stray_candidate(&comparison).await? {
+            None => Box::pin(self.standing_rollback(&comparison)).await,
+            stray => Ok(stray),
+        }
+    }
+
+    fn is_written(&self, head: &Head) -> bool {
+        (self.written.as_ref())
+            .is_ok_and(|content| content.is_known_as(&head.hash, head.inputs.as_ref()))
+    }
+
+    /// Stores the inputs of all sources. New content waits for that unless it is refused.
+    async fn store_all(&mut self, salt: &str) -> Option<Detour> {
+        let (content, head) = (self.written.as_ref().ok()?, self.snapshot.head());
+        let hash = match head.filter(|head| self.is_written(head)) {
+            Some(published) => &published.hash,
+            None if self.config.spec.pin.is_some() => return None,
+            None => &content.hash,
+        };
+        let inputs = StoredInputs::of(self.config, &self.sources.content, salt);
+        let error = self.store(hash, &inputs).await.err()?;
+        let reason = format!("the inputs of the change are not stored yet: {error}");
+        let waiting = Problems(vec![Problem::new(ProblemKind::SourceMissing, reason)]);
+        (error.is_transient() && head.is_none_or(|head| is_new(content, head)))
+            .then_some(Detour::Content(Err(waiting)))
+    }
+
+    async fn store(&mut self, hash: &str, inputs: &StoredInputs) -> Result<(), InputsError> {
+        let stored = self.history().write(hash, inputs, self.snapshot).await;
+        if let Err(error) = &stored {
+            self.recheck(error.is_transient().then_some(RETRY));
+            self.report().unstored = Some(error.to_string());
+        }
+        stored
+    }
+
+    /// Records in the head which parts the last rollback or pin has taken back.
+    async fn remember(&self, comparison: &Comparison<'_>) -> Result<Option<Action>, RunError> {
+        let state = &comparison.head.rollout_state;
+        let rollback = state.rolled_back.as_ref();
+        let is_written = (rollback.zip(self.written.as_ref().ok()))
+            .is_some_and(|(last, content)| content.is_known_as(&last.hash, last.inputs.as_ref()));
+        let unrecorded = rollback.filter(|last| {
+            !is_written
+                && (state.health.rejected_parts.iter())
+                    .all(|known| known.rollback.revision != last.revision)
+        });
+        let stored = self.known(unrecorded.map(|last| &last.hash)).await?;
+        let replaced = self
+            .known(
+                state
+                    .health
+                    .pin
+                    .as_ref()
+                    .and_then(|pin| pin.replaced.as_ref()),
+            )
+            .await?;
+        let next = comparison.remember(
+            stored
+                .as_ref()
+                .map(|known| &known.parts)
+                .or(is_written.then_some(comparison.written)),
+            replaced.as_ref().map(|known| &known.parts),
+            RolloutControl::from_annotations(self.config.annotations()).retry,
+        );
+        Ok((next != *state).then(|| Action::UpdateRollout(Box::new(next))))
+    }
+
+    async fn proposed(&self) -> Result<Option<Arc<KnownInputs>>, RunError> {
+        self.known(
+            self.snapshot
+                .active_rollout()
+                .map(|active| &active.proposal.hash),
+        )
+        .await
+    }
+
+    /// Ends the rollout of independent values that the sources no longer have.
+    async fn stray_candidate(
+        &self,
+        comparison: &Comparison<'_>,
+    ) -> Result<Option<Detour>, RunError> {
+        let known = &comparison.published.all() | &comparison.written.all();
+        let is_stray = self.proposed().await?.is_some_and(|proposed| {
+            proposed.parts.edit == comparison.published.edit
+                && !proposed.parts.all().is_subset(&known)
+        });
+        let active = self.snapshot.active_rollout().filter(|_| is_stray);
+        Ok(active.map(|active| Detour::Step(decide::supersede(comparison.head, active))))
+    }
+
+    /// The first choice that passes the checks of a change.
+    async fn first_choice(
+        &mut self,
+        comparison: &Comparison<'_>,
+    ) -> Result<Option<Detour>, RunError> {
+        let (head, proposed) = (comparison.head, self.proposed().await?);
+        for choice in comparison.choices() {
+            // An earlier edit stays on trial while the sources are invalid, and brings these
+            // values.
+            let is_on_its_way = proposed.as_ref().is_some_and(|proposed| {
+                ![&comparison.published.edit, &comparison.written.edit]
+                    .contains(&&proposed.parts.edit)
+                    && choice.is_subset(&proposed.parts.all())
+            });
+            if is_on_its_way && self.written.is_err() {
+                self.report().set(&choice, &ValueState::OnItsWay);
+                return Ok(None);
+            }
+            let is_everything = comparison.with(&choice) == comparison.written.all();
+            let lacks_sources = choice.contains(&comparison.written.edit) && !self.is_complete;
+            if is_everything && !comparison.is_pinned || lacks_sources {
+                continue;
+            }
+            let (mut content, inputs) = match self.render(comparison, &choice).await? {
+                Ok(rendered) => rendered,
+                Err(problems) => {
+                    self.report()
+                        .set(&choice, &ValueState::Held(problems.to_string()));
+                    continue;
+                }
+            };
+            if self.store(&content.hash, &inputs).await.is_err() {
+                continue;
+            }
+            self.report().set(&choice, &ValueState::OnItsWay);
+            if content.hash == head.hash {
+                // No file shows these changes, so storing them was all. The next run knows that.
+                return Ok(Some(Detour::Step(Action::Relist)));
+            }
+            let spec = &self.config.spec;
+            if let Some(pin) = spec.pin.as_ref().filter(|_| head.is_pinned(spec)) {
+                if head.applied_pin(spec).is_none() {
+                    // With a revision of its own, `undo` can pin this content in the value's place.
+                    let (revision, reason) = (pin.revision, RestoreReason::Pinned);
+                    return Ok(Some(Detour::Step(Action::Restore { revision, reason })));
+                }
+                let replaced = self.known(head.previous_hash.as_ref()).await?;
+                if replaced.is_some_and(|replaced| choice.is_subset(&replaced.parts.all())) {
+                    content.extent = Extent::Regained;
+                }
+            }
+            return Ok(Some(Detour::Content(Ok(content))));
+        }
+        Ok(None)
+    }
+
+    /// Has the last rollback reported, retried and excused as it would be without later values.
+    async fn standing_rollback(
+        &mut self,
+        comparison: &Comparison<'_>,
+    ) -> Result<Option<Detour>, RunError> {
+        let (head, Some(standing)) = (comparison.head, comparison.standing()) else {
+            return Ok(None);
+        };
+        if let Some(active) = &head.rollout_state.rollout {
+            return Ok(self
+                .written
+                .is_ok()
+                .then(|| Detour::Step(decide::supersede(head, active))));
+        }
+        let content = if comparison.with(&standing.parts) == comparison.written.all() {
+            self.written.clone().map(partial)
+        } else {
+            self.render(comparison, &standing.parts)
+                .await?
+                .map(|(content, _)| content)
+        };
+        // Rejected parts may give no other files by themselves, but they do beside the rest.
+        let content = content.ok().filter(|content| content.hash != head.hash);
+        let whole = || self.written.clone().ok().filter(|_| !comparison.is_pinned);
+        let Some(content) = content.or_else(|| whole().map(partial)) else {
+            return Ok(None);
+        };
+        let is_recorded = head.rollout_state.rolled_back.as_ref().is_some_and(|last| {
+            last.revision == standing.rollback.revision
+                && content.is_known_as(&last.hash, last.inputs.as_ref())
+        });
+        Ok(Some(if is_recorded {
+            Detour::Content(Ok(content))
+        } else {
+            Detour::Step(Action::UpdateRollout(Box::new(carry_over(
+                head,
+                &standing.rollback,
+                &content.hash,
+            ))))
+        }))
+    }
+
+    /// Renders the published inputs with these new parts, and checks the result as a change.
+    async fn render(
+        &mut self,
+        comparison: &Comparison<'_>,
+        choice: &Choice,
+    ) -> Result<Result<(Desired, StoredInputs), Problems>, RunError> {
+        let (operator, snapshot) = (self.operator, self.snapshot);
+        let read = self
+            .history()
+            .read(&comparison.head.hash)
+            .await
+            .map_err(ReadError::Head)?;
+        let (stored, _) = (read.filter(|(_, known)| known.parts == *comparison.published))
+            .ok_or(ApplyError::Conflict)?;
+        let (mut config, mut sources) =
+            (DistributedConfig::clone(self.config), self.sources.clone());
+        if !choice.contains(&comparison.written.edit) {
+            (config, sources.content) = (stored.config(self.config), stored.sources.clone());
+        }
+        config.spec.pin = None;
+        let inputs = Input::all(&config).into_iter();
+        let (chosen, kept): (Vec<_>, Vec<_>) = inputs
+            .filter(|input| {
+                input.is_independent && comparison.published.values.contains_key(&input.name())
+            })
+            .partition(|input| {
+                comparison
+                    .new_values()
+                    .any(|(name, part)| *name == input.name() && choice.contains(part))
+            });
+        for input in kept {
+            input.copy(&stored.sources, &mut sources.content);
+        }
+        for input in chosen {
+            input.copy(&self.sources.content, &mut sources.content);
+        }
+        let (config, mut findings) = (Arc::new(config), Findings::default());
+        let inspection = Inspection {
+            operator,
+            config: &config,
+            sources: sources.content.clone(),
+            view: snapshot.view.clone(),
+        };
+        let screening = Screening {
+            operator,
+            config: &config,
+            sources,
+            findings: &mut findings,
+        };
+        let content = Box::pin(screening.partial(snapshot, &stored.sources)).await?;
+        let content = Box::pin(compression::screen(operator, &config, snapshot, content)).await?;
+        let content =
+            Box::pin(inspection.screen(snapshot, content.map(partial), &mut findings)).await?;
+        self.recheck(findings.recheck_after);
+        Ok(content.map(|content| {
+            (
+                content,
+                StoredInputs::of(&config, &inspection.sources, &stored.salt),
+            )
+        }))
+    }
+}
+
+fn partial(content: Desired) -> Desired {
+    Desired {
+        extent: Extent::Partial,
+        ..content
+    }
+}
+
+fn new_salt() -> Option<String> {
+    let mut salt = [0; 16];
+    let random = rustls::crypto::ring::default_provider().secure_random;
+    random.fill(&mut salt).ok()?;
+    Some(hex(&salt))
+}

@@ -1,0 +1,256 @@
+//! Chooses which changes of a config with an independent source go to the pods.
+//!
+//! The inputs have parts: each independent value, and the edit, which is all the rest. A rollback
+//! is blamed on parts, so that it stands when others change:
+//!
+//! | The pods have | The sources have | Rejected | Next |
+//! |---|---|---|---|
+//! | edit 1, password 1 | edit 2, password 1 | | edit 2, password 1, which fails |
+//! | edit 1, password 1 | edit 2, password 2 | edit 2 | edit 1, password 2, which fails too |
+//! | edit 1, password 1 | edit 3, password 2 | edit 2; password 2 | edit 3, password 1 |
+//!
+//! If an edit and a value go back together, by a rollback or a pin, the edit gets the blame, and
+//! the value a try of its own.
+
+use std::collections::BTreeSet;
+
+use quorate_crds::{
+    AppliedPin, ContentStanding, DistributedConfigSpec, RejectedParts, RolledBack, RolloutState,
+    head::Head,
+};
+use quorate_resolve::inputs::Parts;
+
+use super::{
+    facts::{Action, Extent, RestoreReason, Times},
+    verdict::{archive::archived_as, rejected},
+};
+use crate::store::Log;
+
+/// The most rollbacks that a head keeps of parts which the sources no longer have.
+const MAX_OUTDATED: usize = 4;
+
+/// The most characters of each reason.
+const MAX_REASON: usize = 1000;
+
+/// Some parts, by their digests.
+pub type Choice = BTreeSet<String>;
+
+/// The published inputs beside the present ones.
+pub struct Comparison<'a> {
+    /// The published revision.
+    pub head: &'a Head,
+    /// Its parts.
+    pub published: &'a Parts,
+    /// Those of the sources.
+    pub written: &'a Parts,
+    /// Whether a pin keeps the edit back.
+    pub is_pinned: bool,
+}
+
+impl Comparison<'_> {
+    /// The parts of some content that are blamed if it goes back to the published one.
+    fn blamed(&self, content: &Parts) -> Choice {
+        if content.edit == self.published.edit {
+            &content.all() - &self.published.all()
+        } else {
+            [content.edit.clone()].into()
+        }
+    }
+
+    /// The state with an up-to-date memory. `rolled_back` has the parts of the last rollback, and
+    /// `replaced` those that a pin has just taken back.
+    #[must_use]
+    pub fn remember(
+        &self,
+        rolled_back: Option<&Parts>,
+        replaced: Option<&Parts>,
+        retry: Option<i64>,
+    ) -> RolloutState {
+        let mut state = self.head.rollout_state.clone();
+        let (published, written) = (self.published.all(), self.written.all());
+        let all = &mut state.health.rejected_parts;
+        if let Some((rollback, content)) = state.rolled_back.as_ref().zip(rolled_back)
+            && self.rejection(&content.all()).is_none()
+        {
+            let reason = rollback.reason.chars().take(MAX_REASON).collect();
+            let rollback = RolledBack {
+                reason,
+                ..rollback.clone()
+            };
+            all.insert(
+                0,
+                RejectedParts {
+                    parts: self.blamed(content),
+                    rollback,
+                },
+            );
+        }
+        let mut room = 0..if published == written {
+            0
+        } else {
+            MAX_OUTDATED
+        };
+        all.retain(|rejected| {
+            Some(rejected.rollback.revision) != retry
+                && !rejected.parts.is_subset(&published)
+                && (rejected.parts.is_subset(&written) || room.next().is_some())
+        });
+        state.health.pin.take_if(|_| !self.is_pinned);
+        if let Some(pin) = &mut state.health.pin {
+            pin.replaced = None;
+            pin.undone.extend(
+                replaced
+                    .into_iter()
+                    .flat_map(|content| self.blamed(content)),
+            );
+            // A source that is gone for a moment was not rewritten.
+            let is_complete = self.written.values.values().all(Option::is_some);
+            pin.undone.retain(|part| {
+                (written.contains(part) || !is_complete) && !published.contains(part)
+            });
+        }
+        state
+    }
+
+    /// The rollback that keeps content with these parts from the pods.
+    #[must_use]
+    pub fn rejection(&self, parts: &Choice) -> Option<&RejectedParts> {
+        let mut all = self.head.rollout_state.health.rejected_parts.iter();
+        all.find(|rejected| rejected.parts.is_subset(parts))
+    }
+
+    /// Whether a pin has taken this value back.
+    #[must_use]
+    pub fn is_undone(&self, part: &String) -> bool {
+        let pin = self.head.rollout_state.health.pin.as_ref();
+        pin.is_some_and(|pin| pin.undone.contains(part))
+    }
+
+    /// The names and digests of the independent values that the pods lack. A source counts only if
+    /// it was independent for the published content too.
+    pub fn new_values(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.written.values.iter().filter_map(|(name, new)| {
+            (self.published.values.get(name)? != new).then_some((name, new.as_ref()?))
+        })
+    }
+
+    /// The parts that the published content would have with these new ones.
+    #[must_use]
+    pub fn with(&self, choice: &Choice) -> Choice {
+        let mut parts = self.published.clone();
+        if choice.contains(&self.written.edit) {
+            parts.edit.clone_from(&self.written.edit);
+        }
+        for (name, part) in self.new_values().filter(|(_, part)| choice.contains(*part)) {
+            parts.values.insert(name.clone(), Some(part.clone()));
+        }
+        parts.all()
+    }
+
+    /// The changes that could go on without the others, in the order in which they are checked: all
+    /// values, since a certificate needs its key, then each value, and then the edit.
+    #[must_use]
+    pub fn choices(&self) -> Vec<Choice> {
+        let is_open =
+            |choice: &Choice| !choice.is_empty() && self.rejection(&self.with(choice)).is_none();
+        let alone = |part: &String| Choice::from([part.clone()]);
+        let values = self.new_values().map(|(_, part)| part.clone());
+        let values: Choice = values
+            .filter(|part| !self.is_undone(part) && is_open(&alone(part)))
+            .collect();
+        let has_edit = !self.is_pinned && self.written.edit != self.published.edit;
+        let singles = values
+            .iter()
+            .chain(has_edit.then_some(&self.written.edit))
+            .map(alone);
+        let mut all: Vec<_> = [values.clone()]
+            .into_iter()
+            .chain(singles)
+            .filter(is_open)
+            .collect();
+        all.dedup();
+        all
+    }
+
+    /// The newest rollback whose parts the sources still have. It is the one that `retry` ends, and
+    /// that may end by itself.
+    #[must_use]
+    pub fn standing(&self) -> Option<&RejectedParts> {
+        let mut parts = self.written.all();
+        parts.retain(|part| !self.is_pinned || *part != self.written.edit && !self.is_undone(part));
+        self.rejection(&parts)
+    }
+}
+
+/// The state in which a rollback is that of the content with this hash, which has the same rejected
+/// parts beside newer ones.
+#[must_use]
+pub fn carry_over(head: &Head, rollback: &RolledBack, hash: &str) -> RolloutState {
+    let mut state = head.rollout_state.clone();
+    state.rolled_back = Some(rollback.clone());
+    rejected::carry_over(&mut state, rollback.revision, hash);
+    // How the pods fare with newer values says nothing about the rollback.
+    for content in &mut state.health.rejected {
+        if content.rollback.revision == rollback.revision
+            && content.standing == ContentStanding::Blamed
+        {
+            (content.standing, content.alternative) = (ContentStanding::Final, None);
+        }
+    }
+    state
+}
+
+/// Completes the head that an action has made of `before`.
+pub(super) fn record(
+    spec: &DistributedConfigSpec,
+    action: &Action,
+    before: Option<&Head>,
+    head: &mut Head,
+    log: &Log,
+) {
+    let health = &mut *head.rollout_state.health;
+    health.pin.take_if(|_| spec.pin.is_none());
+    match (action, before) {
+        (
+            Action::Restore {
+                revision,
+                reason: RestoreReason::Pinned,
+            },
+            _,
+        ) => {
+            let pin = AppliedPin {
+                revision: *revision,
+                restored_as: head.revision,
+                replaced: before.map(|before| before.hash.clone()),
+                undone: health
+                    .pin
+                    .take()
+                    .map(|earlier| earlier.undone)
+                    .unwrap_or_default(),
+            };
+            health.pin = spec.has_independent_source().then(|| Box::new(pin));
+        }
+        (Action::Publish(desired), _) if desired.extent == Extent::Whole => {
+            health.rejected_parts.clear();
+        }
+        // The pods may not have recovered from the rollback, and must still be mended and heard.
+        (Action::Publish(_), Some(before)) => {
+            let earlier = &before.rollout_state;
+            health.victims.clone_from(&earlier.health.victims);
+            let is_recent = |rollback: &&RolledBack| {
+                head.decided_at.as_second() - rollback.at.as_second() < Times::LOOKBACK
+            };
+            let rollback = earlier.rolled_back.as_ref().filter(is_recent);
+            let failed = rollback.and_then(|rollback| log.get(&rollback.revision));
+            health.unproven_since = health.unproven_since.or(failed.map(|entry| entry.time));
+        }
+        _ => {}
+    }
+    // A value that fails behind a pin goes back to the pinned content, and not to what it undid.
+    if let Some(before) =
+        before.filter(|before| before.applied_pin(spec).is_some() && before.is_pinned(spec))
+        && matches!(action, Action::Publish(_) | Action::PublishCandidate)
+    {
+        head.last_good = archived_as(before, log);
+    }
+}

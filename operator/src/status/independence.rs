@@ -1,0 +1,222 @@
+//! Says what has become of a config's independent sources. Their progress never hides that another
+//! change is stuck.
+
+use std::collections::BTreeSet;
+
+use quorate_crds::RolledBack;
+use quorate_resolve::{Problems, SourceRef, inputs::Input};
+
+use super::conditions::{ConditionSet, invalid, stalled};
+use crate::{
+    Reason,
+    decide::{
+        facts::words::name_list,
+        independent::{Choice, Comparison},
+    },
+};
+
+/// The most values that get a note.
+const MAX_NOTES: usize = 4;
+
+/// What has become of the present value of a source.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ValueState {
+    /// The published content has it.
+    Published,
+    /// It is being rolled out.
+    OnItsWay,
+    /// It has failed validation, for this reason.
+    Held(String),
+    /// It was taken back.
+    Rejected(RolledBack),
+    /// A pin has taken it back.
+    Undone,
+    /// It goes with the other changes.
+    Bound,
+}
+
+#[derive(Clone, Debug)]
+struct Value {
+    input: Input,
+    /// Its digest, if it is new and independent.
+    part: Option<String>,
+    state: ValueState,
+}
+
+/// The findings about a config with an independent source.
+#[derive(Clone, Debug, Default)]
+pub struct Independence {
+    /// The digest of the other sources and the spec, if the published inputs are stored.
+    pub edit: Option<String>,
+    /// Whether these have a change that is stuck.
+    pub lacks_edit: bool,
+    /// The rollback that keeps what was written from the pods.
+    pub rollback: Option<RolledBack>,
+    /// Why inputs could not be stored.
+    pub unstored: Option<String>,
+    /// All sources, while a change is stuck.
+    values: Vec<Value>,
+}
+
+impl Independence {
+    /// The findings while a change is stuck.
+    #[must_use]
+    pub fn of(comparison: &Comparison<'_>, inputs: Vec<Input>) -> Self {
+        let Comparison {
+            published, written, ..
+        } = comparison;
+        let lacks_edit = published.edit != written.edit;
+        let rollback = |parts: &Choice| Some(comparison.rejection(parts)?.rollback.clone());
+        let with = |part: &String| comparison.with(&[part.clone()].into());
+        let value = |input: Input| {
+            let name = input.name();
+            let new = comparison.new_values().find(|(other, _)| **other == name);
+            let is_published = match written.values.get(&name) {
+                None => !lacks_edit,
+                present => present == published.values.get(&name),
+            };
+            let state = match new {
+                _ if is_published => ValueState::Published,
+                Some((_, part)) if comparison.is_undone(part) => ValueState::Undone,
+                Some((_, part)) => {
+                    rollback(&with(part)).map_or(ValueState::Bound, ValueState::Rejected)
+                }
+                None => ValueState::Bound,
+            };
+            Value {
+                part: new.map(|(_, part)| part.clone()),
+                input,
+                state,
+            }
+        };
+        let of_sources = rollback(&with(&written.edit)).or_else(|| rollback(&written.all()));
+        Self {
+            edit: Some(written.edit.clone()),
+            lacks_edit,
+            rollback: of_sources.filter(|_| !comparison.is_pinned),
+            unstored: None,
+            values: inputs.into_iter().map(value).collect(),
+        }
+    }
+
+    /// Records what has become of these values.
+    pub fn set(&mut self, choice: &Choice, state: &ValueState) {
+        for value in &mut self.values {
+            if value
+                .part
+                .as_ref()
+                .is_some_and(|part| choice.contains(part))
+            {
+                value.state = state.clone();
+            }
+        }
+    }
+
+    /// What has become of the source of a layer, while a change is stuck.
+    #[must_use]
+    pub fn of_layer(&self, layer: &String) -> Option<&ValueState> {
+        let own = self
+            .values
+            .iter()
+            .find(|value| value.input.layer.as_ref() == Some(layer));
+        own.map(|value| &value.state)
+    }
+
+    /// Whether only independent values are stuck.
+    #[must_use]
+    pub const fn lacks_only_values(&self) -> bool {
+        !self.lacks_edit && !self.values.is_empty()
+    }
+
+    /// Identifies what a pin keeps from the pods. A value that passes it does not count.
+    #[must_use]
+    pub fn behind_pin(&self) -> Option<String> {
+        let held = self
+            .values
+            .iter()
+            .filter(|value| matches!(value.state, ValueState::Held(_)));
+        let parts = held.filter_map(|value| value.part.as_deref());
+        Some(parts.chain([self.edit.as_deref()?]).collect())
+    }
+
+    /// Corrects the waiting sources, which are otherwise known only by their versions.
+    pub fn correct(&self, waiting: &mut BTreeSet<SourceRef>) {
+        let has_gone_on =
+            |value: &Value| matches!(value.state, ValueState::Published | ValueState::OnItsWay);
+        waiting.retain(|source| {
+            let mut own = self
+                .values
+                .iter()
+                .filter(|value| value.input.object() == Some(source))
+                .peekable();
+            own.peek().is_none() || !own.all(has_gone_on)
+        });
+        let stuck = self
+            .values
+            .iter()
+            .filter(|value| value.part.is_some() && !has_gone_on(value));
+        waiting.extend(stuck.filter_map(|value| value.input.object().cloned()));
+    }
+
+    /// The conditions of the stuck change, in the place of those of the values that go on beside
+    /// it.
+    #[must_use]
+    pub fn conditions(&self, decided: ConditionSet, problems: Option<&Problems>) -> ConditionSet {
+        use Reason::{Published, RolledBack, RolloutPaused, RolloutProgressing, RolloutStarved};
+        if ![
+            Published,
+            RolledBack,
+            RolloutPaused,
+            RolloutProgressing,
+            RolloutStarved,
+        ]
+        .contains(&decided.reason)
+        {
+            return decided;
+        }
+        let rejected = || Some(stalled(RolledBack, self.rollback.as_ref()?.reason.clone()));
+        problems.map(invalid).or_else(rejected).unwrap_or(decided)
+    }
+
+    /// The notes of the account, whose cause may already tell of the `shown` rollback.
+    #[must_use]
+    pub fn notes(&self, shown: Option<i64>) -> Vec<String> {
+        let independent = || {
+            self.values
+                .iter()
+                .filter(|value| value.input.is_independent)
+        };
+        let lacking = independent().filter_map(|value| {
+            let fate = match &value.state {
+                ValueState::OnItsWay => "is being rolled out by itself".to_owned(),
+                ValueState::Held(why) => format!("is held back from the pods: {why}"),
+                ValueState::Rejected(RolledBack {
+                    revision, reason, ..
+                }) if Some(*revision) != shown => {
+                    format!("was taken back (revision {revision}): {reason}")
+                }
+                ValueState::Undone => {
+                    "was undone, and stays back until it is rewritten or the pin ends".to_owned()
+                }
+                ValueState::Published | ValueState::Rejected(_) | ValueState::Bound => return None,
+            };
+            Some(format!("the new value of {} {fate}", value.input.name()))
+        });
+        let current = independent().filter(|value| value.state == ValueState::Published);
+        let current: Vec<_> = current.map(|value| value.input.name()).collect();
+        let current = (!current.is_empty()).then(|| {
+            format!(
+                "the published files have the current value of {}",
+                name_list(current.iter().map(String::as_str))
+            )
+        });
+        let unstored = self.unstored.as_ref().map(|why| {
+            format!("independent sources wait for other changes, because the inputs cannot be stored: {why}")
+        });
+        lacking
+            .take(MAX_NOTES)
+            .chain(current)
+            .chain(unstored)
+            .collect()
+    }
+}
