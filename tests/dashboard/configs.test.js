@@ -183,3 +183,20 @@ chapter("without an account, or with an unknown state, the condition is shown", 
   assert.deepEqual(page.errors, []);
   await shop.call("DELETE", "DistributedConfig", "orders");
 });
+
+chapter("a shared config names the users that reject it first", async () => {
+  const share = (size) =>
+    simple(shop, "defaults", null, { layers: [{ name: "all", inline: { size } }] });
+  const layers = [{ name: "shared", configRef: { name: "defaults", file: "app.yaml" } }];
+  const validation = { rules: [{ rule: "self.size > 0" }] };
+  await share(1);
+  await simple(shop, "lenient", null, { layers });
+  await simple(shop, "strict", null, { layers, validation });
+  await go(page, `configs/${shop.name}/defaults`);
+  await shows(page, /^Up to date: 2/, fact("Users"));
+  await share(0);
+  await shows(page, /^Rejected .*: 1 · \S+strict Up to date: 1 · \S+lenient$/, fact("Users"));
+  await audit(page);
+  await page.locator(`${fact("Users")} a`).first().click();
+  await shows(page, /self.size > 0/, fact("Cause"));
+});

@@ -10,6 +10,7 @@ mod gitops;
 mod migration;
 mod recovery;
 mod rollouts;
+mod sharing;
 
 use std::{
     fs,

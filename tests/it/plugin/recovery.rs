@@ -10,7 +10,7 @@ const CANARY: &str = "selector: {matchLabels: {app: web}}, \
                       rollout: {strategy: Canary, steps: [{pause: {}}, {pods: 1}]}";
 
 /// Makes the namespace's default account an administrator. Returns the option to act as it.
-async fn administrator(env: &TestEnv<'_>) -> String {
+pub async fn administrator(env: &TestEnv<'_>) -> String {
     let (name, account) = (&env.namespace, format!("{}:default", env.namespace));
     let bind = format!("--clusterrole=cluster-admin --serviceaccount={account}");
     kubectl(env, &format!("create clusterrolebinding {name} {bind}")).ok();
@@ -25,7 +25,7 @@ async fn administrator(env: &TestEnv<'_>) -> String {
 }
 
 /// The published revision and its file.
-fn published(env: &TestEnv<'_>, name: &str) -> String {
+pub fn published(env: &TestEnv<'_>, name: &str) -> String {
     let template = r#"{{index .metadata.annotations "quorate.io/revision"}} {{index .data "f.yaml" | base64decode}}"#;
     let secret = format!("secret/{name}.quorate");
     let text = env.kubectl(&["get", &secret, "--template", template]);

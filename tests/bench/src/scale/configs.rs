@@ -143,7 +143,7 @@ pub async fn measure(size: usize, layout: Layout, rest: usize) -> Result<Vec<Val
 }
 
 /// Measures the time from a change of a ConfigMap until the heads of all its configs have it,
-/// and the time that the API server needs for these writes alone.
+/// the same through a shared config, and the time that the API server needs for these writes alone.
 pub async fn hot(size: usize) -> Result<Vec<Value>> {
     let env = Seeded::new(size, Layout::Together).await?;
     let operator = env.operator("first").await?;
@@ -155,6 +155,13 @@ pub async fn hot(size: usize) -> Result<Vec<Value>> {
     let maps: Api<ConfigMap> = Api::namespaced(env.client.clone(), &namespace);
     let patch = Patch::Merge(json!({"data": {"level": "debug"}}));
     let span = spanned(maps.patch(SOURCE, &PatchParams::default(), &patch), written).await?;
+    env.until_quiet(0).await?;
+
+    env.share(&namespace).await?;
+    env.until_quiet(0).await?;
+    let written = env.heads_written(&namespace, &heads, size + 1).await?;
+    let patch = Patch::Merge(json!({"data": {"level": "error"}}));
+    let shared = spanned(maps.patch(SOURCE, &PatchParams::default(), &patch), written).await?;
     env.until_quiet(0).await?;
     drop(operator);
 
@@ -173,10 +180,14 @@ pub async fn hot(size: usize) -> Result<Vec<Value>> {
         let took = span.keep(&format!("hot-{size}"), name)?;
         Ok(row("hot", size, name, vec![took]))
     };
-    [("quorate", span), ("floor", floor)]
-        .into_iter()
-        .map(row)
-        .collect()
+    [
+        ("quorate", span),
+        ("shared config", shared),
+        ("floor", floor),
+    ]
+    .into_iter()
+    .map(row)
+    .collect()
 }
 
 impl Seeded {
@@ -200,6 +211,28 @@ impl Seeded {
         ];
         let log = self.cluster.folder().join(format!("operator-{name}.log"));
         programs::operator(&self.cluster.kubeconfig(0), &arguments, &log).await
+    }
+
+    /// Puts a shared config between the ConfigMap and all configs.
+    async fn share(&self, namespace: &str) -> Result<()> {
+        let configs: Api<DistributedConfig> = Api::namespaced(self.client.clone(), namespace);
+        let mut layers = seed::layers(0);
+        let spec = json!({"layers": [layers[0]], "files": [{"path": "defaults.yaml"}]});
+        let defaults = DistributedConfig::new(SOURCE, serde_json::from_value(spec)?);
+        configs.create(&PostParams::default(), &defaults).await?;
+        layers[0] =
+            json!({"name": "defaults", "configRef": {"name": SOURCE, "file": "defaults.yaml"}});
+        let patch = Patch::Merge(json!({"spec": {"layers": layers}}));
+        for number in 0..self.size {
+            configs
+                .patch(
+                    &self.layout.place(number).1,
+                    &PatchParams::default(),
+                    &patch,
+                )
+                .await?;
+        }
+        Ok(())
     }
 
     fn memory(&self, name: &str, operator: &Program) -> Result<Value> {

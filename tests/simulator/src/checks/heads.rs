@@ -31,7 +31,7 @@ fn content_forward(trace: &Trace) -> Result<(), String> {
     Ok(())
 }
 
-fn valid_only(trace: &Trace) -> Result<(), String> {
+pub(super) fn valid_only(trace: &Trace) -> Result<(), String> {
     for head in trace
         .writes
         .iter()
@@ -107,7 +107,7 @@ fn events_once(trace: &Trace) -> Result<(), String> {
 }
 
 /// No object shows a value of a Secret. The data of Secrets are encoded, and so do not match.
-fn secrets_stay(trace: &Trace) -> Result<(), String> {
+pub(super) fn secrets_stay(trace: &Trace) -> Result<(), String> {
     // Base64 encodes groups of three bytes, so a password within a file has one of three forms.
     let encoded: Vec<_> = format!("{PASSWORD}-")
         .as_bytes()

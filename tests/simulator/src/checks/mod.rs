@@ -6,6 +6,7 @@ pub mod heads;
 pub mod limits;
 pub mod rollouts;
 pub mod rules;
+pub mod sharing;
 pub mod steps;
 pub mod workloads;
 

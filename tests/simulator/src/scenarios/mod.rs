@@ -12,6 +12,7 @@ mod protection;
 mod queues;
 mod registers;
 mod rollouts;
+mod sharing;
 mod stamps;
 mod workloads;
 
@@ -19,7 +20,7 @@ use crate::world::World;
 
 type Scenario = (&'static str, fn(&mut World));
 
-pub const ALL: [Scenario; 11] = [
+pub const ALL: [Scenario; 12] = [
     ("rollouts", rollouts::run),
     ("workloads", workloads::run),
     ("locks", locks::run),
@@ -31,15 +32,18 @@ pub const ALL: [Scenario; 11] = [
     ("applications", applications::run),
     ("protection", protection::run),
     ("verdicts", applications::verdicts::run),
+    ("sharing", sharing::run),
 ];
 
 /// Returns the scenario of a seed. Rollouts have the most states, and so get the most seeds. The
 /// last 100 of each thousand are for verdicts and protected workloads, whose histories are long.
+/// Shared configs have the 50 before the middle.
 pub fn of(seed: u64) -> Scenario {
     const TURNS: [usize; 20] = [0, 1, 2, 0, 3, 0, 4, 5, 8, 6, 7, 1, 2, 0, 3, 0, 1, 5, 0, 2];
     match seed % 1000 {
         950.. => ALL[9],
         900.. => ALL[10],
+        450..500 => ALL[11],
         _ => ALL[TURNS[(seed % 20) as usize]],
     }
 }

@@ -86,6 +86,18 @@ fn the_first_seeds_of_verdicts_keep_all_promises() {
 }
 
 #[test]
+fn the_first_seeds_of_shared_configs_keep_all_promises() {
+    let summary = simulate("--from 450 --seeds 6");
+    for happened in [
+        "rotations beside a stuck edit",
+        "values undone",
+        "changes beside a trial",
+    ] {
+        assert!(summary.contains(happened), "no {happened}: {summary}");
+    }
+}
+
+#[test]
 fn one_seed_has_one_history() {
     let hashes = |arguments: &str| -> Vec<String> {
         let text = simulate(arguments);
