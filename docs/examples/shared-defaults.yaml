@@ -21,6 +21,8 @@ spec:
     inline:
       logging: {level: info}
       tracing: {sample: 0.1}
+  files:
+  - path: defaults.yaml
 ---
 apiVersion: quorate.io/v1alpha1
 kind: DistributedConfig
@@ -30,7 +32,7 @@ metadata:
 spec:
   layers:
   - name: platform
-    configRef: {name: platform-defaults, namespace: infra}
+    configRef: {name: platform-defaults, namespace: infra, file: defaults.yaml}
   - name: own
     inline:
       logging: {level: debug}
