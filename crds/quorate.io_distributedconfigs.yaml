@@ -124,8 +124,8 @@ spec:
                 type: string
               files:
                 description: |-
-                  The files that pods read, rendered from the merged value. A config that only other configs
-                  use needs none.
+                  The files that pods read, rendered from the merged value. Other configs can read them
+                  too, by configRef.file.
                 items:
                   description: One file that pods read.
                   properties:
@@ -340,6 +340,11 @@ spec:
                       required:
                       - selector
                       type: object
+                    independent:
+                      description: |-
+                        Whether these files suit any content of the other sources, as a renewed certificate does.
+                        They then reach the pods while other changes are invalid, held, taken back or behind a pin.
+                      type: boolean
                     mode:
                       description: |-
                         Permission bits of the files, 0 to 0777 (0 to 511 in JSON). By default 0444, or 0440 for a
@@ -470,8 +475,16 @@ spec:
                       - name
                       type: object
                     configRef:
-                      description: Another DistributedConfig, whose merged and validated value becomes the layer.
+                      description: Another DistributedConfig, one of whose published files becomes the layer.
                       properties:
+                        file:
+                          description: |-
+                            The path of a YAML or JSON file that the other config renders from its values. It is read as
+                            published, so that config's rules, rollbacks and pin apply. Without a file, its layers are
+                            merged anew, even while it holds them back.
+                          maxLength: 1024
+                          minLength: 1
+                          type: string
                         name:
                           description: The other config's name.
                           maxLength: 63
@@ -491,8 +504,8 @@ spec:
                           type: boolean
                         waitForRollout:
                           description: |-
-                            Whether changes wait until the other config has published the same layers, and they have
-                            passed its bake time. By default, they are taken at once, even if its pods reject them.
+                            Whether a change must first pass its trial in the other config. With a file, this config's
+                            own changes go on meanwhile. Without one, they wait too.
                           type: boolean
                       required:
                       - name
@@ -517,6 +530,12 @@ spec:
                       - Ini
                       - Text
                       type: string
+                    independent:
+                      description: |-
+                        Whether this source suits any content of the others, as a rotating password does. Its new
+                        values then reach the pods while other changes are invalid, held, taken back or behind a
+                        pin.
+                      type: boolean
                     inline:
                       description: Values written in the config itself. A null deletes a value of earlier layers.
                       type: object
@@ -595,6 +614,8 @@ spec:
                     rule: '[has(self.inline), has(self.configMapRef), has(self.secretRef), has(self.configRef)].filter(x, x).size() == 1'
                   - message: at must be a JSON pointer such as /server/tls
                     rule: '!has(self.at) || self.at == '''' || self.at.startsWith(''/'')'
+                  - message: 'an inline layer changes with the spec, and cannot be independent: move its values to a ConfigMap or a Secret'
+                    rule: '!has(self.independent) || !self.independent || !has(self.inline)'
                 maxItems: 64
                 minItems: 1
                 type: array
@@ -1996,6 +2017,103 @@ spec:
                     description: The state in a few words.
                     maxLength: 32768
                     type: string
+                  users:
+                    description: The configs that use this one.
+                    properties:
+                      message:
+                        description: The same in words, with the first names.
+                        maxLength: 32768
+                        type: string
+                      names:
+                        description: The first eight users in each state, beginning with those that have rejected the change.
+                        items:
+                          description: A config that uses another one.
+                          properties:
+                            name:
+                              description: Its name.
+                              maxLength: 32768
+                              type: string
+                            namespace:
+                              description: Its namespace.
+                              maxLength: 32768
+                              type: string
+                            state:
+                              description: What it has made of the published change.
+                              enum:
+                              - Rejected
+                              - Waiting
+                              - Unreached
+                              - Updated
+                              type: string
+                          required:
+                          - name
+                          - namespace
+                          - state
+                          type: object
+                        maxItems: 256
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      rejected:
+                        description: How many have rejected it, or fail with it.
+                        format: int32
+                        type: integer
+                      unreached:
+                        description: How many further configs merge the layers without a file, so that no rollback reaches them.
+                        format: int32
+                        type: integer
+                      updated:
+                        description: How many have the published change.
+                        format: int32
+                        type: integer
+                      waiting:
+                        description: How many wait for it, try it, or are pinned or suspended.
+                        format: int32
+                        type: integer
+                    required:
+                    - message
+                    - names
+                    - rejected
+                    - unreached
+                    - updated
+                    - waiting
+                    type: object
+                  uses:
+                    description: The files of other configs that this one reads.
+                    items:
+                      description: A file of another config that a layer reads.
+                      properties:
+                        digest:
+                          description: A salted digest of the last file that the pods have worked with.
+                          maxLength: 32768
+                          type: string
+                        layer:
+                          description: The layer.
+                          maxLength: 32768
+                          type: string
+                        revision:
+                          description: The revision that the other config had published when this account was made.
+                          format: int64
+                          type: integer
+                        since:
+                          description: The first revision of this config in which they have.
+                          format: int64
+                          type: integer
+                        state:
+                          description: What this config has made of that revision's file.
+                          enum:
+                          - Rejected
+                          - Waiting
+                          - Unreached
+                          - Updated
+                          type: string
+                      required:
+                      - layer
+                      - revision
+                      - state
+                      type: object
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-type: atomic
                   wayBack:
                     description: How to take the change back, if it has changed the pod template. Quorate cannot do that.
                     maxLength: 32768
@@ -2687,6 +2805,8 @@ spec:
           rule: has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.gates) || self.spec.rollout.strategy == 'Canary' || has(self.spec.rollout.bakeTime)
         - message: 'spec.compression cannot be combined with spec.agreement: clusters exchange at most 1 MiB'
           rule: '!has(self.spec.compression) || !has(self.spec.agreement)'
+        - message: a config with an independent source stores what its sources had, so it cannot have spec.agreement, and each configRef needs a file
+          rule: '!(has(self.spec.layers) && self.spec.layers.exists(l, has(l.independent) && l.independent) || has(self.spec.filesFrom) && self.spec.filesFrom.exists(f, has(f.independent) && f.independent)) || !has(self.spec.agreement) && (!has(self.spec.layers) || self.spec.layers.all(l, !has(l.configRef) || has(l.configRef.file)))'
         - fieldPath: .spec.rollout.strategy
           message: Quorum and Canary need spec.selector, which selects the pods that vote
           rule: has(self.spec.selector) || has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.strategy) || self.spec.rollout.strategy == 'Immediate'
