@@ -146,7 +146,10 @@ fn a_rotation_is_no_edit() {
     assert!(first.edit != moved.edit && first.values == moved.values);
     assert!(first.all().is_disjoint(&parts(b"a", b"1", "other").all()));
     // Heads store these digests, so they must not change.
-    assert_eq!(Vec::from_iter(first.all()), ["18bdf3c23593dfa1", "47e476e257414f15", "7a09f72e1e34aceb"]);
+    assert_eq!(
+        Vec::from_iter(first.all()),
+        ["18bdf3c23593dfa1", "47e476e257414f15", "7a09f72e1e34aceb"]
+    );
 }
 
 #[test]

@@ -47,7 +47,13 @@ impl<'a> Exposure<'a> {
             .remembered_from(self.since)
             .max(self.since - Times::LOOKBACK);
         let recent = || earlier().filter(|one| one.from >= lately);
+        // Its back-off may go on under these files.
+        let is_of_unproven_change = |end: &Incident| {
+            let first = health.unproven_since.filter(|first| *first < self.since);
+            end.is_crash() && first.is_some_and(|first| (first..=self.since).contains(&end.from))
+        };
         if earlier().any(|one| one.until.is_none_or(|end| end > self.since))
+            || health.ends().any(is_of_unproven_change)
             || recent().any(Incident::is_crash)
             || recent().count() > 1
         {
@@ -233,6 +239,7 @@ impl<'a> Exposure<'a> {
             .start
             .running_since
             .is_some_and(|start| start < first.since)
+            && !health.is_backing_off
             && health.listed_at - self.since >= Times::STILL_DOWN + health.probes.recovery;
         let goes_on = !self.pod.ready && (self.has_crashed_anew() || has_hung);
         let (_, how) = first.failure(&first.incidents().collect::<Vec<_>>())?;

@@ -101,6 +101,17 @@ fn only_crashes_within_the_window_are_blamed() {
 }
 
 #[test]
+fn the_back_off_of_one_change_does_not_fail_the_next() {
+    let mut backing_off = restarted(998, 999, 2);
+    backing_off["conditions"] = status(false, SWITCH)["conditions"].take();
+    for (first_change, blamed) in [(Some(997), false), (None, true)] {
+        let mut pod = healthy_then([(1001, backing_off.clone()), (1025, backing_off.clone())]);
+        (pod.health.unproven_since, pod.health.forgotten_until) = (first_change, 1002);
+        assert_eq!(is_blamed(&pod), blamed, "{first_change:?}");
+    }
+}
+
+#[test]
 fn a_second_change_does_not_excuse_the_first() {
     let hung = |until| {
         listed([
