@@ -125,7 +125,11 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
     if to.is_none() {
         account::commands::check_undo(&config)?;
     }
-    if to.is_none() && (status.candidate.is_some() || status.baking_since.is_some()) {
+    // The trial may be that of a password, which goes on beside an edit that is taken back.
+    let is_undone = config.spec.has_independent_source()
+        && status.phase == Some(Phase::RolledBack)
+        && Subject::of(&config).is_some_and(|subject| !subject.offers(WorkloadAction::Undo));
+    if to.is_none() && !is_undone && (status.candidate.is_some() || status.baking_since.is_some()) {
         return abort(target, follow).await;
     }
     if let Some(message) = unreceived_change(&config).filter(|_| to.is_none()) {
@@ -140,7 +144,8 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
         return Ok(Exit::Ok);
     }
     let is_held = status.phase != Some(Phase::Published) && config.spec.pin.is_none();
-    if let Some(revision) = status.rolled_back.filter(|_| to.is_none() && is_held) {
+    let rolled_back = status.rolled_back.or(status.revision.filter(|_| is_undone));
+    if let Some(revision) = rolled_back.filter(|_| to.is_none() && is_held) {
         let sources = match status.waiting_sources.join(", ") {
             none if none.is_empty() => format!("the {}", inputs(config.spec.workload.is_some())),
             names => names,

@@ -21,7 +21,7 @@ use quorate_crds::{
 use quorate_resolve::inputs::Parts;
 
 use super::{
-    facts::{Action, Extent, RestoreReason, Times},
+    facts::{Action, Extent, RestoreReason, RolloutInputs, Times},
     verdict::{archive::archived_as, rejected},
 };
 use crate::store::Log;
@@ -206,7 +206,7 @@ pub(super) fn record(
     action: &Action,
     before: Option<&Head>,
     head: &mut Head,
-    log: &Log,
+    (log, inputs): (&Log, &RolloutInputs),
 ) {
     let health = &mut *head.rollout_state.health;
     health.pin.take_if(|_| spec.pin.is_none());
@@ -221,7 +221,11 @@ pub(super) fn record(
             let pin = AppliedPin {
                 revision: *revision,
                 restored_as: head.revision,
-                replaced: before.map(|before| before.hash.clone()),
+                // A leader that had yet to see the pin may have published a value, which nobody has
+                // undone.
+                replaced: before
+                    .filter(|_| !inputs.was_pinned)
+                    .map(|before| before.hash.clone()),
                 undone: health
                     .pin
                     .take()

@@ -129,7 +129,7 @@ impl NextHead<'_> {
         }
         records::update(&rollout_of(spec), before, &mut head, inputs);
         let published = before.filter(|_| !self.is_lost);
-        independent::record(spec, action, published, &mut head, self.log);
+        independent::record(spec, action, published, &mut head, (self.log, inputs));
         head.rollout_state.health.open_trial =
             passed::open_trial(spec, action, published, &head, self.log, inputs);
         head.freshness = spec.freshness.clone().unwrap_or_default();

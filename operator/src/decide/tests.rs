@@ -109,6 +109,7 @@ fn inputs() -> RolloutInputs {
         times: Times::default(),
         relisted: true,
         published_is_assessed: false,
+        was_pinned: false,
     }
 }
 

@@ -14,7 +14,7 @@ use kube::{
 };
 use quorate_client::Raw;
 use quorate_crds::{
-    ActiveRollout, ConfigReplica, DistributedConfig, Placement, RestartState, RollbackCause,
+    ActiveRollout, ConfigReplica, DistributedConfig, Phase, Placement, RestartState, RollbackCause,
     RolloutControl, Step, names,
 };
 use tokio::time::Instant;
@@ -146,6 +146,10 @@ pub fn rollout_inputs(
         gates: step_state.gates,
         baking_since: step_state.baking_since,
         control: RolloutControl::from_annotations(config.annotations()),
+        was_pinned: config.status.as_ref().is_some_and(|status| {
+            status.phase == Some(Phase::Pinned)
+                && status.observed_generation == config.metadata.generation
+        }),
         changed_by: store.changed_by(&key),
         term: store.term(),
         now: Timestamp::now(),

@@ -54,6 +54,7 @@ pub struct Independence {
     pub rollback: Option<RolledBack>,
     /// Why inputs could not be stored.
     pub unstored: Option<String>,
+    has_edit_on_its_way: bool,
     /// All sources, while a change is stuck.
     values: Vec<Value>,
 }
@@ -95,18 +96,22 @@ impl Independence {
             lacks_edit,
             rollback: of_sources.filter(|_| !comparison.is_pinned),
             unstored: None,
+            has_edit_on_its_way: false,
             values: inputs.into_iter().map(value).collect(),
         }
     }
 
     /// Records what has become of these values.
     pub fn set(&mut self, choice: &Choice, state: &ValueState) {
+        let brings_edit = *state == ValueState::OnItsWay
+            && self.edit.as_ref().is_some_and(|edit| choice.contains(edit));
+        self.has_edit_on_its_way |= brings_edit;
         for value in &mut self.values {
-            if value
+            let is_chosen = value
                 .part
                 .as_ref()
-                .is_some_and(|part| choice.contains(part))
-            {
+                .is_some_and(|part| choice.contains(part));
+            if is_chosen || (brings_edit && !value.input.is_independent) {
                 value.state = state.clone();
             }
         }
@@ -120,6 +125,12 @@ impl Independence {
             .iter()
             .find(|value| value.input.layer.as_ref() == Some(layer));
         own.map(|value| &value.state)
+    }
+
+    /// Whether the edit was taken back, so that any trial is that of an independent value.
+    #[must_use]
+    pub const fn has_rejected_edit(&self) -> bool {
+        self.lacks_edit && self.rollback.is_some() && !self.has_edit_on_its_way
     }
 
     /// Whether only independent values are stuck.

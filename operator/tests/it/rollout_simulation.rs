@@ -603,6 +603,7 @@ impl Simulation {
             now: self.now,
             relisted: false,
             published_is_assessed: false,
+            was_pinned: false,
             pods,
         }
     }

@@ -153,6 +153,8 @@ pub struct RolloutInputs {
     pub baking_since: Option<Timestamp>,
     /// The rollout commands in the config's annotations.
     pub control: RolloutControl,
+    /// Whether the status shows the present pin as carried out.
+    pub was_pinned: bool,
     /// The author of the last change to the config or its sources.
     pub changed_by: Option<String>,
     /// The term of this operator's leadership; 0 without leader election.

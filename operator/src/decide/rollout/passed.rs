@@ -10,7 +10,7 @@ use crate::{
     decide::{
         facts::{Action, RestoreReason, RolloutInputs, rollout_of},
         pods::{self, Exposure, rejections},
-        verdict::archive::archived_as,
+        verdict::{archive::archived_as, good::good_revisions},
     },
     store::Log,
 };
@@ -83,7 +83,7 @@ pub fn open_trial(
             ..
         }
     );
-    if spec.workload.is_some() || is_pin || !has_trial(&rollout_of(spec)) {
+    if spec.workload.is_some() || !has_trial(&rollout_of(spec)) {
         return None;
     }
     let open = |passed| OpenTrial {
@@ -104,8 +104,15 @@ pub fn open_trial(
         archived_as(before, log)
     };
     let is_untried = match head.restored {
+        Some(_) if is_pin => !passed.is_some_and(|passed| was_good(&head.hash, passed, log)),
         Some(source) => is_open(before) && passed.is_none_or(|passed| source > passed),
         None => head.rollout_state.baking_since.is_some(),
     };
     is_untried.then(|| open(passed))
+}
+
+/// Whether the revision that has passed last, or a good one before it, has this content. A pin may
+/// name any other.
+fn was_good(hash: &str, passed: i64, log: &Log) -> bool {
+    good_revisions(passed, log).any(|good| log.get(&good).is_some_and(|entry| entry.hash == hash))
 }

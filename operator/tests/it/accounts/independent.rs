@@ -267,3 +267,21 @@ async fn refused_inputs_cost_no_change_and_free_no_edit() {
     has(&story, 30, "hunter3");
     notes(&story, "the inputs cannot be stored");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_second_undo_leaves_the_password_on_trial() {
+    let story = independent(json!({"rollout": {"bakeTime": "1m"}})).await;
+    let offers_undo = || {
+        story
+            .account()
+            .actions
+            .contains(&quorate_crds::WorkloadAction::Undo)
+    };
+    story.size(1).await;
+    rotate(&story, "hunter3").await;
+    assert!(offers_undo());
+    story.shop.command(names::ABORT, "3").await;
+    story.follow().await;
+    has(&story, 20, "hunter3");
+    assert!(!offers_undo());
+}

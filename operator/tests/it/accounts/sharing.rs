@@ -231,3 +231,19 @@ async fn the_owner_counts_each_wave_and_names_rejections_first() {
     story.shop.api.remove(&format!("{CONFIGS}/lenient"));
     assert_eq!(users(&story).await, "2 are up to date (later, strict)");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_pin_passes_only_what_has_passed_before() {
+    let story = staging().await;
+    story.set(json!({"revisionHistoryLimit": 10})).await;
+    story.size(30).await;
+    story.follow().await;
+    bake(&story).await;
+    story.size(0).await;
+    story.size(40).await;
+    story.pin(3).await;
+    has(&story, "web", "size: 0");
+    has(&story, "first", "size: 30");
+    story.pin(1).await;
+    has(&story, "first", "size: 20");
+}

@@ -98,6 +98,11 @@ fn the_first_seeds_of_shared_configs_keep_all_promises() {
 }
 
 #[test]
+fn a_leader_that_has_missed_a_pin_undoes_no_password() {
+    assert!(simulate("--from 2480 --seeds 1").contains("0 with violations"));
+}
+
+#[test]
 fn one_seed_has_one_history() {
     let hashes = |arguments: &str| -> Vec<String> {
         let text = simulate(arguments);

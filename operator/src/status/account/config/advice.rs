@@ -12,7 +12,7 @@ use super::{
 use crate::{
     Key,
     decide::{facts::words::name_list, rollout::passed, verdict::good},
-    status::{health::DELIVERY, unstarted::way_to_start},
+    status::{Independence, health::DELIVERY, unstarted::way_to_start},
 };
 
 /// The kind of the next step.
@@ -189,6 +189,9 @@ pub(super) fn actions(facts: &Facts<'_>, reading: &Reading) -> Vec<WorkloadActio
         return Vec::new();
     };
     let is_tried = facts.snapshot.is_active();
+    let is_undone = facts
+        .independence()
+        .is_some_and(Independence::has_rejected_edit);
     let can_retry =
         reading.about == About::Rejected || reading.advice == Some(Advice::CorrectOrRetry);
     let can_undo = matches!(reading.about, About::Published | About::Pods)
@@ -200,7 +203,7 @@ pub(super) fn actions(facts: &Facts<'_>, reading: &Reading) -> Vec<WorkloadActio
             WorkloadAction::Promote,
             is_tried || facts.is_awaited && passed::is_open(head),
         ),
-        (WorkloadAction::Undo, is_tried || can_undo),
+        (WorkloadAction::Undo, (is_tried && !is_undone) || can_undo),
     ];
     let fitting = all.into_iter().filter(|(_, fits)| *fits);
     fitting.map(|(action, _)| action).collect()

@@ -107,6 +107,7 @@ fn states<'a>(facts: &Facts<'a>) -> BTreeMap<&'a Key, UserState> {
                 _ if reference.file.is_none() => UserState::Unreached,
                 UserState::Unreached => before,
                 UserState::Updated => reported(user, layer, revision).unwrap_or(UserState::Waiting),
+                UserState::Rejected if reported(user, layer, revision) == Some(before) => before,
                 UserState::Rejected | UserState::Waiting => UserState::Waiting,
             })
         };

@@ -9,7 +9,10 @@ use super::{
     reading::{About, Reading},
 };
 use crate::{
-    decide::facts::{shared_digest, words::name_list},
+    decide::{
+        facts::{shared_digest, words::name_list},
+        rollout::passed,
+    },
     status::ValueState,
     store::key_of,
 };
@@ -79,7 +82,7 @@ pub(super) fn files(facts: &Facts<'_>, reading: &Reading, readers: &Readers<'_>)
         let has_it = digest.is_some() && digest == present;
         let fails_with_it = is_published
             && is_failing
-            && reading.about == About::Published
+            && (reading.about == About::Published || facts.head().is_some_and(passed::is_open))
             && (!has_it || since == revision);
         let is_stopped = spec.pin.is_some() || spec.suspend;
         let is_refused = !is_published
@@ -90,7 +93,7 @@ pub(super) fn files(facts: &Facts<'_>, reading: &Reading, readers: &Readers<'_>)
             UserState::Waiting
         } else if fails_with_it || is_refused && !has_it {
             UserState::Rejected
-        } else if has_it {
+        } else if has_it && !is_failing {
             UserState::Updated
         } else {
             UserState::Waiting
