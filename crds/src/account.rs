@@ -65,6 +65,10 @@ pub struct Account {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub uses: Vec<UsedFile>,
+    /// The Secrets whose new values the old pods of a stalled release lack.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub lacking_secrets: Vec<String>,
     /// When a change that was taken back is tried again by itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_at: Option<Time>,
@@ -112,6 +116,7 @@ impl Account {
             configs: Vec::new(),
             users: None,
             uses: Vec::new(),
+            lacking_secrets: Vec::new(),
             retry_at: None,
             desired: 0,
             pods: Vec::new(),

@@ -44,6 +44,18 @@ pub struct HealthState {
     /// The release of a protected Deployment that has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_release: Option<FailedRelease>,
+    /// What its pod spec has yet to disprove, even with other content or another stamp.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stall: Option<Box<Stall>>,
+    /// The Secrets that were written while a release was stalled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rotation: Option<Box<Rotation>>,
+    /// How the containers of a protected workload ended before its last change.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub usual_exits: Vec<UsualExit>,
+    /// The digests of the gates that its pods have ever passed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub passed_gates: BTreeSet<String>,
     /// The digest of the protected workload's pod spec during the last bake time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub baked_code: Option<String>,
@@ -183,6 +195,45 @@ pub struct FailedRelease {
     /// Whether its pods are kept from running, because they would be ready and get traffic.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_closed: bool,
+}
+
+/// The verdict on a halted pod spec, which outlasts the trial that has led to it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stall {
+    /// The digest of the pod spec.
+    pub code: String,
+    /// The hash of the content with which it has failed last.
+    pub hash: String,
+    /// When its first trial began.
+    pub since: Timestamp,
+    /// The gates that it has failed.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub gates: BTreeSet<String>,
+}
+
+/// Secrets that new pods of the old version use directly, because a release keeps them waiting.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rotation {
+    /// Their names, such as `secret/db`.
+    pub secrets: BTreeSet<String>,
+    /// When the operator saw the last write.
+    pub at: Timestamp,
+    /// The hash of the content that has it.
+    pub hash: String,
+    /// The hash of the content before them, if nothing else has changed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
+}
+
+/// How a container ends after a time of work, as a worker does that recycles itself.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct UsualExit {
+    /// The container's name.
+    pub container: String,
+    /// The exit code.
+    pub code: i32,
+    /// The shortest run before it, in seconds.
+    pub seconds: i64,
 }
 
 /// Some pods at some time.

@@ -127,6 +127,10 @@ pub const STAMP: &str = "quorate.io/stamp";
 pub const STAMP_ASIDE: &str = "aside";
 /// Annotation of a pod that uses copies of its sources: the end of their names.
 pub const COPIES: &str = "quorate.io/copies";
+/// Its value in a pod that uses its sources, because the API server refused it with copies.
+pub const COPIES_REFUSED: &str = "refused";
+/// Annotation of a pod that uses rotated Secrets directly: the time of that rotation.
+pub const ROTATED_AT: &str = "quorate.io/rotated-at";
 /// Annotation of a version's record: the sources that were absent, or had another name.
 pub const LAYOUT: &str = "quorate.io/layout";
 /// Annotation of a generated config: a digest of the settings that its workload's annotations give.

@@ -6,6 +6,7 @@ mod aftermath;
 mod autoscaler;
 mod canary;
 mod choices;
+mod evidence;
 mod governance;
 mod releases;
 mod rights;

@@ -76,6 +76,13 @@ spec:
         summary: {{ `Config {{ $labels.namespace }}/{{ $labels.name }} has not published a change of {{ $labels.source }}` }}
         description: {{ `kubectl quorate -n {{ $labels.namespace }} status {{ $labels.name }} shows what it waits behind.` }}
         runbook_url: {{ .runbookURL }}#quoratesourcewaiting
+    - alert: QuorateSecretLacking
+      expr: max by (namespace, name, source) (quorate_operator_config_secret_lacking) > 0
+      labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
+      annotations:
+        summary: {{ `Serving pods of {{ $labels.namespace }}/{{ $labels.name }} lack the new values of {{ $labels.source }}` }}
+        description: {{ `Keep the earlier values valid. kubectl quorate -n {{ $labels.namespace }} status {{ $labels.name }} names the pods.` }}
+        runbook_url: {{ .runbookURL }}#quoratesecretlacking
     - alert: QuorateCertificateExpiring
       expr: min by (namespace, name, source) (quorate_operator_config_certificate_expiry_timestamp_seconds{state="renew"})
       for: 5m

@@ -186,7 +186,7 @@ fn long_texts_give_way_to_the_first_line_and_the_next_step() {
     assert_fits(&shown);
     for part in [
         "release halted",
-        "`helm rollback web -n shop`",
+        "`helm rollback web 1 -n shop`",
         "\u{fffd}[2J    last",
         "-o wide",
     ] {
@@ -298,9 +298,9 @@ fn an_undo_that_cannot_help_names_what_can() {
     for (state, instead) in [
         (
             "halted",
-            "To take it back, run `helm rollback web -n shop`.",
+            "To take it back, run `helm rollback web 1 -n shop`.",
         ),
-        ("halted-in-an-outage", "`helm rollback web -n shop`"),
+        ("halted-in-an-outage", "`helm rollback web 1 -n shop`"),
         ("held", "`kubectl quorate allow deployment/web -n shop`"),
         ("waiting", "Revert it where it was made."),
         ("failing", "`kubectl describe pod"),

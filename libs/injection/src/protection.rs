@@ -164,6 +164,15 @@ fn address(value: &str, default_path: &str) -> Option<(u16, String)> {
     (path.len() < MAX_PATH).then(|| (port, format!("/{path}")))
 }
 
+/// Whether the pods of a template have a volume in common that they can write to.
+#[must_use]
+pub fn shares_a_volume(pods: &serde_json::Value) -> bool {
+    let volumes = crate::request::list(&pods["spec"]["volumes"]).iter();
+    let mut sources = volumes
+        .flat_map(|volume| ["persistentVolumeClaim", "hostPath", "nfs"].map(|kind| &volume[kind]));
+    sources.any(|source| source.is_object() && source["readOnly"] != true)
+}
+
 #[cfg(test)]
 mod tests {
     use quorate_crds::{DistributedConfigSpec, WorkloadKind};

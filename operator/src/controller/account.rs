@@ -14,12 +14,13 @@ use super::{report::delivery_inputs, resolve::resolve, run::Run};
 use crate::{
     Key, Operator,
     decide::{Desired, facts::RolloutInputs, inputs_hash},
+    observe::releases::Reader,
     protection, revisions,
     status::{
         ConditionSet,
         account::{self, Facts, Neighbour, Told, config::Written},
     },
-    store::{HeadSnapshot, SourceSnapshot},
+    store::{HeadSnapshot, ObservedWorkload, SourceSnapshot, Tool, protections::HelmRevision},
 };
 
 /// How long a status waits for the revision that a change is compared with.
@@ -179,6 +180,7 @@ async fn of_workload(
     let configs: Vec<_> = workload.configs.iter().map(neighbour).collect();
     let facts = Facts {
         configs: &configs,
+        helm_history: &Box::pin(helm_history(operator, &key, workload)).await,
         config,
         conditions,
         outcome: &run.outcome,
@@ -201,6 +203,34 @@ async fn of_workload(
     account::add_readers(&mut told.account, &readers);
     store.keep_account(config, &told.account);
     told
+}
+
+/// The revisions that Helm could go back to. They are read once for each write of the template.
+async fn helm_history(
+    operator: &Operator,
+    key: &Key,
+    workload: &ObservedWorkload,
+) -> Arc<[HelmRevision]> {
+    let protections = &operator.store.protections;
+    let write = (workload.template_write.as_ref())
+        .filter(|write| write.tool == Tool::Helm && workload.versions.len() > 1);
+    match (write, protections.get(key).helm_history) {
+        (None, _) => Arc::default(),
+        (Some(write), Some((read_for, known))) if read_for == write.at => known,
+        (Some(write), _) => {
+            let reader = Reader {
+                client: &operator.client,
+                namespace: &key.namespace,
+                deployer: &workload.deployer,
+                wait_for_config: false,
+            };
+            let history: Arc<[_]> = reader.helm_history().await.into();
+            protections.amend(key, |known| {
+                known.helm_history = Some((write.at, Arc::clone(&history)));
+            });
+            history
+        }
+    }
 }
 
 /// The sources in which the workload's pods would see a difference between two revisions.

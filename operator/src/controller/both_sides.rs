@@ -9,9 +9,10 @@ use super::gates::{check, concerned, subject, warm_up};
 use crate::{
     Key, Operator,
     decide::{
-        facts::{PinnedPod, RolloutInputs, Times, proofs},
-        pods::{self, Sides},
-        verdict::baseline::Answers,
+        delivery::rotation,
+        facts::{PinnedPod, RolloutInputs, Times},
+        pods::{self, OldSide},
+        verdict::baseline::{Answers, digest},
     },
     gates::{Check, GateError, Pods, Subject},
 };
@@ -33,6 +34,7 @@ pub(super) struct BothSides {
     old: Vec<Subject>,
     has_new_pod: bool,
     has_just_asked_them: bool,
+    has_ever_passed: bool,
     /// The circumstances, without any answer.
     answers: Answers,
 }
@@ -46,19 +48,18 @@ impl BothSides {
     ) -> Option<Self> {
         let (workload, state) = (inputs.workload.as_ref()?, &head.rollout_state);
         let (is_baking, new) = (state.baking_since.is_some(), pods::started(head, inputs));
-        let proof = |pinned: &PinnedPod| {
-            let version = workload.version_of(pinned.pod.health.origin.as_ref()?)?;
-            proofs::of_content(head, pinned.hash.as_ref()?, &version.template.code)
-        };
         // A gate that names no pod speaks of the old ones only while they are alone.
         let can_tell_them = gate.needs_pods() || !is_baking || new.is_empty();
         let is_old = |pinned: &&PinnedPod| {
             can_tell_them
                 && pinned.pod.ready
                 && pinned.has(head) != is_baking
-                && proof(pinned).is_some()
+                && (is_baking || pinned.is_current)
+                && inputs.is_proven(pinned, head)
         };
-        let old = inputs.staying_pinned().filter(is_old).take(MAX_OLD_PODS);
+        let old =
+            rotation::witnesses(head, inputs.staying_pinned().filter(is_old)).take(MAX_OLD_PODS);
+        let waits = workload.wait.is_some_and(|wait| wait.seconds > 0);
         let last = inputs.gates.get(&gate.name).and_then(|state| state.old);
         let age = (state.baking_since).map(|since| inputs.seconds_since(since).cast_signed());
         let lately = inputs.now.as_second() - warm_up(rollout).as_secs().cast_signed();
@@ -71,9 +72,16 @@ impl BothSides {
             has_new_pod: is_baking && pods::working_times(head, inputs).next().is_some(),
             has_just_asked_them: last
                 .is_some_and(|last| inputs.seconds_since(last.at) < gate.interval().seconds()),
+            has_ever_passed: state.health.passed_gates.contains(&digest(gate)),
             answers: Answers {
-                are_old_pods_down: is_baking
-                    && Sides::have_old_pods_gone_down(rollout, head, inputs),
+                digest: digest(gate),
+                // Any other workload goes on replacing pods meanwhile.
+                patience: if waits {
+                    Times::SILENCE
+                } else {
+                    Times::REPORT_LAG
+                },
+                are_old_pods_down: is_baking && OldSide::of(rollout, head, inputs).has_gone_down(),
                 has_failed_before: state.health.failing_gates.contains(&gate.name),
                 is_first_look: !gate.compares() && age.is_some_and(|age| age < Times::GRACE),
                 warming_up: young.map(|new| new.pod.name.clone()).collect(),
@@ -121,12 +129,12 @@ impl BothSides {
             }
             None => old.map(|old| old == OldAnswer::Right),
         };
-        let has_passed = old == Some(OldAnswer::Right) || matches!(new, Some(Ok(_)));
-        let has_ever_passed = gate.needs_pods() && operator.store.note_gate(key, gate, has_passed);
+        let is_answered =
+            old == Some(OldAnswer::Wrong) || matches!(new, Some(Err(GateError::Pod { .. })));
         (new.is_some() || old_pass.is_some()).then_some(Answers {
             new,
             old_pass,
-            is_sound: has_ever_passed && old == Some(OldAnswer::Wrong),
+            is_sound: self.has_ever_passed && is_answered,
             ..self.answers
         })
     }

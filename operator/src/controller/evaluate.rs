@@ -14,7 +14,7 @@ use crate::{
         rollout::passed, rollout_of,
     },
     observe::{ReadError, logs, pods},
-    store::{Assessment, HeadSnapshot, StepState, Store},
+    store::{Assessment, HeadSnapshot, Store},
 };
 
 /// The oldest list of pods that is used during a rollout.
@@ -72,9 +72,7 @@ pub(super) async fn decide_run(
             };
         }
         if let Some(progress) = &decision.progress
-            && let Some(mut step_state) = pods::current_step(store, config, snapshot)
-                .or_else(|| store.step_state(&key))
-                .or_else(|| inputs.workload.is_some().then(StepState::default))
+            && let Some(mut step_state) = pods::last_step(store, config, snapshot)
         {
             step_state.baking_since = progress.baking_since;
             store.keep_step_state(&key, step_state.clone());

@@ -8,6 +8,7 @@ use super::both_sides::BothSides;
 use crate::{
     Key, Operator,
     decide::{
+        delivery::rotation,
         facts::{RolloutInputs, Times, rollout_of},
         pods::{Baseline, canaries, readers, started},
         verdict::implied_gates::{COMMAND, with_implied},
@@ -70,7 +71,10 @@ fn baseline(snapshot: &HeadSnapshot, inputs: &RolloutInputs) -> Vec<Subject> {
     let following = inputs.following();
     let following = following.filter(|(_, report)| !report.has_files_of(revision));
     let pinned = inputs.staying_pinned();
-    let pinned = pinned.filter(|pod| active.is_some() || !pod.has(head));
+    let pinned = rotation::witnesses(
+        head,
+        pinned.filter(|pod| active.is_some() || !pod.has(head)),
+    );
     let all = following
         .map(|(pod, _)| pod)
         .chain(pinned.map(|of| &of.pod));

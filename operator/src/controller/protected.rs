@@ -15,6 +15,7 @@ use crate::{
     compat,
     decide::{
         Desired,
+        delivery::rotation,
         facts::Times,
         sources::{Comparison, Hold, Holds, choose::keep_copies},
     },
@@ -105,8 +106,12 @@ impl Protected<'_> {
                 inputs: &inputs,
             };
             Box::pin(holder.note_waiting_tool()).await;
+            let returned = Box::pin(holder.returned_to(present))
+                .await
+                .map_err(ReadError::Head)?;
+            let present = returned.as_ref().unwrap_or(present);
             let (desired, mut findings, holds) =
-                Box::pin(self.beside_head(&holder, present)).await?;
+                Box::pin(self.beside_head(&holder, present, returned.is_some())).await?;
             let lacking = store.protections.get(&key).lacking;
             *peer = holder.peer(present, &lacking, &holds);
             findings.differing_secrets = holder.compare_secrets(peer);
@@ -159,13 +164,15 @@ impl Protected<'_> {
         self.screen(present.clone(), &present.bundle).await
     }
 
+    /// Nothing is held of content that the workload `has_returned` to.
     async fn beside_head(
         &self,
         holder: &Holder<'_>,
         present: &Content,
+        has_returned: bool,
     ) -> Result<(Result<Desired, Problems>, Findings, Holds), RunError> {
         let (store, key) = (&self.operator.store, Key::of(self.config));
-        if present.bundle.hash() == holder.head.hash {
+        if has_returned || present.bundle.hash() == holder.head.hash {
             store.protections.amend(&key, |known| {
                 (known.contents, known.lacking) = Default::default();
             });
@@ -196,7 +203,22 @@ impl Protected<'_> {
                 (desired, findings) = (Ok(rest), found);
             }
         }
-        findings.upkeep = held.upkeep;
+        findings.upkeep = held.upkeep.or_else(|| {
+            let spec = &self.config.spec;
+            let next = desired
+                .as_ref()
+                .ok()
+                .filter(|_| spec.pin.is_none() && !spec.suspend)?;
+            let changed = comparison
+                .changed()
+                .filter(|source| !held.holds.contains_key(source));
+            rotation::note(
+                holder.head,
+                holder.inputs,
+                &changed.collect::<Vec<_>>(),
+                &next.hash,
+            )
+        });
         findings.recheck_after = findings
             .recheck_after
             .into_iter()

@@ -6,6 +6,7 @@ use quorate_crds::{
 };
 
 use super::{
+    delivery::{halt, rotation},
     facts::{Action, RestoreReason, RolloutInputs, Verdict, rollout_of},
     independent, pods,
     rollout::{bake, passed, records},
@@ -127,6 +128,9 @@ impl NextHead<'_> {
         if before.is_some_and(|before| before.revision != head.revision && self.is_good(before)) {
             head.report_window = report_window(spec, inputs.replicas.len());
         }
+        if let Some(before) = before.filter(|_| inputs.workload.is_some()) {
+            self.record_evidence(before, &mut head);
+        }
         records::update(&rollout_of(spec), before, &mut head, inputs);
         let published = before.filter(|_| !self.is_lost);
         independent::record(spec, action, published, &mut head, (self.log, inputs));
@@ -137,6 +141,18 @@ impl NextHead<'_> {
         head.lamport = inputs.lamport(before.map_or(0, |before| before.lamport));
         head.term = inputs.term_after(before.map_or(0, |before| before.term));
         Some(head)
+    }
+
+    /// Carries over what the next trial of a protected workload must know.
+    fn record_evidence(&self, before: &Head, head: &mut Head) {
+        let stall = halt::next_stall(before, head, self.inputs);
+        let has_rotation_ended = rotation::has_ended(before, head, self.inputs);
+        let health = &mut head.rollout_state.health;
+        health.stall = stall;
+        health.rotation.take_if(|_| has_rotation_ended);
+        if head.revision > before.revision && head.restored.is_none() {
+            health.usual_exits = pods::usual_exits::before_change(before, self.inputs);
+        }
     }
 
     fn record_rollback(&self, before: &Head, head: &mut Head, verdict: &Verdict) {

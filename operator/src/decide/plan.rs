@@ -1,20 +1,26 @@
 //! The plan for a protected workload: its stamp, its wait, and the pods to end.
 
+use std::time::Duration;
+
 use quorate_crds::{RestartState, RestartStatus, WorkloadKind, names};
 
 use super::{
     delivery::{
         batch, halt,
         replace::{Peers, Replacement},
+        rotation::ServingPods,
         stamp::{Restart, Stamp},
     },
     facts::{PinnedPod, Times, rollout_of},
-    pods::{Sides, starts},
+    pods::{Sides, Stage, starts},
 };
 use crate::store::{Availability, Batch, Pod};
 
 /// The most stamps for one revision. Another controller may keep removing them.
 const MAX_STAMPS: u8 = 3;
+
+/// How soon a stamp that waits for pods is looked at again.
+const RECHECK: Duration = Duration::from_secs(2);
 
 /// What the operator remembers of its earlier steps.
 #[derive(Clone, Copy, Default)]
@@ -23,8 +29,6 @@ pub struct Earlier<'a> {
     pub restart: Option<&'a RestartStatus>,
     /// How many stamps it has written for the published revision.
     pub stamps: u8,
-    /// Whether it has stepped aside for the present template.
-    pub has_stepped_aside: bool,
     /// Whether the status shows a failure. Admission goes by that, so an evicted pod's successor
     /// would run until then.
     pub has_reported_failure: bool,
@@ -74,17 +78,35 @@ impl Plan {
             ));
         }
         let may_restart = !(spec.suspend || inputs.control.paused || keeps_losing_it);
-        let stamp = (for_content.filter(|_| may_restart))
-            .or_else(|| facts.stamp_for_refusal(earlier.has_stepped_aside));
         let rollout = rollout_of(spec);
-        let sides = Sides::of(&rollout, head, inputs);
+        let (sides, starts) = (
+            Sides::of(&rollout, head, inputs),
+            starts(&rollout, head, inputs),
+        );
+        let serving =
+            ServingPods::of(head, inputs, starts).filter(|_| may_restart && spec.pin.is_none());
+        let mut stamp = for_content.filter(|_| may_restart);
+        if let Some(stamp) = &mut stamp
+            && serving.as_ref().is_some_and(ServingPods::delay_the_canary)
+        {
+            stamp.due_in = stamp.due_in.max(RECHECK);
+        }
+        let (outdated, failing): (Vec<_>, Vec<_>) = (serving.iter())
+            .filter_map(|serving| serving.next_to_end(&sides))
+            .partition(|pod| pod.ready);
         let wait = next_wait(facts, &sides, (&restart, stamp.as_ref()));
-        let batch = batch::wanted([&workload.batch; 2], workload.state.desired, wait > Some(0));
+        let begins_rollout = stamp.as_ref().is_some_and(|stamp| stamp.due_in.is_zero())
+            || workload.wait.is_some_and(|present| present.seconds == 0);
+        let batch = if begins_rollout {
+            batch::wanted([&workload.batch; 2], workload.state.desired, wait > Some(0))
+        } else {
+            batch::kept([&workload.batch; 2], wait > Some(0))
+        };
         let replacement = Replacement {
             workload: &workload.state,
             restart: &restart,
             head,
-            starts: starts(&rollout, head, inputs),
+            starts,
             peers: Peers {
                 pods: inputs.pinned.iter().map(|pinned| &pinned.pod).collect(),
                 desired: Some(workload.state.desired),
@@ -97,10 +119,17 @@ impl Plan {
         Self {
             current_revision: current_revision(facts)
                 .filter(|_| replacement.remakes_a_member_for_ever()),
-            delete: (stuck.into_iter().chain(halt::pods_to_free(head, inputs)))
+            delete: (stuck
+                .into_iter()
+                .chain(failing)
+                .chain(halt::pods_to_free(head, inputs)))
+            .cloned()
+            .collect(),
+            evict: evict
+                .filter(|_| may_evict)
+                .chain(outdated)
                 .cloned()
                 .collect(),
-            evict: evict.filter(|_| may_evict).cloned().collect(),
             wait: wait.filter(|_| wait != workload.wait.map(|present| present.seconds)),
             batch: (batch != workload.batch).then_some(batch),
             restart,
@@ -172,11 +201,37 @@ fn stuck_pod<'a>(facts: &Restart<'a>, replacement: &Replacement<'_>) -> Option<&
     let outdated = stamped().filter(|pinned| is_stuck_behind_pods && !pinned.is_current);
     let plain = stamped().filter(|pinned| {
         let has_missed_them = version(pinned).is_some_and(|version| version.content.is_some());
-        has_missed_them && !pinned.has_copies() && pinned.pod.health.is_backing_off
+        let health = &pinned.pod.health;
+        let has_rotated_secret = health
+            .origin
+            .as_ref()
+            .is_some_and(|origin| origin.rotated_at.is_some());
+        let uses_sources =
+            !pinned.has_copies() || (has_rotated_secret && facts.head.restored.is_some());
+        has_missed_them && uses_sources && health.is_backing_off
     });
     replacement
         .stuck(outdated)
         .or_else(|| replacement.broken(plain))
+        .or_else(|| refused_pod(facts))
+}
+
+/// A pod that was refused with copies, and crashes on sources that were rejected. Its successor may
+/// be refused too, so each gets a while.
+fn refused_pod<'a>(facts: &Restart<'a>) -> Option<&'a Pod> {
+    let all = || facts.inputs.pinned.iter();
+    facts.head.rollout_state.rolled_back.as_ref()?;
+    let refused = || {
+        all()
+            .filter(|pinned| pinned.was_refused())
+            .map(|pinned| &pinned.pod)
+    };
+    let has_had_a_while =
+        refused().all(|pod| facts.now.as_second() - pod.health.created_at >= Times::LOOKBACK);
+    let is_calm =
+        all().all(|pinned| !pinned.pod.terminating && (pinned.pod.ready || pinned.was_refused()));
+    let broken = refused().filter(|pod| has_had_a_while && is_calm && Stage::of(pod).is_broken());
+    broken.min_by_key(|pod| (pod.name.len(), &pod.name))
 }
 
 /// The newest version of a StatefulSet, if its last complete one has the same pod spec.

@@ -21,6 +21,8 @@ pub(super) fn origin(pod: &PodObject, pin: &str) -> Origin {
     let mut owners = owner_references.iter().flatten();
     let owner = owners.find(|owner| owner.controller == Some(true));
     let version = pod.labels().get("controller-revision-hash");
+    let copies = pod.annotations().get(names::COPIES);
+    let was_refused = copies.is_some_and(|suffix| suffix == names::COPIES_REFUSED);
     Origin {
         // The API server accepts any text as the uid of an owner.
         owner: owner
@@ -31,10 +33,11 @@ pub(super) fn origin(pod: &PodObject, pin: &str) -> Origin {
             .annotations()
             .get(pin)
             .and_then(|pin| names::pinned_revision(pin)),
-        copies: pod
-            .annotations()
-            .get(names::COPIES)
+        copies: copies
+            .filter(|_| !was_refused)
             .map(|suffix| format!("{suffix:.16}")),
+        was_refused,
+        rotated_at: (pod.annotations().get(names::ROTATED_AT)).and_then(|time| time.parse().ok()),
         is_shut_off: pod.labels().contains_key(names::HALTED),
         created_at: creation_timestamp
             .as_ref()
@@ -66,10 +69,16 @@ pub(super) fn with_content(
     // Without copies, a pod has read the sources, which the head mirrors unless it was restored.
     let mirrors =
         |head: &&Head| head.restored.is_none() && origin.created_at >= head.decided_at.as_second();
+    let rollback = head.and_then(|head| head.rollout_state.rolled_back.as_ref());
+    let precedes_rollback = rollback.is_none_or(|last| origin.created_at < last.at.as_second());
     let hash = match &origin.copies {
         // A pod from a backup has the copies of a version that is gone.
         Some(suffix) => version.hash().filter(|_| *suffix == version.suffix()),
-        None => head.filter(mirrors).map(|head| &head.hash),
+        None => (head.filter(mirrors).map(|head| &head.hash)).or_else(|| {
+            version
+                .hash()
+                .filter(|_| origin.was_refused && precedes_rollback)
+        }),
     };
     Some(PinnedPod {
         hash: hash.cloned(),

@@ -31,7 +31,7 @@ use crate::{
     decide::{
         delivery::pin,
         facts::{ProtectedFacts, RestartOutcome, RolloutInputs, Times, Verdict, rollout_of},
-        pods::standbys,
+        pods::{standbys, usual_exits},
         verdict::good,
     },
     store::{
@@ -105,9 +105,7 @@ pub fn rollout_inputs(
         } => eligible_voters.clone(),
         _ => BTreeSet::new(),
     };
-    let step_state = current_step(store, config, snapshot)
-        .or_else(|| store.step_state(&key))
-        .unwrap_or_default();
+    let step_state = last_step(store, config, snapshot).unwrap_or_default();
     let Delivery {
         mut restarts,
         checks,
@@ -157,6 +155,9 @@ pub fn rollout_inputs(
         relisted: false,
         published_is_assessed: false,
     };
+    if let Some(head) = snapshot.head().filter(|_| inputs.workload.is_some()) {
+        usual_exits::excuse(&mut inputs, &rollout_of(&config.spec), head);
+    }
     standbys::set_aside(&mut inputs, health.and_then(|health| health.standbys));
     let published_is_assessed = match snapshot.assessment() {
         Some(Assessment::Good) => {
@@ -221,15 +222,55 @@ pub fn current_step(
     if let Some(active) = snapshot.active_rollout() {
         return Some(step_state(store, config, active));
     }
-    let of = (String::new(), 0, snapshot.baking_since()?);
+    let (since, code) = (snapshot.baking_since()?, protected_code(store, config));
+    let baked_code = &snapshot.head()?.rollout_state.health.baked_code;
+    let is_other_code = baked_code.is_some() && code.is_some() && *baked_code != code;
+    let of = (code.unwrap_or_default(), 0, since);
     let known = store
         .step_state(&Key::of(config))
         .filter(|known| known.of == of);
     Some(known.unwrap_or_else(|| StepState {
-        gates: past::gate_failures(config, of.2),
+        gates: if is_other_code {
+            BTreeMap::new()
+        } else {
+            past::gate_failures(config, since)
+        },
         of,
         ..StepState::default()
     }))
+}
+
+/// The current step, or else the last one. What gates have said of a protected workload ends with
+/// the pod spec that it was about.
+#[must_use]
+pub fn last_step(
+    store: &Store,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+) -> Option<StepState> {
+    current_step(store, config, snapshot).or_else(|| {
+        let last = store.step_state(&Key::of(config));
+        match protected_code(store, config) {
+            Some(code) if last.as_ref().is_none_or(|last| last.of.0 != code) => Some(StepState {
+                of: (code, 0, Timestamp::default()),
+                ..StepState::default()
+            }),
+            _ => last,
+        }
+    })
+}
+
+fn protected_code(store: &Store, config: &DistributedConfig) -> Option<String> {
+    config.spec.workload.as_ref()?;
+    Some(
+        store
+            .protections
+            .get(&Key::of(config))
+            .workload?
+            .template
+            .code
+            .clone(),
+    )
 }
 
 /// The state of the current step: from memory, or after a restart from the config's status.

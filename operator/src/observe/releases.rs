@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::{
     api::call,
     decide::sources::releases::{Releases, Step, StepStage},
-    store::{Deployer, Writer},
+    store::{Deployer, Writer, protections::HelmRevision},
 };
 
 /// The most revisions of a release that are kept, and the most hooks. The newest count.
@@ -36,20 +36,13 @@ impl Reader<'_> {
             ..Releases::default()
         };
         let is_by_helm = writers.contains(&Writer::Helm) || writers.contains(&Writer::HelmHook);
-        if let Some(name) = self.deployer.helm_release.as_ref().filter(|_| is_by_helm) {
-            let params = ListParams::default().labels(&format!("owner=helm,name={name}"));
-            for namespace in [
-                Some(self.namespace),
-                self.deployer.flux_namespace.as_deref(),
-            ] {
-                if let Some(namespace) = namespace.filter(|_| releases.helm.is_empty()) {
-                    let secrets = Api::<PartialObjectMeta<Secret>>::namespaced(
-                        self.client.clone(),
-                        namespace,
-                    );
-                    releases.helm = steps(&secrets, &params, helm_release).await;
-                }
-            }
+        if is_by_helm {
+            releases.helm = self
+                .helm_steps()
+                .await
+                .into_iter()
+                .map(|(_, step)| step)
+                .collect();
         }
         let is_by_argo = writers.contains(&Writer::ArgoCd);
         if is_by_argo || (is_by_helm && self.wait_for_config) {
@@ -59,10 +52,39 @@ impl Reader<'_> {
                 .as_ref()
                 .filter(|_| is_by_argo);
             let jobs = Api::<Job>::namespaced(self.client.clone(), self.namespace);
-            releases.hooks =
-                steps(&jobs, &ListParams::default(), |job| hook(job, application)).await;
+            let hooks = steps(&jobs, &ListParams::default(), |job| hook(job, application)).await;
+            releases.hooks = hooks.into_iter().map(|(_, step)| step).collect();
         }
         releases
+    }
+
+    /// The revisions of the Helm release, oldest first.
+    pub async fn helm_history(&self) -> Vec<HelmRevision> {
+        let revision = |(number, step): (i64, Step)| HelmRevision {
+            number,
+            began: step.began,
+            has_succeeded: step.stage == StepStage::Done,
+        };
+        self.helm_steps().await.into_iter().map(revision).collect()
+    }
+
+    async fn helm_steps(&self) -> Vec<(i64, Step)> {
+        let Some(name) = &self.deployer.helm_release else {
+            return Vec::new();
+        };
+        let params = ListParams::default().labels(&format!("owner=helm,name={name}"));
+        for namespace in [self.namespace]
+            .into_iter()
+            .chain(self.deployer.flux_namespace.as_deref())
+        {
+            let secrets =
+                Api::<PartialObjectMeta<Secret>>::namespaced(self.client.clone(), namespace);
+            let found = steps(&secrets, &params, helm_release).await;
+            if !found.is_empty() {
+                return found;
+            }
+        }
+        Vec::new()
     }
 }
 
@@ -71,7 +93,7 @@ async fn steps<K: Resource + Clone>(
     api: &Api<K>,
     params: &ListParams,
     read: impl Fn(&Value) -> Option<(i64, Step)>,
-) -> Vec<Step> {
+) -> Vec<(i64, Step)> {
     let mut all = Vec::new();
     let listed = quorate_client::list(api, params, |raw| {
         all.extend(read(&serde_json::from_str(raw.json()).unwrap_or_default()));
@@ -82,7 +104,7 @@ async fn steps<K: Resource + Clone>(
         tracing::warn!(%error, "the state of a release is not known, so nothing waits for it");
         return Vec::new();
     }
-    all.into_iter().map(|(_, step)| step).collect()
+    all
 }
 
 fn time(value: &Value) -> Option<Timestamp> {

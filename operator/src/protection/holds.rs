@@ -9,7 +9,7 @@ use quorate_crds::{
 };
 use quorate_resolve::workload::{Content, Source};
 
-use super::restored;
+use super::{record, restored};
 use crate::{
     Key, Operator,
     api::ApiError,
@@ -100,6 +100,40 @@ impl Holder<'_> {
             Ok(read.1.filter(|_| matches!(read.0, ObservedHead::Owned(_))))
         };
         self.content(&self.head.hash, Box::pin(read)).await
+    }
+
+    /// The content of a proven version that the workload has returned to, if the sources differ
+    /// from it only in keys that no pod sees. Its pods then need no trial and no successors.
+    ///
+    /// # Errors
+    /// Those of the API server.
+    pub async fn returned_to(&self, present: &Content) -> Result<Option<Content>, ApiError> {
+        let workload = self.workload;
+        let Some((version, (hash, fixed_at))) = workload
+            .current()
+            .and_then(|version| Some((version, version.content.as_ref()?)))
+        else {
+            return Ok(None);
+        };
+        let mut contents = workload
+            .versions
+            .iter()
+            .filter_map(|other| other.content.as_ref());
+        let is_return = *hash != self.head.hash
+            && self.head.rollout_state.rejected(hash).is_none()
+            && self.head.restored.is_none()
+            && contents.any(|(_, at)| at > fixed_at)
+            && proofs::of_content(self.head, hash, &workload.template.code).is_some();
+        if !is_return || *hash == present.bundle.hash() {
+            return Ok(None);
+        }
+        let record = record::read(&self.operator.client, &self.key().namespace, version).await?;
+        let alike = (record.map(|record| record.content.bundle))
+            .filter(|bundle| Comparison::new(present, bundle, &workload.uses).is_alike());
+        Ok(alike.map(|bundle| Content {
+            bundle,
+            ..present.clone()
+        }))
     }
 
     async fn content(

@@ -216,7 +216,10 @@ pub fn interval(
     let age = |at: jiff::Timestamp| now.as_second() - at.as_second();
     let (pods, last_incident) = store.pod_changes(&key);
     let restarts = store.delivery(config).restarts;
+    // A version that has only just got its content is not replaced at once.
+    let has_just_gone_back = head.restored.is_some() && age(head.decided_at) <= Times::WATCH_LAG;
     let is_busy = state.baking_since.is_some()
+        || has_just_gone_back
         || workload.state.availability == Availability::Progressing
         || restarts.iter().any(|of| of.state == RestartState::Pending);
     let (rollout, times) = (rollout_of(&config.spec), Times::scaled(store.time_scale));
@@ -235,7 +238,9 @@ pub fn interval(
         && timeline.phase(Arrival::Stamp { code }) == Phase::Observed;
     // A tool waits for the next step of a failed release, whose pods may also recover.
     let is_halted = state.health.failed_release.is_some() && state.baking_since.is_some();
-    let is_watched = is_observed || is_halted || returns::is_open(head, times, now);
+    let is_rotating =
+        (state.health.rotation.as_ref()).is_some_and(|rotation| age(rotation.at) < deadline);
+    let is_watched = is_observed || is_halted || is_rotating || returns::is_open(head, times, now);
     let has_incident = now.as_second() - last_incident < AFTER_INCIDENT;
     let may_change = is_watched || state.rolled_back.is_some();
     let [shortest, watching, longest] = INTERVALS;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use quorate_client::Raw;
 use quorate_crds::{WorkloadKind, WorkloadRef, head::hex, names};
-use quorate_injection::protection::Settings;
+use quorate_injection::protection::{Settings, shares_a_volume};
 use quorate_resolve::workload::{field_changes, main_changes, references, uses_within};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -48,6 +48,7 @@ pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<O
         template_seen_at: now,
         template_write: template_write(&object),
         uses: uses_within(pods, &object),
+        shares_a_volume: shares_a_volume(pods),
         configs: read_configs(pods),
         batch: pacing::batch([&object, &object]),
         managed_entry: pacing::managed_entry(&object),

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_crds::{DistributedConfig, RestartState, head::Head, names};
+use quorate_crds::{DistributedConfig, RestartState, head::Head};
 use quorate_resolve::workload::Content;
 use serde_json::json;
 
@@ -22,7 +22,7 @@ use crate::{
         sources::choose::NewVersion,
     },
     observe::pods,
-    store::{Availability, HeadSnapshot, ObservedWorkload, TemplateKind},
+    store::{HeadSnapshot, ObservedWorkload, TemplateKind},
     workloads::{restart::explain, stuck},
 };
 
@@ -129,18 +129,12 @@ impl Restarter<'_> {
             now: store.clock.now(),
         };
         let before = store.delivery(config).restarts;
-        let has_stepped_aside = (known.stepped_aside.as_ref())
-            .is_some_and(|template| template.is_like(&workload.template));
         let earlier = Earlier {
             restart: before.first(),
             stamps: known.stamps_for(head.revision),
-            has_stepped_aside,
             has_reported_failure: is_reported_as_failing(config),
         };
         let plan = Plan::of(&facts, earlier);
-        if has_stepped_aside && workload.state.availability == Availability::Available {
-            (store.protections).amend(&Key::of(config), |known| known.stepped_aside = None);
-        }
         match plan.restart.state {
             state if before.first().is_none_or(|old| old.state == state) => {}
             RestartState::Restarted => self.operator.metrics.restart("succeeded"),
@@ -184,14 +178,9 @@ impl Restarter<'_> {
             }
             (None, None) => return Ok(false),
         }
-        let steps_aside = stamp == Some(names::STAMP_ASIDE);
-        let is_for_content = stamp.is_some() && !steps_aside && !workload.template.is_aside();
         self.operator.store.protections.amend(&key, |known| {
-            if steps_aside {
-                known.stepped_aside = Some(workload.template.clone());
-            }
             let earlier = known.stamps_for(head.revision);
-            known.stamps = (head.revision, earlier + u8::from(is_for_content));
+            known.stamps = (head.revision, earlier + u8::from(stamp.is_some()));
         });
         Ok(true)
     }

@@ -39,7 +39,7 @@ pub(super) async fn withdraw(api: &Workload<'_>) -> Result<bool, ApiError> {
     let Some(read) = api.get(Timestamp::now()).await? else {
         return Ok(false);
     };
-    let usual = batch::wanted([&read.batch; 2], 0, false);
+    let usual = batch::kept([&read.batch; 2], false);
     let patch = pacing::patch(
         None,
         waits(&read).then_some(0),

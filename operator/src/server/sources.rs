@@ -12,10 +12,10 @@ use quorate_crds::{CertificateStatus, DistributedConfig};
 
 use crate::Key;
 
-/// A config, its waiting sources, and its certificates.
-type Entry = (Key, Vec<String>, Vec<CertificateStatus>);
+/// A config, its waiting sources, its certificates, and the Secrets that its old pods lack.
+type Entry = (Key, Vec<String>, Vec<CertificateStatus>, Vec<String>);
 
-/// The configs that have either. All are replaced together, so that none outlives its config.
+/// The configs that have any. All are replaced together, so that none outlives its config.
 #[derive(Clone, Debug, Default)]
 pub struct Sources(Arc<Mutex<Vec<Entry>>>);
 
@@ -25,8 +25,19 @@ impl Sources {
         let entries = configs.iter().filter_map(|config| {
             let status = config.status.as_ref()?;
             let (waiting, certificates) = (&status.waiting_sources, &status.certificates);
-            (!waiting.is_empty() || !certificates.is_empty())
-                .then(|| (Key::of(&**config), waiting.clone(), certificates.clone()))
+            let lacking = status
+                .account
+                .as_ref()
+                .map(|account| account.lacking_secrets.clone())
+                .unwrap_or_default();
+            (!waiting.is_empty() || !certificates.is_empty() || !lacking.is_empty()).then(|| {
+                (
+                    Key::of(&**config),
+                    waiting.clone(),
+                    certificates.clone(),
+                    lacking,
+                )
+            })
         });
         *self.0.lock() = entries.collect();
     }
@@ -47,9 +58,17 @@ impl Collector for Sources {
         let help = "1 for each source whose changes are not published, as in status.waitingSources";
         let mut family =
             encoder.encode_descriptor("config_source_waiting", help, None, MetricType::Gauge)?;
-        for (key, waiting, _) in entries.iter() {
+        for (key, waiting, ..) in entries.iter() {
             for source in waiting {
                 ConstGauge::new(1_i64).encode(family.encode_family(&labels(key, source))?)?;
+            }
+        }
+        let help = "1 for each Secret whose new values the old pods of a stalled release lack";
+        let mut family =
+            encoder.encode_descriptor("config_secret_lacking", help, None, MetricType::Gauge)?;
+        for (key, .., lacking) in entries.iter() {
+            for secret in lacking {
+                ConstGauge::new(1_i64).encode(family.encode_family(&labels(key, secret))?)?;
             }
         }
         let (name, help) = (
@@ -57,7 +76,7 @@ impl Collector for Sources {
             "When a certificate that pods have expires, as in status.certificates",
         );
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (key, _, certificates) in entries.iter() {
+        for (key, _, certificates, _) in entries.iter() {
             for certificate in certificates {
                 let state = certificate.problem.as_ref().map_or("valid", |_| "renew");
                 let mut labels = labels(key, &certificate.source);

@@ -89,7 +89,9 @@ fn kept(Kept { failure, stay, .. }: &Kept) -> String {
         ),
         Stay::OldContentFails => "it stays, since the last good content has failed too",
         // Only a protected workload has these.
-        Stay::Halted | Stay::NewPodSpec | Stay::NoPodStarted | Stay::Unexplained => "it stays",
+        Stay::Halted | Stay::NewPodSpec | Stay::NoPodStarted | Stay::Unexplained | Stay::Proven => {
+            "it stays"
+        }
     };
     format!("{failure}; {why}")
 }

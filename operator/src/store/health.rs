@@ -168,6 +168,10 @@ pub struct Origin {
     pub pin: Option<i64>,
     /// The suffix of its copies, if it uses any.
     pub copies: Option<String>,
+    /// Whether it has none because the API server refused it with them.
+    pub was_refused: bool,
+    /// The time of the rotation whose Secrets it uses directly.
+    pub rotated_at: Option<jiff::Timestamp>,
     /// Whether a halted release keeps it from running.
     pub is_shut_off: bool,
     /// Its creation time, by the API server's clock.
@@ -281,7 +285,7 @@ pub enum ExitCause {
     Eviction,
     /// Kubelet, to give it other resources.
     Resize,
-    /// The application, with code 0 after a time of work, as a worker that recycles itself does.
+    /// The application, after a time of work, with code 0 or as its predecessors did.
     Finished,
 }
 

@@ -27,6 +27,7 @@ pub mod peers;
 mod pods;
 pub mod protections;
 mod published;
+pub mod refusals;
 mod replicas;
 mod rollout;
 mod selected;
@@ -175,8 +176,6 @@ struct ConfigEntry {
     step_state: Option<StepState>,
     /// The last trial of the gates, and whether another is running.
     gate_trial: (Option<Box<quorate_crds::GateTrial>>, bool),
-    /// The gates that a pod of its protected workload has passed, the latest first.
-    passed_gates: Vec<quorate_crds::Gate>,
     /// The versions of the sources behind some content, by its hash.
     views: Vec<(String, quorate_crds::Cause)>,
     /// The hashes of the names of the last events, newest first.

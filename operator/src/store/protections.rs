@@ -17,7 +17,7 @@ use quorate_resolve::{
 use tokio::sync::Notify;
 
 pub use super::versions::{COPY_INFIX, revision_name};
-use super::{ObservedWorkload, TemplateId, peers::Peer};
+use super::{ObservedWorkload, peers::Peer, refusals::Refusals};
 use crate::Key;
 
 /// What a leader knows of the workload of one config.
@@ -31,8 +31,8 @@ pub struct Protection {
     pub losses: u32,
     /// The revision of the last stamp, and how many stamps were written for it.
     pub stamps: (i64, u8),
-    /// The template for which the operator has stepped aside, until the workload is available.
-    pub stepped_aside: Option<TemplateId>,
+    /// The revisions of its Helm release, as read after the write of the template at this time.
+    pub helm_history: Option<(Timestamp, Arc<[HelmRevision]>)>,
     /// Small contents by their hash, while the sources differ from the published one.
     pub contents: Vec<(String, Arc<Bundle>)>,
     /// The sources that differ from it.
@@ -51,6 +51,17 @@ pub struct Protection {
     pub restored: BTreeMap<String, String>,
     /// Who else reads the sources that were last rejected.
     pub readers: Option<Arc<Readers>>,
+}
+
+/// A line of `helm history`.
+#[derive(Clone, Copy, Debug)]
+pub struct HelmRevision {
+    /// Its number.
+    pub number: i64,
+    /// When it began.
+    pub began: Timestamp,
+    /// Whether Helm has reported success for it.
+    pub has_succeeded: bool,
 }
 
 /// The workloads and CronJobs of a namespace that read some sources.
@@ -112,6 +123,8 @@ pub struct Protections {
     pub is_enabled: bool,
     /// The kinds that it protects.
     pub kinds: Vec<WorkloadKind>,
+    /// The pods that controllers keep asking for.
+    pub refusals: Refusals,
     inner: Mutex<Inner>,
     has_changed: Notify,
 }

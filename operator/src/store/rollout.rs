@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use quorate_crds::{Gate, GateTrial};
+use quorate_crds::GateTrial;
 
 use super::{Inner, Store};
 use crate::{
@@ -11,14 +11,12 @@ use crate::{
     gates::{GateError, GateResult, Readings},
 };
 
-/// The most gates that a config remembers as passed.
-const MAX_PASSED_GATES: usize = 16;
-
 /// The state of a rollout step. Another step, another candidate and a resumed step begin with a new
 /// one.
 #[derive(Clone, Debug, Default)]
 pub struct StepState {
-    /// The candidate's uid, the step's index and its start. A published revision has only a start.
+    /// The candidate's uid, the step's index and its start. A published revision has a start, and
+    /// the digest of a protected workload's pod spec.
     pub of: (String, usize, Timestamp),
     /// When the bake time began.
     pub baking_since: Option<Timestamp>,
@@ -40,6 +38,12 @@ pub struct GateState {
     pub last: Option<(Timestamp, GateResult)>,
     /// Whether it has found that the pods without the revision clearly fail more.
     pub is_better: bool,
+    /// Whether it has counted successful requests of the pods with the revision.
+    pub has_served: bool,
+    /// The digest of the gate, as it was when it last passed on any pod.
+    pub passed_as: Option<String>,
+    /// The new pod that leaves it unanswered, and since when.
+    pub silent: Option<(String, Timestamp)>,
     /// What the old pods of a protected workload have said.
     pub old: Option<OldAnswers>,
     /// When they have last failed it, or were down.
@@ -63,6 +67,8 @@ pub struct OldAnswers {
     pub at: Timestamp,
     /// Since when they have failed each time.
     pub failing_since: Option<Timestamp>,
+    /// Whether that shows an outage, because the gate has passed before and still reaches pods.
+    pub is_outage: bool,
 }
 
 impl GateState {
@@ -81,6 +87,15 @@ impl GateState {
             (result.is_ok() || is_harmless).then(|| self.passing_since.unwrap_or(now));
         self.last = Some((now, result));
         self.shared_at = self.is_shared().then_some(now).or(self.shared_at);
+    }
+
+    /// Whether the last check speaks for the revision, and does not merely lack a verdict.
+    #[must_use]
+    pub fn has_seen_it_work(&self) -> bool {
+        match self.error() {
+            None => self.last.is_some(),
+            Some(error) => self.has_served && matches!(error, GateError::Inconclusive(_)),
+        }
     }
 
     /// Whether the last check has failed on both sides.
@@ -170,25 +185,14 @@ impl Store {
             return;
         };
         known.checking.remove(gate);
-        let is_better = known.readings.is_better(gate);
+        let (is_better, has_served) = (
+            known.readings.is_better(gate),
+            known.readings.has_served(gate),
+        );
         let gate = known.gates.entry(gate.to_owned()).or_default();
-        gate.is_better = is_better;
+        (gate.is_better, gate.has_served) = (is_better, has_served);
         amend(gate);
         self.queue.add(key.clone());
-    }
-
-    /// Whether a pod has ever passed exactly this gate, now or before.
-    #[must_use]
-    pub fn note_gate(&self, key: &Key, gate: &Gate, has_passed: bool) -> bool {
-        let mut inner = self.lock();
-        let Some(entry) = inner.live_entry(key) else {
-            return has_passed;
-        };
-        if has_passed && !entry.passed_gates.contains(gate) {
-            entry.passed_gates.insert(0, gate.clone());
-            entry.passed_gates.truncate(MAX_PASSED_GATES);
-        }
-        entry.passed_gates.contains(gate)
     }
 
     /// The last trial of the config's gates.

@@ -40,6 +40,8 @@ pub struct ObservedWorkload {
     pub current_revision: Option<String>,
     /// The sources of that template.
     pub uses: BTreeMap<Source, Use>,
+    /// Whether two of its pods would share a volume.
+    pub shares_a_volume: bool,
     /// The configs that its sidecars read.
     pub configs: Vec<String>,
     /// A Deployment's `minReadySeconds`, unless the field is somebody else's.
@@ -170,6 +172,12 @@ impl TemplateVersion {
 }
 
 impl ObservedWorkload {
+    /// Whether it is a Deployment that can stay at its canary.
+    #[must_use]
+    pub fn can_wait(&self) -> bool {
+        self.wait.is_some_and(|wait| wait.limit > 0)
+    }
+
     /// The version with the workload's template, once the controller has made it.
     #[must_use]
     pub fn current(&self) -> Option<&TemplateVersion> {

@@ -41,6 +41,18 @@ tests:
     - exp_labels: {severity: warning, namespace: shop, name: web, source: Secret shop/tls}
       exp_annotations:
         summary: The pods of config shop/web need another certificate from Secret shop/tls; theirs ends at 1970-01-02 00:00:00 +0000 UTC
+# An old password may be revoked at any moment.
+- interval: 1m
+  input_series:
+  - series: quorate_operator_config_secret_lacking{namespace="shop",name="deployment-web",source="secret/db"}
+    values: _ 1 stale
+  alert_rule_test:
+  - alertname: QuorateSecretLacking
+    eval_time: 1m
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: shop, name: deployment-web, source: secret/db}
+      exp_annotations: {summary: Serving pods of shop/deployment-web lack the new values of secret/db}
+  - {alertname: QuorateSecretLacking, eval_time: 3m}
 # One rejection is enough. Conflicts are normal.
 - interval: 1m
   input_series:

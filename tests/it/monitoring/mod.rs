@@ -199,7 +199,9 @@ async fn every_query_has_data_in_a_real_run() {
     ];
     // This run protects no workload, and another change follows its rollback at once.
     let is_absent = |selector: &str| {
-        selector.contains("workload_state") || selector.contains(r#"reason="RolledBack""#)
+        selector.contains("workload_state")
+            || selector.contains("secret_lacking")
+            || selector.contains(r#"reason="RolledBack""#)
     };
     for rule in rules() {
         let expression = rule["expr"].as_str().unwrap();

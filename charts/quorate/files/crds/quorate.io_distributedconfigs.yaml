@@ -1900,6 +1900,14 @@ spec:
                     description: Which probes and gates have judged the change, and which could not.
                     maxLength: 32768
                     type: string
+                  lackingSecrets:
+                    description: The Secrets whose new values the old pods of a stalled release lack.
+                    items:
+                      maxLength: 32768
+                      type: string
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-type: atomic
                   next:
                     description: What a person should do.
                     maxLength: 32768

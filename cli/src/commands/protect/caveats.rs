@@ -30,6 +30,7 @@ pub fn of(kind: WorkloadKind, workload: &Value, content: &Content) -> Vec<Caveat
     let missing = missing.map(|problem| caveat("SourceMissing", problem.to_string()));
     let others = [
         readiness(template),
+        moving_tag(template),
         waits_for_a_person(workload),
         first_batch(kind, workload),
         reloader(workload),
@@ -62,6 +63,23 @@ fn readiness(template: &Value) -> Option<Caveat> {
         "{gap}, so a pod that runs but does not work counts as healthy: add a probe that makes a request, or a gate such as quorate.io/gate-http: 8080/health"
     );
     Some(caveat(reason, message))
+}
+
+/// A tag without a digit, such as `latest` or `main`, names no version.
+fn moving_tag(template: &Value) -> Option<Caveat> {
+    let is_moving = |image: &&str| {
+        let name = image.rsplit('/').next().unwrap_or(image);
+        let (_, tag) = name.split_once(':').unwrap_or_default();
+        !tag.contains(|letter: char| letter.is_ascii_digit())
+    };
+    let containers = list(&template["spec"]["containers"]).iter();
+    let image = containers
+        .filter_map(|container| container["image"].as_str())
+        .find(is_moving)?;
+    let message = format!(
+        "the image {image} names no version, so a new build under that tag gets no canary and cannot be taken back: deploy by version or digest"
+    );
+    Some(caveat("MovingTag", message))
 }
 
 /// The update strategy, which only a Deployment calls `strategy`.
@@ -216,6 +234,18 @@ mod tests {
         }
         let all = of(kind, &workload, &Content::default());
         all.iter().map(|it| it.reason).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn an_image_without_a_version_is_named() {
+        let moves = |image: &str| {
+            moving_tag(&json!({"spec": {"containers": [{"image": image}]}})).is_some()
+        };
+        assert_eq!(
+            ["web", "localhost:5000/web", "web:latest"].map(moves),
+            [true; 3]
+        );
+        assert_eq!(["web:1.8", "web:latest@sha256:1f"].map(moves), [false; 2]);
     }
 
     #[test]

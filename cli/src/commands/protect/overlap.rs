@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::Api;
 use quorate_crds::WorkloadKind;
-use quorate_injection::request::list;
+use quorate_injection::{protection::shares_a_volume, request::list};
 use quorate_resolve::workload::is_name;
 use serde_json::Value;
 
@@ -39,7 +39,7 @@ pub async fn shared_claims(cluster: &Cluster, workload: &Value) -> BTreeSet<Stri
     shared
 }
 
-/// The reason of the one warning that rests on no sign in the workload.
+/// The reason of the warning about a volume that several pods can mount.
 pub const SINGLE_POD: &str = "SinglePod";
 
 /// Warns of a rollout that needs an old and a new pod at once. Pure.
@@ -65,7 +65,7 @@ pub fn of(
             "HostPort",
             "a new pod needs a node on which its host ports are free, and without one no change arrives: keep a node spare, or set maxUnavailable: 1",
         )
-    } else if batch.pods == 1 {
+    } else if batch.pods == 1 && shares_a_volume(&workload["spec"]["template"]) {
         (
             SINGLE_POD,
             "each change starts a second pod beside the only one: if two cannot run at once, as with a lock on their data, set the strategy Recreate",

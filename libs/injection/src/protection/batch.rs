@@ -61,3 +61,10 @@ pub fn wanted([present, earlier]: [&Batch; 2], replicas: usize, waits: bool) -> 
         ..present.clone()
     }
 }
+
+/// The same for a write that begins no rollout, and so lowers nothing. Kubernetes shares out the
+/// replicas plus the surge, so a lower surge would cost an old pod at the next scaling.
+#[must_use]
+pub fn kept(batches: [&Batch; 2], waits: bool) -> Batch {
+    wanted(batches, 0, waits)
+}

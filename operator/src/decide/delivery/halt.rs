@@ -1,9 +1,9 @@
 //! Decides how long a Deployment waits with its first new pods.
 //!
 //! A *halt* is an ordinary stalled rollout: the wait is not lifted, so the old pods stay.
-//! Guarantees that nothing waits beside old pods that had failed before the change.
+//! Guarantees that nothing waits if the old pods had failed before the change, and none works.
 
-use quorate_crds::{FailedRelease, head::Head};
+use quorate_crds::{FailedRelease, Stall, head::Head};
 
 use crate::{
     decide::{
@@ -37,6 +37,43 @@ pub fn standing<'a>(head: &'a Head, inputs: &RolloutInputs) -> Option<&'a Failed
     of_template(head, &inputs.workload.as_ref()?.template.digest())
 }
 
+/// What the head that follows `before` remembers of a halt, which may begin or end with it.
+#[must_use]
+pub fn next_stall(before: &Head, head: &Head, inputs: &RolloutInputs) -> Option<Box<Stall>> {
+    let code = inputs.code();
+    if head.rollout_state.baking_since.is_none()
+        || (inputs.control.retry == Some(before.revision) && head.revision > before.revision)
+    {
+        return None;
+    }
+    let known = proofs::owed(before, code);
+    let Some(failed) = [head, before]
+        .into_iter()
+        .find(|head| standing(head, inputs).is_some())
+    else {
+        return known.cloned().map(Box::new);
+    };
+    let failing = inputs.gates.iter().filter(|(_, gate)| gate.failures > 0);
+    let earlier = known.into_iter().flat_map(|known| &known.gates);
+    Some(Box::new(Stall {
+        code: code?.clone(),
+        hash: failed.hash.clone(),
+        since: known
+            .map(|known| known.since)
+            .or(failed.rollout_state.baking_since)?,
+        gates: failing
+            .map(|(name, _)| name)
+            .chain(earlier)
+            .cloned()
+            .collect(),
+    }))
+}
+
+/// Whether a pod spec that was halted has yet to pass its new trial.
+fn is_stalled(sides: &Sides, head: &Head, inputs: &RolloutInputs) -> bool {
+    sides.row != Row::Passed && !sides.old.is_lost() && proofs::owed(head, inputs.code()).is_some()
+}
+
 /// Whether the workload can wait, and has old pods to keep. A ReplicaSet that has just lost its
 /// pods makes others.
 #[must_use]
@@ -44,7 +81,7 @@ pub fn is_possible(head: &Head, inputs: &RolloutInputs) -> bool {
     inputs.workload.as_ref().is_some_and(|workload| {
         let mut old =
             (workload.versions.iter()).filter(|version| version.template != workload.template);
-        workload.wait.is_some_and(|wait| wait.limit > 0)
+        workload.can_wait()
             && (!old_pods(head, inputs).is_empty() || old.any(|version| !version.is_scaled_down))
     })
 }
@@ -95,13 +132,16 @@ pub fn pods_to_evict<'a>(sides: &Sides, head: &Head, inputs: &'a RolloutInputs) 
             .filter(|pod| pod.ready)
             .count()
             >= pods::started(head, inputs).len();
-    let must_stay =
-        fail_alike || (can_spare_them && (failure.is_some() || sides.row == Row::Failing));
+    let is_stalled = is_stalled(sides, head, inputs);
+    let must_stay = fail_alike
+        || (can_spare_them && (failure.is_some() || is_stalled || sides.row == Row::Failing));
     let is_due = |pod: &&Pod| {
         let has_run = pod.health.start.running_since.is_some();
         (is_closed && has_run) || (must_stay && ready_for(pod, inputs) >= Some(wait.last_moment()))
     };
-    let new = (inputs.staying_pinned()).filter(|pinned| pinned.is_current && pinned.has(head));
+    let new = (inputs.staying_pinned()).filter(|pinned| {
+        pinned.is_current && (pinned.has(head) || (is_stalled && !inputs.is_proven(pinned, head)))
+    });
     new.map(|pinned| &pinned.pod).filter(is_due).collect()
 }
 
@@ -113,7 +153,21 @@ pub fn pods_to_free<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<&'a Pod> 
         Some(_) if is_possible(head, inputs) => pods::started(head, inputs).is_empty().into(),
         _ => usize::MAX,
     };
-    inputs.protected.shut_out.iter().take(count).collect()
+    // The controller removes those of an earlier canary when the next one comes.
+    let is_of_next_canary = |pod: &Pod| {
+        let workload = inputs.workload.as_ref()?;
+        let version = workload.version_of(pod.health.origin.as_ref()?)?;
+        Some(version.template == workload.template && version.hash() == Some(&head.hash))
+    };
+    let is_stalled = proofs::owed(head, inputs.code()).is_some();
+    let may_run = |pod: &&Pod| !is_stalled || is_of_next_canary(pod) != Some(false);
+    inputs
+        .protected
+        .shut_out
+        .iter()
+        .filter(may_run)
+        .take(count)
+        .collect()
 }
 
 /// Whether the first pods with this content and this pod spec are going to be a canary.
@@ -134,8 +188,8 @@ pub fn canary_wait(sides: &Sides, head: &Head, inputs: &RolloutInputs) -> Option
         (pods::started(head, inputs).into_iter()).filter_map(|new| ready_for(new.pod, inputs));
     let is_running_out = ages.max() >= Some(first - Times::WAIT_RENEWAL);
     Some(match sides.row {
-        _ if standing(head, inputs).is_some() => limit,
-        _ if sides.old_failed_before
+        _ if standing(head, inputs).is_some() || is_stalled(sides, head, inputs) => limit,
+        _ if sides.old.is_lost()
             || !is_trial(head, (&head.hash, &workload.template.code), false) =>
         {
             0

@@ -6,6 +6,7 @@ pub mod checks;
 pub mod halt;
 pub mod pin;
 pub mod replace;
+pub mod rotation;
 pub mod stamp;
 
 use jiff::Timestamp;

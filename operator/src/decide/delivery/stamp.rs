@@ -16,7 +16,11 @@ use quorate_crds::{
 };
 use quorate_resolve::workload::{Live, Source};
 
-use super::{enter, first_sight, follow_progress, last_progress, settle_time};
+use super::{
+    enter, first_sight, follow_progress, last_progress,
+    rotation::{self, skips_a_change},
+    settle_time,
+};
 use crate::{
     decide::{
         facts::{PinnedPod, RolloutInputs, Times, rollout_of, words::name_list},
@@ -84,8 +88,12 @@ impl Restart<'_> {
             Some((hash, _)) if *hash == head.hash => self.delivered(&mut restart),
             Some((_, at)) if !self.gets_head || self.is_recent(*at) => self.progress(&restart),
             // Somebody went back to an earlier template. That holds for as long as it works.
-            Some((_, at))
-                if was_delivered && !has_returned && self.is_earlier(*at) && !self.fails() =>
+            Some((hash, at))
+                if was_delivered
+                    && !has_returned
+                    && self.is_earlier(*at)
+                    && !self.fails()
+                    && rotation::content_before(head) != Some(hash) =>
             {
                 Held
             }
@@ -106,7 +114,8 @@ impl Restart<'_> {
         restart.due = (state == Pending).then_some(head.revision);
         restart.outdated = state == Held;
         restart.message = match state {
-            Pending => workload.template.is_aside().then(aside_message),
+            Pending if workload.template.is_aside() => Some(aside_message()),
+            Pending if self.stamp_for_content(&restart).is_some() => None,
             _ => self.pods_without_copies(),
         };
         restart
@@ -115,41 +124,49 @@ impl Restart<'_> {
     /// The stamp that brings the published content, if the workload lacks that.
     #[must_use]
     pub fn stamp_for_content(&self, restart: &RestartStatus) -> Option<Stamp> {
-        let template = &self.workload.template;
-        if restart.state != Pending || template.is_aside() {
+        if restart.state != Pending
+            || self.workload.template.is_aside()
+            || self.inputs.stays_aside()
+        {
             return None;
         }
         let passed = self.now.duration_since(restart.since.0).unsigned_abs();
-        let is_urgent = self.head.restored.is_some() || template.stamp.is_none();
         Some(Stamp {
-            value: self.stamp_of_head(),
-            due_in: if is_urgent {
-                Duration::ZERO
-            } else {
-                Duration::from(settle_time(self.spec)).saturating_sub(passed)
-            },
+            value: Some(self.stamp_of_head()).filter(|stamp| !self.would_spread_sources(stamp))?,
+            due_in: self.settle_time().saturating_sub(passed),
         })
     }
 
-    /// The stamp for a workload whose pods the API server refuses. The operator steps aside once,
-    /// since the names of the copies may be the cause, and returns if the pods are refused alike.
-    #[must_use]
-    pub fn stamp_for_refusal(&self, has_stepped_aside: bool) -> Option<Stamp> {
-        let workload = self.workload;
-        let refused_for = self.now.duration_since(workload.refused_since?).as_secs();
-        let has_copies = workload
-            .current()
-            .is_some_and(|version| version.content.is_some());
-        let value = match (workload.template.is_aside(), has_stepped_aside) {
-            (false, false) if has_copies => names::STAMP_ASIDE.to_owned(),
-            (true, true) => self.stamp_of_head(),
-            _ => return None,
-        };
-        let rest = u64::try_from(Times::REFUSAL - refused_for).unwrap_or_default();
-        Some(Stamp {
-            value,
-            due_in: Duration::from_secs(rest),
-        })
+    /// How long a stamp waits for further changes.
+    fn settle_time(&self) -> Duration {
+        let (head, state) = (self.head, &self.head.rollout_state);
+        let content = self.workload.current().and_then(TemplateVersion::hash);
+        let has_rejected_content = content
+            .and_then(|hash| state.rejected(hash))
+            .is_some_and(|rejected| !rejected.standing.has_returned());
+        match () {
+            // A password of the skipped changes is about to be published again.
+            () if skips_a_change(head) => Duration::from_secs(Times::WATCH_LAG.cast_unsigned()),
+            () if head.restored.is_some()
+                || has_rejected_content
+                || self.workload.template.stamp.is_none() =>
+            {
+                Duration::ZERO
+            }
+            () => settle_time(self.spec).into(),
+        }
+    }
+
+    /// Whether a stamp would replace serving pods by others that have the rejected sources.
+    fn would_spread_sources(&self, stamp: &String) -> bool {
+        let pods = || self.inputs.staying_pinned();
+        let newest = pods().max_by_key(|pinned| pinned.pod.health.created_at);
+        let versions = pods()
+            .filter_map(|pinned| self.workload.version_of(pinned.pod.health.origin.as_ref()?));
+        let keeps_pods = versions
+            .map(|version| &version.template)
+            .any(|template| template.stamp.as_ref() == Some(stamp));
+        self.head.restored.is_some() && newest.is_some_and(PinnedPod::was_refused) && !keeps_pods
     }
 
     /// The stamp of an earlier version with the published content brings its pods back at once, and
@@ -230,7 +247,8 @@ impl Restart<'_> {
             format!(
                 "these pods use the ConfigMaps and Secrets directly, as without Quorate: {names}. \
                  They were created while a source was missing, the operator was away or no copy \
-                 could be made, which its log would show; their successors get copies"
+                 could be made, which its log would show, or the API server refused them with copies; \
+                 their successors try copies again"
             )
         })
     }

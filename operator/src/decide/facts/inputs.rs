@@ -11,7 +11,7 @@ use quorate_crds::{
     PodSet, RestartState, RestartStatus, Rollout, RolloutControl, WorkloadRef, head::Head, pod_id,
 };
 
-use super::{Timeline, Times, Verdict};
+use super::{Timeline, Times, Verdict, proofs};
 use crate::store::{GateState, ObservedWorkload, Pod, ReplicaReport, Succession};
 
 /// What the restarts say about the published revision.
@@ -73,6 +73,12 @@ impl PinnedPod {
     #[must_use]
     pub fn has(&self, head: &Head) -> bool {
         self.has_current_code && self.hash.as_ref() == Some(&head.hash)
+    }
+
+    /// Whether the pod uses its sources, because the API server refused it with copies.
+    #[must_use]
+    pub fn was_refused(&self) -> bool {
+        (self.pod.health.origin.as_ref()).is_some_and(|origin| origin.was_refused)
     }
 
     /// Whether the pod uses copies of its sources.
@@ -210,7 +216,34 @@ impl RolloutInputs {
     /// copies.
     #[must_use]
     pub fn is_aside(&self) -> bool {
+        let is_plain = |pinned: &PinnedPod| pinned.is_current && !pinned.has_copies();
         (self.workload.as_ref()).is_some_and(|workload| workload.template.is_aside())
+            || (self.staying_pinned().any(PinnedPod::was_refused)
+                && self.staying_pinned().all(is_plain))
+    }
+
+    /// Whether no change is brought to such pods. Without copies there is no way back, so only a
+    /// Deployment that waits at its canary can afford to try one.
+    #[must_use]
+    pub fn stays_aside(&self) -> bool {
+        let has_canary = self
+            .workload
+            .as_ref()
+            .is_some_and(|workload| !workload.template.is_aside() && workload.can_wait());
+        self.is_aside() && !(has_canary && self.can_spare_a_pod() == Some(true))
+    }
+
+    /// Whether the pod spec of a protected workload's pod has worked with that pod's content.
+    #[must_use]
+    pub fn is_proven(&self, pinned: &PinnedPod, head: &Head) -> bool {
+        let proof = || {
+            let version = self
+                .workload
+                .as_ref()?
+                .version_of(pinned.pod.health.origin.as_ref()?)?;
+            proofs::of_content(head, pinned.hash.as_ref()?, &version.template.code)
+        };
+        proof().is_some()
     }
 
     /// The pods that report and are not being deleted, with their reports.

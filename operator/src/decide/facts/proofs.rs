@@ -3,7 +3,7 @@
 //! *Code* stands for a pod spec: for a protected workload the whole spec of its template
 //! ([`Proof`]), and for a pod with a sidecar its images and commands ([`KnownStart`]).
 
-use quorate_crds::{KnownStart, Proof, head::Head};
+use quorate_crds::{KnownStart, Proof, Stall, head::Head};
 
 /// The proof that a protected workload's code has worked with this content.
 #[must_use]
@@ -30,4 +30,18 @@ pub fn with_any_code<'a>(head: &'a Head, hash: &str) -> Option<&'a Proof> {
 pub fn starts<'a>(head: &'a Head, code: Option<&'a str>) -> impl Iterator<Item = &'a KnownStart> {
     let all = head.rollout_state.health.starts.iter();
     all.filter(move |known| Some(known.code.as_str()) == code)
+}
+
+/// The verdict that this code has yet to disprove with the published content.
+#[must_use]
+pub fn owed<'a>(head: &'a Head, code: Option<&String>) -> Option<&'a Stall> {
+    let state = &head.rollout_state;
+    let stall = state
+        .health
+        .stall
+        .as_deref()
+        .filter(|stall| Some(&stall.code) == code)?;
+    let is_open =
+        state.baking_since.is_some() && of_content(head, &head.hash, &stall.code).is_none();
+    is_open.then_some(stall)
 }

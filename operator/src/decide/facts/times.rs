@@ -68,8 +68,9 @@ impl Times {
     /// How long a restart waits for checks. It covers three attempts of a check that hangs, with
     /// the default time limit.
     pub const CHECKS: u64 = 45;
-    /// How long the pods of a protected workload may be refused before the operator steps aside.
-    pub const REFUSAL: i64 = 10;
+    /// How long a canary may leave a gate unanswered. In the shutdown of its node, a pod closes its
+    /// port and shows no mark until its containers have stopped.
+    pub const SILENCE: i64 = 30;
     /// How long the next step of a release may take to show, after a source or a hook.
     pub const NEXT_RELEASE_STEP: i64 = 5;
     /// How long a change waits for the configs that have had no run since the operator's start.

@@ -318,6 +318,8 @@ pub enum Stay {
     NoPodStarted,
     /// Requests fail, and nothing shows that it is the cause.
     Unexplained,
+    /// It has passed its trial, and its pods fail a gate now.
+    Proven,
 }
 
 /// A hash that identifies the provenance.

@@ -113,6 +113,14 @@ impl<'a> Exposure<'a> {
         all.filter(move |one| one.from >= self.since && !self.is_planned(one))
     }
 
+    /// When the last of them ended; `i64::MAX` while one lasts.
+    #[must_use]
+    pub fn troubled_until(self) -> Option<i64> {
+        self.incidents()
+            .map(|incident| incident.until.unwrap_or(i64::MAX))
+            .max()
+    }
+
     /// Whether a container ended in order, to start again with other files or resources, or after
     /// its work.
     fn is_planned(self, incident: &Incident) -> bool {

@@ -4,6 +4,7 @@
 //! of them than `maxRejected`.
 
 mod exposure;
+mod old_side;
 mod outdated;
 pub mod rejections;
 pub mod restarted;
@@ -12,6 +13,7 @@ pub mod stage;
 pub mod standbys;
 mod starts;
 mod trial;
+pub mod usual_exits;
 mod victims;
 
 use quorate_crds::{ActiveRollout, IntOrPercent, Rollout, Span, Strategy, head::Head};
@@ -21,8 +23,9 @@ use super::facts::{Arrival, RolloutInputs, Times, Window, proofs};
 use crate::store::Pod;
 
 pub use exposure::{Baseline, Exposure};
+pub use old_side::{OldSide, old_pods};
 pub use outdated::History;
-pub use sides::{Row, Sides, old_pods, working_times};
+pub use sides::{Row, Sides, working_times};
 pub use stage::Stage;
 pub use starts::{Starts, has_only_crashed_early, start_up};
 pub use trial::{Finding, Trial};
@@ -187,7 +190,7 @@ pub fn of_candidate<'a>(
         forgiven_until: None,
         allowed,
         allowed_each: allowed_each(rollout),
-        is_protected: false,
+        old_side: None,
         starts: Starts {
             deadline: rollout.progress_deadline().seconds().cast_signed(),
             forgives: true,
@@ -236,7 +239,7 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
         window: timeline.window(Arrival::Files { bake }),
         forgiven_until: timeline.forgiven_until(inputs.code()),
         allowed_each: allowed_each(rollout),
-        is_protected: inputs.workload.is_some(),
+        old_side: (inputs.workload.as_ref()).map(|_| OldSide::of(rollout, head, inputs)),
         bake: i64::try_from(bake).unwrap_or(i64::MAX),
     };
     trial.judge()

@@ -8,17 +8,16 @@
 //! | Failing | Failing, but well when the trial began | `Outage` |
 //!
 //! A pod is *well* if it is ready, and passes each gate that counts. Guarantees that the time of an
-//! outage is no part of a bake time.
+//! outage is no part of a bake time, and that a pod spec which was halted goes on only after a
+//! whole bake time, in which the gates that it had failed have seen it work.
 
 use quorate_crds::{Gate, Rollout, head::Head};
 
-use super::{
-    Baseline, Exposure, Stage,
-    stage::{down_for, is_at_work},
-};
+use super::{OldSide, Stage, old_pods};
 use crate::{
-    decide::facts::{RolloutInputs, Times},
-    store::{GateState, Pod, Wait},
+    decide::facts::{RolloutInputs, Times, proofs},
+    gates::GateError,
+    store::{GateState, Wait},
 };
 
 /// What the comparison says.
@@ -46,8 +45,10 @@ pub struct Sides {
     pub new_well_for: Option<i64>,
     /// How long most old pods have been failing.
     pub old_failing_for: Option<i64>,
-    /// Whether the workload lacks pods because half of the old ones have failed before the trial.
-    pub old_failed_before: bool,
+    /// What their health alone says.
+    pub old: OldSide,
+    /// A gate that the pod spec has failed before, and that has yet to see it work.
+    pub owed_gate: Option<String>,
 }
 
 impl Sides {
@@ -75,11 +76,29 @@ impl Sides {
         let passing_for =
             |gate: &GateState| Some(inputs.seconds_since(gate.passing_since?).cast_signed());
         let new_well_for = gates().map(passing_for).fold(tried, Ord::min);
-        let has_old_pods = !old_pods(head, inputs).is_empty();
+        let (old, has_old_pods) = (
+            OldSide::of(rollout, head, inputs),
+            !old_pods(head, inputs).is_empty(),
+        );
         let old_failing_for = (gates()
             .filter(|_| has_old_pods)
             .map(GateState::old_failing_for))
-        .fold(most_down_for(rollout, head, inputs), Ord::max);
+        .fold(old.down_for, Ord::max);
+        let stall = proofs::owed(head, inputs.code()).filter(|_| has_old_pods);
+        let is_owed = |name: &&String| {
+            inputs
+                .gates
+                .get(*name)
+                .is_some_and(|gate| !gate.has_seen_it_work())
+        };
+        let owed_gate = stall
+            .and_then(|stall| stall.gates.iter().find(is_owed))
+            .cloned();
+        // A pod may have crashed since the last list.
+        let unseen = new
+            .iter()
+            .map(|new| inputs.now.as_second() - new.pod.health.listed_at)
+            .fold(0, i64::max);
 
         // Probes flip seconds apart, so the new pods may be about to show the same failure.
         let notices = new
@@ -91,17 +110,19 @@ impl Sides {
             || gates().any(|gate| gate.is_better);
         // A wait that is over does not begin again for a suspicion, since serving pods would count
         // as unavailable.
-        let is_suspect = gates().any(GateState::is_suspect)
-            && wait.is_some_and(|wait| wait.seconds > 0)
-            && tried < Some(longest);
+        let waits = wait.is_some_and(|wait| wait.seconds > 0);
+        let is_suspect = gates().any(GateState::is_suspect) && waits && tried < Some(longest);
+        let fails = |gate: &GateState| {
+            gate.failures > 0 || (waits && matches!(gate.error(), Some(GateError::Failing(_))))
+        };
         let is_shared = finding.shared_failure().is_some() || gates().any(GateState::is_shared);
         let row = match () {
             () if old_failing_for.is_some() && (is_shared || tried.is_none()) => Row::Outage,
-            () if finding.is_suspect() || gates().any(|gate| gate.failures > 0) => Row::Failing,
+            () if finding.is_suspect() || gates().any(fails) => Row::Failing,
             () if is_shared => Row::Outage,
-            () if is_suspect => Row::Open,
-            () if is_cure => Row::Cure,
-            () if tried >= Some(needed) => Row::Passed,
+            () if is_suspect || (waits && owed_gate.is_some()) => Row::Open,
+            () if is_cure && stall.is_none() => Row::Cure,
+            () if tried >= Some(needed + unseen) => Row::Passed,
             () => Row::Open,
         };
         Self {
@@ -109,66 +130,10 @@ impl Sides {
             needed,
             new_well_for,
             old_failing_for,
-            old_failed_before: failed_before(rollout, head, inputs),
+            old,
+            owed_gate,
         }
     }
-
-    /// Whether the old pods have lost their health during the trial, whatever gates say.
-    #[must_use]
-    pub fn have_old_pods_gone_down(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
-        most_down_for(rollout, head, inputs).is_some() && !failed_before(rollout, head, inputs)
-    }
-}
-
-/// The pods that have other content or another pod spec. Those without a node count only if no
-/// other is left.
-#[must_use]
-pub fn old_pods<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<&'a Pod> {
-    let old = inputs.staying_pinned().filter(|pinned| !pinned.has(head));
-    let (stranded, placed): (Vec<_>, Vec<_>) = old
-        .map(|pinned| &pinned.pod)
-        .partition(|pod| Stage::of(pod) == Stage::Stranded);
-    if placed.is_empty() { stranded } else { placed }
-}
-
-/// A pod that merely starts, as after a drain or a scale-up, is not down.
-fn is_down(pod: &Pod, starts: super::Starts) -> bool {
-    let is_starting = matches!(Stage::of(pod), Stage::Starting | Stage::Preparing);
-    !is_at_work(pod) && (!is_starting || starts.at_any_time().failure(pod).is_some())
-}
-
-fn most_down_for(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<i64> {
-    let (old, starts) = (old_pods(head, inputs), super::starts(rollout, head, inputs));
-    let length = |pod: &&Pod| match Stage::of(pod) {
-        Stage::Stranded => pod.health.listed_at - pod.health.created_at,
-        _ => down_for(pod),
-    };
-    let mut lengths: Vec<_> = old
-        .iter()
-        .filter(|pod| is_down(pod, starts))
-        .map(length)
-        .collect();
-    lengths.sort_unstable();
-    lengths.into_iter().nth_back(old.len() / 2)
-}
-
-fn failed_before(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
-    let (old, starts) = (old_pods(head, inputs), super::starts(rollout, head, inputs));
-    let since = (head.rollout_state.baking_since)
-        .unwrap_or(inputs.now)
-        .as_second();
-    let working = old.iter().filter(|pod| is_at_work(pod)).count();
-    let was_down = |pod: &&&Pod| {
-        // Without a probe, a pod that keeps crashing is ready after each start.
-        let was_crashing = Stage::of(pod) == Stage::Crashing
-            && Exposure { pod, since }.baseline() == Baseline::Unhealthy;
-        let has_stayed_down = pod.health.lasting().is_some_and(|down| down.from <= since);
-        (working == 0 || is_down(pod, starts)) && (was_crashing || has_stayed_down)
-    };
-    let down = old.iter().filter(was_down).count();
-    let lacks_pods =
-        (inputs.workload.as_ref()).is_some_and(|workload| working < workload.state.desired);
-    lacks_pods && down > 0 && down * 2 >= old.len()
 }
 
 /// For each new pod that works, the seconds since the latest of these: the beginning of the trial,

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crds::{IntOrPercent, RollbackCause};
 
-use super::{Baseline, Exposure, Starts, restarted, stage::down_for};
+use super::{Baseline, Exposure, OldSide, Starts, restarted, stage::down_for};
 use crate::{
     decide::facts::{Times, Verdict, Window, words::name_list},
     store::{
@@ -37,8 +37,8 @@ pub struct Trial<'a> {
     pub allowed_each: IntOrPercent,
     /// What is expected of pods that have started on the revision.
     pub starts: Starts,
-    /// Whether they are a protected workload's, whose owner knows of no gate for their health.
-    pub is_protected: bool,
+    /// How the others do, if they are a protected workload's.
+    pub old_side: Option<OldSide>,
 }
 
 /// What one pod says about the revision.
@@ -100,20 +100,20 @@ impl<'a> Trial<'a> {
             window: self.window,
             allowed: self.allowed,
             allowed_each: self.allowed_each,
-            is_protected: self.is_protected,
+            is_protected: self.old_side.is_some(),
         }
     }
 
-    /// Until when the healthy pods without the revision had incidents, if at least half had any.
+    /// Until when the pods without the revision had an outage. Among pods with a sidecar, incidents
+    /// of half of the healthy ones are enough, since their change is merely withdrawn.
     fn outage_end(&self) -> Option<i64> {
+        if let Some(old) = self.old_side {
+            return Some(old.troubled_until?.saturating_add(Times::OUTAGE_SPREAD));
+        }
         let since = self.exposed.iter().map(|pod| pod.since).min()?;
         let others = self.others.iter().map(|pod| Exposure { pod, since });
         let controls = others.filter(|pod| pod.baseline() == Baseline::Healthy);
-        let last_end = |pod: Exposure<'_>| {
-            let ends = pod.incidents().map(|one| one.until.unwrap_or(i64::MAX));
-            ends.max()
-        };
-        let ends: Vec<_> = controls.map(last_end).collect();
+        let ends: Vec<_> = controls.map(Exposure::troubled_until).collect();
         let troubled = ends.iter().flatten();
         let end = troubled.clone().max()?.saturating_add(Times::OUTAGE_SPREAD);
         (troubled.count() * 2 >= ends.len()).then_some(end)

@@ -71,7 +71,7 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     // No pod is going to try it now. It stays unproven, and is judged when one does.
     let has_no_pods = inputs.wants_no_pods();
     let is_halted = halt::standing(head, inputs).is_some();
-    let is_untried = inputs.is_held || inputs.is_aside() || (has_no_pods && !is_halted);
+    let is_untried = inputs.is_held || inputs.stays_aside() || (has_no_pods && !is_halted);
     let Some(time) = time(rollout, inputs).filter(|_| !is_promoted && !is_untried) else {
         return Some(set_start(head, None).into());
     };
@@ -161,7 +161,7 @@ fn of_workload(
     let end = (passed + time.seconds()).saturating_sub(tried.unwrap_or_default());
     let sides = Sides::of(&case.rollout, head, inputs);
     let is_outage =
-        sides.row == Row::Outage && sides.old_failing_for.is_some() && !sides.old_failed_before;
+        sides.row == Row::Outage && sides.old_failing_for.is_some() && !sides.old.had_failed;
     let waits = match tried {
         None if workload.state.availability == Availability::Paused => {
             Some(format!("{name} replaces no pod until a person does"))
@@ -171,6 +171,9 @@ fn of_workload(
         )),
         None => Some(format!(
             "waiting for a pod of {name} to become ready with it"
+        )),
+        Some(_) if let Some(gate) = &sides.owed_gate => Some(format!(
+            "waiting for the new pods to pass gate {gate}, which they have failed before"
         )),
         Some(_) if end > passed || stamp::has_settled(&case.rollout, head, inputs) => None,
         Some(_) => Some(format!("waiting for {name} to replace its other pods")),

@@ -77,7 +77,13 @@ impl<'a> Comparison<'a> {
         all.filter(|source| !self.present.agrees_with(&self.earlier, source))
     }
 
-    /// The keys of a source in which they would.
+    /// Whether the contents differ at most in what no pod sees.
+    #[must_use]
+    pub fn is_alike(&self) -> bool {
+        self.changed().next().is_none() && !self.earlier.has_surplus()
+    }
+
+    /// The keys of a source in which pods would see a difference.
     #[must_use]
     pub fn changed_keys(&self, source: &Source) -> BTreeSet<String> {
         self.present.changed_keys(&self.earlier, source)

@@ -14,6 +14,7 @@ use quorate_resolve::workload::{Source, View};
 
 use super::Comparison;
 use crate::decide::{
+    delivery::rotation::is_bystander,
     facts::Traits,
     verdict::rejected::{carry_over, latest_withheld, of_revision},
 };
@@ -40,7 +41,7 @@ pub fn remember(
     let state = &head.rollout_state;
     let mut all = state.health.rejected_sources.clone();
     if let Some((rollback, failed)) = state.rolled_back.as_ref().zip(failed) {
-        let new = suspects(rollback, (comparison, failed), &all);
+        let new = suspects((head, rollback), (comparison, failed), &all);
         let was_joint = |new: &RejectedSource| {
             all.iter()
                 .any(|old| old.is_on_joint_trial && old.digest == new.digest)
@@ -103,9 +104,9 @@ fn try_together(state: &RolloutState, all: &mut [RejectedSource]) {
 }
 
 /// The sources in which the content of a rollback differs from the published one. A Secret goes
-/// free if it has only failed beside ConfigMaps that had failed before.
+/// free if it has only failed beside ConfigMaps that had failed before, or as a bystander.
 fn suspects(
-    rollback: &RolledBack,
+    (head, rollback): (&Head, &RolledBack),
     (comparison, failed): (&Comparison<'_>, &Bundle),
     before: &[RejectedSource],
 ) -> Vec<RejectedSource> {
@@ -121,7 +122,8 @@ fn suspects(
         maps().next().is_some() && maps().all(|(_, digest)| earlier(digest).is_some());
     let suspect = |(source, digest): &(&Source, String)| {
         let earlier = earlier(digest);
-        let is_free = are_maps_known && earlier.is_none();
+        let is_bystander = maps().next().is_some() && is_bystander(head, source);
+        let is_free = (are_maps_known || is_bystander) && earlier.is_none();
         (!is_free).then(|| RejectedSource {
             source: source.to_string(),
             digest: digest.clone(),

@@ -98,7 +98,11 @@ impl Team {
     }
 
     /// Takes the published content back.
-    fn fail(mut self) -> Self {
+    fn fail(self) -> Self {
+        self.fail_with(|_| {})
+    }
+
+    fn fail_with(mut self, amend: fn(&mut Head)) -> Self {
         let rollback = RolledBack {
             revision: self.head.revision,
             hash: self.head.hash.clone(),
@@ -122,6 +126,7 @@ impl Team {
             .retain(|other| other.rollback.hash != rollback.hash);
         state.health.rejected.insert(0, rejected);
         state.rolled_back = Some(rollback);
+        amend(&mut self.head);
         let words = self.words;
         self.write(words)
     }
@@ -298,4 +303,25 @@ fn a_source_waits_for_the_release_that_wrote_it() {
             "{case}"
         );
     }
+}
+
+#[test]
+fn a_password_that_was_no_part_of_a_failed_change_goes_on() {
+    let after = |words, amend| Team::new().write(words).fail_with(amend).state().0;
+    let during_a_halt: fn(&mut Head) = |head| {
+        let rotation =
+            serde_json::json!({"secrets": ["secret/login"], "at": head.decided_at, "hash": ""});
+        head.rollout_state.health.rotation = serde_json::from_value(rotation).unwrap();
+    };
+    let before_a_late_failure: fn(&mut Head) = |head| {
+        (
+            head.restored,
+            head.rollout_state.health.rejected[0].alternative,
+        ) = (Some(1), Some(2));
+    };
+    for amend in [during_a_halt, before_a_late_failure] {
+        assert_eq!(after("bad info second", amend), "good info second");
+        assert_eq!(after("good info second", amend), "good info first");
+    }
+    assert_eq!(after("bad info second", |_| {}), "good info first");
 }

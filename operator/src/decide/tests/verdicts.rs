@@ -2,9 +2,11 @@
 //! differs in one fact, and ends otherwise.
 
 pub mod comparisons;
+mod evidence;
 mod pace;
 mod plans;
 mod releases;
+mod rotations;
 pub mod shop;
 mod sides;
 
@@ -396,52 +398,6 @@ fn pinned_members_that_would_be_made_again_go_from_the_top() {
     ];
     for (case, deleted, expected) in cases {
         assert_eq!(deleted.as_deref(), expected, "{case}");
-    }
-}
-
-#[test]
-fn refused_pods_make_the_operator_step_aside_once() {
-    let stamp = |present: &str, refused_for: Option<i64>, has_stepped_aside| {
-        let mut shop = Shop::new(Ordered, 1);
-        let (now, inputs) = (Timestamp::from_second(shop.now).unwrap(), shop.inputs());
-        let workload = &mut shop.workload;
-        workload.template.stamp = Some(present.into());
-        workload.refused_since = refused_for.map(|ago| now - jiff::SignedDuration::from_secs(ago));
-        workload.versions = vec![TemplateVersion {
-            template: workload.template.clone(),
-            content: (present != "aside").then(|| (shop.head.hash.clone(), now)),
-            ..TemplateVersion::default()
-        }];
-        let restart = Restart {
-            spec: &shop.spec,
-            head: &shop.head,
-            workload,
-            inputs: &inputs,
-            gets_head: true,
-            live: &BTreeMap::new(),
-            now,
-        };
-        assert_eq!(restart.stamp_for_content(&restart.advance(None)), None);
-        let stamp = restart.stamp_for_refusal(has_stepped_aside)?;
-        let is_of_head = stamp.value == restart.workload.template.stamp_for(2, 1);
-        let value = if is_of_head {
-            "the head's"
-        } else {
-            &stamp.value
-        };
-        Some(format!("{value} in {} s", stamp.due_in.as_secs()))
-    };
-    for (present, refused_for, has_stepped_aside, expected) in [
-        ("2", None, false, None),
-        ("2", Some(4), false, Some("aside in 6 s")),
-        ("2", Some(10), false, Some("aside in 0 s")),
-        ("aside", None, true, None),
-        ("aside", Some(10), true, Some("the head's in 0 s")),
-        ("2", Some(10), true, None),
-        ("aside", Some(10), false, None),
-    ] {
-        let stamp = stamp(present, refused_for, has_stepped_aside);
-        assert_eq!(stamp.as_deref(), expected, "{present} {refused_for:?}");
     }
 }
 

@@ -2,17 +2,24 @@
 //! ones, and remembers how those did before a trial, since they may be gone when it begins.
 
 use jiff::Timestamp;
-use quorate_crds::{Gate, RollbackCause};
+use quorate_crds::{Gate, RollbackCause, head::hex};
+use sha2::{Digest, Sha256};
 
 use super::{Case, implied_gates::with_implied};
 use crate::{
     decide::{
-        facts::{Action, Decision, Times, Verdict, proofs},
+        facts::{Action, BlockReason, Decision, Kept, NoOpReason, Stay, Times, Verdict, proofs},
         pods::standbys,
     },
     gates::{GateError, GateResult},
     store::{GateState, OldAnswers},
 };
+
+/// Identifies a gate with all its settings.
+#[must_use]
+pub fn digest(gate: &Gate) -> String {
+    hex(&Sha256::digest(serde_json::json!(gate).to_string())[..6])
+}
 
 /// One check of a gate on both sides.
 #[derive(Clone, Debug, Default)]
@@ -26,13 +33,17 @@ pub struct Answers {
     pub are_old_pods_down: bool,
     /// Whether the gate has failed before the trial.
     pub has_failed_before: bool,
-    /// Whether it has passed earlier and still reaches the old pods, so that their failure is an
-    /// outage and no fault of the gate.
+    /// Whether it has passed earlier and still reaches a pod, so that a failure is no fault of the
+    /// gate.
     pub is_sound: bool,
     /// Whether the trial has only just begun, so that a failure of the old pods is older.
     pub is_first_look: bool,
     /// The new pods that are so young that their proxies may still be starting.
     pub warming_up: Vec<String>,
+    /// For how many seconds the silence of any other is only a suspicion.
+    pub patience: i64,
+    /// The gate's [`digest`].
+    pub digest: String,
 }
 
 impl Answers {
@@ -44,13 +55,27 @@ impl Answers {
             state.old = Some(OldAnswers {
                 at: now,
                 failing_since,
+                is_outage: !has_passed && self.is_sound,
             });
         }
         if self.are_old_pods_down || self.old_pass == Some(false) {
             state.old_failed_at = Some(now);
         }
-        state.has_passed |=
-            self.is_sound || self.old_pass == Some(true) || matches!(self.new, Some(Ok(_)));
+        let has_passed = self.old_pass == Some(true) || matches!(self.new, Some(Ok(_)));
+        state.has_passed |= self.is_sound || has_passed;
+        if has_passed {
+            state.passed_as = Some(self.digest);
+        }
+        state.silent = match (&self.new, state.silent.take()) {
+            (None, known) => known,
+            (Some(Err(GateError::Silent { name, .. })), known) => known
+                .filter(|(pod, _)| pod == name)
+                .or_else(|| Some((name.clone(), now))),
+            (Some(_), _) => None,
+        };
+        let may_yet_answer = state.silent.as_ref().is_some_and(|(pod, since)| {
+            self.warming_up.contains(pod) || now.duration_since(*since).as_secs() < self.patience
+        });
         let fails_from_the_start =
             self.has_failed_before || (self.is_first_look && self.old_pass == Some(false));
         state.is_blind = !state.has_passed && (state.is_blind || fails_from_the_start);
@@ -62,9 +87,7 @@ impl Answers {
                 GateError::Inconclusive(format!("it failed before the change too; {error}"))
             }
             error if is_outage => GateError::Shared(error.to_string()),
-            GateError::Silent { ref name, .. } if self.warming_up.contains(name) => {
-                GateError::Suspect(error.to_string())
-            }
+            GateError::Silent { .. } if may_yet_answer => GateError::Suspect(error.to_string()),
             error => error,
         };
         if let Some(result) = self.new {
@@ -99,7 +122,9 @@ impl Case<'_> {
     /// Since when the workload rests on content that has worked.
     fn at_rest_since(&self) -> Option<Timestamp> {
         let proof = proofs::of_content(self.head, &self.head.hash, self.inputs.code()?)?;
-        (self.head.rollout_state.baking_since.is_none()).then(|| proof.at.max(self.head.decided_at))
+        let restarted_at = self.inputs.workload.as_ref()?.template_seen_at;
+        (self.head.rollout_state.baking_since.is_none())
+            .then(|| proof.at.max(self.head.decided_at).max(restarted_at))
     }
 
     fn answer_at_rest(&self, gate: &Gate) -> Option<OldAnswers> {
@@ -110,7 +135,8 @@ impl Case<'_> {
         (answers.at > since).then_some(answers)
     }
 
-    /// Has each gate ask the pods of a workload at rest, until it passes.
+    /// Has each gate ask the pods of a workload at rest, until it passes. A restart may have
+    /// brought another image under the same tag, so its pods are asked too.
     #[must_use]
     pub fn with_gates_at_rest(&self, mut decision: Decision) -> Decision {
         if self.at_rest_since().is_some() {
@@ -118,17 +144,44 @@ impl Case<'_> {
                 (self.answer_at_rest(gate)).is_none_or(|answers| answers.failing_since.is_some())
             };
             for gate in self.plain_gates().into_iter().filter(is_due) {
+                let is_outage = self
+                    .answer_at_rest(&gate)
+                    .is_some_and(|answers| answers.is_outage);
+                let has_lasted = self
+                    .inputs
+                    .gates
+                    .get(&gate.name)
+                    .and_then(GateState::old_failing_for)
+                    >= Some(Times::REPORT_LAG);
+                let is_chosen = self.inputs.control.force_promote == Some(self.head.revision);
+                if is_outage
+                    && has_lasted
+                    && !is_chosen
+                    && matches!(decision.action, Action::NoOp(NoOpReason::Current))
+                {
+                    decision.action = Action::Block(BlockReason::Kept(Kept {
+                        failure: format!(
+                            "the pods fail gate {}, which has passed before",
+                            gate.name
+                        ),
+                        cause: None,
+                        stay: Stay::Proven,
+                    }));
+                }
+                let pause = if is_outage {
+                    gate.interval().seconds()
+                } else {
+                    Times::STILL_DOWN.cast_unsigned()
+                };
                 let progress = decision.progress.get_or_insert_default();
-                progress
-                    .recheck_after
-                    .get_or_insert(Times::STILL_DOWN.cast_unsigned());
+                progress.recheck_after.get_or_insert(pause);
                 progress.gates_due.push(gate.name);
             }
         }
         decision
     }
 
-    /// Records the standbys, and the gates that fail without any change.
+    /// Records the standbys, the gates that have passed, and those that fail without any change.
     #[must_use]
     pub fn note_baseline(&self) -> Option<Action> {
         let before = &self.head.rollout_state;
@@ -136,7 +189,7 @@ impl Case<'_> {
             let state =
                 (self.inputs.gates.get(&gate.name)).filter(|_| before.baking_since.is_some());
             match (self.answer_at_rest(gate), state) {
-                (Some(answers), _) => answers.failing_since.is_some(),
+                (Some(answers), _) => answers.failing_since.is_some() && !answers.is_outage,
                 (None, Some(state)) if state.has_passed || state.is_blind => state.is_blind,
                 _ => before.health.failing_gates.contains(&gate.name),
             }
@@ -144,6 +197,16 @@ impl Case<'_> {
         let mut state = before.clone();
         state.health.failing_gates = (self.plain_gates().into_iter().filter(fails))
             .map(|gate| gate.name)
+            .collect();
+        let has_passed = |digest: &String| {
+            let mut all = self.inputs.gates.values();
+            before.health.passed_gates.contains(digest)
+                || all.any(|gate| gate.passed_as.as_ref() == Some(digest))
+        };
+        let asking_pods = self.plain_gates().into_iter().filter(Gate::needs_pods);
+        state.health.passed_gates = asking_pods
+            .map(|gate| digest(&gate))
+            .filter(has_passed)
             .collect();
         standbys::count(&mut state.health, (&self.rollout, self.head), self.inputs);
         (state != *before).then(|| Action::UpdateRollout(Box::new(state)))

@@ -6,14 +6,14 @@
 //! 4. The record ends with the template, by a command, or when the new pods have been well for a
 //!    bake time. Pods that have failed a gate get that chance only while the old ones fail.
 //!
-//! Guarantees that a trial belongs to one pod spec and one content, so no verdict and no time is
-//! carried over to another.
+//! Guarantees that a trial belongs to one pod spec and one content, so no time is carried over to
+//! another. What the pod spec has failed is kept by [`halt::next_stall`].
 
 use quorate_crds::{FailedRelease, RollbackCause, RolloutState, WorkloadKind};
 
 use super::{Case, Obstacle, Remedy};
 use crate::decide::{
-    delivery::halt,
+    delivery::{halt, rotation},
     facts::{Action, PinnedPod, Times, Traits, Verdict, proofs},
     pods::{self, Exposure, Row, Sides, Stage, stage::running_for},
 };
@@ -107,8 +107,8 @@ impl Case<'_> {
         let goes_back = matches!(remedy, Remedy::TakeBack(_))
             && (has_answer || verdict.cause == RollbackCause::Aborted);
         let sides = self.sides();
-        let has_nothing_to_keep = sides.old_failing_for.is_some()
-            && (sides.old_failed_before || !self.sits_out_outages());
+        let has_nothing_to_keep =
+            sides.old_failing_for.is_some() && (sides.old.is_lost() || !self.sits_out_outages());
         !goes_back && !has_nothing_to_keep && halt::is_possible(head, inputs)
     }
 
@@ -124,6 +124,18 @@ impl Case<'_> {
         }
         let is_baking = state.baking_since.is_some();
         if halt::failure(head, inputs).is_some() {
+            // No canary can disprove what a person has seen.
+            if failure.cause == RollbackCause::Aborted
+                && is_baking
+                && state.rolled_back.is_none()
+                && head.previous_hash.as_ref() != Some(&head.hash)
+                && rotation::content_before(head).is_some()
+            {
+                return Some(self.with_failure(Some(FailedRelease {
+                    revision: head.revision,
+                    ..failure.clone()
+                })));
+            }
             let has_returned = (state.rejected(&head.hash))
                 .is_some_and(|rejected| rejected.standing.has_returned());
             let is_taken_back = state.rolled_back.is_some();
@@ -215,7 +227,7 @@ impl Case<'_> {
         let due = failed_at.as_second() + sides.needed;
         let still_fails =
             |exposure: &Exposure<'_>| self.still_fails(exposure.pod, due, sides.needed);
-        let is_known = sides.row != Row::Outage || sides.old_failed_before;
+        let is_known = sides.row != Row::Outage || sides.old.had_failed;
         let is_due = inputs.now.as_second() >= due
             && (new.iter().any(still_fails) || !inputs.evicted.is_empty());
         self.tell(failure).filter(|_| is_known && is_due)
@@ -226,7 +238,9 @@ impl Case<'_> {
     /// well.
     fn advance_closure(&self, failure: &FailedRelease, sides: &Sides) -> Option<Action> {
         let (head, inputs) = (self.head, self.inputs);
-        if sides.new_well_for.min(sides.old_failing_for) >= Some(sides.needed.max(Times::GRACE)) {
+        let has_lasted =
+            sides.new_well_for.min(sides.old_failing_for) >= Some(sides.needed.max(Times::GRACE));
+        if has_lasted && sides.owed_gate.is_none() {
             return Some(self.let_through());
         }
         let is_closed = if failure.is_closed {

@@ -12,6 +12,7 @@ use super::{
     count::{Count, Interval},
     judge::{Series, Verdict},
     page::Totals,
+    standstill::Standstill,
 };
 use crate::gates::{GateError, GateResult};
 
@@ -47,6 +48,7 @@ pub struct History {
     pods: BTreeMap<String, Reading>,
     counters: BTreeMap<String, Counter>,
     has_been_better: bool,
+    standstill: Standstill,
 }
 
 /// What the last check has read of a pod.
@@ -78,6 +80,16 @@ impl History {
         let mut before = std::mem::take(&mut self.pods);
         let changed = self.grow(&mut before, round.changed, round);
         let baseline = self.grow(&mut before, round.baseline, round).all;
+        let requests = |totals: &Totals| totals.values().map(|count| count.requests).sum();
+        self.standstill.record(
+            round
+                .changed
+                .iter()
+                .any(|(_, answer)| answer.is_ok())
+                .then(|| requests(&changed.all)),
+            (!round.baseline.is_empty()).then(|| requests(&baseline)),
+            round.now,
+        );
         let names: BTreeSet<_> = changed.all.keys().chain(baseline.keys()).collect();
         for name in names {
             if self.counters.len() >= MAX_SERIES && !self.counters.contains_key(name) {
@@ -85,6 +97,13 @@ impl History {
             }
             let count = |totals: &Totals| totals.get(name).copied().unwrap_or_default();
             let Counter { series, reversed } = self.counters.entry(name.clone()).or_default();
+            for (totals, _) in round
+                .baseline
+                .iter()
+                .filter_map(|(_, answer)| answer.as_ref().ok())
+            {
+                series.note_lifetime(count(totals));
+            }
             if round.baseline.is_empty() {
                 if round.outlives_baseline && changed.warm.contains_key(name) {
                     series.push_alone(count(&changed.warm));
@@ -147,6 +166,12 @@ impl History {
         (self.counters.values()).any(|counter| counter.series.has_lost_its_baseline())
     }
 
+    /// Whether most of the last requests of the pods with the revision have succeeded.
+    pub fn has_served(&self) -> bool {
+        let all = || self.counters.values();
+        all().any(|counter| counter.series.has_served()) && !all().any(Counter::is_down)
+    }
+
     /// The gravest verdict of a counter, with its numbers.
     fn gravest(&self, rules: &MetricsGate) -> Option<(Verdict, String)> {
         let tolerance = rules.tolerance.unwrap_or(TOLERANCE) / 100.0;
@@ -196,10 +221,19 @@ impl History {
                 return Err(GateError::Suspect(text));
             }
             (_, Some(silence), _) => silence,
+            _ if round.outlives_baseline
+                && let Some(error) = self.standstill.error(round.now) =>
+            {
+                return Err(error);
+            }
             _ if changed.is_empty() => "no ready pod has the change".to_owned(),
             (Some((_, text)), ..) if has_memory && self.counters.values().any(Counter::is_down) => {
-                if !baseline.is_empty() && self.has_lost_its_baseline() {
-                    return Err(GateError::Shared(text));
+                if self.has_lost_its_baseline() {
+                    return Err(if baseline.is_empty() {
+                        GateError::Failing(text)
+                    } else {
+                        GateError::Shared(text)
+                    });
                 }
                 format!("most requests fail with and without the change; {text}")
             }

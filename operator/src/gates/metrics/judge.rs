@@ -96,6 +96,8 @@ pub struct Series {
     newest_baseline: (Count, Count),
     is_from_memory: bool,
     has_had_sound_baseline: bool,
+    /// The highest share of successes that a pod of the baseline has had since its start.
+    best_lifetime: f64,
     /// The successful answers of the intervals in which the revision did as well as the baseline.
     served: f64,
 }
@@ -195,7 +197,21 @@ impl Series {
 
     /// Whether the baseline has served, and now fails most of its requests.
     pub fn has_lost_its_baseline(&self) -> bool {
-        self.has_had_sound_baseline && self.newest_baseline.0.share() > GROSS.excess
+        let was_better = (1.0 - self.total.baseline.share()) * 2.0 < self.best_lifetime;
+        (self.has_had_sound_baseline || was_better) && self.newest_baseline.0.share() > GROSS.excess
+    }
+
+    /// Notes what a pod of the baseline has served since its start, which may be before an outage.
+    pub fn note_lifetime(&mut self, total: Count) {
+        if total.successes() >= SERVED_REQUESTS {
+            self.best_lifetime = self.best_lifetime.max(1.0 - total.share());
+        }
+    }
+
+    /// Whether most of the revision's last requests have succeeded.
+    pub fn has_served(&self) -> bool {
+        let last = self.last().changed;
+        last.with_refusals().successes() >= BASELINE_REQUESTS && last.share() < GROSS.excess
     }
 
     /// All requests that were counted.

@@ -10,6 +10,7 @@ mod page;
 mod redirect;
 #[cfg(test)]
 mod replay;
+mod standstill;
 #[cfg(test)]
 mod tests;
 
@@ -57,6 +58,12 @@ impl Readings {
             .lock()
             .get(gate)
             .is_some_and(History::has_lost_its_baseline)
+    }
+
+    /// Whether most of the last requests of the pods with the revision have succeeded.
+    #[must_use]
+    pub fn has_served(&self, gate: &str) -> bool {
+        self.0.lock().get(gate).is_some_and(History::has_served)
     }
 
     /// Whether a gate has found that the pods without the revision clearly fail more.

@@ -24,7 +24,7 @@ const SERVED: [&str; 6] = [
     "grpc_server",
     "envoy_http_downstream_rq_xx",
 ];
-const OTHER: [&str; 12] = [
+const OTHER: [&str; 14] = [
     "client",
     "upstream",
     "backend",
@@ -37,6 +37,8 @@ const OTHER: [&str; 12] = [
     "_bytes",
     "_active",
     "error",
+    "exception",
+    "fail",
 ];
 const ENDINGS: [&str; 4] = ["_total", "_count", "_requests", "_rq_xx"];
 

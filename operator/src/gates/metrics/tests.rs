@@ -81,6 +81,8 @@ fn other_and_broken_lines_count_for_nothing() {
     for line in [
         "http_client_requests_seconds_count{status=\"500\"} 1",
         "http_request_duration_seconds_bucket{code=\"500\",le=\"1\"} 1",
+        "flask_http_request_exceptions_total{status=\"500\"} 1",
+        "http_requests_failed_total{status=\"500\"} 1",
         "promhttp_metric_handler_requests_total{code=\"500\"} 1",
         "istio_requests_total{reporter=\"source\",response_code=\"500\"} 1",
         "http_requests_total{status=\"queued\"} 1",

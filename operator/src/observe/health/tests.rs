@@ -76,7 +76,7 @@ fn trial<'a>(pod: &'a Pod, others: &[&'a Pod]) -> Trial<'a> {
         allowed: 0,
         allowed_each: IntOrPercent::Percent(100),
         starts: Starts::default(),
-        is_protected: false,
+        old_side: None,
     }
 }
 

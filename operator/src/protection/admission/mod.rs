@@ -2,12 +2,14 @@
 //! of each `pod`. `content` chooses what a new version gets.
 //!
 //! Guarantees that a pod is led only to copies that have its version's content, and to all of them
-//! or none. Callers are not authenticated, so a request only chooses a stored version of a
-//! protected workload, whose template says what is copied.
+//! or none, except for a Secret that was rotated during a halt. Callers are not authenticated, so a
+//! request only chooses a stored version of a protected workload, whose template says what is
+//! copied.
 
 mod config;
 mod content;
 mod pod;
+mod refusal;
 mod template;
 mod write;
 

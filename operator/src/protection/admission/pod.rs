@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use quorate_crds::{DistributedConfig, WorkloadKind, WorkloadRef, names};
+use quorate_crds::{DistributedConfig, WorkloadKind, WorkloadRef, head::Head, names};
 use quorate_resolve::workload::{Source, is_name, references};
 use serde_json::{Value, json};
 
-use super::{Admission, annotate, content::NewTemplate, reference};
+use super::{Admission, annotate, content::NewTemplate, reference, refusal::Refusal};
 use crate::{
     api::{ApiError, call, found},
-    decide::delivery::halt,
+    decide::delivery::{halt, rotation},
     protection::{
         copies::{Copier, CopyError, copy_name},
         is_reported_as_failing,
@@ -45,10 +45,14 @@ impl Admission<'_> {
         }
         let (api, now) = (self.workload(&workload), self.store.clock.now());
         let (mut read, mut moves) = (None, Vec::new());
-        if workload.kind == WorkloadKind::StatefulSet {
+        if workload.kind != WorkloadKind::Deployment {
             read = Box::pin(api.get(now)).await?;
         }
-        if let Some(set) = &read {
+        let steps_aside = self.steps_aside(pod, &stored, read.as_ref());
+        if let Some(set) = read
+            .as_ref()
+            .filter(|_| workload.kind == WorkloadKind::StatefulSet)
+        {
             // Its controller also makes pods from versions before the current one.
             if set.template.is_aside() {
                 return Ok(Vec::new());
@@ -86,27 +90,52 @@ impl Admission<'_> {
             (None, None) => return Ok(Vec::new()),
         };
         let copied = Box::pin(copier.ensure(&record, are_new)).await?;
-        let is_renamed = |source| copied.contains(source) || record.layout.absent.contains(source);
-        let references = references(pod);
-        let renamed = || {
-            let all = references.iter();
-            all.filter(|reference| !reference.usage.is_replaced && is_renamed(&reference.source))
+        let head = match config.filter(|config| {
+            workload.kind == WorkloadKind::Deployment && may_be_halted(config, &record)
+        }) {
+            Some(config) => Box::pin(self.head(&config)).await?,
+            None => None,
         };
-        // This list is replaced as a whole, so it comes before the changes within it.
-        let mut operations =
-            keep_in_use(pod, &renamed().map(|reference| &reference.source).collect());
-        operations.extend(renamed().map(|reference| {
-            let name = copy_name(&reference.source, &version);
-            json!({"op": "replace", "path": reference.pointer, "value": name})
+        let rotation = head.as_ref().and_then(|head| {
+            rotation::for_version(head, &record.content.hash, &version.template.code)
+        });
+        let is_renamed = |source: &Source| {
+            let is_rotated =
+                rotation.is_some_and(|rotation| rotation.secrets.contains(&source.to_string()));
+            !is_rotated && (copied.contains(source) || record.layout.absent.contains(source))
+        };
+        let mut operations = if steps_aside {
+            vec![annotate(
+                ("", pod),
+                names::COPIES,
+                names::COPIES_REFUSED.into(),
+            )]
+        } else {
+            rename(pod, &version, is_renamed)
+        };
+        operations.extend(rotation.map(|rotation| {
+            annotate(("", pod), names::ROTATED_AT, rotation.at.to_string().into())
         }));
-        operations.push(annotate(("", pod), names::COPIES, version.suffix().into()));
         operations.extend(moves);
-        if let Some(config) = &config
-            && Box::pin(self.is_shut_off(config, (&version.template, &record))).await?
-        {
+        if head.is_some_and(|head| is_shut_off(&head, &version.template, &record)) {
             operations.extend(shut_off(pod));
         }
         Ok(operations)
+    }
+
+    /// Whether a pod keeps its sources, because the API server may refuse it with copies.
+    /// `owner` is its workload, unless a ReplicaSet owns it.
+    fn steps_aside(&self, pod: &Value, version: &Value, owner: Option<&ObservedWorkload>) -> bool {
+        match owner.map_or_else(
+            || Refusal::of_replica_set(version),
+            |owner| Refusal::of_other(owner, pod),
+        ) {
+            Refusal::Unrelated => false,
+            Refusal::OfCopies => true,
+            Refusal::Unknown(attempt) => {
+                (self.store.protections.refusals).steps_aside(&attempt, self.store.clock.now())
+            }
+        }
     }
 
     /// A ReplicaSet or ControllerRevision; null if there is none of that name.
@@ -156,22 +185,42 @@ impl Admission<'_> {
         let layout = Layout::of(&choice.bundle, &template.uses, &choice.present);
         Ok(Record::new(choice.bundle, layout))
     }
+}
 
-    /// Whether the pods of a version are to get no traffic, because its release has failed a gate.
-    async fn is_shut_off(
-        &self,
-        config: &DistributedConfig,
-        (template, record): (&TemplateId, &Record),
-    ) -> Result<bool, ApiError> {
-        if !is_reported_as_failing(config) {
-            return Ok(false);
-        }
-        let head = self.head(config).await?;
-        Ok(head.is_some_and(|head| {
-            let failure = halt::of_template(&head, &template.digest());
-            head.hash == record.content.hash && failure.is_some_and(|failure| failure.is_closed)
-        }))
-    }
+/// Whether the head may have a say in a pod with this content. An ordinary pod costs no read of it.
+fn may_be_halted(config: &DistributedConfig, record: &Record) -> bool {
+    let published = config
+        .status
+        .as_ref()
+        .and_then(|status| status.hash.as_ref());
+    is_reported_as_failing(config) || published.is_some_and(|hash| *hash != record.content.hash)
+}
+
+/// Whether the pods of a version are to get no traffic, because its release has failed a gate.
+fn is_shut_off(head: &Head, template: &TemplateId, record: &Record) -> bool {
+    let failure = halt::of_template(head, &template.digest());
+    head.hash == record.content.hash && failure.is_some_and(|failure| failure.is_closed)
+}
+
+/// The operations that lead a pod's references to the copies of a version.
+fn rename(
+    pod: &Value,
+    version: &TemplateVersion,
+    is_renamed: impl Fn(&Source) -> bool,
+) -> Vec<Value> {
+    let mut renamed = references(pod);
+    renamed.retain(|reference| !reference.usage.is_replaced && is_renamed(&reference.source));
+    // This list is replaced as a whole, so it comes before the changes within it.
+    let mut operations = keep_in_use(
+        pod,
+        &renamed.iter().map(|reference| &reference.source).collect(),
+    );
+    operations.extend(renamed.iter().map(|reference| {
+        let name = copy_name(&reference.source, version);
+        json!({"op": "replace", "path": reference.pointer, "value": name})
+    }));
+    operations.push(annotate(("", pod), names::COPIES, version.suffix().into()));
+    operations
 }
 
 /// The operations that name each source in a volume that no container mounts. Kubelet ignores such

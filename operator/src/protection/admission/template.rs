@@ -19,7 +19,7 @@ use crate::{
     compat,
     decide::{
         delivery::halt,
-        facts::{Times, rollout_of},
+        facts::{Times, proofs, rollout_of},
         sources::{Comparison, Hold},
     },
     protection::{
@@ -160,13 +160,18 @@ impl Admission<'_> {
         let code = &write.template.code;
         let tries_code =
             self.choices(workload, Some(config)).releases && write.earlier.code != *code;
-        let waits = old_pods_serve
+        let is_stalled = proofs::owed(&head, Some(code)).is_some();
+        let waits = (old_pods_serve || is_stalled)
             && config.spec.pin.is_none()
             && !config.spec.suspend
             && hash.is_some_and(|hash| halt::is_trial(&head, (&hash, code), tries_code));
         let bake_time = rollout_of(&config.spec).bake_time.filter(|_| waits);
         let wait = Some(bake_time.map_or(0, |time| {
-            Times::WAIT_MARGIN.saturating_add_unsigned(time.seconds())
+            if is_stalled {
+                i64::MAX
+            } else {
+                Times::WAIT_MARGIN.saturating_add_unsigned(time.seconds())
+            }
         }));
         Ok(Some(Release { stamp, wait }))
     }
@@ -244,8 +249,16 @@ impl Admission<'_> {
                     .all(|source| choice.holds.get(source) == Some(&Hold::FailedRelease));
             let lacks_live_source = (record.layout.absent.iter())
                 .any(|source| choice.present.live.contains_key(source));
+            let is_proven = (choice.head.as_ref()).is_some_and(|head| {
+                proofs::of_content(head, &record.content.hash, &template.id.code).is_some()
+            });
+            let differs_unseen = is_proven
+                && choice.bundle.hash() == choice.present.bundle.hash()
+                && comparison.is_alike();
             !lacks_live_source
-                && (differs_by_failure || record.content.hash == choice.bundle.hash())
+                && (differs_by_failure
+                    || differs_unseen
+                    || record.content.hash == choice.bundle.hash())
         });
         Ok(fit.map(|record| record.content.hash))
     }

@@ -141,17 +141,19 @@ impl<'a> Write<'a> {
             return operations("", new, &pacing::patch(Some(stamp), None, None));
         }
         let stored = pacing::wait(old).filter(|_| self.earlier.stamp.is_some());
+        let begins_rollout = wait.is_some();
         let wait = wait.or(stored.map(|stored| stored.seconds));
         let wait = wait
             .zip(pacing::wait(new))
             .map(|(wanted, present)| wanted.min(present.limit));
         let replicas =
             usize::try_from(new["spec"]["replicas"].as_u64().unwrap_or(1)).unwrap_or_default();
-        let batch = batch::wanted(
-            [&pacing::batch([new, old]), &pacing::batch([old, old])],
-            replicas,
-            wait > Some(0),
-        );
+        let batches = [&pacing::batch([new, old]), &pacing::batch([old, old])];
+        let batch = if begins_rollout {
+            batch::wanted(batches, replicas, wait > Some(0))
+        } else {
+            batch::kept(batches, wait > Some(0))
+        };
         let mut patch = pacing::patch(Some(stamp), wait, Some(&batch));
         if !self.has_new_template() {
             patch["metadata"]["annotations"][FAILED_TEMPLATE] =

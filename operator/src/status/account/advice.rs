@@ -1,14 +1,18 @@
 //! Words the next step, and says which commands have an effect.
 
 use kube::ResourceExt;
-use quorate_crds::{WorkloadAction, WorkloadChange, WorkloadKind, WorkloadState, names};
+use quorate_crds::{Account, WorkloadAction, WorkloadChange, WorkloadKind, WorkloadState, names};
 
 use super::{
     Facts,
     reading::{About, Advice, Reading},
 };
 use crate::{
-    decide::{delivery::halt, facts::words::name_list, verdict::good},
+    decide::{
+        delivery::{halt, rotation::ServingPods},
+        facts::words::name_list,
+        verdict::good,
+    },
     status::LackingSource,
     store::{Succession, Tool},
 };
@@ -46,9 +50,19 @@ pub(super) fn next_step(
         String::new()
     };
     Some(match reading.advice.clone()? {
+        Advice::Correct | Advice::FindOutage if let Some(old) = facts.serving_pods().filter(ServingPods::fail_with_the_secrets) => format!(
+            "check {}, with which the old version fails too, and then correct the release, or {}",
+            name_list(old.rotation.secrets.iter().map(String::as_str)),
+            way_back()
+        ),
         Advice::Correct if is_release => format!("correct the release, or {}{or_recreate}", way_back()),
         Advice::Correct => format!("correct the change, which is still in {sources}{or_recreate}"),
         Advice::SuspectRelease => format!("if the release is the cause, {}", way_back()),
+        Advice::FindOutage if facts.is_baking() && halt::is_possible(facts.head, facts.inputs) => format!(
+            "look for an outage of a database or another dependency, or run {} if this change is the fix and needs all pods",
+            plugin("promote --force")
+        ),
+        Advice::AskGates => format!("see what the pods answer with {}", plugin("gates")),
         Advice::FindOutage => {
             "look for an outage of a database or another dependency, since the change may not be the cause".to_owned()
         }
@@ -86,9 +100,12 @@ pub(super) fn next_step(
         Advice::Unpin => format!("run {} when the pods are to get it", plugin("unpin")),
         Advice::Unsuspend => format!("remove `spec.suspend` from dcfg/{}", facts.config.name_any()),
         Advice::SeeOtherWorkload(other) => {
-let other = format!("{:?}/{}", other.kind, other.name).to_lowercase();
-format!("run `kubectl quorate status {other} -n {namespace}`, and follow its next step")
-}
+            let other = format!("{:?}/{}", other.kind, other.name).to_lowercase();
+            format!("run `kubectl quorate status {other} -n {namespace}`, and follow its next step")
+        }
+        Advice::AllowCopies if !facts.workload.template.is_aside() => {
+            format!("once your admission policies accept pods that name a ConfigMap or Secret NAME.q-SUFFIX, each new pod is protected again, and `kubectl rollout restart {target}` brings the present sources to all")
+        }
         Advice::AllowCopies => format!(
             "let your admission policies accept pods that name a ConfigMap or Secret NAME.q-SUFFIX, and then change the pod template's annotation {} from {:?} to any other value, which turns protection on again",
             names::STAMP,
@@ -104,14 +121,15 @@ fn may_helm_wait(facts: &Facts<'_>) -> bool {
     facts.is_baking() && write.is_some_and(|write| write.tool == Tool::Helm)
 }
 
-/// Whether the new pod has failed beside a Deployment's only pod. Nothing shows that two of its
-/// pods can run at once, and if they cannot, every change fails.
+/// Whether the new pod has failed beside a Deployment's only pod, with which it shares a volume.
+/// If that is locked, every change fails.
 fn may_have_met_a_lock(facts: &Facts<'_>, reading: &Reading) -> bool {
     let workload = facts.workload;
     matches!(
         reading.state,
         WorkloadState::Halted | WorkloadState::TakenBack
-    ) && workload.reference.kind == WorkloadKind::Deployment
+    ) && workload.shares_a_volume
+        && workload.reference.kind == WorkloadKind::Deployment
         && (workload.state.succession, workload.state.desired) == (Succession::Surge, 1)
 }
 
@@ -143,13 +161,15 @@ pub(super) fn way_back(facts: &Facts<'_>, change: Option<&WorkloadChange>) -> St
         .filter(|(good, previous)| !good.template.is_like(&previous.template));
     match (tool, &workload.deployer.helm_release, is_further_back) {
         (Some(Tool::ArgoCd | Tool::Flux), ..) => "revert its commit".to_owned(),
-        (Some(Tool::Helm), Some(name), further) => {
+        (Some(Tool::Helm), Some(name), _) => {
             let namespace = workload.deployer.helm_namespace.clone();
             let namespace = namespace.or_else(|| facts.config.namespace());
-            let release = format!("{name} -n {}", namespace.unwrap_or_default());
-            match further {
-                None => format!("run `helm rollback {release}`"),
-                Some(_) => format!("roll back to the last good one of `helm history {release}`"),
+            let namespace = namespace.unwrap_or_default();
+            match change.and_then(|change| last_good_revision(facts, change)) {
+                Some(number) => format!("run `helm rollback {name} {number} -n {namespace}`"),
+                None => format!(
+                    "roll back to the last good one of `helm history {name} -n {namespace}`"
+                ),
             }
         }
         (.., Some((good, _))) => {
@@ -160,6 +180,39 @@ pub(super) fn way_back(facts: &Facts<'_>, change: Option<&WorkloadChange>) -> St
         }
         (.., None) => format!("run `kubectl rollout undo {target}`"),
     }
+}
+
+/// The last revision of the Helm release before the workload left the version that has worked.
+/// Helm's own verdict is not enough, since it reports success for whatever it does not wait for.
+fn last_good_revision(facts: &Facts<'_>, change: &WorkloadChange) -> Option<i64> {
+    let good = &change.from.as_ref()?.template;
+    let is_away =
+        |earlier: &&WorkloadChange| earlier.to.as_ref().is_none_or(|to| to.template != *good);
+    let since_then = facts
+        .previous
+        .into_iter()
+        .flat_map(Account::changes)
+        .take_while(is_away);
+    let releases = since_then.filter(|earlier| {
+        earlier
+            .from
+            .as_ref()
+            .is_some_and(|from| from.template == *good)
+    });
+    let left_at = releases
+        .map(|earlier| earlier.time.0)
+        .fold(change.time.0, Ord::min);
+    let until_then = facts
+        .helm_history
+        .iter()
+        .rev()
+        .filter(|revision| revision.began <= left_at);
+    Some(
+        until_then
+            .skip(1)
+            .find(|revision| revision.has_succeeded)?
+            .number,
+    )
 }
 
 fn can_take_back(facts: &Facts<'_>) -> bool {

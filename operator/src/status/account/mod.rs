@@ -42,10 +42,11 @@ use crate::{
     Reason,
     decide::{
         ApplyOutcome,
+        delivery::rotation::ServingPods,
         facts::{PinnedPod, RolloutInputs, rollout_of},
-        pods::{Row, Sides, working_times},
+        pods::{Row, Sides, starts, working_times},
     },
-    store::{Log, ObservedWorkload, SourceWrite},
+    store::{Log, ObservedWorkload, SourceWrite, protections::HelmRevision},
 };
 
 pub use self::{
@@ -82,6 +83,8 @@ pub struct Facts<'a> {
     pub restart: Option<&'a RestartStatus>,
     /// The configs that its sidecars read.
     pub configs: &'a [Neighbour],
+    /// The revisions of its Helm release, oldest first.
+    pub helm_history: &'a [HelmRevision],
     /// The account of the run before.
     pub previous: Option<&'a Account>,
 }
@@ -149,6 +152,10 @@ impl Facts<'_> {
             pin: self.pin(),
             users: None,
             uses: Vec::new(),
+            lacking_secrets: self
+                .without_rotated_secrets()
+                .map(|old| old.rotation.secrets.iter().cloned().collect())
+                .unwrap_or_default(),
             configs: self.configs.iter().map(Neighbour::describe).collect(),
             history,
             change,
@@ -178,6 +185,17 @@ impl Facts<'_> {
             are_published: self.lacking().next().is_none(),
         };
         sources.effect(self.config, self.previous)
+    }
+
+    fn serving_pods(&self) -> Option<ServingPods<'_>> {
+        let starts = starts(&rollout_of(&self.config.spec), self.head, self.inputs);
+        ServingPods::of(self.head, self.inputs, starts)
+    }
+
+    /// The old pods, if some of them lack a Secret that was written while a release was stalled.
+    fn without_rotated_secrets(&self) -> Option<ServingPods<'_>> {
+        self.serving_pods()
+            .filter(|old| old.lacking().next().is_some())
     }
 
     fn is_baking(&self) -> bool {

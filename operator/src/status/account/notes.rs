@@ -10,7 +10,7 @@ use super::{
     reading::{self, About, Reading},
 };
 use crate::{
-    decide::facts::words::name_list,
+    decide::facts::{PinnedPod, words::name_list},
     status::{LackingSource, sources::differing_secrets, truncated},
 };
 
@@ -44,6 +44,7 @@ pub(super) fn of(
     let is_pinned = facts.config.spec.pin.is_some() && reading.about != About::Lacking;
     let is_unattended_safe = reading.state == WorkloadState::Halted && !reading.old_pods_fail;
     let single = [
+        without_rotated_secrets(facts),
         is_unattended_safe.then(|| {
             "the rollout stays halted, and a lost old pod is replaced by one of the old version"
                 .into()
@@ -61,14 +62,34 @@ pub(super) fn of(
     .collect()
 }
 
+fn without_rotated_secrets(facts: &Facts<'_>) -> Option<String> {
+    let old = facts.without_rotated_secrets()?;
+    let secrets = name_list(old.rotation.secrets.iter().map(String::as_str));
+    let pods = name_list(old.lacking().map(|pod| pod.name.as_str()));
+    let and_then = if old.have_unready_successor() {
+        "and delete none of these pods while one with the new values is not ready"
+    } else {
+        "or delete one of these pods and see whether its successor works"
+    };
+    Some(format!(
+        "old pods lack the new values of {secrets}, so keep the earlier ones valid, {and_then}: {pods}"
+    ))
+}
+
 fn without_copies(facts: &Facts<'_>) -> Option<String> {
     let is_protected = facts.workload.template.stamp.is_some() && !facts.inputs.is_aside();
-    let plain = (facts.inputs.staying_pinned())
-        .filter(|pinned| is_protected && pinned.is_current && !pinned.has_copies());
+    let plain = (facts.inputs.staying_pinned()).filter(|pinned| {
+        is_protected && (pinned.is_current || pinned.was_refused()) && !pinned.has_copies()
+    });
+    let cause = if facts.inputs.staying_pinned().any(PinnedPod::was_refused) {
+        ", which the API server has refused"
+    } else {
+        ""
+    };
     let names = name_list(plain.map(|pinned| pinned.pod.name.as_str()));
     (!names.is_empty()).then(|| {
         format!(
-            "these pods got no copies, so they are not protected until they are replaced: {names}"
+            "these pods got no copies{cause}, so they are not protected until they are replaced: {names}"
         )
     })
 }

@@ -74,6 +74,8 @@ pub(super) enum Advice {
     Unsuspend,
     /// Another workload has stopped the change.
     SeeOtherWorkload(WorkloadRef),
+    /// Pods fail a gate, or have yet to pass it.
+    AskGates,
     /// A policy refuses the copies.
     AllowCopies,
 }
@@ -222,6 +224,11 @@ fn of_kept(facts: &Facts<'_>, kept: &Kept) -> Reading {
         Stay::Quorum => (State::Failing, Advice::MindQuorum),
         Stay::NoPodToSpare(_) | Stay::Unexplained => (State::Failing, Advice::DecideOnUndo),
         Stay::OldContentFails => (State::Failing, Advice::FindOutage),
+        Stay::Proven => {
+            return Reading::new(State::Failing, About::Pods)
+                .because(failure)
+                .advising(Advice::AskGates);
+        }
         Stay::NoPodStarted => (State::Failing, Advice::ReadEvents),
     };
     let obstacle = match kept.stay {
@@ -371,12 +378,15 @@ fn in_progress(facts: &Facts<'_>) -> Reading {
     let mut suspect_gates = (facts.inputs.gates.iter()).filter(|(_, gate)| gate.is_suspect());
     let reading = match sides.row {
         Row::Passed | Row::Cure => Reading::new(State::RollingOut, About::Current),
-        Row::Outage if sides.old_failing_for.is_some() && !sides.old_failed_before => Reading {
+        Row::Outage if sides.old_failing_for.is_some() && !sides.old.had_failed => Reading {
             old_pods_fail: true,
             ..trying
         }
         .because("the old pods fail too, so the trial waits until they are well")
         .advising(Advice::FindOutage),
+        _ if let Some(gate) = &sides.owed_gate => trying
+            .because(format!("this pod spec has failed gate {gate} before, so it stays at its canary until it passes"))
+            .advising(Advice::AskGates),
         _ => trying.and(suspect_gates.next().map(|(name, _)| {
             format!("gate {name} sees more errors, so the trial goes on until that is clear")
         })),

@@ -6,7 +6,11 @@ use super::{
 };
 use crate::decide::plan::{Earlier, Plan};
 
-fn plan(shop: &Shop) -> Plan {
+pub fn plan(shop: &Shop) -> Plan {
+    plan_after(shop, None)
+}
+
+pub fn plan_after(shop: &Shop, restart: Option<&quorate_crds::RestartStatus>) -> Plan {
     let inputs = shop.inputs();
     let facts = Restart {
         spec: &shop.spec,
@@ -20,6 +24,7 @@ fn plan(shop: &Shop) -> Plan {
     Plan::of(
         &facts,
         Earlier {
+            restart,
             has_reported_failure: true,
             ..Earlier::default()
         },

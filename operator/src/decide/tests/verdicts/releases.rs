@@ -89,7 +89,8 @@ fn a_halt_ends_only_for_a_reason() {
         ("they fail, and so does the canary", beside(&[down, down, CRASHING]), stands),
         ("promote --force", with(halted(), |shop| shop.control.force_promote = Some(2)), ends),
         ("retry", with(halted(), |shop| shop.control.retry = Some(2)).with(&[OLD, OLD]).step(), ("new", 90, "none")),
-        ("the next template", with(halted().with(&[OLD, OLD]), |shop| shop.workload.template.spec = "next".into()).step(), ("new", 90, "none")),
+        ("the next pod spec", with(halted().with(&[OLD, OLD]).release("image-c"), |shop| shop.workload.template.spec = "next".into()).step(), ("new", 90, "none")),
+        ("a restart, which only earns a canary", with(halted().with(&[OLD, OLD]), |shop| shop.workload.template.metadata = "restart".into()).step(), ("new", 300, "none")),
         ("a ready canary that has failed a gate", failing_a_gate("image-b").with(&[OLD, OLD, NEW]).step(), stands),
     ];
     for (case, shop, expected) in cases {
@@ -151,8 +152,9 @@ fn nothing_waits_beside_old_pods_that_had_failed_before() {
         ("one has no node", [OLD, old(Pending)], 90),
         ("all are replaced", [old(Starting(3)); 2], 90),
         ("none has been ready", [old(Starting(31)); 2], 0),
-        ("one does not become ready", [OLD, old(Starting(900))], 0),
-        ("one was down", [OLD, old(Down(40))], 0),
+        ("one does not become ready", [OLD, old(Starting(900))], 90),
+        ("one was down", [OLD, old(Down(40))], 90),
+        ("all have come to wait for a node", [old(Pending); 2], 90),
         ("one has gone down since", [OLD, old(Down(20))], 90),
     ];
     for (case, [first, second], expected) in cases {

@@ -52,7 +52,8 @@ pub struct Shop {
     pub head: Head,
     pub log: Log,
     pub workload: ObservedWorkload,
-    /// The content of each pod, and what it does.
+    /// The content of each pod, and what it does. `old:copies`, `old:rotated` and `old:refused`
+    /// also say what admission has made of it.
     pub pods: Vec<(&'static str, Doing)>,
     pub control: quorate_crds::RolloutControl,
     /// The content of the sources.
@@ -95,6 +96,7 @@ impl Shop {
                 },
                 generation: 1,
                 configs: Vec::new(),
+                shares_a_volume: false,
                 template: TemplateId {
                     stamp: Some("2".into()),
                     code: "image-a".into(),
@@ -242,6 +244,33 @@ impl Shop {
         pods::Sides::of(&rollout_of(&self.spec), &self.head, &self.inputs())
     }
 
+    /// The Secret `db` is written, and the content `next` is published.
+    pub fn rotated(mut self) -> Self {
+        let secret = quorate_resolve::workload::origin("secret/db").unwrap().0;
+        let hash = bundle("next").hash();
+        if let Some(state) = delivery::rotation::note(&self.head, &self.inputs(), &[&secret], &hash)
+        {
+            self.head.rollout_state = state;
+        }
+        self.workload.uses.entry(secret).or_default();
+        self.sources = "next";
+        self.gates.clear();
+        self.step().step()
+    }
+
+    /// The workload gets a version with that content.
+    pub fn stamped(mut self) -> Self {
+        self.workload.template.stamp = Some("3".into());
+        self.workload.versions.push(TemplateVersion {
+            template: self.workload.template.clone(),
+            content: Some((self.head.hash.clone(), time(self.now))),
+            uid: "next".into(),
+            number: 3,
+            ..TemplateVersion::default()
+        });
+        self
+    }
+
     pub fn aborted(mut self) -> Self {
         self.control.abort = Some(self.head.revision);
         self
@@ -256,6 +285,15 @@ impl Shop {
             let mut health = health(*doing, self.now);
             health.is_member = is_member;
             (self.amend)(&mut health);
+            let (content, admitted) = content.split_once(':').unwrap_or((content, ""));
+            if let Some(origin) = health.origin.as_mut().filter(|_| !admitted.is_empty()) {
+                let rotation = self.head.rollout_state.health.rotation.as_ref();
+                (origin.owner, origin.was_refused) = (content.into(), admitted == "refused");
+                origin.copies = (!origin.was_refused).then(String::new);
+                origin.rotated_at = rotation
+                    .filter(|_| admitted == "rotated")
+                    .map(|rotation| rotation.at);
+            }
             let hash = bundle(content).hash();
             PinnedPod {
                 pod: Pod {
@@ -282,6 +320,7 @@ impl Shop {
             now: time(self.now),
             ..inputs()
         };
+        pods::usual_exits::excuse(&mut inputs, &rollout_of(&self.spec), &self.head);
         pods::standbys::set_aside(&mut inputs, self.head.rollout_state.health.standbys);
         inputs
     }
@@ -355,7 +394,7 @@ impl Shop {
     }
 
     pub fn content(&self) -> &'static str {
-        let mut all = ["old", "new"].into_iter();
+        let mut all = ["old", "new", "next"].into_iter();
         all.find(|content| bundle(content).hash() == self.head.hash)
             .unwrap()
     }

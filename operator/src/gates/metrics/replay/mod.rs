@@ -203,7 +203,7 @@ fn what_the_old_pods_showed_stands_in_for_them() {
         ("it has only served probes", good(2), good(20), broken(20), "Worse"),
         ("they succeed", IDLE, good(20), good(20), "Ok("),
         ("it has served", good(20), good(20), broken(20), "Failing"),
-        ("the outage came first", IDLE, broken(20), broken(20), "fail with and without"),
+        ("the outage came first", IDLE, broken(20), broken(20), "Failing"),
     ];
     for (case, canary, old, alone, expected) in cases {
         let mut replay = Replay::warm(IDLE, good(20));
@@ -254,5 +254,36 @@ fn a_fix_is_known_before_its_warm_up_ends() {
         replay.repeat(2, canary, old);
         let is_better = replay.history.has_been_better();
         assert_eq!(is_better, expected, "{canary:?} {old:?}");
+    }
+}
+
+#[test]
+fn old_pods_that_once_worked_do_not_excuse_a_failing_canary() {
+    for (successes, beside, alone) in [
+        (500.0, "Shared", "Failing"),
+        (0.0, "with and without", "with and without"),
+    ] {
+        let mut replay = Replay::new(true);
+        replay.totals[1].requests = successes;
+        says(&replay.repeat(9, broken(20), broken(20)), beside);
+        assert!(!replay.history.has_served());
+        replay.has_old_pods = false;
+        says(&replay.repeat(2, broken(20), IDLE), alone);
+    }
+}
+
+#[test]
+fn answers_that_stop_with_the_old_pods_are_reported() {
+    for (old_at_last, alone, is_reported) in [
+        (good(20), IDLE, true),
+        (good(20), good(20), false),
+        (IDLE, IDLE, false),
+    ] {
+        let mut replay = Replay::warm(IDLE, good(20));
+        says(&replay.repeat(3, IDLE, old_at_last), "Inconclusive");
+        replay.has_old_pods = false;
+        let result = replay.repeat(5, alone, IDLE);
+        assert_eq!(result.contains("Failing"), is_reported, "{result}");
+        assert!(!replay.repeat(1, good(20), IDLE).contains("Failing"));
     }
 }

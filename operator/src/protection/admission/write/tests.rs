@@ -88,3 +88,14 @@ fn only_a_checksum_or_a_tool_brings_the_sources_with_a_template() {
         assert_eq!([Writer::Other, Writer::Helm].map(brings), expected, "{key}");
     }
 }
+
+#[test]
+fn scaling_a_halt_lowers_nothing() {
+    let small = deployment(&[&json!({"spec": {"replicas": 4}})]);
+    let halted = admitted(&small, &small, Some(570));
+    let scaled = deployment(&[&halted, &json!({"spec": {"replicas": 9}})]);
+    let surge = |wait| {
+        admitted(&scaled, &halted, wait)["spec"]["strategy"]["rollingUpdate"]["maxSurge"].clone()
+    };
+    assert_eq!([None, Some(90)].map(surge), ["25%", "1%"]);
+}

@@ -144,7 +144,7 @@ fn a_message_has_at_most_two_sentences_in_the_owners_words() {
         Story::halted().told.unwrap().message,
         "the release of variable MODE is halted, and the old pods keep serving: web-3 crashed \
          (container app, exit code 1). Correct the release, or stop any running upgrade and run \
-         `helm rollback web -n shop`."
+         `helm rollback web 1 -n shop`."
     );
 }
 
@@ -172,7 +172,7 @@ fn a_correction_is_advised_only_if_the_change_is_to_blame() {
 #[test]
 fn the_way_back_is_that_of_the_tool_which_has_deployed() {
     for (manager, way_back) in [
-        ("helm", "run `helm rollback web -n shop`"),
+        ("helm", "run `helm rollback web 1 -n shop`"),
         ("argocd-controller", "revert its commit"),
         ("helm-controller", "revert its commit"),
         (
@@ -259,9 +259,14 @@ fn pods_count_as_refused_only_when_that_lasts() {
 #[test]
 fn a_failure_beside_the_only_pod_names_recreate() {
     use crate::store::Succession::{Recreate, Surge};
-    for (succession, pods, is_named) in [(Surge, 1, true), (Surge, 3, false), (Recreate, 1, false)]
-    {
+    for (succession, pods, shares_a_volume, is_named) in [
+        (Surge, 1, true, true),
+        (Surge, 1, false, false),
+        (Surge, 3, true, false),
+        (Recreate, 1, true, false),
+    ] {
         let story = Story::taken_back().with(|story| {
+            story.shop.workload.shares_a_volume = shares_a_volume;
             let state = &mut story.shop.workload.state;
             (state.succession, state.desired) = (succession, pods);
         });
@@ -272,4 +277,62 @@ fn a_failure_beside_the_only_pod_names_recreate() {
             "{message}"
         );
     }
+}
+
+#[test]
+fn helm_goes_back_to_the_last_revision_that_has_worked() {
+    for (revisions, command) in [
+        (
+            &[(-500, true), (-1, false), (20, false)][..],
+            "rollback web 1 ",
+        ),
+        (
+            &[(-500, true), (-400, true), (-1, true), (20, true)],
+            "rollback web 2 ",
+        ),
+        (
+            &[(-500, true), (-400, false), (-1, false)],
+            "rollback web 1 ",
+        ),
+        (&[], "helm history web"),
+    ] {
+        let story = Story::halted()
+            .with(|story| story.helm_history = super::story::helm_history(revisions));
+        let way_back = story.run().account().way_back.clone().unwrap();
+        assert!(way_back.contains(command), "{revisions:?}: {way_back}");
+    }
+}
+
+#[test]
+fn old_pods_that_lack_a_password_are_named_at_once() {
+    for (pod, lacks) in [("old:copies", true), ("old:rotated", false)] {
+        let mut story = Story::halted();
+        story.shop = story.shop.rotated();
+        let account = story.then(0, &[(pod, OLD.1)]).account().clone();
+        assert_eq!(account.lacking_secrets == ["secret/db"], lacks);
+        assert_eq!(
+            account.notes.iter().any(|note| note.ends_with("web-0")),
+            lacks
+        );
+    }
+}
+
+#[test]
+fn nobody_is_told_to_delete_a_pod_whose_successor_would_fail() {
+    let mut story = Story::halted();
+    story.shop = story.shop.rotated().stamped();
+    let pods = [
+        ("old:copies", OLD.1),
+        ("old:rotated", CRASHING.1),
+        ("next", CRASHING.1),
+    ];
+    let account = story.then(30, &pods).account().clone();
+    assert!(
+        account
+            .notes
+            .iter()
+            .any(|note| note.contains("delete none")),
+        "{account:#?}"
+    );
+    assert!(account.next.unwrap().starts_with("check secret/db"));
 }

@@ -15,7 +15,7 @@ use crate::{
         tests::verdicts::shop::{Doing, PUBLISHED, Shop},
     },
     status::{self, Findings, LackingSource},
-    store::{LastWrite, Succession, Tool},
+    store::{LastWrite, Succession, Tool, protections::HelmRevision},
 };
 
 pub const OLD: (&str, Doing) = ("old", Doing::Serving(900));
@@ -29,6 +29,7 @@ pub struct Story {
     pub problems: Option<Problems>,
     /// The sources in which the content differs from the one before.
     pub changed: Vec<ChangedSource>,
+    pub helm_history: Vec<HelmRevision>,
     pub told: Option<Told>,
 }
 
@@ -46,6 +47,16 @@ pub fn source(name: &str) -> Source {
 
 pub fn worker() -> WorkloadRef {
     from_value(json!({"kind": "Deployment", "name": "worker"})).unwrap()
+}
+
+/// Revisions by their seconds after the release, and whether Helm has reported success.
+pub fn helm_history(revisions: &[(i64, bool)]) -> Vec<HelmRevision> {
+    let revision = |(number, &(offset, has_succeeded)): (i64, &(i64, bool))| HelmRevision {
+        number,
+        began: time(PUBLISHED + offset),
+        has_succeeded,
+    };
+    (1..).zip(revisions).map(revision).collect()
 }
 
 fn write(manager: &str, second: i64) -> LastWrite {
@@ -66,6 +77,7 @@ impl Story {
             restart: RestartState::Unchanged,
             problems: None,
             changed: Vec::new(),
+            helm_history: helm_history(&[(-500, true), (0, false)]),
             told: None,
         };
         story.run()
@@ -178,6 +190,7 @@ impl Story {
             workload: &self.shop.workload,
             restart: Some(&restart),
             configs: &[],
+            helm_history: &self.helm_history,
             previous: self.told.as_ref().map(|told| &told.account),
         };
         self.told = Some(facts.tell(Some(self.changed.clone())));

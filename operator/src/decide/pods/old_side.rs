@@ -1,0 +1,133 @@
+//! Says whether the old pods of a protected workload fail.
+//!
+//! They do if most of them do. Guarantees that a pod which merely starts, or which has come to wait
+//! for a node during the trial, is no evidence.
+
+use quorate_crds::{Rollout, head::Head};
+
+use super::{
+    Baseline, Exposure, Stage, Starts,
+    stage::{down_for, is_at_work},
+};
+use crate::{
+    decide::facts::{PinnedPod, RolloutInputs, proofs},
+    store::Pod,
+};
+
+/// What the health of the old pods says, whatever gates say.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct OldSide {
+    /// For how many seconds most of them have been down.
+    pub down_for: Option<i64>,
+    /// Whether the workload lacks pods because most of them had failed before the trial.
+    pub had_failed: bool,
+    /// Whether any of them works.
+    pub serves: bool,
+    /// The Unix second until which most of them had incidents beside the new pods.
+    pub troubled_until: Option<i64>,
+}
+
+impl OldSide {
+    /// Judges the pods that lack the published revision.
+    #[must_use]
+    pub fn of(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Self {
+        let (old, starts) = (old_pods(head, inputs), super::starts(rollout, head, inputs));
+        let stalled_at = proofs::owed(head, inputs.code()).map(|stall| stall.since);
+        let began = (stalled_at.or(head.rollout_state.baking_since))
+            .unwrap_or(inputs.now)
+            .as_second();
+        let working = old.iter().filter(|pod| is_at_work(pod)).count();
+        let lacks_pods =
+            (inputs.workload.as_ref()).is_some_and(|workload| working < workload.state.desired);
+        let had_failed =
+            |pod| (working == 0 || downtime(pod, starts, began).is_some()) && was_down(pod, began);
+        let first_new_pod = super::started(head, inputs)
+            .iter()
+            .map(|new| new.since)
+            .min();
+        Self {
+            down_for: of_most(&old, |pod| downtime(pod, starts, began)),
+            had_failed: lacks_pods && of_most(&old, had_failed),
+            serves: working > 0,
+            troubled_until: first_new_pod.and_then(|since| troubled_until(&old, since)),
+        }
+    }
+
+    /// Whether they have lost their health during the trial.
+    #[must_use]
+    pub const fn has_gone_down(self) -> bool {
+        self.down_for.is_some() && !self.had_failed
+    }
+
+    /// Whether they had failed before it, and none is left that a wait would protect.
+    #[must_use]
+    pub const fn is_lost(self) -> bool {
+        self.had_failed && !self.serves
+    }
+}
+
+/// The pods that have other content or another pod spec, except the last canary of a stalled
+/// release. Those without a node count only if no other is left.
+#[must_use]
+pub fn old_pods<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<&'a Pod> {
+    let stall = proofs::owed(head, inputs.code());
+    let was_canary = |pinned: &PinnedPod| {
+        pinned.has_current_code
+            && stall.is_some_and(|stall| pinned.hash.as_ref() == Some(&stall.hash))
+    };
+    let old = inputs
+        .staying_pinned()
+        .filter(|pinned| !pinned.has(head) && !was_canary(pinned));
+    let (stranded, placed): (Vec<_>, Vec<_>) = old
+        .map(|pinned| &pinned.pod)
+        .partition(|pod| Stage::of(pod) == Stage::Stranded);
+    if placed.is_empty() { stranded } else { placed }
+}
+
+/// The greatest value that more than half of the pods reach.
+fn of_most<'a, T: Ord + Default>(pods: &[&'a Pod], value: impl Fn(&'a Pod) -> T) -> T {
+    let mut values: Vec<_> = pods.iter().copied().map(value).collect();
+    values.sort_unstable();
+    values
+        .into_iter()
+        .nth_back(pods.len() / 2)
+        .unwrap_or_default()
+}
+
+fn downtime(pod: &Pod, starts: Starts, trial_began: i64) -> Option<i64> {
+    let health = &pod.health;
+    match Stage::of(pod) {
+        _ if is_at_work(pod) => None,
+        Stage::Starting | Stage::Preparing if starts.at_any_time().failure(pod).is_none() => None,
+        Stage::Stranded => {
+            (health.created_at <= trial_began).then_some(health.listed_at - health.created_at)
+        }
+        _ => Some(down_for(pod)),
+    }
+}
+
+fn was_down(pod: &Pod, since: i64) -> bool {
+    // Without a probe, a pod that keeps crashing is ready after each start.
+    let was_crashing = Stage::of(pod) == Stage::Crashing
+        && Exposure { pod, since }.baseline() == Baseline::Unhealthy;
+    was_crashing || pod.health.lasting().is_some_and(|down| down.from <= since)
+}
+
+/// Pods that were in trouble before show no outage by themselves.
+fn troubled_until(old: &[&Pod], since: i64) -> Option<i64> {
+    let mut all = old.iter().map(|pod| Exposure { pod, since });
+    all.find(|pod| pod.baseline() == Baseline::Healthy && pod.troubled_until().is_some())?;
+    of_most(old, |pod| {
+        let ends = pod
+            .health
+            .incidents
+            .iter()
+            .filter(|incident| incident.from < since);
+        let of_earlier = ends
+            .map(|incident| incident.until.unwrap_or(i64::MAX))
+            .max();
+        Exposure { pod, since }
+            .troubled_until()
+            .max(of_earlier.filter(|end| *end > since))
+    })
+}
