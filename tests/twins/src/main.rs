@@ -43,7 +43,7 @@ const START_INTERVAL: Duration = Duration::from_millis(700);
 #[derive(Parser)]
 struct Options {
     /// The first seed.
-    #[arg(long, default_value_t = draw::trials::FIRST_SEED)]
+    #[arg(long, default_value_t = draw::halts::FIRST_SEED)]
     from: u64,
     /// The number of seeds.
     #[arg(long, default_value_t = 300)]

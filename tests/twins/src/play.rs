@@ -254,6 +254,7 @@ impl<'a> Play<'a> {
             Event::Revert => self.set_defect(None).await?,
             Event::OrphaningRecreation => self.recreate_over_pods().await?,
             Event::Recreation => self.recreate().await?,
+            Event::Refusal { seconds: length } => self.refuse_pods(seconds(length)).await?,
             Event::OperatorStop => {
                 let is_stopped = |play: &Self| play.site.stop_operator();
                 self.until(REST_LIMIT, is_stopped).await?;
@@ -303,6 +304,30 @@ impl<'a> Play<'a> {
     async fn set_template(&self) -> Result<()> {
         self.protected.set_template(self.version).await?;
         self.plain.set_template(self.version).await
+    }
+
+    async fn refuse_pods(&mut self, length: Duration) -> Result<()> {
+        self.enforce("restricted").await?;
+        self.pass(SETTLE_TIME).await?;
+        for twin in self.twins() {
+            if let Some(pod) = twin.pods.last() {
+                twin.namespace
+                    .delete(&format!("pods/{}", pod.name), &Value::Null)
+                    .await?;
+            }
+        }
+        self.pass(length).await?;
+        self.enforce("privileged").await
+    }
+
+    async fn enforce(&mut self, level: &str) -> Result<()> {
+        let patch = json!({"metadata": {"labels": {"pod-security.kubernetes.io/enforce": level}}});
+        for twin in self.twins() {
+            twin.namespace
+                .patch(&format!("namespaces/{}", twin.namespace.name), &patch)
+                .await?;
+        }
+        Ok(())
     }
 
     async fn recreate_over_pods(&mut self) -> Result<()> {

@@ -206,6 +206,10 @@ pub enum Event {
     Recreation,
     /// A StatefulSet is deleted with `--cascade=orphan`, and applied again.
     OrphaningRecreation,
+    /// The API server refuses all new pods, and the newest pod is lost meanwhile.
+    Refusal {
+        seconds: u64,
+    },
     /// The operator is killed. The next events do not wait for its return.
     OperatorStop,
 }

@@ -9,7 +9,7 @@ use crate::{
 
 /// How long a run lasts that fails at its start.
 const FAILED_START: Duration = seconds(1);
-/// How long a run works with [`Flaw::LateCrash`], after its start.
+/// How long a run works with [`Flaw::LateCrash`], once it is ready. That is within the bake time.
 pub const LATE_CRASH: Duration = seconds(7);
 /// How long a first member works with [`Flaw::FirstMemberCrash`], after its first start. By then
 /// the rollout is complete.
@@ -83,10 +83,17 @@ impl World {
             seconds(application.start_seconds)
         };
         let is_locked_out = application.database == DatabaseUse::AtStart && !run.has_logged_in;
+        // A worker has no probe, so its bake time begins with its run.
+        let is_worker = matches!(application.role, Role::Worker { .. });
+        let ready_after = if is_worker && !run.is_recovering {
+            Duration::ZERO
+        } else {
+            start
+        };
         let is_flaw_fatal = match run.content.flaw {
             // Only a reload brings a running process settings with which it could not be created.
             Some(Flaw::Crash | Flaw::Uncreatable) => true,
-            Some(Flaw::LateCrash) => age >= start + LATE_CRASH,
+            Some(Flaw::LateCrash) => age >= ready_after + LATE_CRASH,
             Some(Flaw::FirstMemberCrash) => {
                 (run.first_member_since).is_some_and(|since| now >= since + FIRST_MEMBER_CRASH)
             }
@@ -94,7 +101,7 @@ impl World {
         };
         let is_defect_fatal = match run.defect {
             Some(Defect::Image) => true,
-            Some(Defect::Variable) => age >= start + LATE_CRASH,
+            Some(Defect::Variable) => age >= ready_after + LATE_CRASH,
             Some(Defect::Requests) | None => false,
         };
         if is_defect_fatal || is_locked_out || is_flaw_fatal {

@@ -1,7 +1,8 @@
 //! Draws the scenario of a seed. Any change here gives the seeds other scenarios.
 
+pub mod halts;
 mod releases;
-pub mod trials;
+mod trials;
 
 use quorate_coordination::Random;
 
@@ -60,6 +61,12 @@ pub fn scenario(seed: u64) -> Scenario {
     if seed >= trials::FIRST_SEED {
         trials::add(
             &Dice(Random::from_seed(&format!("trials {seed}"))),
+            &mut scenario,
+        );
+    }
+    if seed >= halts::FIRST_SEED {
+        halts::add(
+            &Dice(Random::from_seed(&format!("halts {seed}"))),
             &mut scenario,
         );
     }
@@ -282,13 +289,14 @@ mod tests {
 
     #[test]
     fn the_latest_seeds_disturb_trials() {
-        let all: String = (trials::FIRST_SEED..)
+        let all: String = (halts::FIRST_SEED..)
             .take(300)
             .map(|seed| scenario(seed).to_string())
             .collect();
         for word in [
             "FailingRequests",
             "Replace",
+            "Refusal",
             "Answered",
             "Unreachable",
             "Leader",

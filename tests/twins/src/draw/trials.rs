@@ -1,4 +1,4 @@
-//! What the latest seeds draw from a third stream: gates, and a second event during a trial.
+//! What later seeds draw from a third stream: gates, and a second event during a trial.
 
 use super::{Dice, only_if};
 use crate::scenario::{
@@ -17,7 +17,7 @@ enum Story {
     SharedPassword,
 }
 
-const fn after(seconds: u64, event: Event) -> Step {
+pub(super) const fn after(seconds: u64, event: Event) -> Step {
     Step {
         pause: Pause::Seconds(seconds),
         event,

@@ -2,7 +2,7 @@
 
 use super::Violation;
 use crate::{
-    history::{Activity, History, Moment},
+    history::{Activity, History, Moment, PodView},
     scenario::{Defect, Event, Kind, Scenario, Strategy},
 };
 
@@ -36,7 +36,18 @@ pub fn violations(scenario: &Scenario, history: &History) -> Vec<Violation> {
         .max();
     let fails_requests =
         (last.live_pods()).any(|pod| pod.serves() && pod.defect == Some(Defect::Requests));
+    let has_password = |pod: &PodView| {
+        pod.content
+            .is_some_and(|read| read.password == revert.content.password)
+    };
+    let can_log_in = last
+        .live_pods()
+        .any(|pod| pod.is_sound() && pod.serves() && has_password(pod));
     let checks = [
+        (
+            scenario.has(Event::Revocation) && !can_log_in,
+            Violation::RotationBlocked,
+        ),
         (
             fails_requests || last.live_pods().filter(|pod| pod.is_sound()).count() < kept,
             Violation::HaltLeaks,

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::Violation;
 use crate::{
-    history::{Activity, Ending, History, Means, Moment, PodView},
-    scenario::{Defect, Scenario},
+    history::{Activity, Ending, History, Means, Moment, Occurrence, PodView},
+    scenario::{Defect, Event, Scenario},
     time::{PROGRESS_DEADLINE, seconds},
 };
 
@@ -39,10 +39,23 @@ fn judge(scenario: &Scenario, history: &History, ending: &Ending) -> Option<Viol
     let keeps_crashing = ended.crashes > 1 || (ended.crashes > 0 && ended.has_flaw());
     let is_early = ending.at + age < ended.seen_at + PROGRESS_DEADLINE;
     let may_be_recovering = !keeps_crashing && !scenario.workload.has_surplus_pods() && is_early;
+    let is_revoked = |occurrence: &Occurrence| {
+        occurrence.event == Event::Revocation
+            && occurrence.at < ending.at
+            && ended
+                .content
+                .is_some_and(|read| read.password < occurrence.content.password)
+    };
+    let is_locked_out =
+        scenario.workload.is_rolling_deployment() && history.occurrences.iter().any(is_revoked);
     let pod = ending.pod.clone();
     if was_always(Activity::Ready) && ending.means == Means::Deletion {
         Some(Violation::ReadyPodDeleted { pod })
-    } else if was_always(Activity::Unready) && !keeps_crashing && known.iter().all(is_other_down) {
+    } else if was_always(Activity::Unready)
+        && !keeps_crashing
+        && !is_locked_out
+        && known.iter().all(is_other_down)
+    {
         Some(Violation::MemberEndedWhileOthersAreDown { pod })
     } else if was_always(Activity::Starting) && may_be_recovering {
         Some(Violation::StartCutShort { pod })
@@ -60,6 +73,10 @@ fn is_beside_another(history: &History, ending: &Ending, ended: &PodView) -> boo
     let present = &history.protected.at(ending.at).pods;
     others.any(|other| {
         let is_on_node = !matches!(other.activity, Activity::Lost | Activity::Pending);
-        is_on_node && !other.is_same_pod(ended) && present.iter().any(|pod| pod.is_same_pod(other))
+        let is_of_other_side = other.defect.is_some() != ended.defect.is_some();
+        is_on_node
+            && !is_of_other_side
+            && !other.is_same_pod(ended)
+            && present.iter().any(|pod| pod.is_same_pod(other))
     })
 }

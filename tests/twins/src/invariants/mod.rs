@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use crate::{
     history::{History, Moment, Occurrence, PodView, Timeline},
-    scenario::{Content, Event, Scenario},
+    scenario::{Content, Defect, Event, Scenario},
     time::PROBE_PERIOD,
 };
 
@@ -79,7 +79,7 @@ pub enum Violation {
     BadChangeStays,
     GreenWithoutPods,
     RolledBackOverRejectedContent,
-    /// Rejected settings keep a later password from the pods.
+    /// Rejected settings or a halt keep a later password from the pods.
     RotationBlocked,
     NeedlessRestart,
     TooManyPods,
@@ -137,12 +137,20 @@ pub fn downtime(scenario: &Scenario, history: &History, twin: &Timeline) -> Dura
     history.time_with(twin, |moment| is_down(scenario, moment))
 }
 
-/// Beside two probe periods, each outage may last longer by the lag that was measured.
+/// Beside two probe periods, each outage may last longer by the lag that was measured. The pods of
+/// a bad release get no credit for outlasting a revocation, if they fail each request.
 fn longer_downtime(scenario: &Scenario, history: &History) -> Option<Violation> {
     let pairs = (history.protected.between(history.began, history.ended)).windows(2);
     let outages = pairs.filter(|pair| !is_down(scenario, &pair[0]) && is_down(scenario, &pair[1]));
     let lag: Duration = outages.map(|_| history.lag).sum();
-    let allowed = downtime(scenario, history, &history.plain) + 2 * PROBE_PERIOD + lag;
+    let fails_each_request = |twin: &Moment| {
+        twin.live_pods()
+            .all(|pod| pod.defect == Some(Defect::Requests))
+    };
+    let of_plain = history.time_with(&history.plain, |twin| {
+        is_down(scenario, twin) || (scenario.has(Event::Revocation) && fails_each_request(twin))
+    });
+    let allowed = of_plain + 2 * PROBE_PERIOD + lag;
     let excess = downtime(scenario, history, &history.protected).checked_sub(allowed)?;
     Some(Violation::DownLonger { excess })
 }
