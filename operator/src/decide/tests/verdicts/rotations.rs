@@ -73,7 +73,7 @@ fn old_pods_are_replaced_one_at_a_time_until_a_successor_fails() {
         ("it works", read_once(halted_again(&[LACKING, successor(Serving(12))])), (1, 0)),
         ("it fails a gate", failing_a_gate(halted_again(&[LACKING, successor(Serving(12))])), (0, 0)),
         ("it crashes", halted_again(&[LACKING, down, successor(FailedStarts(2))]), (0, 0)),
-        ("it was refused, and crashes", halted_again(&[LACKING, LACKING, ("old:refused", FailedStarts(2))]), (0, 0)),
+        ("it starts without copies", halted_again(&[LACKING, LACKING, ("old:refused", Starting(3))]), (0, 0)),
         ("it has not got the Secret", halted_again(&[LACKING, ("old:copies", Serving(12))]), (0, 0)),
         ("all have it", halted_again(&[successor(Serving(12)); 2]), (0, 0)),
         ("the canary may yet pass", rotated().stamped().with(&[LACKING, LACKING, ("next", Serving(5))]), (0, 0)),
