@@ -158,6 +158,27 @@ chapter("without a health gate, a change that crashes the pods is failing", asyn
   await shows(page, difference(30, 1), ".file");
 });
 
+chapter("a shared config names the users that reject it first", async () => {
+  const share = (size) =>
+    simple(shop, "defaults", null, { layers: [{ name: "all", inline: { size } }] });
+  const layers = [{ name: "shared", configRef: { name: "defaults", file: "app.yaml" } }];
+  const validation = { rules: [{ rule: "self.size > 0" }] };
+  await share(1);
+  await simple(shop, "lenient", null, { layers });
+  await simple(shop, "strict", null, { layers, validation });
+  await go(page, `configs/${shop.name}/defaults`);
+  await shows(page, /^Up to date: 2/, fact("Users"));
+  await share(0);
+  await shows(page, /^Rejected .*: 1 · \S+strict Up to date: 1 · \S+lenient$/, fact("Users"));
+  await audit(page);
+  await page
+    .locator(`${fact("Users")} a`)
+    .first()
+    .click();
+  await shows(page, /self.size > 0/, fact("Cause"));
+  await go(page, `configs/${shop.name}/orders`);
+});
+
 chapter("without an account, or with an unknown state, the condition is shown", async () => {
   edit = (status) => delete status.account;
   await page.reload();
@@ -182,21 +203,4 @@ chapter("without an account, or with an unknown state, the condition is shown", 
   assert.deepEqual(await texts(".facts, .file"), []);
   assert.deepEqual(page.errors, []);
   await shop.call("DELETE", "DistributedConfig", "orders");
-});
-
-chapter("a shared config names the users that reject it first", async () => {
-  const share = (size) =>
-    simple(shop, "defaults", null, { layers: [{ name: "all", inline: { size } }] });
-  const layers = [{ name: "shared", configRef: { name: "defaults", file: "app.yaml" } }];
-  const validation = { rules: [{ rule: "self.size > 0" }] };
-  await share(1);
-  await simple(shop, "lenient", null, { layers });
-  await simple(shop, "strict", null, { layers, validation });
-  await go(page, `configs/${shop.name}/defaults`);
-  await shows(page, /^Up to date: 2/, fact("Users"));
-  await share(0);
-  await shows(page, /^Rejected .*: 1 · \S+strict Up to date: 1 · \S+lenient$/, fact("Users"));
-  await audit(page);
-  await page.locator(`${fact("Users")} a`).first().click();
-  await shows(page, /self.size > 0/, fact("Cause"));
 });

@@ -174,7 +174,9 @@ function Users({ names, ...counts }) {
     const count = counts[state.toLowerCase()];
     const named = names.filter((user) => user.state === state);
     const more = count > named.length && ` and ${count - named.length} more`;
-    return count > 0 && html`<p key=${state}>${`${label}: ${count} · `}${named.map(link)}${more}</p>`;
+    return (
+      count > 0 && html`<p key=${state}>${`${label}: ${count} · `}${named.map(link)}${more}</p>`
+    );
   });
 }
 
