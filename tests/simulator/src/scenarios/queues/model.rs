@@ -53,6 +53,11 @@ async fn operate(link: &Link) -> Result<(), String> {
         deliveries: Vec::new(),
         has_large_messages: dice::chance(0.5),
     };
+    // Random steps alone rarely reach a limit.
+    for _ in 0..2 * MAX_LENGTH {
+        sleep(PAUSE).await;
+        Box::pin(model.send(link)).await?;
+    }
     for _ in 0..STEPS {
         sleep(PAUSE).await;
         match dice::below(10) {
