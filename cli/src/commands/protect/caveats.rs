@@ -67,19 +67,15 @@ fn readiness(template: &Value) -> Option<Caveat> {
 
 /// A tag without a digit, such as `latest` or `main`, names no version.
 fn moving_tag(template: &Value) -> Option<Caveat> {
-    let is_moving = |image: &&str| {
+    let is_moving = |image: &str| {
         let name = image.rsplit('/').next().unwrap_or(image);
         let (_, tag) = name.split_once(':').unwrap_or_default();
         !tag.contains(|letter: char| letter.is_ascii_digit())
     };
     let containers = list(&template["spec"]["containers"]).iter();
-    let image = containers
-        .filter_map(|container| container["image"].as_str())
-        .find(is_moving)?;
-    let message = format!(
-        "the image {image} names no version, so a new build under that tag gets no canary and cannot be taken back: deploy by version or digest"
-    );
-    Some(caveat("MovingTag", message))
+    let mut images = containers.filter_map(|container| container["image"].as_str());
+    let message = "an image's tag names no version, so a new build under that tag gets no canary and cannot be taken back: deploy by version or digest";
+    images.any(is_moving).then(|| caveat("MovingTag", message))
 }
 
 /// The update strategy, which only a Deployment calls `strategy`.

@@ -18,7 +18,7 @@ spec:
     spec:
       containers:
       - name: app
-        image: app
+        image: app:1
         envFrom: [{secretRef: {name: web-db}}, {configMapRef: {name: extra, optional: true}}]
         volumeMounts: [{name: conf, mountPath: /conf}]
       volumes:
