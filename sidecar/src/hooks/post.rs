@@ -162,6 +162,25 @@ async fn connect(uri: &Uri, credentials: Option<&Path>) -> anyhow::Result<Connec
     })
 }
 
+fn body(uri: &Uri, payload: &HookPayload<'_>) -> serde_json::Value {
+    let mut body = serde_json::json!({
+        "config": payload.config,
+        "namespace": payload.namespace,
+        "revision": payload.revision,
+        "hash": payload.hash,
+        "changed": payload.changed,
+        "staged": payload.staged,
+    });
+    // Spring Boot answers 400 to a body with a list.
+    if let Some(fields) = body
+        .as_object_mut()
+        .filter(|_| uri.path().ends_with("/actuator/refresh"))
+    {
+        fields.retain(|_, value| !value.is_array());
+    }
+    body
+}
+
 async fn exchange(
     Connection {
         stream,
@@ -172,21 +191,13 @@ async fn exchange(
 ) -> anyhow::Result<StatusCode> {
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(hyper_util::rt::TokioIo::new(stream)).await?;
-    let body = serde_json::json!({
-        "config": payload.config,
-        "namespace": payload.namespace,
-        "revision": payload.revision,
-        "hash": payload.hash,
-        "changed": payload.changed,
-        "staged": payload.staged,
-    });
     let mut request = Request::post(uri.path_and_query().map_or("/", |path| path.as_str()))
         .header(
             "host",
             uri.authority().map_or("", |authority| authority.as_str()),
         )
         .header("content-type", "application/json")
-        .body(Full::new(Bytes::from(body.to_string())))?;
+        .body(Full::new(Bytes::from(body(uri, payload).to_string())))?;
     request
         .headers_mut()
         .extend(authorization.map(|value| (AUTHORIZATION, value)));
@@ -199,4 +210,26 @@ async fn exchange(
     };
     let (status, _) = tokio::join!(exchange, connection);
     Ok(status?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_refresh_of_spring_boot_gets_no_list() {
+        let payload = HookPayload {
+            config: "shop",
+            namespace: "default",
+            revision: 2,
+            hash: "sha256:2",
+            changed: &["application.yaml".to_owned()].into(),
+            staged: None,
+        };
+        for (path, has_list) in [("/refresh", true), ("/shop/actuator/refresh?a=b", false)] {
+            let body = body(&Uri::from_static(path), &payload);
+            assert_eq!(body["changed"].is_array(), has_list);
+            assert_eq!(body["revision"], 2);
+        }
+    }
 }

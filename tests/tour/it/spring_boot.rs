@@ -56,5 +56,7 @@ async fn a_value_is_refreshed_and_a_bad_one_taken_back() {
     let readers = "kubectl logs -l app=shop -c app --prefix --tail=-1 | \
         grep -F 'rejected value [90]' | cut -d / -f 2 | sort -u";
     assert_eq!(shell.run(readers).unwrap().lines().count(), 1);
+    let status = shell.run("kubectl quorate status shop").unwrap();
+    assert!(status.contains("rejected value [90]"), "{status}");
     the_pods_address_offers_no_refresh(&shell);
 }
