@@ -11,6 +11,9 @@ const LINES: usize = 23;
 /// The columns of a label.
 const INDENT: usize = 9;
 
+/// The columns of a quoted line.
+pub const QUOTE_COLUMNS: usize = COLUMNS - INDENT - 2;
+
 /// A line without a label.
 pub type Line = (String, Option<Tone>);
 

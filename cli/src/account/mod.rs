@@ -10,6 +10,7 @@ pub mod evidence;
 pub mod freshness;
 pub mod layout;
 mod pod_log;
+mod quotes;
 pub mod screen;
 pub mod status;
 pub mod tables;

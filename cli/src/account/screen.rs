@@ -12,7 +12,7 @@ use super::{
     evidence::Evidence,
     layout::{COLUMNS, Keep, Line, Part, cut_pair, fit, wrap},
     pod_log::COMPANION,
-    sentence, trial,
+    quotes, sentence, trial,
 };
 use crate::{
     commands::{
@@ -132,7 +132,7 @@ impl Screen {
             Part::prose(label, changes.into_iter().flatten()),
             Part::quoted(difference(style, &self.evidence.content.files)),
             Part::prose("Cause", cause),
-            Part::quoted(self.log()).keeping(Keep::End),
+            Part::quoted(self.log(style)).keeping(Keep::End),
             Part::prose(
                 "Trial",
                 progress
@@ -207,7 +207,7 @@ impl Screen {
         lines
     }
 
-    fn log(&self) -> Vec<Line> {
+    fn log(&self, style: Style) -> Vec<Line> {
         let containers = &self.evidence.content.containers;
         let lines = containers
             .iter()
@@ -217,8 +217,13 @@ impl Screen {
                     name if containers.len() > 1 => name,
                     _ => "log",
                 };
-                let lines = log.lines().chain(message.lines());
-                lines.map(move |line| (format!("{name}| {line}"), None))
+                let mut lines: Vec<_> = log.lines().chain(message.lines()).collect();
+                if !style.wide {
+                    lines = quotes::without_frames(&lines);
+                }
+                lines
+                    .into_iter()
+                    .map(move |line| (format!("{name}| {line}"), None))
             });
         lines.collect()
     }
@@ -319,7 +324,11 @@ fn difference(style: Style, files: &[FileDiff]) -> Vec<Line> {
             )
         });
         path.into_iter()
-            .chain(changed.map(toned))
+            .chain(
+                quotes::from_first_difference(&changed.collect::<Vec<_>>())
+                    .iter()
+                    .map(|line| toned(line)),
+            )
             .chain(hidden)
             .collect()
     };
