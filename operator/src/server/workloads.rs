@@ -50,9 +50,10 @@ impl Collector for Workloads {
 }
 
 /// Only an outage pages. A stopped change must not hide one, and a failed change is none while it
-/// gets no traffic and all wanted pods serve without it.
+/// gets no traffic and all wanted pods serve without it. A restart is none while it takes its usual
+/// course, so that the account asks nothing of a person.
 fn reported_state(account: &Account) -> WorkloadState {
-    use WorkloadState::{Failing, Halted, Held, TakenBack};
+    use WorkloadState::{Failing, Halted, Held, RollingOut, TakenBack, Trying};
     let has_failed_change = account
         .change
         .as_ref()
@@ -62,9 +63,11 @@ fn reported_state(account: &Account) -> WorkloadState {
             .pods
             .iter()
             .all(|group| !group.ready || group.version == PodVersion::Old);
+    let most_are_down = account.ready_pods() * 2 < account.desired;
     match account.state {
         Failing if has_failed_change && old_pods_suffice => Halted,
-        Halted | Held | TakenBack if account.ready_pods() * 2 < account.desired => Failing,
+        Halted | Held | TakenBack if most_are_down => Failing,
+        Trying | RollingOut if most_are_down && account.next.is_some() => Failing,
         state => state,
     }
 }
@@ -82,6 +85,22 @@ mod tests {
         };
         assert_eq!(state("halted"), WorkloadState::Halted);
         assert_eq!(state("halted-in-an-outage"), WorkloadState::Failing);
+    }
+
+    #[test]
+    fn a_trial_pages_if_its_outage_is_no_ordinary_restart() {
+        let state = |desired, next: Option<&str>| {
+            let since =
+                k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(jiff::Timestamp::UNIX_EPOCH);
+            reported_state(&Account {
+                desired,
+                next: next.map(Into::into),
+                ..Account::new(WorkloadState::Trying, since)
+            })
+        };
+        assert_eq!(state(1, Some("read the log")), WorkloadState::Failing);
+        assert_eq!(state(1, None), WorkloadState::Trying);
+        assert_eq!(state(0, Some("read the log")), WorkloadState::Trying);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     decide::{
         delivery::{halt, rotation::ServingPods},
-        facts::words::name_list,
+        facts::{proofs, words::name_list},
         verdict::good,
     },
     status::LackingSource,
@@ -55,6 +55,9 @@ pub(super) fn next_step(
             name_list(old.rotation.secrets.iter().map(String::as_str)),
             way_back()
         ),
+        Advice::Correct | Advice::SuspectRelease if is_restart_on_untried_sources(facts, change) => {
+            "check the ConfigMaps and Secrets, which may have an old mistake; a correction rolls out by itself".to_owned()
+        }
         Advice::Correct if is_release => format!("correct the release, or {}{or_recreate}", way_back()),
         Advice::Correct => format!("correct the change, which is still in {sources}{or_recreate}"),
         Advice::SuspectRelease => format!("if the release is the cause, {}", way_back()),
@@ -104,6 +107,10 @@ pub(super) fn next_step(
         Advice::DeleteStrays => {
             "delete the pod without copies when you can afford its restart".to_owned()
         }
+        Advice::JudgeSlowStart(pod) => {
+            format!("read `kubectl logs {pod} -n {namespace}`, and correct the change if the pod hangs on it")
+        }
+        Advice::EndSlowStart(pod) => format!("if it hangs, run `kubectl delete pod {pod} -n {namespace}`"),
         Advice::Unpin => format!("run {} when the pods are to get it", plugin("unpin")),
         Advice::Unsuspend => format!("remove `spec.suspend` from dcfg/{}", facts.config.name_any()),
         Advice::SeeOtherWorkload(other) => {
@@ -119,6 +126,13 @@ pub(super) fn next_step(
             names::STAMP_ASIDE
         ),
     })
+}
+
+/// Whether only a restart has brought sources on which no pod has worked. The template before it
+/// would read the same sources.
+fn is_restart_on_untried_sources(facts: &Facts<'_>, change: Option<&WorkloadChange>) -> bool {
+    change.is_some_and(|change| change.fields == [WorkloadChange::RESTART])
+        && proofs::of_code(facts.head, &facts.workload.template.code).is_none()
 }
 
 /// Whether a Helm upgrade may still be waiting for the pods. A rollback beside it makes them ready,

@@ -18,6 +18,7 @@ mod plain_pods;
 mod pods;
 mod read_configs;
 mod reading;
+mod slow_start;
 #[cfg(test)]
 mod tests;
 

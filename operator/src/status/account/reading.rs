@@ -6,7 +6,7 @@ use quorate_crds::{
 };
 use quorate_resolve::{ProblemKind, Problems, change::way_past_denial};
 
-use super::{Facts, plain_pods, pods};
+use super::{Facts, plain_pods, pods, slow_start};
 use crate::{
     Reason,
     decide::{
@@ -84,6 +84,10 @@ pub(super) enum Advice {
     CheckAndRestart,
     /// A pod without copies is the only one that serves.
     DeleteStrays,
+    /// This pod may hang on the change, or only be slow.
+    JudgeSlowStart(String),
+    /// The same for a pod whose change has been corrected or taken back.
+    EndSlowStart(String),
 }
 
 /// What sets a reading apart from others of the same state.
@@ -139,7 +143,7 @@ impl Reading {
     }
 
     /// Adds a clause to the cause.
-    fn and(mut self, clause: Option<String>) -> Self {
+    pub fn and(mut self, clause: Option<String>) -> Self {
         let clauses: Vec<_> = self.cause.take().into_iter().chain(clause).collect();
         self.cause = (!clauses.is_empty()).then(|| clauses.join("; "));
         self
@@ -233,7 +237,7 @@ impl Reading {
         let reading = if facts.inputs.wants_no_pods() {
             reading.at_zero()
         } else {
-            reading
+            slow_start::explain(facts, reading)
         };
         let difference = differing_secrets(facts.findings);
         let needs_person = reading.state.needs_person();

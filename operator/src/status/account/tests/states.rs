@@ -15,7 +15,7 @@ use crate::{
     Reason,
     decide::{
         sources::Hold,
-        tests::verdicts::shop::Doing::{Crashed, Down, Pending, Serving},
+        tests::verdicts::shop::Doing::{Crashed, Down, Pending, Serving, Starting},
     },
     status::run_failed,
     store::health::{Awaited, PodHealth, Waits},
@@ -360,4 +360,39 @@ fn a_failed_release_at_zero_replicas_is_not_failing() {
         scaled.then(10, &vec![CRASHING; desired]).account().state
     };
     assert_eq!([state(0), state(1)], [State::Halted, State::Failing]);
+}
+
+#[test]
+fn a_slow_member_is_explained_and_its_deletion_left_to_a_person() {
+    let next = |pods: &[_]| {
+        let story = Story::edit().with(|story| {
+            let workload = &mut story.shop.workload;
+            (workload.state.succession, workload.wait) = (crate::store::Succession::Ordered, None);
+            workload.state.desired = pods.len();
+        });
+        story
+            .then(60, pods)
+            .account()
+            .next
+            .clone()
+            .unwrap_or_default()
+    };
+    assert!(next(&[("new", Starting(30))]).contains("`kubectl logs web-0 -n shop`"));
+    assert_eq!(next(&[("new", Starting(29))]), "");
+
+    let (replaced, deletion) = (("typo", Starting(30)), "`kubectl delete pod web-1 -n shop`");
+    assert!(next(&[OLD, replaced]).contains(deletion));
+    assert!(!next(&[("old", Down(30)), replaced]).contains(deletion));
+}
+
+#[test]
+fn a_restart_on_an_old_mistake_is_not_undone() {
+    for (field, advises_undo) in [
+        (quorate_crds::WorkloadChange::RESTART, false),
+        ("image", true),
+    ] {
+        let story = Story::release(field, "kubectl-rollout").canary(25, CRASHING);
+        let next = story.account().next.clone().unwrap();
+        assert_eq!(next.contains("rollout undo"), advises_undo, "{next}");
+    }
 }

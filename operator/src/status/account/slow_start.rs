@@ -1,0 +1,54 @@
+//! Tells of a pod that is slow to start, and that no other pod stands in for. The operator spares
+//! it until the deadline, so only a person can end an outage sooner.
+
+use quorate_crds::WorkloadState as State;
+
+use super::{
+    Facts,
+    reading::{Advice, Reading},
+};
+use crate::decide::{
+    facts::{PinnedPod, rollout_of},
+    pods::{Stage, stage::running_for, starts},
+};
+
+/// Adds such a pod to the cause and the next step, unless another trouble explains it.
+pub(super) fn explain(facts: &Facts<'_>, reading: Reading) -> Reading {
+    let rollout = rollout_of(&facts.config.spec);
+    let starts = starts(&rollout, facts.head, facts.inputs);
+    let is_slow = |PinnedPod { pod, .. }: &&PinnedPod| {
+        Stage::of(pod) == Stage::Starting
+            && (starts.expected(pod)..starts.deadline).contains(&running_for(pod))
+    };
+    let Some(slow) = facts.inputs.staying_pinned().find(is_slow) else {
+        return reading;
+    };
+    let is_tried = slow.is_current && reading.state == State::Trying && reading.advice.is_none();
+    let (name, deadline) = (slow.pod.name.clone(), rollout.progress_deadline());
+    let patience = format!("and gets {deadline} because it may be recovering its data");
+    if is_tried && !starts.are_surplus {
+        let cause = format!("{name} is starting much more slowly than usual, {patience}");
+        reading
+            .and(Some(cause))
+            .advising(Advice::JudgeSlowStart(name))
+    } else if blocks_its_successor(facts, slow) {
+        let cause =
+            format!("{name} is still starting on a version that has been replaced, {patience}");
+        reading
+            .and(Some(cause))
+            .advising(Advice::EndSlowStart(name))
+    } else {
+        reading
+    }
+}
+
+/// A StatefulSet replaces no member that is unready. While others are unready too, the member may
+/// be waiting for its quorum, or its successor may fail like them.
+fn blocks_its_successor(facts: &Facts<'_>, slow: &PinnedPod) -> bool {
+    let mut all = facts.inputs.staying_pinned();
+    slow.pod.health.is_member
+        && !slow.is_current
+        && !facts.workload.state.is_paused
+        && facts.workload.state.partition == 0
+        && all.all(|other| other.pod.ready || other.pod.uid == slow.pod.uid)
+}
