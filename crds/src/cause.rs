@@ -35,6 +35,12 @@ impl ObjectVersion {
         }
     }
 
+    /// The object's `metadata.resourceVersion`.
+    #[must_use]
+    pub fn resource_version(&self) -> Option<&str> {
+        self.resource_version.as_deref()
+    }
+
     fn is_at_least(&self, other: &Self) -> bool {
         let number = |of: &Self| of.resource_version.as_ref()?.parse::<u128>().ok();
         let numbers = number(self).zip(number(other));

@@ -88,6 +88,7 @@ impl Protected<'_> {
             operator: self.operator,
             key: &key,
             workload,
+            sources: self.sources,
             present,
         };
         Box::pin(running.note()).await.map_err(ReadError::Head)?;

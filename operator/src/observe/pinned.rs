@@ -38,6 +38,9 @@ pub(super) fn origin(pod: &PodObject, pin: &str) -> Origin {
             .map(|suffix| format!("{suffix:.16}")),
         was_refused,
         rotated_at: (pod.annotations().get(names::ROTATED_AT)).and_then(|time| time.parse().ok()),
+        resource_version: pod
+            .resource_version()
+            .and_then(|version| version.parse().ok()),
         is_shut_off: pod.labels().contains_key(names::HALTED),
         created_at: creation_timestamp
             .as_ref()

@@ -89,9 +89,18 @@ impl Running<'_> {
                     .await
                     .unwrap_or(changed_at);
             }
-            changes.insert(source.clone(), changed_at);
+            let removal = self.unrecorded_write(source, pods, write.at.as_second());
+            changes.insert(source.clone(), removal.unwrap_or(changed_at));
         }
         changes
+    }
+
+    /// The versions of two kinds are in order only if one etcd stores both. So this counts only
+    /// before the first stamp, where a wrong answer delays the copies and restarts nothing.
+    fn unrecorded_write(&self, source: &Source, pods: &[Pod], recorded_at: i64) -> Option<i64> {
+        let version = self.sources.version(&source.within(&self.key.namespace));
+        plain::unrecorded_write(pods, recorded_at, version.resource_version()?.parse().ok()?)
+            .filter(|_| self.workload.template.stamp.is_none())
     }
 
     /// Leaves out the field managers that own no key which the pods see, such as `kubectl label`.

@@ -22,6 +22,7 @@ pub struct Running<'a> {
     pub operator: &'a Operator,
     pub key: &'a Key,
     pub workload: &'a ObservedWorkload,
+    pub sources: &'a SourceSnapshot,
     /// What the sources amount to.
     pub present: &'a Content,
 }

@@ -174,6 +174,8 @@ pub struct Origin {
     pub rotated_at: Option<jiff::Timestamp>,
     /// Whether a halted release keeps it from running.
     pub is_shut_off: bool,
+    /// The resourceVersion of its last write.
+    pub resource_version: Option<u64>,
     /// Its creation time, by the API server's clock.
     pub created_at: i64,
 }

@@ -40,3 +40,37 @@ async fn the_fourth_workload_waits_for_one_of_three() {
         });
     stamped.await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_was_removed_since_the_start_is_a_change() {
+    let fixture = fixture().await;
+    let env = with_sources(&fixture.cluster);
+    let set_pool = |value: Value| {
+        let patch = json!({"data": {"pool": value}}).to_string();
+        env.kubectl(&["patch", "configmap", "web", "-p", &patch])
+            .unwrap();
+    };
+    set_pool(json!("8"));
+    let mut plain = workload("Deployment", "web");
+    plain["metadata"]["annotations"]
+        .as_object_mut()
+        .unwrap()
+        .remove(PROTECT);
+    env.apply(&plain.to_string());
+    report(&env, &new_pod(&env, "web", &[]).await, true);
+    set_pool(Value::Null);
+
+    env.kubectl(&[
+        "label",
+        "namespace",
+        &env.namespace,
+        "quorate.io/protect=true",
+    ])
+    .unwrap();
+    env.until("deployment-web", "its wait", |config| {
+        let cause = config["status"]["account"]["cause"].as_str();
+        cause.is_some_and(|cause| cause.starts_with("configmap/web has changed"))
+    })
+    .await;
+    assert_eq!(stamp(&env.get("deployment", "web")), None);
+}

@@ -29,6 +29,21 @@ pub fn first_read_at(pod: &Pod) -> Option<i64> {
     }
 }
 
+/// The earliest second at which a source can have had a write that has left no time, as the removal
+/// of a key does. It shows in a `version` that is newer than a pod's, although the pod has started
+/// after the source's last write on record.
+#[must_use]
+pub fn unrecorded_write(pods: &[Pod], recorded_at: i64, version: u64) -> Option<i64> {
+    let earlier_start = |pod: &Pod| {
+        let is_older = pod.health.origin.as_ref()?.resource_version? < version;
+        pod.health
+            .start
+            .running_since
+            .filter(|start| is_older && *start >= recorded_at)
+    };
+    Some(pods.iter().filter_map(earlier_start).max()? + 1)
+}
+
 /// The published content, if the sources had it when the pod was created, as far as the head knows.
 #[must_use]
 pub fn mirrored(created_at: i64, head: Option<&Head>) -> Option<&String> {

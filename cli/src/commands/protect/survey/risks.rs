@@ -30,13 +30,21 @@ fn time(value: &Value) -> Option<Timestamp> {
     value.as_str()?.parse().ok()
 }
 
+fn version(object: &Value) -> Option<u64> {
+    object["metadata"]["resourceVersion"].as_str()?.parse().ok()
+}
+
 /// For each source of a pod, the earliest start among the present containers that use it. A
 /// container that restarts reads its sources anew, and one with copies does not use the sources.
-pub struct Starts(BTreeMap<Source, Timestamp>);
+pub struct Starts {
+    by_source: BTreeMap<Source, Timestamp>,
+    /// The pod's resourceVersion.
+    version: Option<u64>,
+}
 
 impl Starts {
     pub fn sources(&self) -> impl Iterator<Item = &Source> {
-        self.0.keys()
+        self.by_source.keys()
     }
 
     pub fn of(pod: &Value) -> Self {
@@ -67,7 +75,10 @@ impl Starts {
                 }
             }
         }
-        Self(starts)
+        Self {
+            by_source: starts,
+            version: version(pod),
+        }
     }
 }
 
@@ -95,6 +106,7 @@ struct Write {
 /// What is known of a source's changes.
 pub struct Writes {
     created_at: Option<Timestamp>,
+    version: Option<u64>,
     all: Vec<Write>,
 }
 
@@ -116,6 +128,7 @@ impl Writes {
         let entries = list(&source["metadata"]["managedFields"]).iter();
         Self {
             created_at: time(&source["metadata"]["creationTimestamp"]),
+            version: version(source),
             all: entries
                 .filter(|_| source["immutable"] != true)
                 .filter_map(write)
@@ -158,10 +171,17 @@ pub fn untried(
     now: Timestamp,
 ) -> Option<Risk> {
     let usage = workload.uses.get(source)?;
-    let starts = || workload.pods.iter().filter_map(|pod| pod.0.get(source));
+    let starts = || {
+        workload
+            .pods
+            .iter()
+            .filter_map(|pod| pod.by_source.get(source))
+    };
     let older_than = |at: Timestamp| starts().filter(|start| **start < at).count();
     let missed = (writes.changes(usage).into_iter()).filter(|(at, _)| older_than(*at) > 0);
-    let (at, doubt) = missed.max_by_key(|(at, doubt)| (doubt.is_none(), *at))?;
+    let Some((at, doubt)) = missed.max_by_key(|(at, doubt)| (doubt.is_none(), *at)) else {
+        return reduced(workload, source, writes);
+    };
     let mut message = format!(
         "{} of {} pods started before {source} was written {} ago",
         older_than(at),
@@ -179,6 +199,33 @@ pub fn untried(
         source: source.to_string(),
         guess: doubt.is_some(),
         message,
+    })
+}
+
+/// A removal leaves no time. It shows in a resourceVersion that is newer than a pod's, although the
+/// pod has started after the last write on record.
+fn reduced(workload: &Workload, source: &Source, writes: &Writes) -> Option<Risk> {
+    let recorded_at = writes.all.iter().map(|write| write.at).max()?;
+    let version = writes.version?;
+    let has_missed_it = |pod: &&Starts| {
+        pod.version.is_some_and(|own| own < version)
+            && pod
+                .by_source
+                .get(source)
+                .is_some_and(|start| *start >= recorded_at)
+    };
+    let (earlier, all) = (
+        workload.pods.iter().filter(has_missed_it).count(),
+        workload.pods.len(),
+    );
+    (earlier > 0).then(|| Risk {
+        reason: "ChangedSinceStart",
+        source: source.to_string(),
+        guess: true,
+        message: format!(
+            "{earlier} of {all} pods started before something was removed from {source} \
+             (a guess: it may have been a label or an unused key)"
+        ),
     })
 }
 

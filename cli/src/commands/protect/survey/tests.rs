@@ -153,7 +153,7 @@ fn risks_of([template, pod]: [&str; 2], source: Option<&str>) -> String {
     let mut snapshot = with_workload(Deployment, "replicas: 1", template);
     let owner = "{apiVersion: apps/v1, kind: ReplicaSet, name: web-h, controller: true}";
     snapshot.add_pod(&object(&format!(
-        "metadata: {{labels: {{pod-template-hash: h}}, ownerReferences: [{owner}]}}, spec: {{{pod}}},
+        "metadata: {{resourceVersion: '50', labels: {{pod-template-hash: h}}, ownerReferences: [{owner}]}}, spec: {{{pod}}},
          status: {{startTime: T1, containerStatuses: [{{name: app, state: {{running: {{startedAt: T5}}}}}}]}}"
     )));
     if let Some(source) = source {
@@ -182,6 +182,12 @@ fn pods_older_than_a_change_are_at_risk() {
     };
     let key = "'f:data': {'f:a': {}}";
     let changed = written("T1", "T6", key);
+    let with_version = |version: u8, source: String| {
+        source.replace(
+            "creationT",
+            &format!("resourceVersion: '{version}', creationT"),
+        )
+    };
     #[rustfmt::skip]
     let cases = [
         (VARIABLES, changed.clone(), "ChangedSinceStart"),
@@ -190,6 +196,9 @@ fn pods_older_than_a_change_are_at_risk() {
         (&mounted("name: v"), changed.replace("b: y", "tls.crt: y"), ""),
         (VARIABLES, format!("{changed}, immutable: true"), ""),
         (VARIABLES, written("T1", "T4", key), ""),
+        (VARIABLES, with_version(49, written("T1", "T4", key)), ""),
+        (VARIABLES, with_version(51, written("T1", "T4", key)), "ChangedSinceStart?"),
+        (VARIABLES, with_version(51, written("T1", "T6", "'f:metadata': {}")), ""),
         (VARIABLES, written("T1", "T6", "'f:metadata': {}"), ""),
         (VARIABLES, written("T1", "T6", &format!("{key}, 'f:metadata': {{}}")), "ChangedSinceStart?"),
         (VARIABLES, written("T6", "T6", key), "ChangedSinceStart?"),

@@ -126,7 +126,8 @@ fn waiting(rows: &[Row]) -> Vec<String> {
     let mut lines: Vec<_> = rows.iter().filter_map(line).collect();
     if !lines.is_empty() {
         lines.push(
-            "To begin at once, run `kubectl rollout restart WORKLOAD` after the labelling."
+            "To begin sooner, run `kubectl rollout restart WORKLOAD` after the labelling, when you \
+             have checked its sources and can afford an interruption."
                 .to_owned(),
         );
     }
@@ -152,7 +153,7 @@ fn summary(summary: &Summary) -> Vec<String> {
             .then(|| format!(", or for their own settings where a * marks them ({requested})"));
         lines.extend([
             format!("A bad config would be taken back in {taken_back} of {all}{}. A bad release would be halted in {halted}.", after_outage.unwrap_or_default()),
-            format!("Workloads with something in the way: {with_obstacles}. Known to be at risk: {at_risk}. A removed key is found only if the pod template names it."),
+            format!("Workloads with something in the way: {with_obstacles}. Known to be at risk: {at_risk}. A removed key can go unnoticed."),
             format!("The rows are for the annotation `quorate.io/protect: releases`{}. `kubectl quorate protect WORKLOAD` has the details of one.", own.unwrap_or_default()),
         ]);
     }

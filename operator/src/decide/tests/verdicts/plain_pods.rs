@@ -284,3 +284,18 @@ fn a_first_edit_without_a_way_back_is_halted() {
     };
     assert!(is_halted(false) && !is_halted(true));
 }
+
+#[test]
+fn a_write_without_a_time_shows_in_the_order_of_versions() {
+    let mut pod = Shop::new(Surge, 1)
+        .with(&[PLAIN])
+        .inputs()
+        .pinned
+        .remove(0)
+        .pod;
+    pod.health.origin.as_mut().unwrap().resource_version = Some(50);
+    let pods = [pod];
+    assert_eq!(plain::unrecorded_write(&pods, 100, 51), Some(201));
+    assert_eq!(plain::unrecorded_write(&pods, 100, 49), None);
+    assert_eq!(plain::unrecorded_write(&pods, 201, 51), None);
+}
