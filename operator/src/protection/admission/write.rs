@@ -138,7 +138,7 @@ impl<'a> Write<'a> {
     pub fn operations(&self, stamp: &str, wait: Option<i64>) -> Vec<Value> {
         let (new, old) = (self.new, self.old);
         if old.is_null() || new["kind"] != "Deployment" {
-            return operations("", new, &pacing::patch(Some(stamp), None, None));
+            return operations(new, &pacing::patch(Some(stamp), None, None));
         }
         let stored = pacing::wait(old).filter(|_| self.earlier.stamp.is_some());
         let begins_rollout = wait.is_some();
@@ -159,31 +159,19 @@ impl<'a> Write<'a> {
             patch["metadata"]["annotations"][FAILED_TEMPLATE] =
                 old["metadata"]["annotations"][FAILED_TEMPLATE].clone();
         }
-        operations("", new, &patch)
+        operations(new, &patch)
     }
 }
 
-/// The JSON patch that has the effect of a merge patch on the value at a path.
-fn operations(path: &str, present: &Value, patch: &Value) -> Vec<Value> {
-    let Value::Object(fields) = patch else {
-        return match patch {
-            _ if patch == present => Vec::new(),
-            Value::Null => vec![json!({"op": "remove", "path": path})],
-            value => vec![json!({"op": "add", "path": path, "value": value})],
-        };
-    };
-    let below = |(key, patch): (&String, _)| {
-        operations(
-            &format!("{path}/{}", key.replace('/', "~1")),
-            &present[key],
-            patch,
-        )
-    };
-    let mut all: Vec<_> = fields.iter().flat_map(below).collect();
-    if !all.is_empty() && !present.is_object() {
-        all.insert(0, json!({"op": "add", "path": path, "value": {}}));
-    }
-    all
+/// The JSON patch that has the effect of a merge patch.
+fn operations(workload: &Value, patch: &Value) -> Vec<Value> {
+    let mut merged = workload.clone();
+    json_patch::merge(&mut merged, patch);
+    let difference = json_patch::diff(workload, &merged);
+    difference
+        .iter()
+        .map(|operation| json!(operation))
+        .collect()
 }
 
 #[cfg(test)]
