@@ -2,7 +2,10 @@
 
 use quorate_crds::WorkloadKind;
 pub use quorate_injection::protection::restart::strategy;
-use quorate_injection::request::list;
+use quorate_injection::{
+    protection::pacing::{OtherOwner, other_owner},
+    request::list,
+};
 use quorate_resolve::workload::{Content, copies, references};
 use serde::Serialize;
 use serde_json::Value;
@@ -125,9 +128,13 @@ fn first_batch(kind: WorkloadKind, workload: &Value) -> Option<Caveat> {
         caveat("Outage", message)
     } else if kind == WorkloadKind::Deployment {
         let seconds = workload["spec"]["minReadySeconds"].as_u64().unwrap_or(0);
+        let owner = match other_owner(workload)? {
+            OtherOwner::Manager(manager) => &format!("{manager} owns"),
+            OtherOwner::Manifest => "the applied manifest sets",
+            OtherOwner::Unknown => "managedFields does not show who owns",
+        };
         let message = format!(
-            "{}, so the first new pods get {seconds} s as a canary, and not the bake time, and a failing release is not halted: remove that field from the manifest, or if you cannot, set it to 60 so that the rollout at least waits",
-            owner_of_min_ready(workload)?
+            "{owner} minReadySeconds, so the first new pods get {seconds} s as a canary, and not the bake time, and a failing release is not halted: remove that field from the manifest, or if you cannot, set it to 60 so that the rollout at least waits"
         );
         caveat("NoCanaryWait", message)
     } else {
@@ -136,27 +143,6 @@ fn first_batch(kind: WorkloadKind, workload: &Value) -> Option<Caveat> {
         );
         caveat("NoCanaryWait", message)
     })
-}
-
-/// Says who keeps the operator from setting `minReadySeconds`. Charts write a literal 0, which only
-/// the records of appliers show.
-fn owner_of_min_ready(workload: &Value) -> Option<String> {
-    let metadata = &workload["metadata"];
-    let owners = |field: &'static str| {
-        let entries = list(&metadata["managedFields"]).iter();
-        let owners = entries.filter(move |entry| entry["fieldsV1"]["f:spec"][field].is_object());
-        owners.filter_map(|entry| entry["manager"].as_str())
-    };
-    let applied =
-        metadata["annotations"]["kubectl.kubernetes.io/last-applied-configuration"].as_str();
-    if let Some(manager) = owners("f:minReadySeconds").find(|it| !it.starts_with("quorate-")) {
-        Some(format!("{manager} owns minReadySeconds"))
-    } else if applied.is_some_and(|text| text.contains("\"minReadySeconds\"")) {
-        Some("the applied manifest sets minReadySeconds".into())
-    } else {
-        let is_unknown = owners("f:selector").next().is_none();
-        is_unknown.then(|| "managedFields does not show who owns minReadySeconds".into())
-    }
 }
 
 fn reloader(workload: &Value) -> Option<Caveat> {

@@ -74,21 +74,47 @@ pub fn managed_entry(workload: &Value) -> Option<usize> {
     })
 }
 
-/// Returns `None` if somebody else manages `minReadySeconds`. A literal 0 in a chart is missing
-/// from the object, so only the records of its appliers show it.
+/// Who keeps the operator from setting `minReadySeconds`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OtherOwner<'a> {
+    /// The field manager of this name.
+    Manager(&'a str),
+    /// The manifest of a client-side `kubectl apply`.
+    Manifest,
+    /// `managedFields` is incomplete.
+    Unknown,
+}
+
+/// Returns `None` if the operator may set `minReadySeconds`. A literal 0 in a chart is missing from
+/// the object, so only the records of its appliers show it.
+#[must_use]
+pub fn other_owner(deployment: &Value) -> Option<OtherOwner<'_>> {
+    let is_other =
+        |entry: &&Value| owns(entry, "/spec/minReadySeconds") && entry["manager"] != MANAGER;
+    if let Some(entry) = entries(deployment).find(is_other) {
+        Some(
+            entry["manager"]
+                .as_str()
+                .map_or(OtherOwner::Unknown, OtherOwner::Manager),
+        )
+    } else if was_applied(deployment, "minReadySeconds") {
+        Some(OtherOwner::Manifest)
+    } else {
+        let is_complete = entries(deployment).any(|entry| owns(entry, "/spec/selector"));
+        (!is_complete).then_some(OtherOwner::Unknown)
+    }
+}
+
+/// Returns `None` if somebody else manages `minReadySeconds`.
 #[must_use]
 pub fn wait(deployment: &Value) -> Option<Wait> {
     let spec = &deployment["spec"];
-    let is_taken = entries(deployment)
-        .any(|entry| owns(entry, "/spec/minReadySeconds") && entry["manager"] != MANAGER)
-        || was_applied(deployment, "minReadySeconds")
-        || !entries(deployment).any(|entry| owns(entry, "/spec/selector"));
     let deadline = spec["progressDeadlineSeconds"].as_i64().unwrap_or(600);
     let limit = match spec["strategy"]["type"].as_str() {
         Some("Recreate") => 0,
         _ => (deadline - (deadline / 10).clamp(2, 30)).max(0),
     };
-    (!is_taken).then(|| Wait {
+    other_owner(deployment).is_none().then(|| Wait {
         seconds: spec["minReadySeconds"].as_i64().unwrap_or_default(),
         limit,
     })
