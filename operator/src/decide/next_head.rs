@@ -105,9 +105,10 @@ impl NextHead<'_> {
             | Action::Block(_) => return None,
         };
         // The first content does not bake: no pod, and so no gate, can be healthy before it.
-        let is_release = matches!(action, Action::Publish(_)) && inputs.workload.is_some();
+        let publishes_for_workload =
+            matches!(action, Action::Publish(_)) && inputs.workload.is_some();
         let is_change = head.restored.is_none()
-            && before.is_some_and(|before| before.hash != head.hash || is_release);
+            && before.is_some_and(|before| before.hash != head.hash || publishes_for_workload);
         if is_change && bake::time(&rollout_of(spec), inputs).is_some() {
             head.rollout_state.baking_since = Some(inputs.now);
         }

@@ -281,7 +281,8 @@ impl Timeline<'_> {
         aftermath.max(proven_at.map(Timestamp::as_second))
     }
 
-    /// Content that comes back has an old proof.
+    /// Since when the published content counts as working with this pod spec. That is never before
+    /// its publication, although content that has returned has an older record of a start.
     fn proven_at(&self, code: &str) -> Option<Timestamp> {
         let proof = proofs::of_content(self.head, &self.head.hash, code)?;
         Some(proof.at.max(self.head.decided_at))

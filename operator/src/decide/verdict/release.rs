@@ -54,7 +54,10 @@ impl Case<'_> {
     pub fn sits_out_outages(&self) -> bool {
         self.is_release()
             && halt::is_possible(self.head, self.inputs)
-            && self.sides().old_failing_for < Some(self.deadline())
+            && self
+                .sides()
+                .old_failing_for
+                .is_none_or(|seconds| seconds < self.deadline())
     }
 
     /// Records the first verdict on a release that bakes, and that of a gate after a milder one.
@@ -251,7 +254,10 @@ impl Case<'_> {
             return Some(self.let_through());
         }
         let is_closed = if failure.is_closed {
-            halt::is_possible(head, inputs) && sides.old_failing_for < Some(Times::GRACE)
+            halt::is_possible(head, inputs)
+                && sides
+                    .old_failing_for
+                    .is_none_or(|seconds| seconds < Times::GRACE)
         } else {
             halt::can_do_without_new_pods(sides, head, inputs)
         };

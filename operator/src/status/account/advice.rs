@@ -18,6 +18,7 @@ use crate::{
 };
 
 /// The next step as a clause that begins with a verb. Its commands can be pasted as they are.
+#[allow(clippy::too_many_lines, reason = "a table with one row for each kind")]
 pub(super) fn next_step(
     facts: &Facts<'_>,
     reading: &Reading,
@@ -31,7 +32,7 @@ pub(super) fn next_step(
         none if none.is_empty() => "the ConfigMaps and Secrets".to_owned(),
         names => names,
     };
-    let is_release = is_release(facts, change);
+    let brought_template = brought_template(facts, change);
     let way_back = || {
         let way_back = way_back(facts, change);
         if may_helm_wait(facts) {
@@ -43,85 +44,147 @@ pub(super) fn next_step(
     let describe = |object: &str| format!("`kubectl describe {object}`");
     let or_recreate = if may_have_met_a_lock(facts, reading) {
         format!(
-            "; if two pods cannot run at once, as on a locked volume, set the strategy Recreate and run {}",
+            "; if two pods cannot run at once, as on a locked volume, set the strategy Recreate \
+             and run {}",
             plugin("retry")
         )
     } else {
         String::new()
     };
     Some(match reading.advice.clone()? {
-        Advice::Correct | Advice::FindOutage if let Some(old) = facts.serving_pods().filter(ServingPods::fail_with_the_secrets) => format!(
-            "check {}, with which the old version fails too, and then correct the release, or {}",
-            name_list(old.rotation.secrets.iter().map(String::as_str)),
-            way_back()
-        ),
-        Advice::Correct | Advice::SuspectRelease if is_restart_on_untried_sources(facts, change) => {
-            "check the ConfigMaps and Secrets, which may have an old mistake; a correction rolls out by itself".to_owned()
+        Advice::Correct | Advice::FindOutage
+            if let Some(old) = facts
+                .serving_pods()
+                .filter(ServingPods::fail_with_the_secrets) =>
+        {
+            format!(
+                "check {}, with which the old version fails too, and then correct the release, or \
+                 {}",
+                name_list(old.rotation.secrets.iter().map(String::as_str)),
+                way_back()
+            )
         }
-        Advice::Correct if is_release => format!("correct the release, or {}{or_recreate}", way_back()),
+        Advice::Correct | Advice::SuspectRelease
+            if is_restart_on_untried_sources(facts, change) =>
+        {
+            "check the ConfigMaps and Secrets, which may have an old mistake; a correction rolls \
+             out by itself"
+                .to_owned()
+        }
+        Advice::Correct if brought_template => {
+            format!("correct the release, or {}{or_recreate}", way_back())
+        }
         Advice::Correct => format!("correct the change, which is still in {sources}{or_recreate}"),
         Advice::SuspectRelease => format!("if the release is the cause, {}", way_back()),
-        Advice::FindOutage if facts.is_baking() && halt::is_possible(facts.head, facts.inputs) => format!(
-            "look for an outage of a database or another dependency, or run {} if this change is the fix and needs all pods",
-            plugin("promote --force")
-        ),
+        Advice::FindOutage if facts.is_baking() && halt::is_possible(facts.head, facts.inputs) => {
+            format!(
+                "look for an outage of a database or another dependency, or run {} if this change \
+                 is the fix and needs all pods",
+                plugin("promote --force")
+            )
+        }
         Advice::AskGates => format!("see what the pods answer with {}", plugin("gates")),
         Advice::FindOutage => {
-            "look for an outage of a database or another dependency, since the change may not be the cause".to_owned()
+            "look for an outage of a database or another dependency, since the change may not be \
+             the cause"
+                .to_owned()
         }
-        Advice::Inspect(pod) => format!("find the cause with {}{or_recreate}", describe(&format!("pod {pod} -n {namespace}"))),
-        Advice::CheckImage => format!("check the image's name and its pull secret, or {}", way_back()),
+        Advice::Inspect(pod) => format!(
+            "find the cause with {}{or_recreate}",
+            describe(&format!("pod {pod} -n {namespace}"))
+        ),
+        Advice::CheckImage => format!(
+            "check the image's name and its pull secret, or {}",
+            way_back()
+        ),
         Advice::ReadEvents => format!("find the cause with `kubectl events -n {namespace}`"),
-        Advice::DecideOnUndo if is_release && !can_take_back(facts) => {
-            format!("look for another cause, and if there is none, {}", way_back())
+        Advice::DecideOnUndo if brought_template && !can_take_back(facts) => {
+            format!(
+                "look for another cause, and if there is none, {}",
+                way_back()
+            )
         }
-        Advice::DecideOnUndo => format!("look for another cause, and if there is none, run {}", plugin("undo")),
+        Advice::DecideOnUndo => format!(
+            "look for another cause, and if there is none, run {}",
+            plugin("undo")
+        ),
         Advice::MindQuorum => {
-            "look for another cause, and if there is none, correct the change and delete the pods".to_owned()
+            "look for another cause, and if there is none, correct the change and delete the pods"
+                .to_owned()
         }
-        Advice::FinishUndo if is_release => format!("to take the release back, {}", way_back()),
-        Advice::FinishUndo => format!("undo it in {sources} too, or bring it back with {}", plugin("retry")),
-        Advice::Allow => format!("correct {sources}, or run {} if the change is meant", plugin("allow")),
+        Advice::FinishUndo if brought_template => {
+            format!("to take the release back, {}", way_back())
+        }
+        Advice::FinishUndo => format!(
+            "undo it in {sources} too, or bring it back with {}",
+            plugin("retry")
+        ),
+        Advice::Allow => format!(
+            "correct {sources}, or run {} if the change is meant",
+            plugin("allow")
+        ),
         Advice::Create => match facts.lacking().find(|lacking| lacking.source.is_secret) {
             Some(LackingSource { source, .. }) => format!(
-                "create what is missing; to revoke the old values, give it new ones and run `kubectl quorate erase {source} -n {namespace}`"
+                "create what is missing; to revoke the old values, give it new ones and run \
+                 `kubectl quorate erase {source} -n {namespace}`"
             ),
             None => "create what is missing".to_owned(),
         },
-        Advice::RetryHeld => format!("deploy again, or try the change anyway with {}", plugin("retry")),
+        Advice::RetryHeld => format!(
+            "deploy again, or try the change anyway with {}",
+            plugin("retry")
+        ),
         Advice::Resume if workload.kind == WorkloadKind::Deployment => {
             format!("run `kubectl rollout resume {target}`")
         }
         Advice::Resume => "delete the old pods, one at a time".to_owned(),
-        Advice::LowerPartition => "lower the partition when the other pods are to follow".to_owned(),
+        Advice::LowerPartition => {
+            "lower the partition when the other pods are to follow".to_owned()
+        }
         Advice::DeleteLeftovers => {
-            "delete the pods on the new version, which their workload does not replace by itself".to_owned()
+            "delete the pods on the new version, which their workload does not replace by itself"
+                .to_owned()
         }
         Advice::RevertSources => format!(
-            "revert the ConfigMaps and Secrets too, or get the present ones with `kubectl rollout restart {target}`"
+            "revert the ConfigMaps and Secrets too, or get the present ones with `kubectl rollout \
+             restart {target}`"
         ),
         Advice::BeginNow => format!("to begin now, run `kubectl rollout restart {target}`"),
-        Advice::CheckAndRestart => format!(
-            "check {sources}, and then run `kubectl rollout restart {target}`"
-        ),
+        Advice::CheckAndRestart => {
+            format!("check {sources}, and then run `kubectl rollout restart {target}`")
+        }
         Advice::DeleteStrays => {
             "delete the pod without copies when you can afford its restart".to_owned()
         }
         Advice::JudgeSlowStart(pod) => {
-            format!("read `kubectl logs {pod} -n {namespace}`, and correct the change if the pod hangs on it")
+            format!(
+                "read `kubectl logs {pod} -n {namespace}`, and correct the change if the pod \
+                 hangs on it"
+            )
         }
-        Advice::EndSlowStart(pod) => format!("if it hangs, run `kubectl delete pod {pod} -n {namespace}`"),
+        Advice::EndSlowStart(pod) => {
+            format!("if it hangs, run `kubectl delete pod {pod} -n {namespace}`")
+        }
         Advice::Unpin => format!("run {} when the pods are to get it", plugin("unpin")),
-        Advice::Unsuspend => format!("remove `spec.suspend` from dcfg/{}", facts.config.name_any()),
+        Advice::Unsuspend => format!(
+            "remove `spec.suspend` from dcfg/{}",
+            facts.config.name_any()
+        ),
         Advice::SeeOtherWorkload(other) => {
             let other = format!("{:?}/{}", other.kind, other.name).to_lowercase();
             format!("run `kubectl quorate status {other} -n {namespace}`, and follow its next step")
         }
         Advice::AllowCopies if !facts.workload.template.is_aside() => {
-            format!("once your admission policies accept pods that name a ConfigMap or Secret NAME.q-SUFFIX, each new pod is protected again, and `kubectl rollout restart {target}` brings the present sources to all")
+            format!(
+                "once your admission policies accept pods that name a ConfigMap or Secret \
+                 NAME.q-SUFFIX, each new pod is protected again, and `kubectl rollout restart \
+                 {target}` brings the present sources to all"
+            )
         }
         Advice::AllowCopies => format!(
-            "let your admission policies accept pods that name a ConfigMap or Secret NAME.q-SUFFIX, and then change the pod template's annotation {} from {:?} to any other value, which turns protection on again",
+            "let your admission policies accept pods that name a ConfigMap or Secret \
+             NAME.q-SUFFIX, and then change the pod template's annotation {} from {:?} to any \
+             other value, which turns protection on again",
             names::STAMP,
             names::STAMP_ASIDE
         ),
@@ -162,7 +225,7 @@ fn target(facts: &Facts<'_>) -> String {
 }
 
 /// Whether a change has brought the present pod template, and still has its content.
-pub(super) fn is_release(facts: &Facts<'_>, change: Option<&WorkloadChange>) -> bool {
+pub(super) fn brought_template(facts: &Facts<'_>, change: Option<&WorkloadChange>) -> bool {
     let versions = change.and_then(|change| change.from.as_ref().zip(change.to.as_ref()));
     versions.is_some_and(|(from, to)| {
         from.template != to.template && to.hash.as_ref() == Some(&facts.head.hash)
@@ -254,7 +317,7 @@ pub(super) fn actions(
     let can_retry = has_failed
         || head.rollout_state.rolled_back.is_some()
         || facts.lacking().any(LackingSource::needs_person);
-    let is_pod_spec_alone = is_release(facts, change)
+    let is_pod_spec_alone = brought_template(facts, change)
         && change.is_some_and(|change| {
             change.sources.is_empty() && change.fields != [WorkloadChange::RESTART]
         });

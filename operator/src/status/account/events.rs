@@ -103,7 +103,8 @@ pub fn taken_back(account: Option<&Account>, rollback: &RolledBack) -> String {
 pub fn routine_note(revision: i64, restored: Option<i64>) -> String {
     match restored {
         Some(restored) => format!(
-            "the ConfigMaps and Secrets of entry {restored} in the history are back, as entry {revision}"
+            "the ConfigMaps and Secrets of entry {restored} in the history are back, as entry \
+             {revision}"
         ),
         None => format!(
             "the present ConfigMaps and Secrets are kept as entry {revision} of the history"

@@ -140,7 +140,7 @@ impl Facts<'_> {
             serving: pods::serving(&pods, self.workload.state.desired, &reading),
             cause: (reading.cause.as_deref()).map(|cause| truncated(cause, MAX_TEXT_BYTES)),
             next: advice::next_step(self, &reading, change.as_ref()),
-            way_back: (advice::is_release(self, change.as_ref()) && !is_return)
+            way_back: (advice::brought_template(self, change.as_ref()) && !is_return)
                 .then(|| advice::way_back(self, change.as_ref())),
             judged: self.judged(state, change.as_ref()),
             bake: (state == WorkloadState::Trying).then(|| self.bake()),
@@ -306,7 +306,11 @@ pub fn without_verdict(
     let (state, next) = match (conditions.ready, conditions.reason) {
         (None, _) | (_, Reason::OverBudget) => (
             WorkloadState::Unknown,
-            Some("look at the pods yourself, and at Quorate's installation with `kubectl quorate check`".to_owned()),
+            Some(
+                "look at the pods yourself, and at Quorate's installation with `kubectl quorate \
+                 check`"
+                    .to_owned(),
+            ),
         ),
         _ => (WorkloadState::Unprotected, None),
     };

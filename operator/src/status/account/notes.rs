@@ -78,7 +78,8 @@ fn without_rotated_secrets(facts: &Facts<'_>) -> Option<String> {
         "or delete one of these pods and see whether its successor works"
     };
     Some(format!(
-        "old pods lack the new values of {secrets}, so keep the earlier ones valid, {and_then}: {pods}"
+        "old pods lack the new values of {secrets}, so keep the earlier ones valid, {and_then}: \
+         {pods}"
     ))
 }
 
@@ -95,7 +96,8 @@ fn without_copies(facts: &Facts<'_>) -> Option<String> {
     let names = name_list(plain.map(|pinned| pinned.pod.name.as_str()));
     (!names.is_empty()).then(|| {
         format!(
-            "these pods got no copies{cause}, so they are not protected until they are replaced: {names}"
+            "these pods got no copies{cause}, so they are not protected until they are replaced: \
+             {names}"
         )
     })
 }

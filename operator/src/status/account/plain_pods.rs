@@ -81,7 +81,13 @@ pub(super) fn note_on_strays(facts: &Facts<'_>) -> Option<String> {
     let remedy = if strays.need_a_person() {
         "so delete them when the workload can do without them"
     } else {
-        "so Quorate replaces them one by one, as far as the other pods and a disruption budget allow"
+        "so Quorate replaces them one by one, as far as the other pods and a disruption budget \
+         allow"
     };
-    (!names.is_empty()).then(|| format!("these pods got no copies and may have a change that is kept from the workload, {remedy}: {names}"))
+    (!names.is_empty()).then(|| {
+        format!(
+            "these pods got no copies and may have a change that is kept from the workload, \
+             {remedy}: {names}"
+        )
+    })
 }

@@ -291,7 +291,8 @@ fn of_kept(facts: &Facts<'_>, kept: &Kept) -> Reading {
     let obstacle = match kept.stay {
         Stay::Quorum => Some("ending a member to take it back could cost the quorum".to_owned()),
         Stay::NoPodToSpare(deadline) => Some(format!(
-            "no pod can be spared, so it is only taken back after a crash or {deadline} without readiness"
+            "no pod can be spared, so it is only taken back after a crash or {deadline} without \
+             readiness"
         )),
         Stay::OldContentFails => Some("pods have failed without the change too".to_owned()),
         _ => None,
@@ -350,9 +351,9 @@ fn unwell(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Reading {
     });
     let mut earlier = (inputs.staying_pinned()).filter(|pinned| !pinned.has_current_code);
     let has_never_worked = proofs::of_code(head, &facts.workload.template.code).is_none();
-    let is_release_suspect =
+    let is_about_current_suspect =
         has_new_pod_spec && (has_never_worked || earlier.any(|pinned| pinned.pod.ready));
-    let reading = if is_release_suspect {
+    let reading = if is_about_current_suspect {
         Reading::new(State::Failing, About::Current).advising(Advice::SuspectRelease)
     } else if pods::half_serve(facts) && inputs.staying_pinned().all(|pinned| pinned.is_current) {
         Reading {
@@ -391,7 +392,10 @@ fn kept_values(facts: &Facts<'_>) -> Option<String> {
     let reduced: Vec<_> = reduced.map(|lacking| lacking.source.to_string()).collect();
     let names = name_list(reduced.iter().map(String::as_str));
     (!names.is_empty()).then(|| {
-        format!("even new pods get the earlier values of {names} from their copies, so the deletion revokes nothing")
+        format!(
+            "even new pods get the earlier values of {names} from their copies, so the deletion \
+             revokes nothing"
+        )
     })
 }
 
@@ -449,7 +453,10 @@ fn in_progress(facts: &Facts<'_>) -> Reading {
         .because("the old pods fail too, so the trial waits until they are well")
         .advising(Advice::FindOutage),
         _ if let Some(gate) = &sides.owed_gate => trying
-            .because(format!("this pod spec has failed gate {gate} before, so it stays at its canary until it passes"))
+            .because(format!(
+                "this pod spec has failed gate {gate} before, so it stays at its canary until it \
+                 passes"
+            ))
             .advising(Advice::AskGates),
         _ => trying.and(suspect_gates.next().map(|(name, _)| {
             format!("gate {name} sees more errors, so the trial goes on until that is clear")
@@ -497,7 +504,10 @@ fn at_rest(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Reading {
             (held.because("the config has `spec.suspend`")).advising(Advice::Unsuspend)
         }
         _ if inputs.is_held => held
-            .because("the workload is back on an earlier template, with the ConfigMaps and Secrets of that time, whose passwords may be outdated")
+            .because(
+                "the workload is back on an earlier template, with the ConfigMaps and Secrets of \
+                 that time, whose passwords may be outdated",
+            )
             .advising(Advice::RevertSources),
         _ if let Some(stalled) = without_replacement(facts) => stalled,
         _ if has_no_ready_pod && !inputs.wants_no_pods() => {
@@ -525,11 +535,11 @@ fn with_waiting_pod(facts: &Facts<'_>, reading: Reading) -> Reading {
             ..reading.and(refusal)
         };
     };
-    let is_release = reading.about == About::Current;
+    let is_about_current = reading.about == About::Current;
     let advice = match (waits.what, &reading.advice) {
         (_, Some(advice @ (Advice::Correct | Advice::FindOutage))) => advice.clone(),
-        (_, Some(Advice::FinishUndo)) if is_release => Advice::FinishUndo,
-        (Awaited::Image, _) if is_release => Advice::CheckImage,
+        (_, Some(Advice::FinishUndo)) if is_about_current => Advice::FinishUndo,
+        (Awaited::Image, _) if is_about_current => Advice::CheckImage,
         _ => Advice::Inspect(pod.name.clone()),
     };
     let cause = format!("{} cannot start: {}", pod.name, waits.reason);

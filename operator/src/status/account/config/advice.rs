@@ -111,7 +111,8 @@ impl Advice {
                 format!("look for another cause, and if there is none, run {undo}")
             }
             Self::MindQuorum => format!(
-                "look for another cause, and if there is none, correct {sources} and delete the pods"
+                "look for another cause, and if there is none, correct {sources} and delete the \
+                 pods"
             ),
             Self::CorrectOrRetry => {
                 format!("correct {sources}, or send the pods back to the change with {retry}")
@@ -126,7 +127,8 @@ impl Advice {
             Self::Start => way_to_start(config),
             Self::FinishUndo => format!("undo it in {sources} too, or bring it back with {retry}"),
             Self::CorrectAndUnpin if config.spec.has_independent_source() => format!(
-                "correct {sources}, and then run {unpin}; until then, only independent sources reach the pods"
+                "correct {sources}, and then run {unpin}; until then, only independent sources \
+                 reach the pods"
             ),
             Self::CorrectAndUnpin => format!(
                 "correct {sources}, and then run {unpin}; until then, no change reaches the pods"

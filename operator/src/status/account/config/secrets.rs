@@ -52,8 +52,8 @@ pub(super) fn waiting(
             format!("layer {layer}")
         });
     let reason = if first.is_independent {
-        "`independent` takes effect with the next change that is published, because the inputs of the \
-         present files are not stored"
+        "`independent` takes effect with the next change that is published, because the inputs of \
+         the present files are not stored"
             .to_owned()
     } else {
         format!(

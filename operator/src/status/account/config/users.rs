@@ -145,15 +145,15 @@ pub(super) fn trial(facts: &Facts<'_>) -> Option<String> {
     let head = facts.head().filter(|_| facts.is_awaited)?;
     if !passed::has_trial(&rollout_of(&facts.config.spec)) {
         return Some(
-            "users with waitForRollout get each change at once, because this config has no trial; give it \
-             spec.selector, rollout.bakeTime and a podsReady gate"
+            "users with waitForRollout get each change at once, because this config has no trial; \
+             give it spec.selector, rollout.bakeTime and a podsReady gate"
                 .to_owned(),
         );
     }
     (passed::is_open(head) && !facts.is_baking()).then(|| {
         format!(
-            "users with waitForRollout get revision {} when the pods of this config have been well with it \
-             for the bake time; {} skips that",
+            "users with waitForRollout get revision {} when the pods of this config have been \
+             well with it for the bake time; {} skips that",
             head.revision,
             super::advice::command(facts.config, "promote --force")
         )
