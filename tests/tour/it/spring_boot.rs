@@ -5,7 +5,7 @@ use quorate_harness::{pages::Shell, programs::path_of, wait::wait_for};
 use crate::site;
 
 const JAVA: &str = "/usr/lib/jvm/default-java/bin/java";
-const CONTAINERS: &str = "kubectl get pods -o jsonpath='{..containerID}'";
+const CONTAINERS: &str = "kubectl get pods -o jsonpath='{..containerID}' | xargs -n 1 | sort";
 
 async fn both_pods_answer(shell: &Shell<'_>, offer: &str) {
     let ask = "for pod in $(kubectl get pods -o name); do
