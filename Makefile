@@ -211,7 +211,7 @@ bench: tools restored $(if $(PART)$(RIVALS),,bench-resolve) ## measures latency,
 	@tests/bench/figures.py report
 
 .PHONY: bench-page
-bench-page: tools restored ## measures all tables of docs/benchmarks.md in one run, and fills them; as root, on an idle machine
+bench-page: tools restored ## measures the generated tables of docs/benchmarks.md in one run, and fills them; as root, on an idle machine
 	@$(TOGETHER) '$(KUBE) && $(NODE)' '$(BUILD_MEASURED)'
 	@rm -f target/bench/results.json
 	@$(BENCH) rivals

@@ -78,7 +78,7 @@ def run(rows: list[dict[str, Any]]) -> str:
     """Names the date and machine of the rows. Their commit stays in the results.
 
     >>> run([{"run": "2026-01-02, 0123abc, 2 cores"}, {"run": "2026-01-03, 0123abc, 2 cores"}])
-    'All tables are from one run on 2026-01-02, with 2 cores.\\n'
+    'The tables are from one run on 2026-01-02, with 2 cores.\\n'
     >>> run([{"run": "2026-01-02, 0123abc, 2 cores"}, {"run": "2026-01-02, 4567def, 2 cores"}])
     Traceback (most recent call last):
     ValueError: the results are of several commits or machines: run make bench-page
@@ -86,7 +86,7 @@ def run(rows: list[dict[str, Any]]) -> str:
     runs = sorted(row["run"].split(", ", 2) for row in rows if "run" in row)
     if len({(commit, machine) for _, commit, machine in runs}) != 1:
         raise ValueError("the results are of several commits or machines: run make bench-page")
-    return f"All tables are from one run on {runs[0][0]}, with {runs[0][2]}.\n"
+    return f"The tables are from one run on {runs[0][0]}, with {runs[0][2]}.\n"
 
 
 def table(rows):
