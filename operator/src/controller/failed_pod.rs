@@ -239,6 +239,10 @@ async fn read_log(
     let stream = pods.log_stream(pod, &params).await?;
     let (mut bounded, mut log) = (Box::pin(stream.take(MAX_READ_BYTES.into())), Vec::new());
     let read = bounded.read_to_end(&mut log).await;
+    // Kubelet sends this with the status 200 when the container has been removed.
+    if log.starts_with(b"unable to retrieve container logs for ") {
+        log.clear();
+    }
     read.map(|_| log).map_err(kube::Error::ReadEvents)
 }
 
