@@ -73,15 +73,16 @@ impl Part {
     }
 
     /// The columns of a line without `-o wide`. A command stays whole, so that it can be pasted.
-    fn room(&self) -> usize {
+    fn room(&self, line: &str) -> usize {
         match self.keep {
+            _ if line.starts_with("`kubectl ") => usize::MAX,
             Keep::All => usize::MAX,
             Keep::Start | Keep::End => COLUMNS - self.label.map_or(0, |_| INDENT),
         }
     }
 
     fn is_too_wide(&self) -> bool {
-        (self.lines.iter()).any(|(line, _)| line.chars().count() > self.room())
+        (self.lines.iter()).any(|(line, _)| line.chars().count() > self.room(line))
     }
 
     fn text(&self, style: Style) -> String {
@@ -98,7 +99,7 @@ impl Part {
             let line = if style.wide {
                 line.clone()
             } else {
-                cut(line, self.room())
+                cut(line, self.room(line))
             };
             let line = tone.map_or_else(|| line.clone(), |tone| style.paint(tone, &line));
             text += (label + &line).trim_end();
@@ -187,6 +188,16 @@ pub fn wrap(text: &str, columns: usize) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_command_in_a_cause_stays_whole() {
+        let command = format!("`kubectl exec {}`", "x".repeat(COLUMNS));
+        let text = fit(
+            Style::default(),
+            vec![Part::prose("Cause", [format!("see {command}")])],
+        );
+        assert!(text.contains(&command), "{text}");
+    }
 
     #[test]
     fn a_line_that_is_cut_points_to_the_whole_text() {
