@@ -26,7 +26,7 @@ spec:
   template:
     metadata:
       labels: {app: hello, quorate.io/inject: "true"}
-      annotations: {quorate.io/config: hello}
+      annotations: {quorate.io/config: hello, quorate.io/watches-files: "true"}
     spec:
       terminationGracePeriodSeconds: 1
       containers:
