@@ -441,6 +441,12 @@ async fn list_pods(
                 let parts = (&object.metadata, &object.spec, status);
                 pod.health.lacks_files = health::waiting::read(config, parts, pod.health.listed_at);
             }
+            let may_read_otherwise = reports.contains_key(&pod.uid)
+                || object.spec.mount(&head)
+                || !config.spec.outputs.is_empty();
+            if !may_read_otherwise && health::waiting::lacks_label(&object, &key.name) {
+                health::waiting::note_missing_label(&mut pod);
+            }
             living.push(pod);
             volume_pods.extend(object.spec.mount(&head).then(|| VolumePod::of(&object)));
         }

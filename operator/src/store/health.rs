@@ -53,7 +53,7 @@ pub struct PodHealth {
     pub readers: Option<Box<Readers>>,
     /// Those of them that started on older content. Only the inputs of a reconcile have them.
     pub outdated: Vec<String>,
-    /// What to do, if the sidecar has waited too long for its first files.
+    /// What to do, if the pod has waited too long for its first files.
     pub lacks_files: Option<Box<str>>,
     /// Why it has yet to start. This is for people, and no decision reads it.
     pub waits: Option<Box<Waits>>,

@@ -299,7 +299,9 @@ impl<'a> Finding<'a> {
             let counts = |second| Some(second) >= self.judged_until && self.window.covers(second);
             let crashes =
                 (one.incidents()).filter(|crash| crash.exit.is_some() && counts(crash.from));
-            one.has_started_with_files() && !one.pod.ready && crashes.count() > 1
+            let has_read_them =
+                one.has_started_with_files() && one.pod.health.lacks_files.is_none();
+            has_read_them && !one.pod.ready && crashes.count() > 1
         };
         let pods = || self.witnesses.iter().map(|witness| &witness.exposure);
         (self.witnesses.len() > self.allowed && pods().all(keeps_crashing)).then(|| {

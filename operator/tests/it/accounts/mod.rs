@@ -164,6 +164,24 @@ async fn a_failure_does_not_end_before_a_new_pod_is_ready() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_pod_without_the_label_takes_no_change_back() {
+    for (labels, has_label) in [
+        (json!({"app": "web"}), false),
+        (json!({"app": "web", "quorate.io/inject": "true"}), true),
+    ] {
+        let story = Story::new(canary()).await;
+        story.start_on_it().await;
+        story.size(30).await;
+        story.shop.command(names::PROMOTE, "2").await;
+        story.follow().await;
+        story.replace_by_failing_pod(labels).await;
+        let ready = story.shop.condition("web", "Ready");
+        assert_eq!(story.shop.head().restored.is_some(), has_label, "{ready}");
+        assert_eq!(ready.contains("add the label"), !has_label, "{ready}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_the_last_failures_are_kept() {
     let story = Story::new(positive()).await;
     for size in -9..4 {

@@ -161,6 +161,36 @@ impl Story {
         pass(40).await;
     }
 
+    /// All pods turn out to have started on the published revision.
+    pub async fn start_on_it(&self) {
+        for pod in ALL {
+            self.shop
+                .api
+                .edit(&format!("{REPLICAS}/web.{pod}"), |report| {
+                    report["spec"]["appliedAt"] = json!(format!("{:.6}", ago(4000)));
+                });
+        }
+        pass(40).await;
+    }
+
+    /// A pod that asks for the files, does not report and keeps crashing replaces all others.
+    pub async fn replace_by_failing_pod(&self, labels: Value) {
+        let now = format!("{:.0}", ago(0));
+        let conditions = ["Ready", "ContainersReady"]
+            .map(|type_| json!({"type": type_, "status": "False", "lastTransitionTime": now}));
+        let end = json!({"terminated": {"exitCode": 2, "startedAt": now, "finishedAt": now}});
+        let container = json!({"name": "app", "restartCount": 1, "state": end, "lastState": end});
+        let pod = json!({"spec": {"containers": [{"name": "app"}]},
+            "metadata": {"name": "new", "uid": "new", "namespace": "shop", "labels": labels,
+                "creationTimestamp": now, "annotations": {"quorate.io/config": "web"}},
+            "status": {"phase": "Running", "conditions": conditions, "containerStatuses": [container]}});
+        self.shop.api.put(PODS, pod);
+        for old in ALL {
+            self.shop.api.remove(&format!("{PODS}/{old}"));
+        }
+        pass(40).await;
+    }
+
     fn set_container(&self, pod: &str, is_ready: bool, state: &Value) {
         let (status, since) = if is_ready {
             ("True", 3600)
