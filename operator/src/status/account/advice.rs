@@ -27,11 +27,7 @@ pub(super) fn next_step(
     let (namespace, workload) = (facts.config.namespace()?, &facts.workload.reference);
     let target = target(facts);
     let plugin = |command: &str| format!("`kubectl quorate {command} {target}`");
-    let sources = change.iter().flat_map(|change| &change.sources);
-    let sources = match name_list(sources.map(|source| source.name.as_str())) {
-        none if none.is_empty() => "the ConfigMaps and Secrets".to_owned(),
-        names => names,
-    };
+    let sources = sources_to_correct(facts, reading, change);
     let brought_template = brought_template(facts, change);
     let way_back = || {
         let way_back = way_back(facts, change);
@@ -189,6 +185,29 @@ pub(super) fn next_step(
             names::STAMP_ASIDE
         ),
     })
+}
+
+/// Names the sources of a change, except a password that was taken back with it and has gone on
+/// alone.
+fn sources_to_correct(
+    facts: &Facts<'_>,
+    reading: &Reading,
+    change: Option<&WorkloadChange>,
+) -> String {
+    let sources = change.iter().flat_map(|change| &change.sources);
+    let mut names: Vec<_> = sources.map(|source| source.name.as_str()).collect();
+    let is_lacking = |name: &&str| {
+        facts
+            .lacking()
+            .any(|lacking| lacking.source.to_string() == *name)
+    };
+    if reading.about == About::Rejected && names.iter().any(is_lacking) {
+        names.retain(is_lacking);
+    }
+    if names.is_empty() {
+        return "the ConfigMaps and Secrets".to_owned();
+    }
+    name_list(names.into_iter())
 }
 
 /// Whether only a restart has brought sources on which no pod has worked. The template before it

@@ -396,3 +396,21 @@ fn a_restart_on_an_old_mistake_is_not_undone() {
         assert_eq!(next.contains("rollout undo"), advises_undo, "{next}");
     }
 }
+
+#[test]
+fn a_password_that_has_gone_on_alone_needs_no_correction() {
+    let story = Story::edit().with(|story| {
+        let password =
+            super::super::changed_source(&source("secret/db"), &["password".into()].into());
+        story.told.as_mut().unwrap().account.history[0]
+            .sources
+            .push(password);
+    });
+    let story = story.canary(25, CRASHING).then(5, &[OLD; 3]);
+    let account = story.account();
+    assert_eq!(account.change.as_ref().unwrap().sources.len(), 2);
+    assert_eq!(
+        account.next.as_deref(),
+        Some("correct the change, which is still in configmap/web")
+    );
+}
