@@ -81,15 +81,16 @@ impl<'a> Strays<'a> {
         }
     }
 
-    /// A version whose pods have all missed the webhook has no content yet. With a known pod spec,
-    /// it gets the published one.
+    /// A version whose pods have all missed the webhook has no content yet. It gets the published
+    /// one if that has worked with its pod spec, or if its stamp asks for that, as a canary's does.
     fn content_of_successor(&self, pinned: &PinnedPod) -> Option<&'a String> {
         let (head, version) = (self.head, pinned.version(self.inputs.workload.as_ref()?)?);
         let lacks_head = pinned.is_current
             && version.template.stamp.is_some()
             && !version.template.is_aside()
             && pinned.hash.as_ref().is_some_and(|hash| *hash != head.hash)
-            && proofs::of_content(head, &head.hash, &version.template.code).is_some();
+            && (version.template.is_stamped_for(head.revision)
+                || proofs::of_content(head, &head.hash, &version.template.code).is_some());
         version.hash().or(lacks_head.then_some(&head.hash))
     }
 
@@ -218,15 +219,20 @@ impl<'a> Strays<'a> {
         self.siblings(pod).next().is_some() && self.siblings(pod).all(is_well)
     }
 
-    /// The other pods of the same controller, which leaves out the canary of a halt.
+    /// The pods that can stand in for this one. The canary of a halt cannot for an old pod, but old
+    /// pods can for a canary.
     fn siblings(&self, pod: &Pod) -> impl Iterator<Item = &'a Pod> {
         fn owner(pod: &Pod) -> Option<&String> {
             pod.health.origin.as_ref().map(|origin| &origin.owner)
         }
+        let is_current = self
+            .inputs
+            .staying_pinned()
+            .any(|pinned| pinned.is_current && pinned.pod.uid == pod.uid);
         let all = self.inputs.pinned.iter().map(|pinned| &pinned.pod);
         all.filter(move |other| {
             let is_gone = other.terminating && Stage::of(other) == Stage::Stranded;
-            other.uid != pod.uid && owner(other) == owner(pod) && !is_gone
+            other.uid != pod.uid && (is_current || owner(other) == owner(pod)) && !is_gone
         })
     }
 }

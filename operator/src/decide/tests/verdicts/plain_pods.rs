@@ -115,9 +115,20 @@ fn an_edit_without_a_way_back_ends_no_serving_pod() {
 
 /// The plan for pods of the version `old`, of which the plain ones have read the content `read`.
 fn morning(shop: &Shop, read: &str, attempts: Attempts) -> Plan {
+    morning_after(
+        shop,
+        read,
+        Earlier {
+            attempts,
+            ..Earlier::default()
+        },
+    )
+}
+
+fn morning_after(shop: &Shop, read: &str, earlier: Earlier<'_>) -> Plan {
     let (mut inputs, hash) = (shop.inputs(), Some(bundle(read).hash()));
     let mut known = sources(&bundle(read).hash(), 0);
-    known.is_change_withheld = read != "old" && shop.head.rollout_state.baking_since.is_none();
+    known.is_change_withheld = bundle(read).hash() != shop.head.hash;
     for pinned in inputs
         .pinned
         .iter_mut()
@@ -142,13 +153,7 @@ fn morning(shop: &Shop, read: &str, attempts: Attempts) -> Plan {
         live: &BTreeMap::new(),
         now: inputs.now,
     };
-    Plan::of(
-        &facts,
-        Earlier {
-            attempts,
-            ..Earlier::default()
-        },
-    )
+    Plan::of(&facts, earlier)
 }
 
 fn at_rest(succession: Succession, pods: &[(&'static str, Doing)]) -> Shop {
@@ -246,6 +251,31 @@ fn an_old_pod_that_hangs_on_an_edit_of_the_night_is_replaced() {
         [remedy(Starting(30)), remedy(Serving(30))],
         ["delete web-0", ""]
     );
+}
+
+#[test]
+fn a_canary_that_has_read_a_rejected_source_is_replaced() {
+    let remedy = |canary, read| {
+        let mut shop = Shop::new(Surge, 1)
+            .by_a_tool()
+            .with(&[COPIED, ("new:plain", canary)]);
+        let workload = &mut shop.workload;
+        workload.template.stamp = Some(workload.template.stamp_for(shop.head.revision, 1));
+        (workload.versions[1].template, workload.versions[1].content) =
+            (workload.template.clone(), None);
+        let delivered = plan(&shop).restart;
+        remedy_of(&morning_after(
+            &shop,
+            read,
+            Earlier {
+                restart: Some(&delivered),
+                ..Earlier::default()
+            },
+        ))
+    };
+    assert_eq!(remedy(FailedStarts(2), "rejected"), "delete web-1");
+    assert_eq!(remedy(Serving(20), "rejected"), "evict web-1");
+    assert_eq!(remedy(FailedStarts(2), "new"), "");
 }
 
 #[test]
