@@ -6,6 +6,7 @@ use anyhow::{Context, bail, ensure};
 use http::{HeaderValue, Request, StatusCode, Uri, header::AUTHORIZATION};
 use http_body_util::Full;
 use hyper::body::Bytes;
+use serde_json::{Value, json};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -45,7 +46,7 @@ pub async fn post(
         connection: time_limit,
         answer: time_limit,
     };
-    let status = status(uri, credentials, payload, limits).await?;
+    let status = status(uri, credentials, &body(payload), limits).await?;
     verdict(uri, status)
 }
 
@@ -56,12 +57,28 @@ pub async fn reload(
     payload: &HookPayload<'_>,
     limits: TimeLimits,
 ) -> Result<(), HookError> {
-    let status = status(uri, credentials, payload, limits).await?;
-    verdict(uri, status).map_err(|error| match status.as_u16() {
+    let mut answer = status(uri, credentials, &body(payload), limits).await?;
+    // Spring Boot refuses a body with a list before it refreshes anything. Another handler at its
+    // path may need that list.
+    if answer == StatusCode::BAD_REQUEST && uri.path().ends_with("/actuator/refresh") {
+        answer = status(uri, credentials, &json!({}), limits).await?;
+    }
+    verdict(uri, answer).map_err(|error| match answer.as_u16() {
         408 | 504 => HookError::NoAnswer(error.to_string()),
         // 502 is a proxy's connection error.
         403 | 429 | 502 | 503 => HookError::Unavailable(error.to_string()),
         _ => error,
+    })
+}
+
+fn body(payload: &HookPayload<'_>) -> Value {
+    json!({
+        "config": payload.config,
+        "namespace": payload.namespace,
+        "revision": payload.revision,
+        "hash": payload.hash,
+        "changed": payload.changed,
+        "staged": payload.staged,
     })
 }
 
@@ -81,7 +98,7 @@ fn without_query(uri: &Uri) -> String {
 async fn status(
     address: &Uri,
     credentials: Option<&Path>,
-    payload: &HookPayload<'_>,
+    body: &Value,
     limits: TimeLimits,
 ) -> Result<StatusCode, HookError> {
     let uri = without_query(address);
@@ -97,16 +114,13 @@ async fn status(
         status == StatusCode::UNAUTHORIZED || has_credentials && status == StatusCode::FORBIDDEN
     };
     let seconds = limits.answer.as_secs();
-    let answer = timeout_at(
-        began + limits.answer,
-        exchange(connection, address, payload),
-    )
-    .await
-    .map_err(|_| {
-        HookError::NoAnswer(format!(
-            "{uri} did not answer within {seconds} s (quorate.io/hook-timeout)"
-        ))
-    })?;
+    let answer = timeout_at(began + limits.answer, exchange(connection, address, body))
+        .await
+        .map_err(|_| {
+            HookError::NoAnswer(format!(
+                "{uri} did not answer within {seconds} s (quorate.io/hook-timeout)"
+            ))
+        })?;
     match answer {
         // A wrong password must not roll a revision back.
         Ok(status) if is_denied(status) => Err(HookError::Unavailable(format!(
@@ -162,32 +176,13 @@ async fn connect(uri: &Uri, credentials: Option<&Path>) -> anyhow::Result<Connec
     })
 }
 
-fn body(uri: &Uri, payload: &HookPayload<'_>) -> serde_json::Value {
-    let mut body = serde_json::json!({
-        "config": payload.config,
-        "namespace": payload.namespace,
-        "revision": payload.revision,
-        "hash": payload.hash,
-        "changed": payload.changed,
-        "staged": payload.staged,
-    });
-    // Spring Boot answers 400 to a body with a list.
-    if let Some(fields) = body
-        .as_object_mut()
-        .filter(|_| uri.path().ends_with("/actuator/refresh"))
-    {
-        fields.retain(|_, value| !value.is_array());
-    }
-    body
-}
-
 async fn exchange(
     Connection {
         stream,
         authorization,
     }: Connection,
     uri: &Uri,
-    payload: &HookPayload<'_>,
+    body: &Value,
 ) -> anyhow::Result<StatusCode> {
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(hyper_util::rt::TokioIo::new(stream)).await?;
@@ -197,7 +192,7 @@ async fn exchange(
             uri.authority().map_or("", |authority| authority.as_str()),
         )
         .header("content-type", "application/json")
-        .body(Full::new(Bytes::from(body(uri, payload).to_string())))?;
+        .body(Full::new(Bytes::from(body.to_string())))?;
     request
         .headers_mut()
         .extend(authorization.map(|value| (AUTHORIZATION, value)));
@@ -214,22 +209,52 @@ async fn exchange(
 
 #[cfg(test)]
 mod tests {
+    use tokio::{
+        io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
+        net::TcpListener,
+    };
+
     use super::*;
 
-    #[test]
-    fn only_the_refresh_of_spring_boot_gets_no_list() {
+    /// Whether a reload succeeds, given the answers to a body with and without `changed`.
+    async fn reloads(path: &str, [with_list, without]: [u16; 2]) -> bool {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let uri = format!("http://{}{path}", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let (mut stream, mut request) = (BufReader::new(stream), Vec::new());
+                stream.read_until(b'}', &mut request).await.unwrap();
+                let has_list = String::from_utf8_lossy(&request).contains(r#""changed":["a"]"#);
+                let code = if has_list { with_list } else { without };
+                let answer = format!("HTTP/1.1 {code} \r\ncontent-length: 0\r\n\r\n");
+                stream.write_all(answer.as_bytes()).await.unwrap();
+            }
+        });
         let payload = HookPayload {
             config: "shop",
             namespace: "default",
             revision: 2,
             hash: "sha256:2",
-            changed: &["application.yaml".to_owned()].into(),
+            changed: &["a".to_owned()].into(),
             staged: None,
         };
-        for (path, has_list) in [("/refresh", true), ("/shop/actuator/refresh?a=b", false)] {
-            let body = body(&Uri::from_static(path), &payload);
-            assert_eq!(body["changed"].is_array(), has_list);
-            assert_eq!(body["revision"], 2);
-        }
+        let limit = Duration::from_secs(30);
+        let limits = TimeLimits {
+            connection: limit,
+            answer: limit,
+        };
+        reload(&uri.parse().unwrap(), None, &payload, limits)
+            .await
+            .is_ok()
+    }
+
+    #[tokio::test]
+    async fn only_a_refresh_that_refuses_the_body_gets_an_empty_one() {
+        let refresh = "/shop/actuator/refresh?a=b";
+        assert!(reloads(refresh, [200, 500]).await);
+        assert!(reloads(refresh, [400, 200]).await);
+        assert!(!reloads(refresh, [400, 500]).await);
+        assert!(!reloads(refresh, [500, 200]).await);
+        assert!(!reloads("/refresh", [400, 200]).await);
     }
 }
