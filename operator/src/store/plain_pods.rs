@@ -23,8 +23,8 @@ impl PlainPods {
     /// Whether a container reads the present sources at this start; `None` is one yet to come.
     #[must_use]
     pub fn follows_last_change(&self, start: Option<i64>) -> bool {
-        let last_change = self.changed_at.values().max().copied();
-        start.is_none() || start >= last_change
+        let mut changes = self.changed_at.values();
+        start.is_none_or(|start| changes.all(|changed_at| start >= *changed_at))
     }
 }
 

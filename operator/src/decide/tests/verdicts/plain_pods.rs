@@ -26,6 +26,11 @@ const PLAIN: (&str, Doing) = ("old:plain", Serving(900));
 const COPIED: (&str, Doing) = ("old:copies", Serving(900));
 const OUTAGE: RestartCost = RestartCost::Outage("one pod");
 
+fn plain_pod() -> Pod {
+    let shop = Shop::new(Surge, 1).with(&[PLAIN]);
+    shop.inputs().pinned.remove(0).pod
+}
+
 fn sources(content: &str, changed_at: i64) -> PlainPods {
     let source = quorate_resolve::workload::origin("configmap/web")
         .unwrap()
@@ -39,12 +44,7 @@ fn sources(content: &str, changed_at: i64) -> PlainPods {
 
 #[test]
 fn a_plain_pod_has_what_the_sources_had_at_its_start() {
-    let mut pod = Shop::new(Surge, 1)
-        .with(&[PLAIN])
-        .inputs()
-        .pinned
-        .remove(0)
-        .pod;
+    let mut pod = plain_pod();
     pod.health.first_start = Some(200);
     let first = plain::read(&pod, &sources("a", 200), None);
     assert_eq!(first.hash.as_deref(), Some("a"));
@@ -317,12 +317,7 @@ fn a_first_edit_without_a_way_back_is_halted() {
 
 #[test]
 fn a_write_without_a_time_shows_in_the_order_of_versions() {
-    let mut pod = Shop::new(Surge, 1)
-        .with(&[PLAIN])
-        .inputs()
-        .pinned
-        .remove(0)
-        .pod;
+    let mut pod = plain_pod();
     pod.health.origin.as_mut().unwrap().resource_version = Some(50);
     let pods = [pod];
     assert_eq!(plain::unrecorded_write(&pods, 100, 51), Some(201));
