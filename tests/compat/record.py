@@ -8,6 +8,7 @@ from pathlib import Path
 
 import facts
 import record_features
+import record_sharing
 from cluster import NAMESPACE, Programs, get, kubectl, until
 from facts import Json
 from gate import Application
@@ -122,6 +123,10 @@ def main(build: Path, crds: Path, file: Path) -> None:
         kubectl("create", "--filename", record_features.OBJECTS)
         record_features.roll_out(programs)
         record_features.delay(programs)
+        create_pod(record_sharing.POD, "sharing")
+        kubectl("create", "--filename", record_sharing.OBJECTS)
+        record_sharing.share(programs)
+        record_sharing.rotate(programs)
         coordinate(programs)
     facts.write(file, stored())
 

@@ -21,9 +21,9 @@ def until_status(config: str, **fields: Json) -> None:
     until(f"{fields} in {config}", lambda: fields.items() <= status(config).items())
 
 
-def until_file(programs: Programs, path: str, text: str) -> None:
-    """Waits until pod `c` has this file."""
-    file = programs.folder / "c" / path
+def until_file(programs: Programs, path: str, text: str, pod: str = "c") -> None:
+    """Waits until a pod has this file."""
+    file = programs.folder / pod / path
     until(f"{text[:40]!r} in {path}", lambda: file.exists() and file.read_text() == text)
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import outputs
 import replay_features
+import replay_sharing
 import schemas
 from cluster import NAMESPACE, Programs, etcd_put, expect, get, http, kubectl, until
 from facts import Facts, Json, breaks
@@ -137,10 +138,12 @@ def main(build: Path, crds: Path, file: Path) -> None:
     objects = json.loads(file.read_text())
     if has_features := replay_features.are_among(objects):
         replay_features.postpone(objects)
+    has_sharing = replay_sharing.are_among(objects)
     load(objects, crds)
     with Programs(build) as programs:
         replay = Replay(programs)
         reads = READS + (replay_features.READS if has_features else ())
+        reads += replay_sharing.READS if has_sharing else ()
         for line in reads + OTHERS:
             replay.plugin(line, exact=line in reads)
         if application := Application(programs) if has_features else None:
@@ -155,6 +158,8 @@ def main(build: Path, crds: Path, file: Path) -> None:
         replay.scrape("a", "revision", "age_seconds", "stale")
         if application:
             replay_features.proceed(programs, application)
+        if has_sharing:
+            replay_sharing.proceed(programs)
         print(json.dumps(replay.facts | schemas.of_openapi(programs.api("openapi.json"))))
 
 
