@@ -38,8 +38,7 @@ pub struct Options {
     #[command(flatten)]
     pub volumes: VolumeOptions,
 
-    /// Config whose active files are also in DIRECTORY/.mounts/CONFIG, without other revisions and
-    /// the sidecar's own files; repeatable.
+    /// Config whose files are also in DIRECTORY/.mounts/CONFIG; repeatable.
     #[arg(long, value_name = "CONFIG", value_parser = config_name)]
     pub mount: Vec<String>,
 
@@ -294,7 +293,7 @@ pub enum NotifyFailure {
 pub struct SignalTo {
     /// The signal.
     pub signal: rustix::process::Signal,
-    /// The program's name, as in /proc/PID/comm.
+    /// The name of its process, its command or its script.
     pub program: String,
 }
 
@@ -325,10 +324,9 @@ impl std::str::FromStr for SignalTo {
                 "the program's name is missing: write SIGNAL:PROGRAM, such as HUP:nginx".into(),
             );
         }
-        // The kernel keeps the first 15 bytes of a name.
         Ok(Self {
             signal,
-            program: program.chars().take(15).collect(),
+            program: program.to_owned(),
         })
     }
 }

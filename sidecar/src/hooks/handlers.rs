@@ -1,7 +1,13 @@
 //! Decides which processes get a reload signal, and when. The signal would end a process without a
 //! handler: a worker, a wrapper script, or a program that is still starting.
 
-use std::{fs, io, iter::successors, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::{self, Read},
+    iter::successors,
+    time::Duration,
+};
 
 use quorate_coordination::{Boottime, Clock};
 use rustix::process::{Pid, Signal};
@@ -10,6 +16,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
+use super::names::{self, Names};
 use crate::options::SignalTo;
 
 const LONGEST_WAIT: Duration = Duration::from_secs(30);
@@ -18,6 +25,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const TERMINATING: [Signal; 3] = [Signal::TERM, Signal::INT, Signal::QUIT];
 /// Bounds the walk to the first process, because a reused pid could close a circle.
 const MAX_ANCESTORS: usize = 64;
+/// How much of a command line is searched for a script.
+const MAX_COMMAND_BYTES: u64 = 8 << 10;
 /// The unit of a start time in `/proc`.
 const TICKS_PER_SECOND: u64 = 100;
 
@@ -42,71 +51,132 @@ struct Process {
     is_starting: bool,
 }
 
+/// What a look at all processes has found.
+#[derive(Debug, Default)]
+struct Found {
+    processes: Vec<Process>,
+    /// Whether no process has the program's name, so that these only run it. The user may not have
+    /// meant them, so none gets a signal that it does not handle.
+    are_by_command: bool,
+    /// The names of the application's processes.
+    seen: Vec<Names>,
+}
+
+impl Found {
+    fn recipients(&self, signal: Signal) -> impl Iterator<Item = &Process> {
+        self.processes.iter().filter(move |one| {
+            one.handles() || !(self.are_by_command || one.is_spared(&self.processes, signal))
+        })
+    }
+
+    fn is_due(&self, signal: Signal) -> bool {
+        if self.are_by_command {
+            // Only a process that is starting may yet install a handler.
+            are_ready(&self.processes, signal) || !self.processes.iter().any(|one| one.is_starting)
+        } else {
+            TERMINATING.contains(&signal) || are_ready(&self.processes, signal)
+        }
+    }
+}
+
 /// Returns when the signal is due. Without any such process that is at once, so that sending
 /// reports the error.
 pub async fn wait_for_handler(to: &SignalTo) {
-    if TERMINATING.contains(&to.signal) {
-        return;
-    }
     let deadline = Instant::now() + LONGEST_WAIT;
     while Instant::now() < deadline {
-        if are_ready(&observe(to).await.unwrap_or_default(), to.signal) {
+        if observe(to).await.unwrap_or_default().is_due(to.signal) {
             return;
         }
         sleep(POLL_INTERVAL).await;
     }
     tracing::warn!(
-        "the reload signal is sent although {} has shown no handler for it within {} s",
+        "{} has shown no handler for the reload signal within {} s",
         to.program,
         LONGEST_WAIT.as_secs()
     );
 }
 
-/// Returns the processes that get the signal now.
-pub async fn recipients(to: &SignalTo) -> io::Result<Vec<Pid>> {
-    let all = observe(to).await?;
-    let chosen = all.iter().filter(|one| !one.is_spared(&all, to.signal));
-    Ok(chosen.filter_map(|one| Pid::from_raw(one.pid)).collect())
+/// Returns the processes that get the signal now, or why there is none.
+pub async fn recipients(to: &SignalTo) -> Result<Vec<Pid>, String> {
+    let found = observe(to)
+        .await
+        .map_err(|error| format!("/proc: {error}"))?;
+    let chosen = found.recipients(to.signal);
+    let pids: Vec<_> = chosen.filter_map(|one| Pid::from_raw(one.pid)).collect();
+    if found.processes.is_empty() {
+        Err(names::not_found(&to.program, found.seen.iter()))
+    } else if pids.is_empty() {
+        Err(format!(
+            "{} gets no signal, because it has no handler for it: give it one, or use another hook",
+            to.program
+        ))
+    } else {
+        Ok(pids)
+    }
 }
 
 /// Many programs block all signals for a moment while they start a child or a thread, so a blocked
 /// signal counts only if a second look confirms it.
-async fn observe(to: &SignalTo) -> io::Result<Vec<Process>> {
+async fn observe(to: &SignalTo) -> io::Result<Found> {
     let look = |to: SignalTo| spawn_blocking(move || matching(&to));
     let is_blocked = |one: &Process| one.disposition == Disposition::Blocked;
     let first = look(to.clone()).await??;
-    if !first.iter().any(is_blocked) {
+    if !first.processes.iter().any(is_blocked) {
         return Ok(first);
     }
     sleep(POLL_INTERVAL).await;
     let mut second = look(to.clone()).await??;
-    for process in second.iter_mut().filter(|one| is_blocked(one)) {
-        let before = first.iter().find(|one| one.pid == process.pid);
+    for process in second.processes.iter_mut().filter(|one| is_blocked(one)) {
+        let before = first.processes.iter().find(|one| one.pid == process.pid);
         process.disposition = before.map_or(Disposition::Default, |one| one.disposition);
     }
     Ok(second)
 }
 
-fn matching(to: &SignalTo) -> io::Result<Vec<Process>> {
-    let parent = |pid: &i32| i32::try_from(stat(*pid, 4)?).ok();
-    let process = |entry: fs::DirEntry| {
-        let pid = entry.file_name().to_str()?.parse().ok()?;
-        read(pid, "comm").filter(|name| name.trim_end() == to.program)?;
-        let wait_channel = read(pid, "wchan").unwrap_or_default();
-        let started = Duration::from_secs(stat(pid, 22)? / TICKS_PER_SECOND);
-        Some(Process {
-            pid,
-            ancestors: successors(parent(&pid), parent)
-                .take(MAX_ANCESTORS)
-                .collect(),
-            disposition: Disposition::parse(&read(pid, "status")?, &wait_channel, to.signal)?,
-            is_starting: Boottime.now().saturating_sub(started) < LONGEST_WAIT,
-        })
+fn matching(to: &SignalTo) -> io::Result<Found> {
+    let named = |entry: fs::DirEntry| {
+        let pid: i32 = entry.file_name().to_str()?.parse().ok()?;
+        Some((pid, Names::parse(&read(pid, "comm")?, &command_line(pid))))
     };
-    Ok(fs::read_dir("/proc")?
-        .flatten()
-        .filter_map(process)
-        .collect())
+    let mut all: BTreeMap<_, _> = fs::read_dir("/proc")?.flatten().filter_map(named).collect();
+    let select = |all: &BTreeMap<i32, Names>, is_meant: fn(&Names, &str) -> bool| -> Vec<_> {
+        let meant = all.iter().filter(|(_, names)| is_meant(names, &to.program));
+        meant
+            .filter_map(|(pid, _)| Process::read(*pid, to.signal))
+            .collect()
+    };
+    let processes = select(&all, Names::is_named);
+    if !processes.is_empty() {
+        return Ok(Found {
+            processes,
+            ..Found::default()
+        });
+    }
+    let runners = all.iter().filter(|(_, names)| names.runs_hooks());
+    let runners: Vec<_> = runners.map(|(pid, _)| *pid).collect();
+    all.retain(|pid, names| {
+        !names.is_ours() && !ancestors(*pid).any(|above| runners.contains(&above))
+    });
+    Ok(Found {
+        processes: select(&all, Names::runs),
+        are_by_command: true,
+        seen: all.into_values().collect(),
+    })
+}
+
+fn ancestors(pid: i32) -> impl Iterator<Item = i32> {
+    let parent = |pid: &i32| i32::try_from(stat(*pid, 4)?).ok();
+    successors(parent(&pid), parent).take(MAX_ANCESTORS)
+}
+
+/// The start of a process's command line, which may be long and need not be text.
+fn command_line(pid: i32) -> String {
+    let mut bytes = Vec::new();
+    if let Ok(file) = fs::File::open(format!("/proc/{pid}/cmdline")) {
+        // A process that has ended has none.
+        let _ = file.take(MAX_COMMAND_BYTES).read_to_end(&mut bytes);
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 fn read(pid: i32, file: &str) -> Option<String> {
@@ -154,6 +224,17 @@ impl Disposition {
 }
 
 impl Process {
+    fn read(pid: i32, signal: Signal) -> Option<Self> {
+        let wait_channel = read(pid, "wchan").unwrap_or_default();
+        let started = Duration::from_secs(stat(pid, 22)? / TICKS_PER_SECOND);
+        Some(Self {
+            pid,
+            ancestors: ancestors(pid).collect(),
+            disposition: Disposition::parse(&read(pid, "status")?, &wait_channel, signal)?,
+            is_starting: Boottime.now().saturating_sub(started) < LONGEST_WAIT,
+        })
+    }
+
     const fn handles(&self) -> bool {
         matches!(self.disposition, Disposition::Caught | Disposition::Blocked)
     }
@@ -257,6 +338,23 @@ mod tests {
         strangers[1].ancestors.clear();
         assert!(!are_ready(&strangers, Signal::HUP));
         assert!(!strangers[1].is_spared(&strangers, Signal::HUP));
+    }
+
+    #[test]
+    fn a_match_by_command_must_handle_the_signal() {
+        let found = |dispositions: &[Disposition], is_starting| Found {
+            processes: chain(dispositions, is_starting),
+            are_by_command: true,
+            seen: Vec::new(),
+        };
+        for signal in [Signal::HUP, Signal::TERM] {
+            let all = found(&[Default, Caught, Ignored], false);
+            let pids: Vec<_> = all.recipients(signal).map(|one| one.pid).collect();
+            assert_eq!(pids, [1]);
+            assert_eq!(found(&[Default], false).recipients(signal).count(), 0);
+            let is_due = [true, false].map(|young| found(&[Default], young).is_due(signal));
+            assert_eq!(is_due, [false, true]);
+        }
     }
 
     #[test]

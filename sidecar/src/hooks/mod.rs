@@ -2,6 +2,7 @@
 
 mod credentials;
 mod handlers;
+mod names;
 pub mod notify;
 mod pattern;
 mod post;
@@ -57,16 +58,15 @@ pub enum HookError {
 pub type Check =
     Box<dyn Fn(&HookPayload<'_>) -> BoxFuture<'static, Result<(), HookError>> + Send + Sync>;
 
-/// Sends a signal to the processes with the program's name, except for the workers and wrappers
-/// that do not handle it.
+/// Sends a signal to the program's processes, except for the workers and wrappers that do not
+/// handle it.
 ///
 /// # Errors
 /// When there is no such process, or none may be signalled.
 pub async fn signal(to: SignalTo) -> Result<(), HookError> {
     let recipients = handlers::recipients(&to).await;
-    let recipients =
-        recipients.map_err(|error| HookError::Unavailable(format!("/proc: {error}")))?;
-    signal_processes(&to, recipients).map_err(HookError::Unavailable)
+    (recipients.and_then(|recipients| signal_processes(&to, recipients)))
+        .map_err(HookError::Unavailable)
 }
 
 fn signal_processes(to: &SignalTo, recipients: Vec<Pid>) -> Result<(), String> {
@@ -83,10 +83,6 @@ fn signal_processes(to: &SignalTo, recipients: Vec<Pid>) -> Result<(), String> {
         Some(error) if signalled == 0 => {
             Err(format!("{} cannot be signalled: {error}", to.program))
         }
-        None if signalled == 0 => Err(format!(
-            "no process {} is seen: does the pod set shareProcessNamespace?",
-            to.program
-        )),
         _ => Ok(()),
     }
 }

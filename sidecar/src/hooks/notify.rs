@@ -393,7 +393,9 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
                 return match (companion.reload(*index, &payload).await, &hook.action) {
                     // The program of another container may have the sidecar's user.
                     (Err(error), Action::Signal(to)) => {
-                        hooks::signal(to.clone()).await.or(Err(error))
+                        let recipients = hooks::handlers::recipients(to).await;
+                        let recipients = recipients.map_err(HookError::Unavailable)?;
+                        hooks::signal_processes(to, recipients).or(Err(error))
                     }
                     (result, _) => result,
                 };

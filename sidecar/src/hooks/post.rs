@@ -1,6 +1,12 @@
 //! Calls a hook by HTTP or HTTPS.
 
-use std::{fmt::Display, net::IpAddr, path::Path, time::Duration};
+use std::{
+    fmt::Display,
+    io,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    path::Path,
+    time::Duration,
+};
 
 use anyhow::{Context, bail, ensure};
 use http::{HeaderValue, Request, StatusCode, Uri, header::AUTHORIZATION};
@@ -151,7 +157,7 @@ async fn connect(uri: &Uri, credentials: Option<&Path>) -> anyhow::Result<Connec
         .host()
         .context("the address has no host")?
         .trim_matches(['[', ']']);
-    let stream = TcpStream::connect((host, uri.port_u16().unwrap_or(default_port))).await?;
+    let stream = dial(host, uri.port_u16().unwrap_or(default_port)).await?;
     stream.set_nodelay(true)?;
     // Both must agree, so that no answer of a name server decides what is verified.
     let is_this_pod = stream.peer_addr()?.ip().is_loopback()
@@ -174,6 +180,21 @@ async fn connect(uri: &Uri, credentials: Option<&Path>) -> anyhow::Result<Connec
         stream,
         authorization,
     })
+}
+
+/// An application that listens on `localhost` may have taken either loopback address, and the
+/// resolver of a pod gives only the first.
+async fn dial(host: &str, port: u16) -> io::Result<TcpStream> {
+    if !host.eq_ignore_ascii_case("localhost") {
+        return TcpStream::connect((host, port)).await;
+    }
+    match TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await {
+        // In a pod without IPv6, the second error would mislead.
+        Err(error) => TcpStream::connect((Ipv6Addr::LOCALHOST, port))
+            .await
+            .or(Err(error)),
+        connected => connected,
+    }
 }
 
 async fn exchange(
