@@ -244,7 +244,7 @@ pub fn start<D: Disk + Send + Sync + 'static>(
     tasks: &mut JoinSet<()>,
 ) {
     let (shared, config) = (&context.shared, &context.config);
-    let writer = AtomicWriter::new(disk, shared.options.directory.join(config));
+    let writer = AtomicWriter::open(disk, shared.options.directory.join(config));
     let mut volumes = shared.options.volumes.of(config);
     if shared.options.mount.contains(config) {
         let directory = shared.options.directory.join(".mounts").join(config);

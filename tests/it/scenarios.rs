@@ -592,7 +592,7 @@ async fn a_deleted_or_changed_head_is_restored() {
         .unwrap();
         wait_for("the sidecar to write it", || async {
             // The sidecar may remove the set between the steps of this read.
-            let text = fs::read_to_string(env.path("web/..data/..manifest.json"))
+            let text = fs::read_to_string(env.path("..store.web/..data/..manifest.json"))
                 .map_err(|error| error.to_string())?;
             let found: Value = serde_json::from_str(&text).unwrap();
             if found["revision"] == revision {

@@ -18,7 +18,7 @@ use quorate_crds::{head::Head, names};
 use quorate_harness::{
     Cluster,
     cluster::root,
-    node,
+    files, node,
     programs::{self, Program},
     shared::Shared,
     test_env::TestEnv,
@@ -80,7 +80,16 @@ async fn operator(env: &TestEnv<'_>, build: &Path) -> Program {
 }
 
 async fn pod(env: &TestEnv<'_>, name: &str, build: &Path) -> Program {
-    let (uid, directory) = (env.pod(name, "web"), env.path(name));
+    sidecar(env, (name, &env.pod(name, "web")), build, &[]).await
+}
+
+async fn sidecar(
+    env: &TestEnv<'_>,
+    (name, uid): (&str, &str),
+    build: &Path,
+    more: &[&str],
+) -> Program {
+    let directory = env.path(name);
     fs::create_dir_all(&directory).unwrap();
     let arguments = [
         "--config=web",
@@ -91,8 +100,9 @@ async fn pod(env: &TestEnv<'_>, name: &str, build: &Path) -> Program {
         "--pod-name",
         name,
         "--pod-uid",
-        &uid,
+        uid,
     ];
+    let arguments = [&arguments, more].concat();
     let (program, log) = (build.join("quorate-sidecar"), directory.join("sidecar.log"));
     programs::start(&program, &env.cluster.kubeconfig(0), &arguments, &log)
         .await
@@ -162,6 +172,48 @@ async fn rollouts_survive_an_upgrade_and_a_downgrade() {
     let _new = operator(&env, &new).await;
     env.apply(&config(&env, 3, "pin: {revision: 1}"));
     applied(&env, 5, 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sidecar_takes_over_the_volume_of_an_older_one() {
+    let Some(old) = old_build() else { return };
+    let (new, cluster) = (new_build(), cluster().await);
+    let env = TestEnv::new(&cluster);
+    let mut running = operator(&env, &new).await;
+    env.apply(&config(&env, 1, ""));
+    let (uid, hook) = (env.pod("a", "web"), env.path("hook"));
+    let (file, go) = (env.path("a/web/f.yaml"), env.path("go"));
+    let script = format!(
+        "#!/bin/sh\ntest -e {} || kill -KILL $$\ngrep -q 1 {}\n",
+        go.display(),
+        file.display()
+    );
+    files::program(&hook, &script).unwrap();
+    let hook = format!("--notify-exec={}", hook.display());
+    let mut older = sidecar(&env, ("a", &uid), &old, &[&hook]).await;
+    env.file("a/web/f.yaml", "x: 1\n").await;
+    let has_saved = || {
+        ["web", "..store.web"]
+            .iter()
+            .any(|of| env.path(&format!("a/{of}/..notified")).exists())
+    };
+    files::moment("the first set to be saved", has_saved)
+        .await
+        .unwrap();
+
+    // The hook has not answered about the second revision when its sidecar ends.
+    env.apply(&config(&env, 2, ""));
+    env.file("a/web/f.yaml", "x: 2\n").await;
+    older.process.kill();
+    running.process.kill();
+    env.kubectl(&["delete", "secrets", "--all"]).unwrap();
+    let newer = sidecar(&env, ("a", &uid), &new, &[&hook]).await;
+    newer.ready().await.unwrap();
+    assert_eq!(fs::read_to_string(&file).unwrap(), "x: 2\n");
+
+    // Only the volume still has the files to return to.
+    fs::write(go, "").unwrap();
+    env.file("a/web/f.yaml", "x: 1\n").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

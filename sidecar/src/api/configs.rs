@@ -17,7 +17,10 @@ use tokio::{task::spawn_blocking, time::timeout};
 
 use crate::{
     Shared,
-    files::atomic_writer::{DATA, FileSet, MANIFEST},
+    files::{
+        atomic_writer::{FileSet, manifest, store_of},
+        layout::DATA,
+    },
     head::strong_reads::HeadUnknown,
 };
 
@@ -218,9 +221,10 @@ fn read_verified(directory: &Path, path: &str) -> Result<FileContent, ReadError>
 
 /// Returns the active set and its own folder, in which all files are of one revision.
 fn active_set(directory: &Path) -> Option<(PathBuf, FileSet)> {
+    let store = store_of(directory);
     (0..MAX_ATTEMPTS).find_map(|_| {
-        let folder = directory.join(fs::read_link(directory.join(DATA)).ok()?);
-        let set = serde_json::from_slice(&fs::read(folder.join(MANIFEST)).ok()?).ok()?;
+        let folder = store.join(fs::read_link(store.join(DATA)).ok()?);
+        let set = manifest(&folder)?;
         Some((folder, set))
     })
 }

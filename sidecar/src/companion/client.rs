@@ -15,7 +15,7 @@ use tokio::{
 
 use super::{Reply, Request, receive, send};
 use crate::{
-    files::{atomic_writer::DATA, volume::Volume},
+    files::{atomic_writer::store_of, volume::Volume},
     hooks::{HookError, HookPayload},
     options::Options,
 };
@@ -34,9 +34,19 @@ pub struct Companion {
     /// The command that prints the companion's log.
     log: String,
     /// The set of each config that commands for other configs see.
-    sets: watch::Sender<BTreeMap<String, PathBuf>>,
+    sets: watch::Sender<BTreeMap<String, Set>>,
+    /// The folder of each config that the running command sees.
+    in_use: watch::Sender<BTreeMap<String, PathBuf>>,
     /// The companion runs one command at a time, and waiting must not count as a hanging check.
     turn: Mutex<()>,
+}
+
+/// A set in a config's store.
+#[derive(Clone)]
+struct Set {
+    /// The name of its folder.
+    folder: PathBuf,
+    is_active: bool,
 }
 
 impl Companion {
@@ -51,25 +61,32 @@ impl Companion {
             volumes: options.volumes.all(),
             log: format!("kubectl logs -n {namespace} {pod} -c quorate-check"),
             sets: watch::Sender::default(),
+            in_use: watch::Sender::default(),
             turn: Mutex::default(),
         })
     }
 
-    /// Records that a config has an active set.
-    pub fn activated(&self, config: &str) {
+    /// Shows later commands the set in this folder as the active one of a config.
+    pub fn activated(&self, config: &str, folder: &Path) {
+        let set = Set {
+            folder: folder.file_name().unwrap_or_default().into(),
+            is_active: true,
+        };
         self.sets.send_modify(|sets| {
-            sets.insert(config.to_owned(), DATA.into());
+            sets.insert(config.to_owned(), set);
         });
+    }
+
+    /// The folder of a config that has to stay, because a command is reading it.
+    pub fn folder_in_use(&self, config: &str) -> Option<PathBuf> {
+        self.in_use.borrow().get(config).cloned()
     }
 
     /// Checks a staged set. The first checks wait until all configs are staged, because the files
     /// of one may refer to those of another.
     pub async fn check(&self, payload: &HookPayload<'_>) -> Result<(), HookError> {
         self.sets.send_modify(|sets| {
-            if sets
-                .get(payload.config)
-                .is_none_or(|set| set != Path::new(DATA))
-            {
+            if sets.get(payload.config).is_none_or(|set| !set.is_active) {
                 sets.extend(staged(payload));
             }
         });
@@ -115,14 +132,19 @@ impl Companion {
             connected.map_err(|error| Unavailable(says(&format!("cannot be reached: {error}"))))?;
         let mut sets = self.sets.borrow().clone();
         sets.extend(payload.and_then(staged));
+        let sets: BTreeMap<_, _> = (sets.into_iter())
+            .map(|(config, set)| (config, set.folder))
+            .collect();
         for volume in &self.volumes {
             if let Some(set) = sets.get(&volume.config) {
-                let shown = volume.show_to_checks(&self.directory.join(&volume.config).join(set));
+                let store = store_of(&self.directory.join(&volume.config));
+                let shown = volume.show_to_checks(&store.join(set));
                 shown.map_err(|error| {
                     Unavailable(format!("{what} cannot get its files: {error}"))
                 })?;
             }
         }
+        self.in_use.send_replace(sets.clone());
         let request = Request {
             hook,
             is_gate: payload.is_none(),
@@ -135,22 +157,19 @@ impl Companion {
             send(&mut stream, &request).await?;
             receive(&mut stream).await
         };
-        Err(
-            match timeout(limit, exchange)
-                .await
-                .unwrap_or(Ok(Reply::TimedOut))
-            {
-                Ok(Reply::Exited(0)) => return Ok(()),
-                Ok(Reply::Exited(code)) => Rejected(says(&format!("exited with {code}"))),
-                Ok(Reply::Crashed) | Err(_) => NoAnswer(says("crashed")),
-                Ok(Reply::TimedOut) => NoAnswer(says(&format!(
-                    "did not end within {} s (quorate.io/hook-timeout)",
-                    time_limit.as_secs()
-                ))),
-                Ok(Reply::OutOfMemory) => NoAnswer(says("needs more than quorate.io/check-memory")),
-                Ok(Reply::NotRun) => Unavailable(says("cannot be run")),
-            },
-        )
+        let reply = timeout(limit, exchange).await;
+        self.in_use.send_replace(BTreeMap::new());
+        Err(match reply.unwrap_or(Ok(Reply::TimedOut)) {
+            Ok(Reply::Exited(0)) => return Ok(()),
+            Ok(Reply::Exited(code)) => Rejected(says(&format!("exited with {code}"))),
+            Ok(Reply::Crashed) | Err(_) => NoAnswer(says("crashed")),
+            Ok(Reply::TimedOut) => NoAnswer(says(&format!(
+                "did not end within {} s (quorate.io/hook-timeout)",
+                time_limit.as_secs()
+            ))),
+            Ok(Reply::OutOfMemory) => NoAnswer(says("needs more than quorate.io/check-memory")),
+            Ok(Reply::NotRun) => Unavailable(says("cannot be run")),
+        })
     }
 
     /// The companion has no startup probe, which would cost each pod a second.
@@ -165,9 +184,10 @@ impl Companion {
     }
 }
 
-fn staged(payload: &HookPayload<'_>) -> Option<(String, PathBuf)> {
-    Some((
-        payload.config.to_owned(),
-        payload.staged?.file_name()?.into(),
-    ))
+fn staged(payload: &HookPayload<'_>) -> Option<(String, Set)> {
+    let set = Set {
+        folder: payload.staged?.file_name()?.into(),
+        is_active: false,
+    };
+    Some((payload.config.to_owned(), set))
 }

@@ -7,7 +7,10 @@ use std::{
     path::{Component, Path},
 };
 
-use crate::files::atomic_writer::{DATA, MANIFEST};
+use crate::files::{
+    atomic_writer::{MANIFEST, store_of},
+    layout::DATA,
+};
 
 /// Makes `view/config` look as `files/config` would with `set` active. The directory itself stays,
 /// because it may be mounted elsewhere too.
@@ -22,7 +25,7 @@ pub fn point(view: &Path, files: &Path, config: &str, set: &Path) -> io::Result<
         return Err(io::ErrorKind::InvalidInput.into());
     }
     // Resolved now, so that a switch during the command mixes no sets.
-    let set = files.join(config).join(set).canonicalize()?;
+    let set = store_of(&files.join(config)).join(set).canonicalize()?;
     let directory = view.join(config);
     fs::create_dir_all(&directory)?;
     for entry in fs::read_dir(&directory)? {

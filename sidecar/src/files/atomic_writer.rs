@@ -1,44 +1,46 @@
-//! Writes a config's files as one set that readers see switch atomically, in the layout of
-//! kubelet's `AtomicWriter`.
+//! Keeps the sets of a config's files in a hidden store, and shows the active one to the
+//! application. Both places have [kubelet's layout](super::layout).
 //!
 //! ```text
-//! DIR/web/config.yaml -> ..data/config.yaml      a link for each file or top-level folder
-//! DIR/web/..data      -> ..r7.0f3a9c21           switched by one rename(2)
-//! DIR/web/..r7.0f3a9c21/{config.yaml, ..manifest.json}
-//! DIR/web/..notified  state that outlives a restart, one file each
+//! DIR/web/                           a copy of the active set, and nothing else
+//! DIR/..store.web/..data             the link that says which set is active
+//! DIR/..store.web/..r8.5d41402a.4/   a set with its ..manifest.json: active, staged or earlier
+//! DIR/..store.web/..notified         state that outlives a restart, one file each
 //! ```
 //!
-//! After a crash at any point, `..data` points to the complete old set or the complete new one. The
-//! next publication or start creates missing links and removes leftovers.
+//! The store switches first. After a crash, the next start brings the copies up to date from it,
+//! and removes leftovers.
 
-mod mirror;
+mod released;
 
 use std::{
     collections::BTreeSet,
     ffi::OsStr,
-    fs::{self, File},
-    io,
-    os::unix::fs::PermissionsExt,
-    path::{Component, Path, PathBuf},
+    fs, io,
+    os::unix::fs::{MetadataExt, PermissionsExt},
+    path::{Path, PathBuf},
 };
 
 use quorate_crds::{
     ContentRef,
-    head::{Bundle, Head, ManifestFile, hex},
+    head::{Head, ManifestFile, hex},
 };
+use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
 
-use crate::files::{disk::Disk, volume::Volume};
+use crate::files::{
+    disk::Disk,
+    layout::{Content, DATA, Entry, Layout, top_level_names},
+    volume::Volume,
+};
 
-/// The link to the active set's folder.
-pub(crate) const DATA: &str = "..data";
-/// The link that is renamed to [`DATA`].
-const DATA_NEXT: &str = "..data_tmp";
+/// How the name of a store begins. Programs that know kubelet's layout skip names with two dots.
+const STORE: &str = "..store";
 /// The file of a set that lists its files.
 pub(crate) const MANIFEST: &str = "..manifest.json";
 
-/// A set of files on disk. Stored beside the files as `..data/..manifest.json`.
+/// A set of files on disk. The store has it beside the files, as `..manifest.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileSet {
     /// The head's revision.
@@ -57,6 +59,11 @@ impl FileSet {
     #[must_use]
     pub fn holds(&self, content: &ContentRef) -> bool {
         self.revision == content.revision && self.hash == content.hash
+    }
+
+    /// The names of its links.
+    fn names(&self) -> BTreeSet<&OsStr> {
+        top_level_names(self.files.iter().map(|file| Path::new(&file.path)))
     }
 }
 
@@ -90,28 +97,84 @@ pub struct StagedSet {
     pub set: FileSet,
 }
 
-/// Writes the sets of one config to one directory.
+/// Writes the sets of one config.
 #[derive(Clone, Debug)]
 pub struct AtomicWriter<D> {
     disk: D,
     directory: PathBuf,
+    store: PathBuf,
+    /// The places that show the active set. The first is `directory`.
     volumes: Vec<Volume>,
 }
 
+/// The store of the config that has this directory.
+#[must_use]
+pub fn store_of(directory: &Path) -> PathBuf {
+    let inside = directory.join(STORE);
+    match directory.file_name() {
+        Some(config) if !inside.exists() => {
+            directory.with_file_name(format!("{STORE}.{}", config.display()))
+        }
+        _ => inside,
+    }
+}
+
+/// Whether a config's directory is a mount of its own, beside which nothing can be kept.
+fn is_mounted_alone(directory: &Path) -> bool {
+    let Some(parent) = directory.parent() else {
+        return false;
+    };
+    let [own, above] = [directory, parent].map(|path| fs::metadata(path).ok().map(|of| of.dev()));
+    own.is_some() && above.is_some() && (own != above || access(parent, Access::WRITE_OK).is_err())
+}
+
 impl<D: Disk> AtomicWriter<D> {
-    /// Writes to `directory`, which is created by the first write.
-    pub const fn new(disk: D, directory: PathBuf) -> Self {
+    /// Writes to `directory`, which is created when the first set becomes active.
+    pub fn new(disk: D, directory: PathBuf) -> Self {
         Self {
             disk,
+            store: store_of(&directory),
+            volumes: vec![Volume::plain(directory.clone())],
             directory,
-            volumes: Vec::new(),
         }
     }
 
-    /// Lets these volumes follow the active set. A switch is complete only when they have.
+    /// Like [`Self::new`], for a directory that the pod or another version may have set up.
+    pub fn open(disk: D, directory: PathBuf) -> Self {
+        let mut writer = Self::new(disk, directory);
+        let directory = writer.directory.display();
+        if is_mounted_alone(&writer.directory) {
+            tracing::warn!(
+                "candidates and earlier files are kept within {directory}, where a program that \
+                 enters all folders finds them: mount the volume at --directory instead"
+            );
+            writer.store = writer.directory.join(STORE);
+        }
+        if let Err(error) = writer.move_released_files() {
+            tracing::warn!("the state of the previous sidecar is not taken over: {error}");
+        }
+        writer
+    }
+
+    /// Lets these volumes follow the active set too. A switch is complete only when they have.
     #[must_use]
-    pub fn with_volumes(self, volumes: Vec<Volume>) -> Self {
-        Self { volumes, ..self }
+    pub fn with_volumes(mut self, volumes: Vec<Volume>) -> Self {
+        self.volumes.extend(volumes);
+        self
+    }
+
+    fn stored(&self) -> Layout<'_, D> {
+        Layout {
+            disk: &self.disk,
+            directory: &self.store,
+        }
+    }
+
+    fn shown(&self) -> Layout<'_, D> {
+        Layout {
+            disk: &self.disk,
+            directory: &self.directory,
+        }
     }
 
     /// Says which file of a volume a set lacks.
@@ -129,56 +192,34 @@ impl<D: Disk> AtomicWriter<D> {
         self.disk.is_in_memory(&self.directory)
     }
 
-    /// Returns the active set if it is complete, after creating missing links and removing what a
-    /// crash left behind.
+    /// Returns the active set if it is complete, after showing it and removing what a crash left
+    /// behind. The folders in `kept` stay.
     ///
     /// # Errors
-    /// [`WriteError`] when the links cannot be created: readers do not see a complete set then.
-    pub fn recover(&self) -> Result<Option<FileSet>, WriteError> {
-        self.recover_keeping(None)
-    }
-
-    /// Like [`Self::recover`], but the folder `kept` stays.
-    pub(crate) fn recover_keeping(
-        &self,
-        kept: Option<&Path>,
-    ) -> Result<Option<FileSet>, WriteError> {
+    /// [`WriteError`] when the set cannot be shown: readers may lack its files then.
+    pub fn recover(&self, kept: &[PathBuf]) -> Result<Option<FileSet>, WriteError> {
+        self.copy_released_set(kept)?;
         let Some(set) = self.verified() else {
             return Ok(None);
         };
-        self.link(&set)?;
-        // The next publication removes what cannot be removed now.
+        // The next switch removes what cannot be removed now.
         let _ = self.clean(&set, kept);
+        self.show(&set)?;
         Ok(Some(set))
     }
 
-    /// Returns the active set if every byte and mode matches its manifest.
+    /// Returns the active set if every byte and mode in the store matches its manifest.
     pub fn verified(&self) -> Option<FileSet> {
         self.verified_in(Path::new(DATA))
     }
 
     /// Like [`Self::verified`], for the set in the folder with this name.
     pub(crate) fn verified_in(&self, name: &Path) -> Option<FileSet> {
-        let folder = self.directory.join(name);
-        let set: FileSet = serde_json::from_slice(&fs::read(folder.join(MANIFEST)).ok()?).ok()?;
-        let is_good = |file: &ManifestFile| {
-            let path = folder.join(&file.path);
-            let mode = fs::symlink_metadata(&path)
-                .ok()
-                .filter(fs::Metadata::is_file)?
-                .permissions()
-                .mode()
-                & 0o7777;
-            Some(mode == file.mode && hex(&Sha256::digest(fs::read(&path).ok()?)) == file.sha256)
-        };
-        set.files
-            .iter()
-            .all(|file| is_good(file) == Some(true))
-            .then_some(set)
+        verify(&self.store.join(name))
     }
 
-    /// Writes the files of a head, or of the candidate with this uid, to a new folder. The active
-    /// set stays.
+    /// Writes the files of a head, or of the candidate with this uid, to a new folder of the store.
+    /// The active set stays.
     ///
     /// # Errors
     /// [`WriteError`]; what was written is removed again.
@@ -189,248 +230,112 @@ impl<D: Disk> AtomicWriter<D> {
             candidate: candidate.map(str::to_owned),
             files: head.bundle.manifest().files,
         };
-        self.stage_set(&head.bundle, set)
+        if let Some(path) = head.bundle.files.keys().find(|path| path.starts_with("..")) {
+            return Err(WriteError::Path(path.clone()));
+        }
+        let files = head.bundle.files.iter().map(|(path, file)| Entry {
+            path: Path::new(path),
+            mode: file.mode,
+            content: Content::Bytes(&file.bytes),
+        });
+        let folder = self.store_set(&self.stored().next_folder(&set), &set, files.collect())?;
+        let staged = StagedSet { folder, set };
+        if let Err(error) = self.shown().check_links(&staged.set.names()) {
+            self.discard(&staged);
+            return Err(error);
+        }
+        Ok(staged)
     }
 
-    /// Like [`Self::stage`], for any files.
-    pub(super) fn stage_set(&self, bundle: &Bundle, set: FileSet) -> Result<StagedSet, WriteError> {
-        for path in bundle.files.keys() {
-            let inside = Path::new(path)
-                .components()
-                .all(|c| matches!(c, Component::Normal(_)));
-            if !inside || path.starts_with("..") {
-                return Err(WriteError::Path(path.clone()));
-            }
-        }
-        self.make_directory()?;
-        self.check_links(bundle.files.keys().map(String::as_str))?;
-        let digest = set.hash.trim_start_matches("sha256:");
-        let name = format!("..r{}.{}", set.revision, digest.get(..8).unwrap_or(digest));
-        let active = self.active_folder();
-        let is_active = |name: &str| active.as_deref() == Some(Path::new(name));
-        // A folder of this name is a damaged active one, or the previous one after a canary, which
-        // a reader may still use.
-        let is_taken = is_active(&name) || self.directory.join(&name).exists();
-        let again = format!("{name}.again");
-        let name = if is_taken && !is_active(&again) {
-            again
-        } else {
-            name
-        };
-        let folder = self.directory.join(name);
-        match self.write_set(&folder, bundle, &set) {
-            Ok(()) => Ok(StagedSet { folder, set }),
-            Err(error) => {
-                // The disk may be full: make room.
-                let _ = self.remove_tree(&folder);
-                Err(error)
-            }
-        }
-    }
-
-    fn write_set(&self, folder: &Path, bundle: &Bundle, set: &FileSet) -> Result<(), WriteError> {
-        if fs::symlink_metadata(folder).is_ok() {
-            self.remove_tree(folder)?;
-        }
-        let mut folders = BTreeSet::from([folder.to_owned()]);
-        for path in bundle.files.keys() {
-            let below = Path::new(path)
-                .ancestors()
-                .skip(1)
-                .filter(|a| !a.as_os_str().is_empty());
-            folders.extend(below.map(|ancestor| folder.join(ancestor)));
-        }
-        for path in &folders {
-            self.make_folder(path)?;
-        }
+    fn store_set(
+        &self,
+        name: &Path,
+        set: &FileSet,
+        files: Vec<Entry<'_>>,
+    ) -> Result<PathBuf, WriteError> {
         // Strings and numbers always serialize.
         let manifest = serde_json::to_vec(set).unwrap_or_default();
-        let mut written = vec![self.write_file(folder.join(MANIFEST), &manifest, 0o444)?];
-        for (path, file) in &bundle.files {
-            written.push(self.write_file(folder.join(path), &file.bytes, file.mode)?);
-        }
-        // After all writes: the first fsync commits the file system's journal for all of them.
-        for (path, file) in &written {
-            self.disk.sync(file).map_err(io_error("fsync", path))?;
-        }
-        folders.iter().try_for_each(|path| self.sync_folder(path))
-    }
-
-    /// Creates the config's directory and its parents. The directory is renamed into place after
-    /// its mode is set, so that a crash leaves none with the wrong mode.
-    fn make_directory(&self) -> Result<(), WriteError> {
-        if self.directory.exists() {
-            return Ok(());
-        }
-        let parent = self.directory.parent().unwrap_or_else(|| Path::new(""));
-        let missing: Vec<&Path> = parent
-            .ancestors()
-            .take_while(|path| *path != Path::new("") && !path.exists())
-            .collect();
-        missing
-            .into_iter()
-            .rev()
-            .try_for_each(|path| self.make_folder(path))?;
-        let name = self
-            .directory
-            .file_name()
-            .unwrap_or_else(|| OsStr::new(""))
-            .to_string_lossy();
-        let temporary = parent.join(format!("..{name}_tmp"));
-        if temporary.exists() {
-            self.disk
-                .remove_dir(&temporary)
-                .map_err(io_error("rmdir", &temporary))?;
-        }
-        self.make_folder(&temporary)?;
-        self.disk
-            .rename(&temporary, &self.directory)
-            .map_err(io_error("rename", &self.directory))
-    }
-
-    /// Creates a folder that everybody may read, whatever the umask is.
-    fn make_folder(&self, path: &Path) -> Result<(), WriteError> {
-        self.disk
-            .create_dir(path)
-            .map_err(io_error("mkdir", path))?;
-        let folder = File::open(path).map_err(io_error("open", path))?;
-        // The inherited set-group-ID bit gives files the pod's fsGroup, also one that the platform
-        // assigned after the injection.
-        let inherited = folder
-            .metadata()
-            .map_err(io_error("stat", path))?
-            .permissions()
-            .mode();
-        self.disk
-            .set_mode(&folder, 0o755 | (inherited & 0o2000))
-            .map_err(io_error("chmod", path))
-    }
-
-    fn write_file(
-        &self,
-        path: PathBuf,
-        bytes: &[u8],
-        mode: u32,
-    ) -> Result<(PathBuf, File), WriteError> {
-        let mut file = self.disk.create(&path).map_err(io_error("create", &path))?;
-        self.disk
-            .write(&mut file, bytes)
-            .map_err(io_error("write", &path))?;
-        self.disk
-            .set_mode(&file, mode)
-            .map_err(io_error("chmod", &path))?;
-        Ok((path, file))
-    }
-
-    fn sync_folder(&self, path: &Path) -> Result<(), WriteError> {
-        let folder = File::open(path).map_err(io_error("open", path))?;
-        self.disk.sync(&folder).map_err(io_error("fsync", path))
+        let mut files = files;
+        files.push(Entry {
+            path: Path::new(MANIFEST),
+            mode: 0o444,
+            content: Content::Bytes(&manifest),
+        });
+        self.stored().write_folder(name, &files)
     }
 
     /// Removes a staged set.
     pub fn discard(&self, staged: &StagedSet) {
-        // The next publication removes what stays.
-        let _ = self.remove_tree(&staged.folder);
+        // The next switch removes what stays.
+        let _ = self.stored().remove_tree(&staged.folder);
     }
 
-    /// Makes a staged set the active one: one rename switches all files, then links are created for
-    /// new ones.
+    /// Makes the set in this folder of the store the active one, and removes the others, except for
+    /// those in `kept`.
     ///
     /// # Errors
-    /// [`WriteError`]; either the previous set stays active, or the new one lacks links.
-    /// [`Self::recover`] finds out which.
-    pub fn activate(&self, staged: StagedSet) -> Result<FileSet, WriteError> {
-        let name = Path::new(staged.folder.file_name().unwrap_or_else(|| OsStr::new("")));
-        if let Err(error) = self.switch(name) {
-            self.discard(&staged);
-            return Err(error);
+    /// [`WriteError`]; either set may be active. [`Self::recover`] finds out which.
+    pub fn activate(
+        &self,
+        folder: &Path,
+        set: &FileSet,
+        kept: &[PathBuf],
+    ) -> Result<(), WriteError> {
+        let previous = self.active_folder().zip(manifest(&self.store.join(DATA)));
+        let shown_before = self.shown().active_folder();
+        self.stored()
+            .switch(Path::new(folder.file_name().unwrap_or_default()))?;
+        // The previous set goes first, so that the volume never holds both sets twice. The next
+        // switch removes what stays.
+        let _ = self.clean(set, kept);
+        let shown = self.show(set);
+        if let (Err(_), Some((name, previous))) = (&shown, previous)
+            && self.shown().active_folder() == shown_before
+        {
+            // A set that does not fit must not cost the pod the files that it has.
+            let _ = self.return_to_shown(&name, &previous);
         }
-        self.link(&staged.set)?;
-        Ok(staged.set)
+        shown
     }
 
-    /// Makes the set in the folder with this name active once more. The folder outlasts an error.
-    pub(crate) fn reactivate(&self, name: &Path, set: &FileSet) -> Result<(), WriteError> {
-        self.switch(name)?;
-        self.link(set)
-    }
-
-    fn switch(&self, name: &Path) -> Result<(), WriteError> {
-        let (next, data) = (self.directory.join(DATA_NEXT), self.directory.join(DATA));
-        if fs::symlink_metadata(&next).is_ok() {
-            self.disk.remove(&next).map_err(io_error("unlink", &next))?;
+    /// Makes a set active under this name, if the directory still shows it.
+    fn return_to_shown(&self, name: &Path, set: &FileSet) -> Result<(), WriteError> {
+        let shown = self.directory.join(DATA);
+        if !has_files_of(&shown, set) {
+            return Ok(());
         }
-        self.disk
-            .link(name, &next)
-            .map_err(io_error("symlink", &next))?;
-        self.disk
-            .rename(&next, &data)
-            .map_err(io_error("rename", &data))
+        if self.verified_in(name).as_ref() != Some(set) {
+            let files = set.files.iter().map(|file| Entry {
+                path: Path::new(&file.path),
+                mode: file.mode,
+                content: Content::CopyOf(shown.join(&file.path)),
+            });
+            self.store_set(name, set, files.collect())?;
+        }
+        self.stored().switch(name)
     }
 
-    /// The name of the active set's folder.
+    /// The name of the active set's folder in the store.
     pub fn active_folder(&self) -> Option<PathBuf> {
-        fs::read_link(self.directory.join(DATA)).ok()
+        self.stored().active_folder()
     }
 
-    /// Creates the links that the active set lacks, and copies it into the volumes.
-    fn link(&self, set: &FileSet) -> Result<(), WriteError> {
-        for name in top_level_names(&set.files) {
-            let path = self.directory.join(name);
-            if fs::symlink_metadata(&path).is_err() {
-                self.disk
-                    .link(&Path::new(DATA).join(name), &path)
-                    .map_err(io_error("symlink", &path))?;
-            }
+    /// Copies the active set into the directory and the volumes.
+    fn show(&self, set: &FileSet) -> Result<(), WriteError> {
+        let folder = self.store.join(DATA);
+        for volume in &self.volumes {
+            volume.follow(&self.disk, &folder, set)?;
         }
-        let mut volumes = self.volumes.iter();
-        volumes.try_for_each(|volume| volume.follow(&self.directory.join(DATA), set))
+        // With these links, a check finds the active files above its own folder.
+        self.stored().link(&set.names())
     }
 
-    /// Removes everything that is not part of the active set, except for the folder `kept`: a
-    /// reader may just have resolved `..data` to the previous set.
+    /// Removes all other sets than the active one from the store, except for those in `kept`.
     ///
     /// # Errors
     /// [`WriteError`]; the set stays active, and cleaning can be repeated.
-    pub fn clean(&self, set: &FileSet, kept: Option<&Path>) -> Result<(), WriteError> {
-        self.clean_keeping(set, kept.map(Path::to_owned).as_slice())
-    }
-
-    /// Like [`Self::clean`], but several folders stay.
-    pub(crate) fn clean_keeping(&self, set: &FileSet, kept: &[PathBuf]) -> Result<(), WriteError> {
-        // A power failure must not keep a removal, but undo the switch before it.
-        self.sync_folder(&self.directory)?;
-        let names = top_level_names(&set.files);
-        let active = fs::read_link(self.directory.join(DATA))
-            .map_err(io_error("readlink", &self.directory.join(DATA)))?;
-        let is_kept = |name: &Path| name == active || kept.iter().any(|kept| kept.ends_with(name));
-        let entries = fs::read_dir(&self.directory).map_err(io_error("read", &self.directory))?;
-        for entry in entries {
-            let entry = entry.map_err(io_error("read", &self.directory))?;
-            let (name, path) = (entry.file_name(), entry.path());
-            let text = name.to_string_lossy();
-            if text == DATA_NEXT || (is_our_link(&path) && !names.contains(name.as_os_str())) {
-                self.disk.remove(&path).map_err(io_error("unlink", &path))?;
-            } else if text.starts_with("..r") && !is_kept(Path::new(&name)) {
-                self.remove_tree(&path)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn remove_tree(&self, folder: &Path) -> Result<(), WriteError> {
-        for entry in fs::read_dir(folder).map_err(io_error("read", folder))? {
-            let entry = entry.map_err(io_error("read", folder))?;
-            let path = entry.path();
-            if entry.file_type().map_err(io_error("stat", &path))?.is_dir() {
-                self.remove_tree(&path)?;
-            } else {
-                self.disk.remove(&path).map_err(io_error("unlink", &path))?;
-            }
-        }
-        self.disk
-            .remove_dir(folder)
-            .map_err(io_error("rmdir", folder))
+    pub fn clean(&self, set: &FileSet, kept: &[PathBuf]) -> Result<(), WriteError> {
+        self.stored().clean(&set.names(), kept)
     }
 
     /// Saves a value beside the sets, atomically, under a name such as `..notified`.
@@ -438,57 +343,39 @@ impl<D: Disk> AtomicWriter<D> {
     /// # Errors
     /// [`WriteError`]; the previous value stays.
     pub fn save(&self, name: &str, value: &impl Serialize) -> Result<(), WriteError> {
-        self.make_directory()?;
-        let (path, next) = (
-            self.directory.join(name),
-            self.directory.join(format!("{name}_tmp")),
-        );
-        if next.exists() {
-            self.disk.remove(&next).map_err(io_error("unlink", &next))?;
-        }
         // The types that are saved always serialize.
         let bytes = serde_json::to_vec(value).unwrap_or_default();
-        let (next, file) = self.write_file(next, &bytes, 0o444)?;
-        self.disk.sync(&file).map_err(io_error("fsync", &next))?;
-        self.disk
-            .rename(&next, &path)
-            .map_err(io_error("rename", &path))
+        self.stored().replace_file(name, &bytes)
     }
 
     /// Loads the value that was saved under a name.
     pub fn load<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
-        serde_json::from_slice(&fs::read(self.directory.join(name)).ok()?).ok()
-    }
-
-    /// Finds files in the way of a link before anything is switched.
-    fn check_links<'a>(&self, paths: impl Iterator<Item = &'a str>) -> Result<(), WriteError> {
-        for name in paths.filter_map(top_level_name).collect::<BTreeSet<_>>() {
-            let path = self.directory.join(name);
-            if fs::symlink_metadata(&path).is_ok() && !is_our_link(&path) {
-                return Err(WriteError::Foreign(path));
-            }
-        }
-        Ok(())
+        serde_json::from_slice(&fs::read(self.store.join(name)).ok()?).ok()
     }
 }
 
-/// The names of a set's links.
-fn top_level_names(files: &[ManifestFile]) -> BTreeSet<&OsStr> {
-    files
-        .iter()
-        .filter_map(|file| top_level_name(&file.path))
-        .collect()
+/// Reads the manifest of the set in a folder.
+pub(crate) fn manifest(folder: &Path) -> Option<FileSet> {
+    serde_json::from_slice(&fs::read(folder.join(MANIFEST)).ok()?).ok()
 }
 
-fn top_level_name(path: &str) -> Option<&OsStr> {
-    Path::new(path)
-        .components()
-        .next()
-        .map(Component::as_os_str)
+fn verify(folder: &Path) -> Option<FileSet> {
+    manifest(folder).filter(|set| has_files_of(folder, set))
 }
 
-fn is_our_link(path: &Path) -> bool {
-    fs::read_link(path).is_ok_and(|target| target.starts_with(DATA))
+/// Whether every byte and mode in a folder matches a set.
+fn has_files_of(folder: &Path, set: &FileSet) -> bool {
+    let is_good = |file: &ManifestFile| {
+        let path = folder.join(&file.path);
+        let mode = fs::symlink_metadata(&path)
+            .ok()
+            .filter(fs::Metadata::is_file)?
+            .permissions()
+            .mode()
+            & 0o7777;
+        Some(mode == file.mode && hex(&Sha256::digest(fs::read(&path).ok()?)) == file.sha256)
+    };
+    set.files.iter().all(|file| is_good(file) == Some(true))
 }
 
 pub(super) fn io_error(call: &'static str, path: &Path) -> impl FnOnce(io::Error) -> WriteError {

@@ -3,7 +3,10 @@
 
 mod trials;
 
-use std::{path::PathBuf, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use jiff::Timestamp;
 use quorate_crds::{ContentRef, Freshness, head::Head};
@@ -139,14 +142,9 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         if self.trial.take().is_some() {
             self.share(|_| {});
         }
-        let kept = self.record.fallback.as_ref().map(|old| old.folder.clone());
+        let kept = self.needed_folders();
         let recovered = self
-            .on_disk(move || {
-                Ok((
-                    writer.load(FRESHNESS),
-                    writer.recover_keeping(kept.as_deref())?,
-                ))
-            })
+            .on_disk(move || Ok((writer.load(FRESHNESS), writer.recover(&kept)?)))
             .await;
         if let Ok((Some(freshness), _)) = &recovered {
             self.freshness = Freshness::clone(freshness);
@@ -160,15 +158,21 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
                 tracing::info!(config, revision, "the files on disk are complete");
                 // The recovery has removed all other folders.
                 self.staged = None;
+                if let Some(folder) = self.writer.active_folder() {
+                    self.show_to_companion(&folder);
+                }
                 self.begin_trial(&set);
                 self.set_active(set);
             }
             Ok(None) => {}
             // The next head or candidate writes a new set.
-            Err(error) => tracing::warn!(
-                config = self.config,
-                "the files on disk are incomplete: {error}"
-            ),
+            Err(error) => {
+                self.staged = None;
+                tracing::warn!(
+                    config = self.config,
+                    "the files on disk are incomplete: {error}"
+                );
+            }
         }
     }
 
@@ -474,53 +478,72 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             return Ok(());
         };
         self.keep_fallback().await;
-        let (writer, now) = (Arc::clone(&self.writer), Timestamp::now());
-        let activated = self.on_disk(move || {
-            let previous = writer.active_folder();
-            writer.activate(staged).map(|set| (previous, set))
-        });
-        let (previous, set) = match activated.await {
-            Ok(activated) => activated,
-            Err(error) => {
-                // Either set may be active, and the new one may lack links: read the disk.
-                self.active = None;
-                self.recover().await;
-                if self.is_active(content) {
-                    self.applied_at = Some(now);
-                }
-                return Err(unwritten(content)(error));
+        let (StagedSet { folder, set }, now) = (staged, Timestamp::now());
+        if let Err(error) = self.switch(folder, set.clone(), Vec::new()).await {
+            if self.is_active(content) {
+                self.applied_at = Some(now);
             }
-        };
+            return Err(unwritten(content)(error));
+        }
         self.shared.metrics.applied.inc();
         self.applied_at = Some(now);
         self.begin_trial(&set);
         if self.trial.is_some() {
-            // The application could refuse the dangling link of a removed file.
             self.share(|_| {});
-            self.clean(set.clone(), previous).await;
             self.set_active(set);
         } else {
-            self.set_active(set.clone());
-            self.clean(set, previous).await;
+            self.set_active(set);
             self.share(|own| own.accepted += 1);
         }
         Ok(())
     }
 
-    async fn clean(&self, set: FileSet, previous: Option<PathBuf>) {
+    /// Puts the set in this folder on disk. Of the others, those in `kept` and the needed ones
+    /// stay.
+    async fn switch(
+        &mut self,
+        folder: PathBuf,
+        set: FileSet,
+        mut kept: Vec<PathBuf>,
+    ) -> Result<(), String> {
+        // Before the switch, so that no command is given a folder that is being removed.
+        self.show_to_companion(&folder);
+        kept.extend(self.needed_folders());
         let writer = Arc::clone(&self.writer);
-        let kept = [
-            previous,
-            self.record.fallback.as_ref().map(|old| old.folder.clone()),
-            self.trial.as_ref().map(|(_, new)| new.folder.clone()),
-            self.staged.as_ref().map(|staged| staged.folder.clone()),
-        ];
-        let kept: Vec<_> = kept.into_iter().flatten().collect();
-        // The set is active all the same; the next one cleans again.
-        if let Err(error) = self
-            .on_disk(move || writer.clean_keeping(&set, &kept))
-            .await
-        {
+        let switched = self
+            .on_disk(move || writer.activate(&folder, &set, &kept))
+            .await;
+        if switched.is_err() {
+            // Either set may be active: read the disk.
+            self.active = None;
+            self.recover().await;
+        }
+        switched
+    }
+
+    fn show_to_companion(&self, folder: &Path) {
+        if let Some(companion) = &self.shared.companion {
+            companion.activated(&self.config, folder);
+        }
+    }
+
+    /// The folders of the set to return to, and of the one that a running command reads.
+    fn needed_folders(&self) -> Vec<PathBuf> {
+        let fallback = self.record.fallback.as_ref().map(|old| old.folder.clone());
+        let companion = self.shared.companion.as_ref();
+        let in_use = companion.and_then(|companion| companion.folder_in_use(&self.config));
+        fallback.into_iter().chain(in_use).collect()
+    }
+
+    /// Removes the set that has lost a trial.
+    async fn clean(&self) {
+        let Some(set) = self.active.clone() else {
+            return;
+        };
+        let (writer, mut kept) = (Arc::clone(&self.writer), self.needed_folders());
+        kept.extend(self.staged.as_ref().map(|staged| staged.folder.clone()));
+        // The next switch cleans again.
+        if let Err(error) = self.on_disk(move || writer.clean(&set, &kept)).await {
             self.shared.metrics.error(Category::Disk);
             tracing::warn!(config = self.config, "old files cannot be removed: {error}");
         }
@@ -568,9 +591,6 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             revision: set.revision,
             hash: set.hash.clone(),
         }));
-        if let Some(companion) = &self.shared.companion {
-            companion.activated(&self.config);
-        }
         // Under one lock, so that no outcome is taken for that of another set.
         self.shared.reloads.send_modify(|reloads| {
             reloads.switched(&self.config);

@@ -3,4 +3,5 @@
 pub mod atomic_writer;
 pub mod content;
 pub mod disk;
+pub(crate) mod layout;
 pub mod volume;

@@ -51,9 +51,7 @@ fn head(revision: i64) -> Head {
 
 fn atomically(writer: &AtomicWriter<RealDisk>, revision: i64) {
     let staged = writer.stage(&head(revision), None).unwrap();
-    let before = writer.active_folder();
-    let published = writer.activate(staged).unwrap();
-    writer.clean(&published, before.as_deref()).unwrap();
+    writer.activate(&staged.folder, &staged.set, &[]).unwrap();
 }
 
 /// The negative control: rewrites the files of the active set.
@@ -67,15 +65,19 @@ fn in_place(writer: &AtomicWriter<RealDisk>, revision: i64) {
     }
 }
 
-/// Resolves `..data` once, then reads both files. They must be complete and of one revision.
+/// Resolves `..data` once, then reads both files. They must be complete and of one revision. As on
+/// a ConfigMap volume, a reader starts again if a switch has deleted its folder.
 fn read_set(directory: &Path) -> Result<i64, String> {
-    let data = directory.join("..data");
-    let folder = directory.join(fs::read_link(&data).map_err(|error| format!("..data: {error}"))?);
-    let read = |name| {
-        fs::read(folder.join(name))
-            .map_err(|error| format!("{name} in {}: {error}", folder.display()))
+    let active =
+        || fs::read_link(directory.join("..data")).map_err(|error| format!("..data: {error}"));
+    let sets = loop {
+        let folder = active()?;
+        match ["a", "b"].map(|name| fs::read(directory.join(&folder).join(name))) {
+            [Ok(a), Ok(b)] => break [a, b],
+            _ if active()? != folder => {}
+            _ => return Err(format!("a file is missing in {}", folder.display())),
+        }
     };
-    let sets = [read("a")?, read("b")?];
     let seen = std::str::from_utf8(sets[0].get(..8).ok_or("an empty or torn file")?)
         .unwrap()
         .parse()
@@ -90,12 +92,11 @@ fn read_set(directory: &Path) -> Result<i64, String> {
     }
 }
 
-/// Publishes while a reader reads all the time, and returns how many sets it saw. A set is removed
-/// only after the one that replaced it was replaced, too. So each set gets time to be read: nothing
-/// may ever be missing, and every set must be seen.
+/// Publishes while a reader reads all the time, and returns how many sets it saw. Each set gets
+/// time to be read, so every one must be seen.
 fn hammer(publish: impl Fn(&AtomicWriter<RealDisk>, i64)) -> Result<usize, String> {
-    let directory = tempfile::tempdir().unwrap();
-    let writer = AtomicWriter::new(RealDisk, directory.path().to_owned());
+    let home = tempfile::tempdir().unwrap();
+    let writer = AtomicWriter::new(RealDisk, home.path().join("web"));
     atomically(&writer, 1);
     let (publishers, reads) = (Arc::new(()), AtomicUsize::new(0));
     thread::scope(|scope| {
@@ -104,7 +105,7 @@ fn hammer(publish: impl Fn(&AtomicWriter<RealDisk>, i64)) -> Result<usize, Strin
         let reader = scope.spawn(|| {
             let mut seen = std::collections::BTreeSet::new();
             while Arc::strong_count(&publishers) > 1 {
-                seen.insert(read_set(directory.path())?);
+                seen.insert(read_set(writer.directory())?);
                 reads.fetch_add(1, Ordering::Relaxed);
             }
             Ok(seen.len())

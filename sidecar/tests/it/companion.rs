@@ -93,6 +93,41 @@ async fn commands_see_new_files_at_their_real_path() {
 }
 
 #[tokio::test]
+async fn a_running_reload_keeps_the_folder_that_it_reads() {
+    let home = tempfile::tempdir().unwrap();
+    let script = "touch began; until test -e go; do sleep 0.02; done; cat view/web/f >>read";
+    let reload = format!("--notify-command=sh -c '{script}'");
+    let arguments = [&socket(home.path()), &reload, "--notify-failure=retry"];
+    let pod = Pod::web(&Server::default(), &arguments);
+    let _companion = companion(home.path(), pod.directory.path(), &reload);
+    assert_eq!(verdict(&pod, 1, "1").await, "");
+    let store = pod.directory.path().join("..store.web");
+    pod.wait_until("the first set is saved", || {
+        store.join("..notified").exists()
+    })
+    .await;
+    assert_eq!(verdict(&pod, 2, "2").await, "");
+    pod.wait_until("the reload", || home.path().join("began").exists())
+        .await;
+    for revision in 3..=5 {
+        assert_eq!(verdict(&pod, revision, &revision.to_string()).await, "");
+    }
+    fs::write(home.path().join("go"), "").unwrap();
+    let read = || fs::read_to_string(home.path().join("read")).unwrap_or_default();
+    pod.wait_until("both reloads", || read().ends_with('5'))
+        .await;
+    assert_eq!(read(), "25");
+}
+
+#[tokio::test]
+async fn a_check_finds_the_active_files_above_its_own() {
+    let pod = Pod::web(&Server::default(), &["--check-exec=sh $QUORATE_STAGED/f"]);
+    assert_eq!(verdict(&pod, 1, "true").await, "");
+    let script = "cmp $QUORATE_STAGED/../f $QUORATE_STAGED/../../web/f";
+    assert_eq!(verdict(&pod, 2, script).await, "");
+}
+
+#[tokio::test]
 async fn a_companion_outlives_its_worst_commands() {
     let cases = [
         ("sleep 60", "1s", "quorate.io/hook-timeout"),

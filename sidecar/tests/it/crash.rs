@@ -6,21 +6,25 @@ use std::{
     collections::BTreeMap,
     fs::{self, File},
     io,
-    os::unix::{fs::PermissionsExt, process::ExitStatusExt},
-    path::Path,
+    os::unix::{
+        fs::{MetadataExt, PermissionsExt, symlink},
+        process::ExitStatusExt,
+    },
+    path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 
 use jiff::Timestamp;
 use quorate_crds::head::{Bundle, BundleFile, Head};
 use quorate_sidecar::files::{
-    atomic_writer::{AtomicWriter, WriteError},
+    atomic_writer::{AtomicWriter, WriteError, store_of},
     disk::{Disk, RealDisk},
 };
 use rustix::{
     fs::Mode,
     process::{Signal, getpid, kill_process, umask},
 };
+use serde_json::json;
 
 use crate::support::files::overwrite;
 
@@ -144,21 +148,18 @@ fn head(revision: i64, files: &Files) -> Head {
 /// Publishes a head as the sidecar does.
 fn publish<D: Disk>(writer: &AtomicWriter<D>, head: &Head) -> Result<(), WriteError> {
     let staged = writer.stage(head, None)?;
-    let before = writer.active_folder();
-    let published = writer.activate(staged)?;
-    writer.clean(&published, before.as_deref())
+    writer.activate(&staged.folder, &staged.set, &[])
 }
 
-/// Starts as the sidecar does. The previous set is kept until then.
+/// Starts as the sidecar does.
 fn start(directory: &Path, head: &Head) {
-    let writer = AtomicWriter::new(RealDisk, directory.into());
+    let writer = AtomicWriter::open(RealDisk, directory.into());
     if writer
-        .recover()
+        .recover(&[])
         .unwrap()
         .is_none_or(|published| published.revision != head.revision)
     {
         publish(&writer, head).unwrap();
-        writer.recover().unwrap();
     }
 }
 
@@ -195,14 +196,23 @@ fn one_whole_set(directory: &Path, before: &Files) -> Result<(), String> {
     }
 }
 
+/// A start without an API server finds a set, and the application sees the same one.
+fn has_files_without_a_head(directory: &Path) {
+    let writer = AtomicWriter::open(RealDisk, directory.into());
+    let revision = writer.recover(&[]).unwrap().unwrap().revision;
+    assert_eq!(read(directory), if revision == 1 { old() } else { new() });
+}
+
 fn whole_and_tidy(directory: &Path) {
     assert_eq!(read(&directory.join("..data")), new());
     assert_eq!(read(directory), new(), "through the links");
-    let hidden = fs::read_dir(directory).unwrap().filter(|e| {
-        let name = e.as_ref().unwrap().file_name().into_string().unwrap();
-        name.starts_with("..")
-    });
-    assert_eq!(hidden.count(), 2, "leftovers in {}", directory.display());
+    for folder in [directory, &store_of(directory)] {
+        let hidden = fs::read_dir(folder).unwrap().filter(|entry| {
+            let name = entry.as_ref().unwrap().file_name().into_string().unwrap();
+            name.starts_with("..")
+        });
+        assert_eq!(hidden.count(), 2, "leftovers in {}", folder.display());
+    }
 }
 
 /// No test by itself, but the process that gets killed.
@@ -280,10 +290,14 @@ fn crash_below(folder: &str, before: &Files, in_place: bool) -> Result<usize, St
         let killed = crashes(directory, steps, in_place);
         one_whole_set(directory, before)?;
         if !in_place {
+            if !before.is_empty() {
+                has_files_without_a_head(directory);
+            }
             start(directory, &head(2, &new()));
             whole_and_tidy(directory);
             // The killed process has a umask that denies access to others.
-            for folder in [directory, &directory.join("..data/"), &directory.join("b")] {
+            let (data, store) = (directory.join("..data/"), store_of(directory));
+            for folder in [directory, &data, &directory.join("b"), &store] {
                 assert_eq!(
                     fs::metadata(folder).unwrap().permissions().mode() & 0o777,
                     0o755,
@@ -318,7 +332,7 @@ fn the_check_detects_writing_in_place() {
 fn a_full_disk_at_any_step_keeps_the_old_set() {
     for steps in 0.. {
         let directory = tempfile::tempdir().unwrap();
-        let directory = directory.path();
+        let directory = &directory.path().join("web");
         publish(
             &AtomicWriter::new(RealDisk, directory.into()),
             &head(1, &old()),
@@ -347,61 +361,213 @@ fn a_full_disk_at_any_step_keeps_the_old_set() {
     }
 }
 
-#[test]
-fn nothing_is_removed_before_the_switch_is_synced() {
-    let directory = tempfile::tempdir().unwrap();
-    let writer = AtomicWriter::new(RealDisk, directory.path().into());
-    publish(&writer, &head(1, &old())).unwrap();
-    let previous = directory.path().join(writer.active_folder().unwrap());
-    let staged = writer.stage(&head(2, &new()), None).unwrap();
-    let set = writer.activate(staged).unwrap();
-    let cannot_sync = Faulty {
-        steps: Cell::new(0),
-        kills: false,
-    };
-    let faulty = AtomicWriter::new(cannot_sync, directory.path().into());
-    faulty.clean(&set, None).unwrap_err();
-    assert_eq!(read(&previous), old());
+/// A volume of this many bytes of the config's files. It notes the most that it has held.
+struct Limited {
+    root: PathBuf,
+    limit: usize,
+    peak: Cell<usize>,
+}
+
+impl Disk for &Limited {
+    fn write(&self, file: &mut File, bytes: &[u8]) -> io::Result<()> {
+        fn used(folder: &Path) -> usize {
+            let size = |entry: fs::DirEntry| match entry.file_type().unwrap() {
+                kind if kind.is_dir() => used(&entry.path()),
+                kind if kind.is_file() && entry.file_name() == "f" => {
+                    fs::read(entry.path()).unwrap().len()
+                }
+                _ => 0,
+            };
+            fs::read_dir(folder)
+                .unwrap()
+                .map(Result::unwrap)
+                .map(size)
+                .sum()
+        }
+        let needed = used(&self.root)
+            + if bytes.starts_with(b"{") {
+                0
+            } else {
+                bytes.len()
+            };
+        if needed > self.limit {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        self.peak.set(self.peak.get().max(needed));
+        RealDisk.write(file, bytes)
+    }
 }
 
 #[test]
-fn a_return_to_the_previous_set_spares_its_readers() {
-    let directory = tempfile::tempdir().unwrap();
-    let writer = AtomicWriter::new(RealDisk, directory.path().into());
-    let heads = [head(1, &old()), head(2, &new())];
-    let mut folders = Vec::new();
-    for head in heads.iter().cycle().take(6) {
-        publish(&writer, head).unwrap();
-        folders.push(writer.active_folder().unwrap());
+fn a_volume_needs_room_for_three_sets() {
+    let home = tempfile::tempdir().unwrap();
+    let volume = Limited {
+        root: home.path().into(),
+        limit: 3000,
+        peak: Cell::new(0),
+    };
+    let directory = home.path().join("web");
+    let writer = AtomicWriter::new(&volume, directory.clone());
+    let filled = |letter: &str, bytes| files(&[("f", &letter.repeat(bytes))]);
+    for (revision, letter) in (1..).zip(["a", "b", "c"]) {
+        publish(&writer, &head(revision, &filled(letter, 1000))).unwrap();
     }
-    assert!(folders.windows(3).all(|f| f[0] != f[2]), "{folders:?}");
+    assert_eq!(volume.peak.get(), 3000);
+
+    // This set fits into the store, but its copy does not fit beside it.
+    publish(&writer, &head(4, &filled("d", 500))).unwrap();
+    let staged = writer.stage(&head(5, &filled("e", 1500)), None).unwrap();
+    writer
+        .activate(&staged.folder, &staged.set, &[])
+        .unwrap_err();
+    assert_eq!(writer.recover(&[]).unwrap().unwrap().revision, 4);
+    assert_eq!(read(&directory), filled("d", 500));
+}
+
+/// The directory of a config, and its writer.
+fn writer_in(home: &tempfile::TempDir) -> (PathBuf, AtomicWriter<RealDisk>) {
+    let directory = home.path().join("web");
+    (directory.clone(), AtomicWriter::new(RealDisk, directory))
+}
+
+#[test]
+fn nothing_is_removed_before_the_switch_is_synced() {
+    struct CannotSync;
+    impl Disk for CannotSync {
+        fn sync(&self, _: &File) -> io::Result<()> {
+            Err(io::ErrorKind::StorageFull.into())
+        }
+        fn is_in_memory(&self, _: &Path) -> bool {
+            true
+        }
+    }
+    let home = tempfile::tempdir().unwrap();
+    let (directory, writer) = writer_in(&home);
+    publish(&writer, &head(1, &old())).unwrap();
+    let previous =
+        [&directory, &store_of(&directory)].map(|of| of.join("..data").canonicalize().unwrap());
+    publish(
+        &AtomicWriter::new(CannotSync, directory.clone()),
+        &head(2, &new()),
+    )
+    .unwrap_err();
+    assert_eq!(read(&directory.join("..data")), new());
+    assert_eq!(previous.map(|folder| read(&folder)), [old(), old()]);
+}
+
+#[test]
+fn a_switch_deletes_the_file_and_reuses_no_path() {
+    let home = tempfile::tempdir().unwrap();
+    let (directory, writer) = writer_in(&home);
+    let heads = [head(1, &old()), head(2, &new())];
+    let mut watched: Vec<(PathBuf, File)> = Vec::new();
+    for head in heads.iter().cycle().take(6) {
+        // As during a trial, the store keeps the previous set.
+        let (staged, kept) = (writer.stage(head, None).unwrap(), writer.active_folder());
+        writer
+            .activate(&staged.folder, &staged.set, kept.as_slice())
+            .unwrap();
+        let path = directory.join("a.yaml").canonicalize().unwrap();
+        for (earlier, file) in &watched {
+            assert!(*earlier != path && !earlier.exists());
+            assert_eq!(file.metadata().unwrap().nlink(), 0);
+        }
+        watched.push((path.clone(), File::open(path).unwrap()));
+    }
 }
 
 #[test]
 fn a_changed_file_is_detected_at_start() {
-    let directory = tempfile::tempdir().unwrap();
-    let writer = AtomicWriter::new(RealDisk, directory.path().into());
+    let home = tempfile::tempdir().unwrap();
+    let (directory, writer) = writer_in(&home);
     publish(&writer, &head(2, &new())).unwrap();
-    assert_eq!(writer.verified().map(|p| p.revision), Some(2));
-    overwrite(&directory.path().join("..data/a.yaml"), "torn").unwrap();
+    overwrite(&directory.join("..data/a.yaml"), "torn").unwrap();
+    has_files_without_a_head(&directory);
+    overwrite(&store_of(&directory).join("..data/a.yaml"), "torn").unwrap();
     assert_eq!(writer.verified(), None);
-    start(directory.path(), &head(2, &new()));
-    whole_and_tidy(directory.path());
+    start(&directory, &head(2, &new()));
+    whole_and_tidy(&directory);
+}
+
+#[test]
+fn a_directory_on_its_own_volume_keeps_its_store() {
+    fs::create_dir_all(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let [home, volume] =
+        [env!("CARGO_TARGET_TMPDIR"), "/dev/shm"].map(|of| tempfile::tempdir_in(of).unwrap());
+    let directory = home.path().join("web");
+    symlink(volume.path(), &directory).unwrap();
+    start(&directory, &head(1, &old()));
+    start(&directory, &head(2, &new()));
+    assert_eq!(fs::read_dir(home.path()).unwrap().count(), 1);
+    has_files_without_a_head(&directory);
 }
 
 #[test]
 fn foreign_files_are_never_overwritten() {
-    let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join("added"), "mine").unwrap();
-    let writer = AtomicWriter::new(RealDisk, directory.path().into());
+    let home = tempfile::tempdir().unwrap();
+    let (directory, writer) = writer_in(&home);
+    fs::create_dir(&directory).unwrap();
+    fs::write(directory.join("added"), "mine").unwrap();
     assert!(matches!(
         writer.stage(&head(1, &new()), None),
         Err(WriteError::Foreign(_))
     ));
-    assert_eq!(
-        fs::read_to_string(directory.path().join("added")).unwrap(),
-        "mine"
-    );
+    assert_eq!(fs::read_to_string(directory.join("added")).unwrap(), "mine");
+}
+
+/// Lays a directory out as the releases did that had no store: revision 2 is on trial, revision 1
+/// is the one to return to, and revision 3 is a candidate.
+fn released_directory(home: &Path) -> PathBuf {
+    let directory = home.join("web");
+    for (revision, files) in [(1, old()), (2, new()), (3, files(&[("a.yaml", "later")]))] {
+        let (head, folder) = (
+            head(revision, &files),
+            directory.join(format!("..r{revision}.0f3a9c21")),
+        );
+        for (path, text) in files {
+            fs::create_dir_all(folder.join(&path).parent().unwrap()).unwrap();
+            fs::write(folder.join(&path), text).unwrap();
+            fs::set_permissions(folder.join(path), fs::Permissions::from_mode(0o440)).unwrap();
+        }
+        let manifest =
+            json!({"revision": revision, "hash": head.hash, "files": head.bundle.manifest().files});
+        fs::write(folder.join("..manifest.json"), manifest.to_string()).unwrap();
+    }
+    symlink("..r2.0f3a9c21", directory.join("..data")).unwrap();
+    for name in ["a.yaml", "b", "added"] {
+        symlink(Path::new("..data").join(name), directory.join(name)).unwrap();
+    }
+    fs::write(directory.join("..subscribed"), "true").unwrap();
+    directory
+}
+
+#[test]
+fn the_released_layout_is_taken_over_at_any_step() {
+    for steps in 0.. {
+        let home = tempfile::tempdir().unwrap();
+        let (directory, kept) = (released_directory(home.path()), ["..r1.0f3a9c21".into()]);
+        let file = File::open(directory.join("a.yaml")).unwrap();
+        let full = Faulty {
+            steps: Cell::new(steps),
+            kills: false,
+        };
+        let is_done = AtomicWriter::open(full, directory.clone())
+            .recover(&kept)
+            .is_ok();
+        assert_eq!(read(&directory), new());
+
+        let writer = AtomicWriter::open(RealDisk, directory.clone());
+        assert_eq!(writer.recover(&kept).unwrap().unwrap().revision, 2);
+        assert_eq!(writer.load("..subscribed"), Some(true));
+        // The application's file is the same, and nothing else is beside it.
+        assert_eq!(file.metadata().unwrap().nlink(), 1);
+        assert_eq!(fs::read_dir(&directory).unwrap().count(), 5);
+        assert!(!directory.join("..data/..manifest.json").exists());
+        assert_eq!(read(&store_of(&directory).join(&kept[0])), old());
+        if is_done {
+            return assert!(steps > 10);
+        }
+    }
 }
 
 #[test]

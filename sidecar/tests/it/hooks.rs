@@ -228,7 +228,7 @@ async fn a_reload_hook_is_retried_after_changes_only() {
     };
     let arguments = ["--notify-http", &format!("http://{address}/hook")];
     let mut sidecar = Sidecar::start(directory.path(), &arguments).await;
-    let notified = directory.path().join("web/..notified");
+    let notified = directory.path().join("..store.web/..notified");
     sidecar.show(1, "one").await;
     wait_until("the first set is saved", || notified.exists()).await;
     sidecar.show(2, "one").await;
@@ -273,7 +273,7 @@ async fn a_missed_reload_hook_runs_after_a_restart() {
     let mut sidecar = Sidecar::start(directory.path(), &arguments).await;
     sidecar.show(1, "one").await;
     wait_until("the first set is saved", || {
-        directory.path().join("web/..notified").exists()
+        directory.path().join("..store.web/..notified").exists()
     })
     .await;
     // The sidecar is killed after the switch.
@@ -283,7 +283,7 @@ async fn a_missed_reload_hook_runs_after_a_restart() {
     let sidecar = Sidecar::start(directory.path(), &arguments).await;
     wait_until("the post", || application.revisions() == [2]).await;
     wait_until("the second set is saved", || {
-        fs::read_to_string(directory.path().join("web/..notified"))
+        fs::read_to_string(directory.path().join("..store.web/..notified"))
             .is_ok_and(|saved| saved.contains(r#""revision":2"#))
     })
     .await;
@@ -314,7 +314,7 @@ async fn changes_during_a_reload_hook_are_combined() {
     let read = || fs::read_to_string(&log).unwrap_or_default();
     sidecar.show(1, "one").await;
     wait_until("the first set is saved", || {
-        directory.path().join("web/..notified").exists()
+        directory.path().join("..store.web/..notified").exists()
     })
     .await;
     sidecar.show(2, "two").await;
@@ -358,7 +358,78 @@ async fn a_signal_reaches_every_process_of_the_name() {
         .await
         .unwrap_err()
         .to_string();
-    assert!(reason.contains("shareProcessNamespace"), "{reason}");
+    assert!(reason.contains("put one of these names"), "{reason}");
+}
+
+/// A program that renames itself, and lives until its input ends.
+const RENAMED: &str = r#"#!/bin/sh
+printf MainThread >/proc/$$/comm
+[ $1 = deaf ] || trap 'said=reloaded' USR1
+echo; read -r line
+echo ${said:-undisturbed}
+"#;
+
+#[tokio::test]
+async fn a_signal_finds_a_renamed_program_by_its_script() {
+    let directory = tempfile::tempdir().unwrap();
+    let name = format!("qr-{}-longer-than-a-name", std::process::id());
+    let [program, ours] = [&name, "quorate-sidecar"].map(|file| directory.path().join(file));
+    program::write(&program, RENAMED);
+    program::write(&ours, "#!/bin/sh\nshift; \"$@\"; :\n");
+    let (program, ours) = (program.to_str().unwrap(), ours.to_str().unwrap());
+    for (command, said, error) in [
+        (&[program, "handles"][..], "reloaded", ""),
+        (&[program, "deaf"], "undisturbed", "has no handler"),
+        (
+            &[ours, "companion", program, "handles"],
+            "undisturbed",
+            "no process",
+        ),
+    ] {
+        let mut first = Command::new(command[0])
+            .args(&command[1..])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        first.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        let sent = hooks::signal(format!("USR1:{name}").parse().unwrap()).await;
+        let output = String::from_utf8(first.wait_with_output().unwrap().stdout).unwrap();
+        assert_eq!(output.trim(), said, "{command:?}");
+        let reason = sent
+            .err()
+            .map(|error| error.to_string())
+            .unwrap_or_default();
+        assert!(
+            reason.contains(error) && reason.is_empty() == error.is_empty(),
+            "{reason}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn localhost_reaches_both_loopback_addresses() {
+    // Some machines have no IPv6.
+    let has_ipv6 = TcpListener::bind("[::1]:0").await.is_ok();
+    for address in ["127.0.0.1:0"]
+        .into_iter()
+        .chain(has_ipv6.then_some("[::1]:0"))
+    {
+        let application = Application::default();
+        let port = application.listen(address).await.port();
+        let payload = HookPayload {
+            config: "web",
+            namespace: "shop",
+            revision: 2,
+            hash: "sha256:2",
+            changed: &BTreeSet::new(),
+            staged: None,
+        };
+        let uri = format!("http://localhost:{port}/hook").parse().unwrap();
+        let limit = Duration::from_secs(30);
+        hooks::post(&uri, None, &payload, limit).await.unwrap();
+        assert_eq!(application.revisions(), [2]);
+    }
 }
 
 /// Each argument is a process, and the child of the one before. The last one waits for the end of
@@ -574,7 +645,7 @@ async fn a_program_that_times_out_leaves_no_child_running() {
     let arguments = ["--notify-exec", hook.to_str().unwrap(), "--hook-timeout=1s"];
     let mut sidecar = Sidecar::start(directory.path(), &arguments).await;
     sidecar.show(1, "one").await;
-    let notified = directory.path().join("web/..notified");
+    let notified = directory.path().join("..store.web/..notified");
     wait_until("the first set is saved", || notified.exists()).await;
     sidecar.show(2, "two").await;
     let pids = || fs::read_to_string(hook.with_extension("pids")).unwrap_or_default();

@@ -84,7 +84,11 @@ async fn a_pinned_pod_checks_what_it_does_not_take() {
     server.publish(&content(1));
     let (shared, _tasks) = checking(&server, directory.path());
     assert_eq!(verdict(&server).await, "Applied 1");
-    let entries = || fs::read_dir(directory.path().join("web")).unwrap().count();
+    let entries = || {
+        fs::read_dir(directory.path().join("..store.web"))
+            .unwrap()
+            .count()
+    };
     let before = entries();
     for (head, expected) in [
         (content(2), "Staged 2"),

@@ -91,9 +91,9 @@ impl Check {
     }
 }
 
-/// The number of sets in the directory.
+/// The number of sets in the store.
 fn sets(pod: &Pod) -> usize {
-    let names = fs::read_dir(pod.directory.path().join("web")).unwrap();
+    let names = fs::read_dir(pod.directory.path().join("..store.web")).unwrap();
     names
         .filter(|name| {
             name.as_ref()
@@ -416,7 +416,7 @@ async fn a_canary_pod_keeps_the_promoted_candidate() {
     let (server, pod) =
         pod_at_revision_4(&["--check-exec", &check.path(), "--notify-exec", &hook.path()]).await;
     pod.wait_until("the first set is saved", || {
-        pod.directory.path().join("web/..notified").exists()
+        pod.directory.path().join("..store.web/..notified").exists()
     })
     .await;
     let proposal = server.propose(&content(5));
@@ -433,7 +433,7 @@ async fn a_canary_pod_keeps_the_promoted_candidate() {
     );
     // A restart before this is saved would run the hook again.
     pod.wait_until("the candidate's set is saved", || {
-        fs::read_to_string(pod.directory.path().join("web/..notified"))
+        fs::read_to_string(pod.directory.path().join("..store.web/..notified"))
             .is_ok_and(|saved| saved.contains(r#""revision":5"#))
     })
     .await;
@@ -637,11 +637,18 @@ async fn the_directory_has_no_leftovers() {
     });
     pod.wait_for_revision(5).await;
     pod.settle().await;
-    let mut names: Vec<PathBuf> = fs::read_dir(pod.directory.path().join("web"))
-        .unwrap()
-        .map(|entry| PathBuf::from(entry.unwrap().file_name()))
-        .filter(|name| !name.to_string_lossy().starts_with("..r"))
-        .collect();
-    names.sort();
-    assert_eq!(names, ["..data", "..freshness", "f"].map(PathBuf::from));
+    let names = |folder: &str| {
+        let mut names: Vec<PathBuf> = fs::read_dir(pod.directory.path().join(folder))
+            .unwrap()
+            .map(|entry| PathBuf::from(entry.unwrap().file_name()))
+            .filter(|name| !name.to_string_lossy().starts_with("..r5."))
+            .collect();
+        names.sort();
+        names
+    };
+    assert_eq!(names("web"), ["..data", "f"].map(PathBuf::from));
+    assert_eq!(
+        names("..store.web"),
+        ["..data", "..freshness", "f"].map(PathBuf::from)
+    );
 }

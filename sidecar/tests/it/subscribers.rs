@@ -114,7 +114,11 @@ async fn a_crash_rejects_and_an_orderly_end_does_not() {
 async fn a_restarted_sidecar_waits_for_subscribers() {
     let mut subject = Subject::start().await;
     let stream = subject.subscribe().await;
-    let saved = subject.pod.path().with_file_name("..subscribed");
+    let saved = subject
+        .pod
+        .directory
+        .path()
+        .join("..store.web/..subscribed");
     subject.pod.wait_until("the note", || saved.exists()).await;
     drop(stream);
     subject.pod = subject.pod.restart();

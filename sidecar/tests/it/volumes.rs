@@ -136,14 +136,15 @@ async fn a_reader_that_walks_finds_one_revision() {
     let asking = with_rollout(published, &proposal, RolloutMode::Vote);
     pod.server.publish(&asking);
     pod.wait_for_report("Staged 3").await;
-    for folder in [&home.path().join("v/files"), &mount] {
+    let own = pod.directory.path().join("web");
+    for folder in [&home.path().join("v/files"), &mount, &own] {
         assert_eq!(walk(folder), ["password=new"]);
     }
     assert_eq!(listing(&mount), "password 400 new");
-    // Negative control: the config's own directory.
-    let all = walk(&pod.directory.path().join("web")).concat();
+    // Negative control: the store.
+    let all = walk(&pod.directory.path().join("..store.web")).concat();
     assert!(
-        all.contains("withdrawn") && all.contains("proposed"),
+        all.contains("proposed") && !all.contains("withdrawn"),
         "{all}"
     );
 }

@@ -116,14 +116,14 @@ async fn sabotage(plane: &ControlPlane, workload: &Workload, first_head: &Value)
 
     // A pod gets a changed file, and another an older revision.
     let older = json!({"revision": 0, "hash": "", "files": []}).to_string();
-    for (pod, file) in workload.pods.iter().zip([FILE, "..manifest.json"]) {
+    for (pod, is_manifest) in workload.pods.iter().zip([false, true]) {
         let programs = workload.programs.lock();
-        let path = programs[&pod.sidecar]
-            .files
-            .as_ref()
-            .context("no files")?
-            .data
-            .join(file);
+        let files = programs[&pod.sidecar].files.as_ref().context("no files")?;
+        let path = if is_manifest {
+            files.stored.join("..manifest.json")
+        } else {
+            files.data.join(FILE)
+        };
         fs::remove_file(&path)?;
         fs::write(path, &older)?;
     }

@@ -137,11 +137,12 @@ async fn sample(plane: &ControlPlane, workload: &Workload) -> Result<Sample> {
             &format!("{group}: allocated memory, KiB"),
             heap::take_least(program.process.pid())? / 1024,
         );
-        if let Some(directory) = program.files.as_ref().and_then(|files| files.data.parent()) {
-            add(
-                "sidecars: entries on disk",
-                fs::read_dir(directory).map_or(0, Iterator::count),
-            );
+        if let Some(files) = &program.files {
+            let directories = [&files.data, &files.stored]
+                .into_iter()
+                .filter_map(|link| link.parent());
+            let entries = directories.map(|of| fs::read_dir(of).map_or(0, Iterator::count));
+            add("sidecars: entries on disk", entries.sum());
         }
         match &program.address {
             Some(address) => servers.push((group, address.clone())),

@@ -313,8 +313,7 @@ impl Workload {
                 .arguments
                 .push(format!("--check-exec={}/check", folder.display()));
         }
-        let data = directory.join(config).join("..data");
-        self.add(launch, Some(FileReader::new(&sidecar, config, data)))?;
+        self.add(launch, Some(FileReader::new(&sidecar, config, &directory)))?;
         Ok(Pod {
             sidecar,
             replica: ConfigReplica::name_for(config, uid),

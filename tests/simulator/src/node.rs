@@ -286,6 +286,9 @@ impl SimDisk {
 
     fn observe(&self) {
         let pod = self.link.name().to_owned();
+        if is_switching(&pod) {
+            return;
+        }
         let files = Files {
             set: read_set(&pod),
             pod,
@@ -301,11 +304,26 @@ impl SimDisk {
     }
 }
 
+fn manifest(pod: &str) -> Option<FileSet> {
+    let path = PathBuf::from(pod).join("..store.web/..data/..manifest.json");
+    serde_json::from_slice(&fs::read(path).ok()?).ok()
+}
+
+/// Whether the application's directory has yet to follow the sidecar's store. The name of its
+/// folder has the start of a hash.
+fn is_switching(pod: &str) -> bool {
+    let shown = fs::read_link(PathBuf::from(pod).join("web/..data")).unwrap_or_default();
+    let digest = shown
+        .to_string_lossy()
+        .rsplit('.')
+        .nth(1)
+        .map(str::to_owned);
+    manifest(pod).is_some_and(|set| digest.is_none_or(|digest| !set.hash.contains(&digest)))
+}
+
 /// Returns the revision, and the hash of the bytes that are really there.
 fn read_set(pod: &str) -> Option<(i64, String)> {
-    let folder = PathBuf::from(pod).join("web/..data");
-    let set: FileSet =
-        serde_json::from_slice(&fs::read(folder.join("..manifest.json")).ok()?).ok()?;
+    let (folder, set) = (PathBuf::from(pod).join("web/..data"), manifest(pod)?);
     let mut bundle = Bundle::default();
     for file in set.files {
         let bytes = fs::read(folder.join(&file.path)).ok()?;

@@ -102,6 +102,7 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
                 (self.trial, self.record.fallback) = (None, None);
                 self.share(|own| own.accepted += 1);
                 self.save_record().await;
+                self.clean().await;
             }
             Step::Reject(hook, reason) => {
                 self.fall_back(old).await?;
@@ -190,18 +191,17 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         (self.trial, self.record.fallback) = (None, None);
         (self.active, self.applied_at) = (Some(old.set), Some(now));
         self.share(|_| {});
+        self.clean().await;
         Ok(())
     }
 
     async fn switch_to(&mut self, stored: Stored) -> Result<(), ContentError> {
-        let (writer, set) = (Arc::clone(&self.writer), stored.set.clone());
-        let switched = self.on_disk(move || writer.reactivate(&stored.folder, &stored.set));
-        if let Err(error) = switched.await {
-            self.active = None;
-            self.recover().await;
-            return Err(unwritten(&content_of(&set))(error));
-        }
-        self.clean(set.clone(), None).await;
+        let Stored { folder, set } = stored;
+        let on_trial = self.trial.as_ref().map(|(_, new)| new.folder.clone());
+        let staged = self.staged.as_ref().map(|staged| staged.folder.clone());
+        let kept = on_trial.into_iter().chain(staged).collect();
+        let switched = self.switch(folder, set.clone(), kept).await;
+        switched.map_err(unwritten(&content_of(&set)))?;
         self.announce(set);
         Ok(())
     }

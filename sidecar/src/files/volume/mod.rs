@@ -1,6 +1,6 @@
-//! A ConfigMap or Secret volume of the pod that a config replaces, or the directory of
-//! `mount.CONFIG`. It gets a copy of each active set, with the names and modes that the volume
-//! asked for, and in kubelet's layout.
+//! A place that shows a config's active set: its directory, that of `mount.CONFIG`, or a ConfigMap
+//! or Secret volume of the pod that the config replaces. It gets a copy of each active set, with
+//! the names and modes that the volume asked for, and in kubelet's layout.
 
 mod checked;
 mod options;
@@ -11,11 +11,11 @@ use std::{
 };
 
 pub use options::VolumeOptions;
-use quorate_crds::head::{Bundle, BundleFile};
 
 use super::{
-    atomic_writer::{AtomicWriter, FileSet, WriteError, io_error},
-    disk::RealDisk,
+    atomic_writer::{FileSet, WriteError, io_error},
+    disk::Disk,
+    layout::{Content, Entry, Layout},
 };
 
 /// A replaced volume.
@@ -101,30 +101,27 @@ impl Volume {
     }
 
     /// Switches the volume to the set in this folder, unless that changes none of its files.
-    pub(super) fn follow(&self, folder: &Path, set: &FileSet) -> Result<(), WriteError> {
+    pub(super) fn follow(
+        &self,
+        disk: &impl Disk,
+        folder: &Path,
+        set: &FileSet,
+    ) -> Result<(), WriteError> {
         for path in &self.mount_points {
             let path = self.directory.join(path);
             fs::create_dir_all(&path).map_err(io_error("mkdir", &path))?;
         }
-        let mut bundle = Bundle::default();
-        for item in self.files(set) {
-            let path = folder.join(&item.file);
-            let file = BundleFile {
-                mode: if self.keeps_modes {
-                    item.mode
-                } else {
-                    item.shared_mode()
-                },
-                secret: false,
-                bytes: fs::read(&path).map_err(io_error("read", &path))?,
-            };
-            let path = item.path.to_string_lossy().into_owned();
-            bundle.files.insert(path, file);
-        }
-        let own = FileSet {
-            files: bundle.manifest().files,
-            ..set.clone()
-        };
-        AtomicWriter::new(RealDisk, self.directory.clone()).mirror(&bundle, &own)
+        let items = self.files(set);
+        let files = items.iter().map(|item| Entry {
+            path: &item.path,
+            mode: if self.keeps_modes {
+                item.mode
+            } else {
+                item.shared_mode()
+            },
+            content: Content::CopyOf(folder.join(&item.file)),
+        });
+        let directory = &self.directory;
+        Layout { disk, directory }.mirror(set, &files.collect::<Vec<_>>())
     }
 }

@@ -62,7 +62,7 @@ pub enum Event {
 pub struct Files {
     pub pod: String,
     pub config: String,
-    /// The revision and hash of `..data/..manifest.json`; `None` if a file is missing, or differs
+    /// The revision and hash of the active set's manifest; `None` if a file is missing, or differs
     /// from the manifest.
     pub set: Option<(i64, String)>,
     /// The revision that the pod is pinned to.
