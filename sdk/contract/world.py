@@ -133,7 +133,8 @@ class Program:
 class Sidecar(Program):
     def __init__(self, api: str, kubeconfig: str) -> None:
         prepare()
-        options = [f"--namespace={NAMESPACE}", f"--directory={tempfile.mkdtemp(dir=FOLDER)}"]
+        self.directory = tempfile.mkdtemp(dir=FOLDER)
+        options = [f"--namespace={NAMESPACE}", f"--directory={self.directory}"]
         options += ["--config=web", "--listen=127.0.0.1:0", f"--api={api}"]
         super().__init__(
             os.environ["SIDECAR"], *options, KUBECONFIG=os.environ.get(kubeconfig, kubeconfig)

@@ -10,6 +10,7 @@ from threading import Event, Thread
 from urllib.parse import urlencode
 from uuid import uuid4
 
+from . import _uwsgi
 from ._callback import call_plain
 from ._errors import Error, Stopped, Unavailable
 from ._fork import at_fork
@@ -146,7 +147,8 @@ class Subscriber:
     def _connect(self) -> HTTPResponse:
         self._id = uuid4().hex
         query = urlencode({"config": self.seen.name, "subscriber": self._id})
-        path = f"{path_of('events')}?{query}"
+        # A program that cannot follow must not pass for one that has reloaded.
+        path = path_of("events") + ("" if _uwsgi.lacks_threads() else f"?{query}")
         request = Request("GET", path, limit=LONGEST_SILENCE, stop=self.stop)
         # Each stream begins with an event for every config, so no change is missed.
         lines = self._lines = self._stream.enter_context(self._sidecar.open(request))
@@ -179,8 +181,12 @@ class Watch:
         self._sidecar, self._callback = sidecar, callback
         self.current = read(sidecar, name, Event())
         self._subscriber = subscriber = Subscriber(sidecar, self.current, None)
+        self._pid, is_deferred = 0, _uwsgi.will_fork()
+        if _uwsgi.lacks_threads():
+            log.warning(_uwsgi.NO_THREADS, name)
         try:
-            subscriber.begin()
+            if not is_deferred:
+                subscriber.begin()
             call_plain(callback, self.current)
         except BaseException as error:
             if isinstance(error, Exception):
@@ -188,7 +194,10 @@ class Watch:
             subscriber.disconnect()
             raise
         subscriber.answer(None)
-        self._start()
+        if is_deferred:
+            _uwsgi.after_fork(_resume_watches)
+        else:
+            self._start()
         _watches.add(self)
 
     def close(self) -> None:
@@ -203,8 +212,23 @@ class Watch:
         self.close()
 
     def _start(self) -> None:
-        name = f"config {self.current.name}"
+        self._pid, name = os.getpid(), f"config {self.current.name}"
         Thread(target=self._follow, args=[self._subscriber], name=name, daemon=True).start()
+
+    def _resume(self) -> None:
+        """Goes on in a forked process."""
+        if self._pid == os.getpid():
+            return
+        if not self._pid:
+            # The parent has not followed, and a worker that replaces another must not serve its
+            # first revision. After an error, the thread tries again and reports it.
+            with suppress(Exception):
+                config = _read(self._sidecar, self.current.name, self.current)
+                if config is not self.current:
+                    self._callback(config)
+                    self.current = config
+        self._subscriber = Subscriber(self._sidecar, self.current, {"hash": self.current.hash})
+        self._start()
 
     def _follow(self, subscriber: Subscriber) -> None:
         try:
@@ -232,8 +256,7 @@ _watches: set[Watch] = set()
 def _resume_watches() -> None:
     """Threads do not survive a fork, and a preforked worker would keep its first revision."""
     for watch in list(_watches):
-        watch._subscriber = Subscriber(watch._sidecar, watch.current, {"hash": watch.current.hash})
-        watch._start()
+        watch._resume()
 
 
 at_fork(after_in_child=_resume_watches)

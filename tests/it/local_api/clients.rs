@@ -35,12 +35,14 @@ async fn clients_and_examples_keep_their_contract() {
         "python",
         "races",
         "services",
+        "uwsgi",
     ]);
     command
         .env(
             "PYTHONPATH",
             join_paths([root().join("sdk/python"), packages]).unwrap(),
         )
+        .env("UWSGI", tools::debian("uwsgi_python3").unwrap())
         .env("KUBECTL", cluster.kubectl_path())
         .env("KUBECONFIG", kubeconfig)
         .env("SECOND_KUBECONFIG", cluster.kubeconfig(1))
