@@ -48,8 +48,8 @@ GO_CLIENTS := (for script in tests/interop/{kube-state-metrics,elect}/build.sh; 
 HELM_PROGRAM := hack/helm.sh >/dev/null
 # For a few tests, which would run these scripts themselves, and slow down others. Without what they
 # make, these tests fail or are skipped.
-FOR_FEW := for script in tests/{interop/{readers,openapi,watchers},dashboard}/build.sh sdk/contract/build.sh hack/{faketime,helm3}.sh \
-  "hack/debian.sh prometheus promtool docker-registry skopeo lua5.1" \
+FOR_FEW := for script in tests/{interop/{readers,openapi,watchers,watchers/chokidar},dashboard}/build.sh sdk/contract/build.sh hack/{faketime,helm3}.sh \
+  "hack/debian.sh prometheus promtool docker-registry skopeo lua5.1 uwsgi_python3" \
   "tests/cluster/node.sh check"; do $$script >/dev/null; done; true
 TOGETHER := hack/together.sh
 # These packages have no tests, and what they run is built for them separately.

@@ -2,6 +2,7 @@
 //! sidecar on a real node. The injected hooks reach the application. All tests share one cluster.
 
 mod applications;
+mod compared;
 
 use std::{
     fs,

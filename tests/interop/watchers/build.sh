@@ -1,7 +1,7 @@
 #!/bin/bash
-# Builds the files of the watchers' images once, in target/watchers: viper with Go, watchdog from
-# PyPI with Debian's Python, nginx and the other servers of the drills from Debian. Prints the
-# folder, or the reason why this machine cannot build them.
+# Builds the files of the watchers' images once, in target/watchers: viper and fsnotify with Go,
+# watchdog from PyPI with Debian's Python, nginx and the other servers of the drills from Debian.
+# Prints the folder, or the reason why this machine cannot build them.
 set -euo pipefail
 cd "$(dirname "$0")"
 out=$(cd ../../.. && pwd)/target/watchers
@@ -25,7 +25,7 @@ echo "Making the images of viper, watchdog and nginx in target/watchers, once: h
 rm -rf "$out"/{.built,viper,watchdog,nginx,servers,debs}
 
 (cd viper && ../../../../hack/go.sh viper "half a minute" build -trimpath -buildvcs=false -ldflags="-s -w" \
-  -o "$out/viper/viper" .)
+  -o "$out/viper/" . ./fsnotify)
 
 ../../../hack/debian-tree.sh "$out/watchdog" python3 gunicorn
 if ! python3 -m pip --version >/dev/null 2>&1; then

@@ -5,6 +5,7 @@
 mod coordination;
 mod excerpts;
 mod first_hour;
+mod node_service;
 mod quick_start;
 mod readme;
 mod site;
