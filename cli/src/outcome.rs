@@ -64,18 +64,38 @@ impl ConfigOutcome {
         }
     }
 
-    /// Like [`Self::with_applications`], but `None` while a restart goes on by itself, since its
-    /// failure rolls the content back.
+    /// Like [`Self::with_applications`], but in progress while a restart goes on by itself, since
+    /// its failure rolls the content back.
     #[must_use]
-    pub fn after_restarts(config: &DistributedConfig) -> Option<Self> {
-        let status = config.status.as_ref()?;
+    pub fn after_restarts(config: &DistributedConfig) -> Self {
+        let Some(status) = &config.status else {
+            return Self::InProgress;
+        };
         let has = |reason: &str| status.conditions.iter().any(|one| one.reason == reason);
         let mut states = status.restarts.iter().map(|restart| restart.state);
         let is_stuck = has("OutputFailed") || states.any(|state| state == RestartState::Paused);
-        let outcome = Self::with_applications(config);
-        (is_stuck || !has("Restarting"))
-            .then_some(outcome)
-            .filter(|outcome| *outcome != Self::InProgress)
+        if is_stuck || !has("Restarting") {
+            Self::with_applications(config)
+        } else {
+            Self::InProgress
+        }
+    }
+
+    /// The exit code, unless there is more to wait for.
+    #[must_use]
+    pub fn final_exit(self) -> Option<Exit> {
+        (self != Self::InProgress).then(|| self.exit())
+    }
+
+    /// The first word of a line of `watch`. Only pods that have what was written are ready.
+    #[must_use]
+    pub const fn word(self, state: WorkloadState) -> &'static str {
+        match (self, state) {
+            (Self::Failed, _) => "Failed",
+            (Self::InProgress, _) => "Progressing",
+            (Self::Ready, WorkloadState::Stable) => "Ready",
+            (Self::Ready, _) => "Warning",
+        }
     }
 
     /// The exit code for one config.

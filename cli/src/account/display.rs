@@ -7,14 +7,16 @@ use jiff::Timestamp;
 use quorate_crds::{Account, CandidateStatus, DistributedConfig, WorkloadState};
 use tokio::time::Instant;
 
-use super::{Subject, evidence::Evidence, freshness, screen::Screen, sentence};
+use super::{evidence::Evidence, freshness, screen::Screen, sentence};
 use crate::{
     cluster::Cluster,
-    commands::status::{StatusView, describe_rollout},
+    commands::{
+        status::{StatusView, describe_rollout},
+        watch::Goal,
+    },
     exit::{Exit, Result},
     format::printable,
     observed::Awaited,
-    outcome::ConfigOutcome,
     printer::{Printer, note, write_stdout},
 };
 
@@ -42,13 +44,9 @@ impl<'a> AccountDisplay<'a> {
         }
     }
 
-    /// Shows a state. `exit` is what it means for the command, and is returned if it is current.
-    pub async fn show(
-        &mut self,
-        config: &DistributedConfig,
-        exit: Option<Exit>,
-    ) -> Result<Option<Exit>> {
-        let mut screen = Screen::of(config);
+    /// Shows a state. Returns the exit code if it is current, and has reached the goal.
+    pub async fn show(&mut self, config: &DistributedConfig, goal: Goal) -> Result<Option<Exit>> {
+        let (mut screen, exit) = (Screen::watched(config, goal), goal.reached(config));
         let state = screen.subject.account.state;
         let is_verdict = exit.is_some() || state == WorkloadState::Stable || state.needs_person();
         if is_verdict {
@@ -66,7 +64,7 @@ impl<'a> AccountDisplay<'a> {
         if exit == Some(Exit::Failed) && self.is_live() {
             screen.evidence = Evidence::read(self.cluster, config).await;
         }
-        let remark = remark(&screen.subject, &screen.status, exit, self.printer);
+        let remark = remark(&screen, exit, self.printer);
         self.replace(screen)?;
         self.refresh()?;
         if let Some(remark) = remark {
@@ -98,7 +96,8 @@ impl<'a> AccountDisplay<'a> {
         if before.awaited.is_some() || screen.awaited.is_some() {
             before.awaited != screen.awaited
         } else if self.printer.output.is_text() {
-            counts(before) != counts(screen)
+            before.status.outcome != screen.status.outcome
+                || counts(before) != counts(screen)
                 || before.subject.account.users != screen.subject.account.users
                 || is_other_state(&before.subject.account, &screen.subject.account)
         } else {
@@ -144,13 +143,9 @@ pub(super) fn line(screen: &Screen, status: &StatusView) -> String {
         return format!("Progressing: {awaited}.");
     }
     let account = &screen.subject.account;
-    let word = match (account.state, status.outcome) {
-        (_, ConfigOutcome::Failed) => "Failed",
-        (WorkloadState::Stable, _) => "Ready",
-        (state, _) if state.needs_person() => "Warning",
-        _ => "Progressing",
-    };
+    let word = status.outcome.word(account.state);
     let message = match (&status.subject, status.message.trim_end_matches('.')) {
+        _ if let Some(users) = screen.lagging_users => users.to_owned(),
         (_, "") => "the operator has yet to read the config".to_owned(),
         (Some(_), message) => message.to_owned(),
         (None, message) => {
@@ -181,19 +176,17 @@ pub(super) fn line(screen: &Screen, status: &StatusView) -> String {
 }
 
 /// The last line of a command that does not end well, for standard error.
-fn remark(
-    subject: &Subject,
-    status: &StatusView,
-    exit: Option<Exit>,
-    printer: Printer,
-) -> Option<String> {
+fn remark(screen: &Screen, exit: Option<Exit>, printer: Printer) -> Option<String> {
+    let Screen {
+        subject, status, ..
+    } = screen;
     let (title, account) = (subject.title(), &subject.account);
     let rejecting = account.users.as_ref().filter(|users| users.rejected > 0);
     let rejecting = rejecting.and_then(|users| users.names.first());
     match exit? {
         _ if printer.output.is_text() && printer.style.live => None,
         Exit::Failed
-            if status.outcome == ConfigOutcome::Ready
+            if screen.lagging_users.is_some()
                 && let Some(user) = rejecting =>
         {
             Some(format!(

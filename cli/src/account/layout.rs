@@ -164,25 +164,43 @@ pub fn cut_pair([old, new]: [&str; 2], columns: usize) -> [String; 2] {
     })
 }
 
-/// Breaks a text at spaces, but not within the backticks of a command.
+/// Breaks a text at spaces, but not within backticks. What is longer than a line is broken all the
+/// same, unless it is a command, which must stay whole to be pasted.
 pub fn wrap(text: &str, columns: usize) -> Vec<String> {
-    let mut is_in_command = false;
+    let mut is_quoted = false;
     let text = printable(&text.replace('\n', " "));
     let words = text.split(|character| {
-        is_in_command ^= character == '`';
-        character == ' ' && !is_in_command
+        is_quoted ^= character == '`';
+        character == ' ' && !is_quoted
     });
+    let words = words.flat_map(|word| pieces(word, columns));
     let mut lines: Vec<String> = Vec::new();
     for word in words {
         match lines.last_mut() {
             Some(line) if line.chars().count() + word.chars().count() < columns => {
                 line.push(' ');
-                line.push_str(word);
+                line.push_str(&word);
             }
-            _ => lines.push(word.to_owned()),
+            _ => lines.push(word),
         }
     }
     lines
+}
+
+/// Splits a word or a quotation that does not fit on a line.
+fn pieces(word: &str, columns: usize) -> Vec<String> {
+    let is_command = ["`kubectl ", "`helm "]
+        .iter()
+        .any(|start| word.contains(start));
+    if is_command || word.chars().count() <= columns {
+        return vec![word.to_owned()];
+    }
+    let split = |part: &str| {
+        let characters: Vec<_> = part.chars().collect();
+        let rows = characters.chunks(columns.max(1));
+        rows.map(String::from_iter).collect::<Vec<_>>()
+    };
+    word.split(' ').flat_map(split).collect()
 }
 
 #[cfg(test)]
@@ -197,6 +215,16 @@ mod tests {
             vec![Part::prose("Cause", [format!("see {command}")])],
         );
         assert!(text.contains(&command), "{text}");
+    }
+
+    #[test]
+    fn a_cause_with_one_backtick_keeps_its_reason() {
+        let cause = format!(
+            "in `load': {}size is 0",
+            "while reading the file ".repeat(6)
+        );
+        let text = fit(Style::default(), vec![Part::prose("Cause", [cause])]);
+        assert!(text.contains("size is 0") && !text.contains('…'), "{text}");
     }
 
     #[test]

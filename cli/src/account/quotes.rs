@@ -1,12 +1,32 @@
 //! Shortens differences and logs so that what matters stays on the screen. Pure.
 
-use super::layout::{QUOTE_COLUMNS, cut_pair};
+use super::layout::{QUOTE_COLUMNS, cut_pair, wrap};
 
 /// What stands for the frames of a stack trace.
 const FRAMES: &str = "    … (-o wide shows the stack trace)";
 
+/// What stands for the middle of a very long error.
+const MIDDLE: &str = "    … (-o wide shows the whole line)";
+
 /// How many lines apart the old and the new form of a line are looked for.
 const MAX_DISTANCE: usize = 20;
+
+/// The words by which a line of a log is taken for an error.
+const ERROR_WORDS: [&str; 10] = [
+    "cannot",
+    "caused by",
+    "emerg",
+    "err",
+    "exception",
+    "fail",
+    "fatal",
+    "invalid",
+    "panic",
+    "reason",
+];
+
+/// The most rows of a wrapped error. Its reason stands at the start or at the end.
+const MAX_ROWS: usize = 6;
 
 /// Cuts the start of a long changed line, if its difference would be off the screen. Each line
 /// begins with `-` or `+`, and is compared with the most similar one of the other side.
@@ -38,18 +58,39 @@ pub fn from_first_difference(lines: &[&str]) -> Vec<String> {
 /// Folds the stack traces of Java, .NET and Node.js, whose frames follow the message and would push
 /// it off the screen. The first frame of each stays.
 pub fn without_frames<'a>(lines: &[&'a str]) -> Vec<&'a str> {
-    let is_frame = |line: &str| {
-        line.starts_with([' ', '\t'])
-            && ["at ", "... "]
-                .iter()
-                .any(|mark| line.trim_start().starts_with(mark))
-    };
     let runs = lines.chunk_by(|line, next| is_frame(line) && is_frame(next));
     runs.flat_map(|run| match *run {
         [first, _, _, ..] => vec![first, FRAMES],
         _ => run.to_vec(),
     })
     .collect()
+}
+
+/// Wraps the long lines that look like an error, and the last one, since their reason follows a
+/// time, a logger's name or a path. All others are left to be cut, so that they take one row.
+pub fn with_whole_errors(lines: &[&str], columns: usize) -> Vec<String> {
+    let last = lines.iter().rposition(|line| !line.trim().is_empty());
+    let rows = |(index, line): (usize, &&str)| {
+        let (line, lower) = (line.replace('\t', "    "), line.to_lowercase());
+        let is_error = Some(index) == last || ERROR_WORDS.iter().any(|word| lower.contains(word));
+        if !is_error || line.chars().count() <= columns || is_frame(&line) {
+            return vec![line];
+        }
+        let mut rows = wrap(&line, columns);
+        if rows.len() > MAX_ROWS {
+            let left_out = MAX_ROWS / 2..rows.len() - (MAX_ROWS - 1) / 2;
+            rows.splice(left_out, [MIDDLE.to_owned()]);
+        }
+        rows
+    };
+    lines.iter().enumerate().flat_map(rows).collect()
+}
+
+fn is_frame(line: &str) -> bool {
+    line.starts_with([' ', '\t'])
+        && ["at ", "... "]
+            .iter()
+            .any(|mark| line.trim_start().starts_with(mark))
 }
 
 #[cfg(test)]
@@ -77,6 +118,36 @@ mod tests {
                 .all(|line| line.chars().count() <= QUOTE_COLUMNS)
         );
         assert_eq!(from_first_difference(&[&new]), [new]);
+    }
+
+    #[test]
+    fn an_error_is_wrapped_up_to_its_reason() {
+        let logger = "2027-01-02T10:00:00.000Z 1 --- [main] o.s.b.d.LoggingAnalysisReporter";
+        let chatter = format!("{logger} : the pool is being closed {}", "now ".repeat(20));
+        for error in [
+            format!("{logger} ERROR : binding `pool' of /etc/quorate/web/app.yaml: size is 0"),
+            format!(
+                "{{\"level\":\"fatal\",\"at\":\"{}\",\"why\":\"size is 0\"}}",
+                "x".repeat(90)
+            ),
+            format!(
+                "Exception: {}size is 0",
+                "nested in another bean; ".repeat(100)
+            ),
+        ] {
+            let rows = with_whole_errors(&[&error, &chatter, "bye"], 80);
+            let (wrapped, rest) = rows.split_at(rows.len() - 2);
+            assert_eq!(rest, [&chatter, "bye"]);
+            assert!(
+                wrapped.len() <= MAX_ROWS && wrapped.join(" ").contains("size is 0"),
+                "{rows:?}"
+            );
+            assert!(
+                wrapped.iter().all(|row| row.chars().count() <= 80),
+                "{rows:?}"
+            );
+        }
+        assert_eq!(with_whole_errors(&[&chatter, ""], 80).len(), 4);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use quorate_resolve::{failure::FailedContainer, workload::FieldChange};
 use super::{
     Subject,
     evidence::Evidence,
-    layout::{COLUMNS, Keep, Line, Part, cut_pair, fit, wrap},
+    layout::{COLUMNS, Keep, Line, Part, QUOTE_COLUMNS, cut_pair, fit, wrap},
     pod_log::COMPANION,
     quotes, sentence, trial,
 };
@@ -18,8 +18,10 @@ use crate::{
     commands::{
         diff::{FileDiff, files_text},
         status::{KSTATUS, StatusView},
+        watch::Goal,
     },
     format::{Cell, Style, Tone, age, table},
+    outcome::ConfigOutcome,
     pause::PauseState,
 };
 
@@ -36,6 +38,8 @@ pub struct Screen {
     pub evidence: Evidence,
     /// Why the account is outdated, if it is.
     pub awaited: Option<String>,
+    /// What to say in place of the config's own state, if its users decide the outcome.
+    pub lagging_users: Option<&'static str>,
     /// What is valid, but probably not meant.
     pub warnings: Vec<String>,
     /// The sources that pods read directly, each with the reason.
@@ -57,9 +61,26 @@ impl Screen {
             status,
             evidence: Evidence::default(),
             awaited: None,
+            lagging_users: None,
             live_sources: (live.map(|(source, why)| format!("{source} is not protected: {why}")))
                 .collect(),
         }
+    }
+
+    /// The screen of a command that follows the config until this goal.
+    pub fn watched(config: &DistributedConfig, goal: Goal) -> Self {
+        let mut screen = Self::of(config);
+        screen.status.outcome = goal.outcome(config);
+        screen.lagging_users = match (Goal::Delivered.outcome(config), screen.status.outcome) {
+            (ConfigOutcome::Ready, ConfigOutcome::Failed) => {
+                Some("a user has rejected the published files")
+            }
+            (ConfigOutcome::Ready, ConfigOutcome::InProgress) => {
+                Some("users have yet to take the published files")
+            }
+            _ => None,
+        };
+        screen
     }
 
     pub fn text(&self, style: Style, now: Timestamp) -> String {
@@ -81,6 +102,11 @@ impl Screen {
                     parts,
                 )
             }
+            None if let Some(users) = self.lagging_users => (
+                format!("{users}. {}", sentence(&account.serving)),
+                self.status.tone(),
+                self.details(style, now),
+            ),
             None => (
                 format!("{}. {}", state(account, now), sentence(&account.serving)),
                 subject.tone(),
@@ -217,13 +243,16 @@ impl Screen {
                     name if containers.len() > 1 => name,
                     _ => "log",
                 };
-                let mut lines: Vec<_> = log.lines().chain(message.lines()).collect();
-                if !style.wide {
-                    lines = quotes::without_frames(&lines);
-                }
-                lines
-                    .into_iter()
-                    .map(move |line| (format!("{name}| {line}"), None))
+                let lines: Vec<_> = log.lines().chain(message.lines()).collect();
+                let prefix = format!("{name}| ");
+                let rows = if style.wide {
+                    lines.into_iter().map(str::to_owned).collect()
+                } else {
+                    let columns = QUOTE_COLUMNS.saturating_sub(prefix.len());
+                    quotes::with_whole_errors(&quotes::without_frames(&lines), columns)
+                };
+                rows.into_iter()
+                    .map(move |row| (format!("{prefix}{row}"), None))
             });
         lines.collect()
     }

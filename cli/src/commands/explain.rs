@@ -172,6 +172,9 @@ fn explain(
     files.retain(|path, _| prefix.is_empty() || prefix == format!("/{path}"));
     let in_files = published.map(|head| published_values(config, head, sources.as_ref().ok()));
     let resolved = sources.and_then(|sources| resolve_layers(config, &sources));
+    let own_hash = resolved.as_ref().ok().map(|(bundle, _)| bundle.hash());
+    let other_cluster = (published.filter(|head| own_hash.as_ref() != Some(&head.hash)))
+        .and_then(|head| other_cluster(config, head));
     let (mut provenance, revision, mut merged, note) = match (head, resolved) {
         (Ok(Some(head)), resolved) => {
             let stored = stored_provenance(&head.bundle);
@@ -189,6 +192,14 @@ fn explain(
                 {
                     (Some(merged), None)
                 }
+                _ if let Some(cluster) = other_cluster => (
+                    None,
+                    Some(format!(
+                        "these are the values in the pods' files: revision {} comes from the layers \
+                         of cluster {cluster}",
+                        head.revision
+                    )),
+                ),
                 Ok((_, merged)) if is_confirmed => (
                     Some(merged),
                     Some(format!(
@@ -236,7 +247,13 @@ fn explain(
         layers: provenance
             .layers
             .iter()
-            .map(|name| layer_source(config, name))
+            .map(|name| match other_cluster {
+                Some(cluster) => LayerSource {
+                    name: name.clone(),
+                    source: format!("cluster {cluster}"),
+                },
+                None => layer_source(config, name),
+            })
             .collect(),
         keys: if provenance.layers.is_empty() && !config.spec.files_from.is_empty() {
             Vec::new()
@@ -254,6 +271,12 @@ fn explain(
         files,
         note,
     })
+}
+
+/// The cluster that has decided the published files, unless this one's layers have given them.
+fn other_cluster<'a>(config: &'a DistributedConfig, head: &Head) -> Option<&'a str> {
+    let decision = config.status.as_ref()?.agreement.as_ref()?;
+    (head.inputs.is_none() && decision.hash == head.hash).then_some(&decision.origin)
 }
 
 /// The origin of each published file of `spec.filesFrom` or, without a head, of each current one.

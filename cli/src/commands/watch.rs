@@ -53,6 +53,21 @@ pub enum Goal {
 }
 
 impl Goal {
+    /// What the output says of a config. For `watch`, that is also the exit code. The other
+    /// commands exit by whether they have had their effect, which may be a rollback.
+    #[must_use]
+    pub fn outcome(self, config: &DistributedConfig) -> ConfigOutcome {
+        let own = match rollout_outcome(config) {
+            ConfigOutcome::Ready => ConfigOutcome::after_restarts(config),
+            other => other,
+        };
+        match users(config).filter(|_| self == Self::Shared && own == ConfigOutcome::Ready) {
+            Some(users) if users.rejected > 0 => ConfigOutcome::Failed,
+            Some(users) if users.waiting > 0 => ConfigOutcome::InProgress,
+            _ => own,
+        }
+    }
+
     /// The exit code, if the goal is reached. Uses only the status: other objects are read at other
     /// times, and may contradict it.
     #[must_use]
@@ -60,13 +75,7 @@ impl Goal {
         let status = config.status.clone().unwrap_or_default();
         let baking = baking_revision(&status);
         let candidate = status.candidate.map(|candidate| candidate.revision);
-        let finished = match ConfigOutcome::of(config) {
-            _ if crate::pending::has_command(config) => None,
-            ConfigOutcome::InProgress => None,
-            // These pods may still reject the revision.
-            ConfigOutcome::Ready if status.pods.is_some_and(|pods| pods.pending > 0) => None,
-            outcome => Some(outcome.exit()),
-        };
+        let finished = rollout_outcome(config).final_exit();
         match self {
             Self::Undone { revision } if status.revision == Some(revision) => {
                 finished.filter(|_| config.spec.suspend)
@@ -81,13 +90,7 @@ impl Goal {
                 (!status.restarts.iter().any(is_going_on)).then_some(Exit::Ok)
             }
             Self::Finished | Self::Undone { .. } => finished,
-            Self::Delivered if finished != Some(Exit::Ok) => finished,
-            Self::Delivered => ConfigOutcome::after_restarts(config).map(ConfigOutcome::exit),
-            Self::Shared => match (Self::Delivered.reached(config), users(config)) {
-                (Some(Exit::Ok), Some(users)) if users.rejected > 0 => Some(Exit::Failed),
-                (Some(Exit::Ok), Some(users)) if users.waiting > 0 => None,
-                (own, _) => own,
-            },
+            Self::Delivered | Self::Shared => self.outcome(config).final_exit(),
             Self::Aborted { revision } if candidate == Some(revision) => None,
             Self::Aborted { revision } if baking == Some(revision) => finished,
             // The revision after it has restored earlier content.
@@ -124,6 +127,22 @@ impl Goal {
                 if not_started { None } else { finished }
             }
         }
+    }
+}
+
+/// The outcome of the last change or command, without what the applications make of it.
+fn rollout_outcome(config: &DistributedConfig) -> ConfigOutcome {
+    let pods = config
+        .status
+        .as_ref()
+        .and_then(|status| status.pods.as_ref());
+    match ConfigOutcome::of(config) {
+        _ if crate::pending::has_command(config) => ConfigOutcome::InProgress,
+        // These pods may still reject the revision.
+        ConfigOutcome::Ready if pods.is_some_and(|pods| pods.pending > 0) => {
+            ConfigOutcome::InProgress
+        }
+        outcome => outcome,
     }
 }
 
@@ -261,7 +280,7 @@ async fn until_reached(
         let config = config
             .parse()
             .map_err(|error| CliError::new(format!("DistributedConfig {error}")))?;
-        let Some(exit) = Box::pin(account.show(&config, goal.reached(&config))).await? else {
+        let Some(exit) = Box::pin(account.show(&config, goal)).await? else {
             continue;
         };
         if matches!(goal, Goal::Delivered | Goal::Shared) && exit == Exit::Ok {

@@ -1,11 +1,14 @@
 //! The same for the configs in `cli/tests/states/configs`.
 
-use quorate_crds::{ChangeOutcome, DistributedConfigStatus};
+use quorate_crds::{ChangeOutcome, ConfigUsers, DistributedConfigStatus};
 use serde_json::Value;
 
 use super::*;
 use crate::{
-    account::pod_log::COMPANION, commands::watch::Goal, format::Tone, outcome::ConfigOutcome,
+    account::{display::line, pod_log::COMPANION},
+    commands::watch::Goal,
+    format::Tone,
+    outcome::ConfigOutcome,
 };
 
 /// Each state with the exit code of `status --exit-code`.
@@ -103,6 +106,57 @@ fn an_account_changes_no_exit_code_but_that_behind_a_pin() {
         );
     }
     assert_eq!(exits(&config("behind-a-pin")).1, Some(Exit::Failed));
+}
+
+#[test]
+fn watch_says_one_thing_by_word_outcome_and_exit_code() {
+    let with_users = |rejected, waiting| {
+        let mut config = config("stable");
+        let users = ConfigUsers {
+            rejected,
+            waiting,
+            ..ConfigUsers::default()
+        };
+        config
+            .status
+            .as_mut()
+            .unwrap()
+            .account
+            .as_mut()
+            .unwrap()
+            .users = Some(Box::new(users));
+        config
+    };
+    let said = |config: &DistributedConfig, goal: Goal| {
+        let screen = Screen::watched(config, goal);
+        let word = line(&screen, &screen.status)
+            .split(':')
+            .next()
+            .unwrap()
+            .to_owned();
+        let exit = goal.reached(config).map(Exit::code);
+        format!("{word} {:?} {exit:?}", screen.status.outcome)
+    };
+    let [ready, warning, waits, failed] = [
+        "Ready Ready Some(0)",
+        "Warning Ready Some(0)",
+        "Progressing InProgress None",
+        "Failed Failed Some(3)",
+    ];
+    for (rejected, waiting, expected) in [(0, 0, ready), (0, 2, waits), (1, 1, failed)] {
+        let config = with_users(rejected, waiting);
+        assert_eq!(said(&config, Goal::Shared), expected);
+        assert_eq!(said(&config, Goal::Delivered), ready);
+        let is_green = text(&Screen::watched(&config, Goal::Shared)).contains(": up to date");
+        assert_eq!(is_green, expected == ready);
+    }
+    for (state, _) in STATES {
+        let said = said(&config(state), Goal::Delivered);
+        assert!(
+            [ready, warning, waits, failed].contains(&said.as_str()),
+            "{state}: {said}"
+        );
+    }
 }
 
 #[test]
