@@ -2090,6 +2090,11 @@ spec:
                     items:
                       description: A file of another config that a layer reads.
                       properties:
+                        bypassed:
+                          description: |-
+                            Whether changes arrive without this layer's trial, because another waiting layer overrides
+                            it with the same defaults.
+                          type: boolean
                         digest:
                           description: A salted digest of the last file that the pods have worked with.
                           maxLength: 32768

@@ -66,4 +66,8 @@ pub struct UsedFile {
     /// The first revision of this config in which they have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<i64>,
+    /// Whether changes arrive without this layer's trial, because another waiting layer overrides
+    /// it with the same defaults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bypassed: Option<bool>,
 }

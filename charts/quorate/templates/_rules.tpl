@@ -28,7 +28,7 @@
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, watch, create, update, patch, delete]
-# Watches the pods of a protected workload while it judges them.
+# Watches the pods of a protected workload while it judges them, and pending pods with a sidecar.
 # Lists the pods of spec.selector when a decision needs them. In namespaces where pods hold locks,
 # pods are watched, so that a lock is released as soon as kubelet reports the end of its holder.
 - apiGroups: [""]

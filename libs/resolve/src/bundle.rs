@@ -15,7 +15,7 @@ use crate::{
     provenance::{Merged, Provenance},
     public_values::StoredValues,
     sources::Sources,
-    spellings,
+    spellings, stages,
     template::Templates,
 };
 
@@ -106,6 +106,7 @@ pub fn resolve_observed(
     }
     observer(Location::Field("layers"));
     if let Some(merged) = &merged {
+        stages::check(root, sources, merged, &mut notes);
         let provenance = Provenance::of(merged);
         let masked = MaskedFiles::render(root, &merged.tree, &bundle);
         // Provenance only explains values, so a lack of space for it must not prevent publishing.

@@ -33,7 +33,7 @@ pub fn merged_configs<'a>(
 }
 
 /// Returns the targets of the followed references, and the root with those that are shared.
-fn walk<'a>(
+pub fn walk<'a>(
     root: &'a DistributedConfig,
     sources: &'a Sources,
     follows: impl Fn(&&ConfigRef) -> bool,

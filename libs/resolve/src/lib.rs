@@ -44,6 +44,7 @@ mod secret_keys;
 pub mod shared;
 mod sources;
 mod spellings;
+mod stages;
 mod template;
 mod tree;
 mod types;

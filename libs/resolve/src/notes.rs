@@ -21,6 +21,8 @@ pub struct Notes {
     /// Whether a selected ConfigMap is held back, so that the result depends on
     /// [`Sources::published`](crate::Sources::published).
     pub holds_back: bool,
+    /// The layers with `waitForRollout` that another one overrides with the same defaults.
+    pub bypassed: Vec<String>,
 }
 
 impl Notes {

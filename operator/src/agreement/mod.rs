@@ -148,6 +148,17 @@ impl Agreements {
         })
     }
 
+    /// The member that has proposed the last decision, if that is another cluster.
+    #[must_use]
+    pub fn other_origin(&self, key: &Key) -> Option<String> {
+        let open = self.lock();
+        let OpenRegister {
+            decided, clients, ..
+        } = open.get(key)?;
+        let (entry, _) = decided.as_ref()?;
+        (clients.own_member() != Some(&entry.origin)).then(|| entry.origin.clone())
+    }
+
     /// The checks that the last decision has passed, if its proposer has recorded them.
     #[must_use]
     pub fn checks(&self, key: &Key) -> Option<Checks> {

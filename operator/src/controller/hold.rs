@@ -73,6 +73,7 @@ impl Screening<'_> {
             Err(problems) => return Ok(Err(problems)),
         };
         self.findings.warnings = notes.warnings.iter().map(ToString::to_string).collect();
+        self.findings.bypassed.clone_from(&notes.bypassed);
         let mut awaited = self.awaited_configs();
         if published.is_some() || !snapshot.log.is_empty() {
             awaited.extend(self.untried_files(stored));

@@ -49,7 +49,7 @@ use crate::{
     gates::GateClient,
     inventory, lock_reclaim,
     notify::{Notifier, NotifyUrl},
-    observe::watches,
+    observe::{starting_pods, watches},
     protection,
     resolvers::{PoolSize, Resolvers},
     server::{self, health::Health, metrics::Metrics},
@@ -194,6 +194,7 @@ pub async fn run(
         Some(()) = injection => Ok(()),
         () = Box::pin(operator.notifier.run(&operator.gates)) => Ok(()),
         () = watches::run(Arc::clone(&operator)) => Ok(()),
+        () = Box::pin(starting_pods::watch(&operator)) => Ok(()),
         () = workloads::watch(&operator, &workload_kinds) => Ok(()),
         () = Box::pin(protection::watch_namespaces(&client, &operator.namespaces, &operator.store.protections)), if protect_workloads => Ok(()),
         // This does not depend on leadership, since the lock to reclaim may be that of the leader.

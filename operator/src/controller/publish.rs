@@ -99,6 +99,10 @@ pub(super) async fn publish(
     };
     let desired = match (desired, for_agreed) {
         (Ok(desired), Some(sources)) => {
+            // Content with inputs comes from this cluster's layers.
+            if desired.inputs.is_none() {
+                findings.decided_by = operator.agreements.other_origin(&Key::of(&**config));
+            }
             let screening = Screening {
                 operator,
                 config,

@@ -21,7 +21,7 @@ use crate::{
     decide::{
         ApplyOutcome, BlockReason, NoOpReason, RestoreReason, delivery::pin::named, rollout_of,
     },
-    observe::{ReadError, pods},
+    observe::{ReadError, pods, starting_pods},
     protection, status,
     store::{AccessStatus, ObservedCandidate, STATUS_INTERVAL, has_same_spec, shows_failure},
     workloads::pins,
@@ -136,6 +136,8 @@ async fn take_steps(
         run.findings.warnings.extend(limits);
     }
     attempt.step("counting pods, and writing events and status");
+    // Before the status, so that no moment falls between the two.
+    let next_overdue_pod = starting_pods::next_change(&operator.store, config);
     let next = finish(operator, config, &run, access.as_ref()).await?;
     attempt.step("checking the pods of the last rollback");
     let mend = victims::mend(operator, config, &run.snapshot);
@@ -143,6 +145,7 @@ async fn take_steps(
     let next = next
         .into_iter()
         .chain(next_mending)
+        .chain(next_overdue_pod)
         .chain(next_access_check)
         .chain(next_delivery)
         .chain(polling::interval(&operator.store, config, &run.snapshot))
@@ -199,9 +202,10 @@ async fn finish(
     {
         conditions = independence.conditions(conditions, written.content.as_ref().err());
     }
-    conditions = status::with_waiting_pods(conditions, &store.pods_without_files(&key));
     let (rollout, mut next_verdict) = (rollout_of(&config.spec), None);
     let inputs = pods::rollout_inputs(store, config, &run.snapshot);
+    let waiting = store.pods_without_files(&key);
+    conditions = status::with_waiting_pods(conditions, waiting, &inputs.without_access);
     let is_gated = rollout.health_gate().is_some();
     if let Some(head) = run.snapshot.head()
         && (is_gated || head.rollout_state.blamed.is_some() || store.has_pinned_pods(&key))

@@ -93,6 +93,7 @@ fn inputs() -> RolloutInputs {
         protected: facts::ProtectedFacts::default(),
         has_waiting_tool: false,
         evicted: Vec::new(),
+        without_access: Vec::new(),
         victims: None,
         has_lost_pods: false,
         restarts: RestartOutcome::NoWorkloads,

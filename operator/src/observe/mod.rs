@@ -18,6 +18,7 @@ mod scope;
 pub mod selected;
 mod shut_out;
 mod sources;
+pub mod starting_pods;
 mod versions;
 mod view;
 mod volumes;

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use super::{
     health::{self, PodStatus},
-    past, pinned, reporting_pods, shut_out,
+    past, pinned, reporting_pods, shut_out, starting_pods,
     volumes::PodSpec,
     watches::parse_replica,
     workload_pods,
@@ -136,6 +136,7 @@ pub fn rollout_inputs(
         protected,
         pods,
         evicted,
+        without_access: starting_pods::without_access(store, config),
         victims: health.and_then(|health| health.victims.clone()),
         has_lost_pods: store.has_lost_pods(&key),
         replicas,
@@ -485,8 +486,16 @@ pub(super) fn read_pod(pod: &PodObject, steps: &[Step], now: Timestamp) -> Optio
 
 /// The pods of a namespace, with the fields that are read.
 pub(super) fn api(client: &Client, namespace: &str) -> Api<PodObject> {
+    api_in(client, Some(namespace))
+}
+
+/// The same for a namespace or (`None`) all.
+pub(super) fn api_in(client: &Client, scope: Option<&str>) -> Api<PodObject> {
     let resource = ApiResource::erase::<k8s_openapi::api::core::v1::Pod>(&());
-    Api::namespaced_with(client.clone(), namespace, &resource)
+    match scope {
+        Some(namespace) => Api::namespaced_with(client.clone(), namespace, &resource),
+        None => Api::all_with(client.clone(), &resource),
+    }
 }
 
 /// Parses a pod. An unreadable one exists all the same, and counts as not ready.

@@ -23,6 +23,10 @@ pub struct Findings {
     pub recheck_after: Option<Duration>,
     /// Whether the change waits for the rollout of another config.
     pub awaits_other_config: bool,
+    /// The layers with `waitForRollout` whose trial holds no change back.
+    pub bypassed: Vec<String>,
+    /// The other cluster whose files the ClusterQuorum has decided on.
+    pub decided_by: Option<String>,
     /// What has become of its independent sources.
     pub independence: Option<Box<Independence>>,
     /// The hash of a pinned workload's present sources.

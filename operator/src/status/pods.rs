@@ -23,7 +23,8 @@ pub(super) fn pod_counts(
         return Some(super::protection::pod_counts(head, inputs));
     }
     let (mut applied, mut rejected, mut stale, mut delivered) = (0, 0, 0, 0);
-    let mut pending = 0;
+    let waiting = inputs.without_access.iter();
+    let mut pending = count(waiting.filter(|pod| !pod.is_overdue).count());
     let late = inputs.seconds_since(head.decided_at) >= STALE_AFTER + u64::from(head.report_window);
     let staying = || inputs.pods.iter().filter(|pod| !pod.terminating);
     for pod in staying() {

@@ -1,10 +1,16 @@
 //! Names the way out for pods that cannot start: their config has come from Git without its
 //! history, or they may not read it.
 
+use std::collections::BTreeMap;
+
 use quorate_crds::DistributedConfig;
 
 use super::{ConditionSet, conditions::stalled};
-use crate::{Key, Reason, decide::facts::words::name_list, store::HeadSnapshot};
+use crate::{
+    Key, Reason,
+    decide::facts::{WaitingPod, words::name_list},
+    store::HeadSnapshot,
+};
 
 /// Adds the command that starts the pods, if a pin or a suspension leaves them without files.
 #[must_use]
@@ -36,13 +42,24 @@ pub(super) fn way_to_start(config: &DistributedConfig) -> String {
     )
 }
 
-/// Takes `Ready` from a config while these pods, each with its remedy, cannot read it.
+/// Takes `Ready` from a config while pods cannot read it. `listed` are those that the list of its
+/// pods has shown, each with its remedy.
 #[must_use]
-pub fn with_waiting_pods(conditions: ConditionSet, pods: &[(String, String)]) -> ConditionSet {
-    let Some((first, remedy)) = pods.first().filter(|_| conditions.ready == Some(true)) else {
+pub fn with_waiting_pods(
+    conditions: ConditionSet,
+    listed: Vec<(String, String)>,
+    without_access: &[WaitingPod],
+) -> ConditionSet {
+    let overdue = without_access.iter().filter(|pod| pod.is_overdue);
+    let overdue = overdue.map(|pod| (pod.name.clone(), pod.remedy.clone()));
+    let pods: BTreeMap<_, _> = listed.into_iter().chain(overdue).collect();
+    let Some((first, remedy)) = pods
+        .first_key_value()
+        .filter(|_| conditions.ready == Some(true))
+    else {
         return conditions;
     };
-    let names = name_list(pods.iter().map(|(name, _)| name.as_str()));
+    let names = name_list(pods.keys().map(String::as_str));
     let message = format!("pods cannot read it and do not start: {names}; for {first}, {remedy}");
     stalled(Reason::PodsUnready, message)
 }

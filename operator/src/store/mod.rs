@@ -36,6 +36,7 @@ mod selected;
 mod snapshot;
 mod sources;
 mod stand_down;
+pub mod starting_pods;
 mod users;
 mod versions;
 pub mod volume_pods;
@@ -124,6 +125,8 @@ pub struct Store {
     pub inputs: InputSecrets,
     /// The protected workloads.
     pub protections: Protections,
+    /// The pods whose sidecar has no files yet.
+    pub starting_pods: starting_pods::StartingPods,
     /// How many times shorter the long windows of decisions are; 0 leaves them as they are.
     pub time_scale: u8,
     /// The clock of restarts.

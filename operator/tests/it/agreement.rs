@@ -11,6 +11,7 @@ use quorate_crds::{
 use quorate_operator::{
     Key, Operator, agreement::archive::Archive, clusters::QuorumClients, controller::reconcile,
 };
+use quorate_resolve::{SourceKind, SourceRef};
 use quorate_testing::api_server::Fault;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -114,6 +115,54 @@ async fn decisions_arrive_by_the_events_of_others() {
         asia.follow_events().await;
         assert_eq!(asia.published() == eu.published(), watches_work);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn files_of_another_cluster_name_that_cluster() {
+    let [eu, us, _] = members();
+    let rotate = |member: &Member, password: &str| {
+        let secret = json!({
+            "apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db", "namespace": "shop"},
+            "data": {"password": password},
+        });
+        let version = member.server.put(SECRETS, secret)["metadata"]["resourceVersion"].clone();
+        let source = SourceRef {
+            kind: SourceKind::Secret,
+            namespace: "shop".into(),
+            name: "db".into(),
+        };
+        member
+            .operator
+            .store
+            .source_changed(&source, version.as_str());
+    };
+    for (member, password) in [(&eu, "b25l"), (&us, "dHdv")] {
+        rotate(member, password);
+        member.change(
+            "/spec/layers",
+            json!([{"name": "login", "secretRef": {"name": "db"}}]),
+        );
+        member.follow_events().await;
+    }
+    rotate(&us, "c2l4");
+    for member in [&us, &eu] {
+        member.follow_events().await;
+    }
+    assert_eq!(eu.published(), us.published());
+    let told = |member: &Member| {
+        let account = member.config().status.unwrap().account.unwrap();
+        (account.change.unwrap().what(), account.notes.concat())
+    };
+    let (change, notes) = told(&eu);
+    assert!(
+        change == "cluster/us" && notes.contains("come from cluster us"),
+        "{change}; {notes}"
+    );
+    let (change, notes) = told(&us);
+    assert!(
+        change.contains("secret/db") && notes.is_empty(),
+        "{change}; {notes}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -46,6 +46,10 @@ impl Judged {
         );
         let seen = Arc::clone(&calls);
         shop.api.inject_faults(move |call| {
+            // The watch on pending pods with a sidecar has nothing to do with the workload.
+            if call.query.contains("inject") {
+                return None;
+            }
             seen.lock().unwrap().push(call.name.clone());
             fault.filter(|_| call.name == "watch pods")
         });

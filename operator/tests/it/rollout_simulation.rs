@@ -574,6 +574,7 @@ impl Simulation {
             has_waiting_tool: false,
             protected: quorate_operator::decide::facts::ProtectedFacts::default(),
             evicted: Vec::new(),
+            without_access: Vec::new(),
             victims: None,
             has_lost_pods: false,
             restarts: match self.restarted_at {

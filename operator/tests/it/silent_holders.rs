@@ -70,12 +70,14 @@ async fn claims_that_come_and_go_list_pods_once() {
     let session = Session::new("job").unwrap().with_process(process);
     let leases = KubeNamespace::new(shop.api.client(), "shop");
     let lock = Lock::on_lease(&leases, "backup", session, DEFAULT_TTL).unwrap();
+    // The watch on pending pods has begun with a list of its own.
+    let before = shop.api.calls("list pods");
     // After the long pause, the watch has ended.
     for (pause, expected) in [(3, 1), (3, 1), (400, 1), (3, 2)] {
         let held = lock.try_acquire(Mode::Exclusive).await.unwrap();
         pass(2).await;
         held.release().await.unwrap();
-        assert_eq!(shop.api.calls("list pods"), expected);
+        assert_eq!(shop.api.calls("list pods") - before, expected);
         pass(pause).await;
     }
 }

@@ -83,6 +83,71 @@ async fn a_waiting_pod_shows_without_a_selector() {
     shop.shows("Ready", GREEN);
 }
 
+fn labelled(seconds: i64) -> Value {
+    let mut pod = waiting(seconds);
+    pod["metadata"]["labels"]["quorate.io/inject"] = json!("true");
+    pod
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_pod_without_access_shows_at_once() {
+    for (has_selector, account) in [(true, "db"), (false, "db"), (false, "shop")] {
+        let shop = Shop::new();
+        shop.api.remove(&format!("{PODS}/a"));
+        shop.change("web", |spec| {
+            spec["access"] = json!({"serviceAccounts": [account]});
+            if !has_selector {
+                spec["selector"] = Value::Null;
+            }
+        })
+        .await;
+        let _operator = shop.operator().await;
+        pass(100).await;
+        let (state, pending) = (
+            || shop.status("web")["account"]["state"].clone(),
+            || {
+                shop.status("web")["pods"]["pending"]
+                    .as_i64()
+                    .unwrap_or_default()
+            },
+        );
+        assert_eq!(state(), "Stable");
+
+        // It may yet turn out to have a Role of its own, so only the account says so.
+        shop.api.put(PODS, labelled(3));
+        pass(4).await;
+        let ready = shop.condition("web", "Ready");
+        if account == "shop" {
+            assert_eq!((state(), pending()), (json!("Stable"), 0));
+            continue;
+        }
+        assert!(
+            ready.starts_with("True") && ready.contains("first files: a; for a, add"),
+            "{ready}"
+        );
+        assert!(
+            state() != "Stable" && pending() == 1,
+            "{}",
+            shop.status("web")
+        );
+
+        shop.api.put(PODS, labelled(60));
+        pass(4).await;
+        shop.shows("Ready", NO_ACCESS);
+        shop.api.edit(
+            &format!("{PODS}/a"),
+            |pod| {
+                pod["status"] =
+                    json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
+            },
+        );
+        shop.report("a", 1, "Applied").await;
+        pass(4).await;
+        shop.shows("Ready", GREEN);
+        assert_eq!(state(), "Stable", "{}", shop.status("web"));
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_vote_of_a_pod_without_files_counts() {
     for (state, published) in [("Staged", "r2 x: 2"), ("Stale", "r1 x: 1")] {

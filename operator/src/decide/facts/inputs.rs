@@ -112,6 +112,17 @@ pub struct EvictedPod {
     pub since: i64,
 }
 
+/// A pod that waits for its first files, and that `spec.access` leaves out.
+#[derive(Clone, Debug)]
+pub struct WaitingPod {
+    /// Its name.
+    pub name: String,
+    /// What to do.
+    pub remedy: String,
+    /// Whether it has waited for so long that it cannot have a Role of its own.
+    pub is_overdue: bool,
+}
+
 /// The facts that only a protected workload has.
 #[derive(Clone, Debug, Default)]
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
@@ -142,6 +153,8 @@ pub struct RolloutInputs {
     pub pods: Vec<Pod>,
     /// The pods that were evicted lately for their own limits. They are in no other list.
     pub evicted: Vec<EvictedPod>,
+    /// The pods that may not read the config, whether selected or not. Only the status shows them.
+    pub without_access: Vec<WaitingPod>,
     /// The pods that had the content of the last rollback.
     pub victims: Option<PodSet>,
     /// Whether a pod has ended so lately that its successor may not exist yet.

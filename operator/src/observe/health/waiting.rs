@@ -5,13 +5,20 @@ use quorate_crds::{DistributedConfig, names};
 use quorate_injection::request::LABEL;
 
 use super::{PodSpec, PodStatus};
-use crate::{observe::pods::PodObject, store::Pod};
+use crate::{
+    observe::pods::PodObject,
+    store::{Pod, starting_pods::StartingPod},
+};
 
 /// The name of the injected sidecar.
 const SIDECAR: &str = "quorate-sidecar";
 
 /// How long a sidecar may take for its first files, in seconds.
 pub(in crate::observe) const PATIENCE: i64 = 20;
+
+/// The most configs that are kept of a pod, and the longest name that a config can have.
+const MAX_CONFIGS: usize = 32;
+const MAX_NAME: usize = 63;
 
 /// Whether the pod was injected for this config.
 pub(in crate::observe) fn has_sidecar(metadata: &ObjectMeta, spec: &PodSpec, config: &str) -> bool {
@@ -44,9 +51,40 @@ pub(in crate::observe) fn note_missing_label(pod: &mut Pod) {
         .then(|| format!("add the label {LABEL}: \"true\" to its pod template").into());
 }
 
-fn names_config(metadata: &ObjectMeta, config: &str) -> bool {
+fn named_configs(metadata: &ObjectMeta) -> impl Iterator<Item = &str> {
     let named = (metadata.annotations.as_ref()).and_then(|all| all.get(names::LABEL_CONFIG));
-    named.is_some_and(|configs| configs.split(',').any(|one| one.trim() == config))
+    named
+        .into_iter()
+        .flat_map(|configs| configs.split(',').map(str::trim))
+}
+
+fn names_config(metadata: &ObjectMeta, config: &str) -> bool {
+    named_configs(metadata).any(|named| named == config)
+}
+
+/// Returns the pod if it stays, and its sidecar runs without files.
+pub(in crate::observe) fn starting(pod: &PodObject) -> Option<StartingPod> {
+    let is_leaving = pod.metadata.deletion_timestamp.is_some();
+    with_waiting_sidecar((&pod.metadata, &pod.spec, pod.status.as_ref()?)).filter(|_| !is_leaving)
+}
+
+fn with_waiting_sidecar(
+    (metadata, spec, status): (&ObjectMeta, &PodSpec, &PodStatus),
+) -> Option<StartingPod> {
+    if status.phase.as_deref() != Some("Pending") {
+        return None;
+    }
+    let mut containers = status.init_container_statuses.iter();
+    let sidecar = containers.find(|one| one.name == SIDECAR && !one.ready)?;
+    let configs = named_configs(metadata).filter(|name| name.len() <= MAX_NAME);
+    let account = spec.service_account_name.as_deref().unwrap_or("default");
+    Some(StartingPod {
+        name: metadata.name.clone()?,
+        configs: configs.take(MAX_CONFIGS).map(str::to_owned).collect(),
+        account: account.to_owned(),
+        // A failing startup probe restarts the sidecar.
+        since: sidecar.starts().min()?,
+    })
 }
 
 /// Says why a pod that names this config cannot start, as far as the pod shows it. The caller must
@@ -56,26 +94,16 @@ pub(in crate::observe) fn read(
     (metadata, spec, status): (&ObjectMeta, &PodSpec, &PodStatus),
     now: i64,
 ) -> Option<Box<str>> {
-    let mut containers = status.init_container_statuses.iter();
-    let sidecar = containers.find(|one| one.name == SIDECAR && !one.ready)?;
-    // A failing startup probe restarts the sidecar.
-    let since = sidecar.starts().min()?;
-    let (name, annotations) = (config.name_any(), metadata.annotations.as_ref()?);
-    if status.phase.as_deref() != Some("Pending")
-        || now - since < PATIENCE
-        || !names_config(metadata, &name)
-    {
+    let (name, pod) = (
+        config.name_any(),
+        with_waiting_sidecar((metadata, spec, status))?,
+    );
+    if now - pod.since < PATIENCE || !names_config(metadata, &name) {
         return None;
     }
-    let account = spec.service_account_name.as_deref().unwrap_or("default");
-    let mut named = config
-        .spec
-        .access
-        .iter()
-        .flat_map(|of| &of.service_accounts);
-    let cause = if named.all(|one| one != account) {
-        format!("add its service account {account} to spec.access.serviceAccounts")
-    } else if annotations.contains_key(&names::pin(&name)) {
+    let cause = if pod.is_left_out_by(config) {
+        pod.remedy()
+    } else if (metadata.annotations.as_ref()?).contains_key(&names::pin(&name)) {
         // Its silence is no sign, and it may wait for another config.
         return None;
     } else {

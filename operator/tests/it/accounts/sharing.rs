@@ -147,6 +147,39 @@ async fn production_gets_only_what_has_passed_and_keeps_its_own_changes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn two_stages_side_by_side_get_a_warning() {
+    for (case, america_reads, at, is_bypassed) in [
+        ("side by side", file("web"), "", true),
+        ("a chain", tested("europe"), "", false),
+        ("each in its own place", file("web"), "/america", false),
+        ("other defaults", file("other"), "", false),
+    ] {
+        let story = Story::new(json!({})).await;
+        story.shop.create("other", &json!({"pool": {"size": 7}}));
+        let strict = json!({"validation": {"rules": [{"rule": "self.pool.size < 100"}]}});
+        add_user(&story, "europe", file("web"), strict).await;
+        add_user(&story, "america", america_reads, json!({})).await;
+        add_user(&story, "production", tested("europe"), json!({})).await;
+        let second = json!({"name": "second", "at": at, "configRef": tested("america")});
+        (story.shop)
+            .change("production", |spec| spec["layers"][1] = second)
+            .await;
+        story.size(500).await;
+        let (users, warnings) = (
+            users(&story).await,
+            story.shop.status("production")["warnings"].to_string(),
+        );
+        let advice = "let america read europe with waitForRollout";
+        assert_eq!(warnings.contains(advice), is_bypassed, "{case}: {warnings}");
+        if is_bypassed {
+            has(&story, "production", "size: 500");
+        }
+        let has_the_change = users.ends_with("2 are up to date (america, production)");
+        assert_eq!(has_the_change, is_bypassed, "{case}: {users}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_trial_passes_for_lack_of_a_verdict() {
     for lack in ["no pods", "no gate", "lost head"] {
         let story = staging().await;

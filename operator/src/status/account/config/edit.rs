@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_crds::{ChangeOutcome, ChangedSource, DistributedConfig, WorkloadChange};
 use quorate_resolve::{
@@ -26,6 +27,15 @@ pub(super) fn describe(
     mut changed: ChangedKeys,
     lacking: Option<&WorkloadChange>,
 ) -> WorkloadChange {
+    if let Some(cluster) = &facts.findings.decided_by {
+        // This cluster's objects have nothing to do with it, and the other's are not known.
+        let source = ChangedSource {
+            name: format!("cluster/{cluster}"),
+            layer: None,
+            keys: first_keys(&changed.into_values().flatten().collect()),
+        };
+        return waiting(facts.inputs.now, None, vec![source]);
+    }
     let (key, rewritten) = (Key::of(facts.config), rewritten(facts));
     let origins = Origins {
         config: facts.config,
@@ -62,19 +72,27 @@ pub(super) fn describe(
         .map(|((source, layer), keys)| ChangedSource {
             name: name(&source, &key),
             layer,
-            keys: keys
-                .iter()
-                .take(MAX_NAMES)
-                .map(|key| truncated(key, MAX_KEY_BYTES))
-                .collect(),
+            keys: first_keys(&keys),
         });
+    waiting(
+        write.as_ref().map_or(facts.inputs.now, |write| write.at),
+        write.map(|write| write.tool.to_string()),
+        sources.take(MAX_NAMES).collect(),
+    )
+}
+
+fn first_keys(keys: &BTreeSet<String>) -> Vec<String> {
+    let first = keys.iter().take(MAX_NAMES);
+    first.map(|key| truncated(key, MAX_KEY_BYTES)).collect()
+}
+
+/// A change that has reached no pod yet.
+fn waiting(time: Timestamp, by: Option<String>, sources: Vec<ChangedSource>) -> WorkloadChange {
     WorkloadChange {
-        time: Time(whole_seconds(
-            write.as_ref().map_or(facts.inputs.now, |write| write.at),
-        )),
-        by: write.map(|write| write.tool.to_string()),
+        time: Time(whole_seconds(time)),
+        by,
         fields: Vec::new(),
-        sources: sources.take(MAX_NAMES).collect(),
+        sources,
         outcome: ChangeOutcome::Waiting,
         earlier_outcomes: Vec::new(),
         cause: None,

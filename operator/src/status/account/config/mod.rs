@@ -263,6 +263,18 @@ impl Facts<'_> {
             && health::untried(&rollout, head, self.inputs).is_none()
     }
 
+    /// Says so if the pods have the files of another cluster's layers.
+    fn other_cluster(&self) -> Option<String> {
+        let cluster = self.findings.decided_by.as_ref()?;
+        self.is_published().then(|| {
+            format!(
+                "the files come from cluster {cluster}, which has made the last change, and not \
+                 from this cluster's layers; values that differ between clusters belong in a \
+                 second config"
+            )
+        })
+    }
+
     fn notes(
         &self,
         reading: &Reading,
@@ -315,6 +327,10 @@ impl Facts<'_> {
                  podsReady gate, such a change is taken back by itself"
                     .to_owned()
             }),
+            self.other_cluster(),
+            readers
+                .without_access()
+                .filter(|_| reading.advice != Some(Advice::GrantAccess)),
             readers.strangers(),
             secrets::waiting(self, reading, changes.first()),
             uses::awaited(self),

@@ -114,6 +114,18 @@ impl<'a> Readers<'a> {
         troubled.min_by_key(|pod| (pod.health.crashes() == 0, &pod.name))
     }
 
+    /// Names the pods that wait because `spec.access` leaves them out.
+    pub fn without_access(&self) -> Option<String> {
+        let pods = &self.facts.inputs.without_access;
+        let (first, names) = (pods.first()?, pods.iter().map(|pod| pod.name.as_str()));
+        Some(format!(
+            "pods wait for their first files: {}; for {}, {}",
+            name_list(names),
+            first.name,
+            first.remedy
+        ))
+    }
+
     pub fn strangers(&self) -> Option<String> {
         let names = name_list(self.strangers.iter().map(|reader| reader.pod.name.as_str()));
         (!names.is_empty() && self.facts.config.spec.outputs.is_empty()).then(|| {

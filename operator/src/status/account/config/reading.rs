@@ -261,6 +261,9 @@ impl Pods<'_> {
                 cause,
                 Some(Advice::ReadSidecarLog(pod.name.clone())),
             ),
+            (None, None) if let Some(cause) = self.readers.without_access() => {
+                (on_its_way, cause, Some(Advice::GrantAccess))
+            }
             (None, None) if self.readers.are_up_to_date() => (State::Stable, String::new(), None),
             (None, None) => (
                 on_its_way,

@@ -108,6 +108,10 @@ fn states<'a>(facts: &Facts<'a>) -> BTreeMap<&'a Key, UserState> {
                 UserState::Unreached => before,
                 UserState::Updated => reported(user, layer, revision).unwrap_or(UserState::Waiting),
                 UserState::Rejected if reported(user, layer, revision) == Some(before) => before,
+                // The user gets the change through another stage, and that layer speaks for it.
+                UserState::Rejected | UserState::Waiting if is_bypassed(user, layer) => {
+                    return None;
+                }
                 UserState::Rejected | UserState::Waiting => UserState::Waiting,
             })
         };
@@ -127,6 +131,12 @@ fn states<'a>(facts: &Facts<'a>) -> BTreeMap<&'a Key, UserState> {
         states = next;
     }
     states
+}
+
+fn is_bypassed(user: &DistributedConfig, layer: &Layer) -> bool {
+    let account = (user.status.as_ref()).and_then(|status| status.account.as_ref());
+    let mut files = account.into_iter().flat_map(|account| &account.uses);
+    files.any(|file| file.layer == layer.name && file.bypassed == Some(true))
 }
 
 fn reported(user: &DistributedConfig, layer: &Layer, revision: Option<i64>) -> Option<UserState> {

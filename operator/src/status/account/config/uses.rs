@@ -48,7 +48,9 @@ fn is_behind(facts: &Facts<'_>, reference: &SharedRef) -> bool {
 
 /// The note about such files.
 pub(super) fn awaited(facts: &Facts<'_>) -> Option<String> {
-    let behind = references(facts).filter(|(_, reference)| is_behind(facts, reference));
+    let behind = references(facts).filter(|(layer, reference)| {
+        is_behind(facts, reference) && !facts.findings.bypassed.contains(&layer.name)
+    });
     let names: Vec<_> = behind
         .map(|(_, reference)| key_of(&reference.config).to_string())
         .collect();
@@ -109,6 +111,7 @@ pub(super) fn files(facts: &Facts<'_>, reading: &Reading, readers: &Readers<'_>)
             state,
             digest,
             since,
+            bypassed: (facts.findings.bypassed.contains(&layer.name)).then_some(true),
         })
     };
     references(facts).filter_map(describe).collect()
