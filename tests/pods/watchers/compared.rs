@@ -133,8 +133,7 @@ impl Comparison<'_> {
         log.unwrap_or_default().join("\n")
     }
 
-    /// Makes a change of the config, and waits until each watcher reports this value anew. Nothing
-    /// waits for the plain volume's watchers: on a busy node, chokidar can lose its watch there.
+    /// Makes a change of the config, and waits until each watcher reports this value anew.
     async fn all_see(&self, value: &str, change: impl AsyncFnOnce()) {
         let before: Vec<_> = (self.watchers.iter())
             .map(|watcher| self.seen(watcher, "config").len())
@@ -232,7 +231,8 @@ async fn start<'a>(
         (watchers.iter()).flat_map(|watcher| PLACES.map(|place| watcher.container(place)));
     let recursive = watchers.iter().filter(|watcher| watcher.is_recursive);
     let controls = recursive.map(|watcher| watcher.container(("store", STORE)));
-    let pod = app.start("watchers", &[], |spec| {
+    // Without an fsGroup, the plain volume is as in a pod without a sidecar.
+    let pod = app.start("watchers", &[("group-as", "supplementalGroups")], |spec| {
         spec["containers"] = compared.chain(controls).collect();
         spec["volumes"] = json!([{"name": "map", "configMap": {"name": "plain"}}]);
     });
